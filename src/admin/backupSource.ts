@@ -1,7 +1,7 @@
 /** The body of `GET /cache/backup/source`: whether a cluster backup may rely on a node's keys. */
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
-import { topologyDigest } from '../cluster/topology/topologyCodec.js';
-import type { ClusterView } from '../cluster/topology/view.js';
+import { topologyDigest } from '../topology/topologyCodec.js';
+import type { ClusterView } from '../topology/view.js';
 
 /** The header of a backup that lacks shards of the strong keyspace: their numbers, or `all`. */
 export const MISSING_SHARDS_HEADER = 'orlop-missing-shards';

@@ -1,13 +1,13 @@
 /** Collects statistics and metrics from the other nodes for cluster-wide views. */
 
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import type { ShardStatus } from '../cluster/linearizable/raftGroups.js';
 import type { Contact } from '../cluster/remote/lastContact.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import { membersOf } from '../cluster/topology/topology.js';
+import type { ShardStatus } from '../cluster/strong/raftGroups.js';
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';
 import type { Family } from '../metrics/family.js';
+import { membersOf } from '../topology/topology.js';
 import { isRemoteReport } from './remoteStatus.js';
 
 /** A node's knowledge of one shard of the strong keyspace. */

@@ -1,7 +1,7 @@
 /** Reasons why a cluster node is not ready to serve or to accept a restore, for operators. */
 import { isReceiving, RECEIVING_REASON } from '../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
-import type { ClusterView } from '../cluster/topology/view.js';
+import type { ClusterView } from '../topology/view.js';
 
 export const RAFT_CATCHING_UP_REASON = 'this node does not vote in all its Raft groups yet';
 

@@ -1,7 +1,7 @@
 /** The bodies of the admin API's POST requests. The export names appear in `/openapi.json`. */
 import { z } from 'zod';
-import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../cluster/topology/topology.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../config/clusterSettings.js';
+import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
 
 export const NodeChangeRequest = z.union([
   z.strictObject({

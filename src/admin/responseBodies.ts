@@ -10,8 +10,8 @@ import type { Cleanup, CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
 import type { RepairScheduler, RepairStats } from '../cluster/repair/antiEntropy.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
-import { ownersOf, type Placement } from '../cluster/topology/placement.js';
-import type { Topology } from '../cluster/topology/topology.js';
+import { ownersOf, type Placement } from '../topology/placement.js';
+import type { Topology } from '../topology/topology.js';
 import { distributionOf } from './status.js';
 
 const MS_PER_S = 1000;

@@ -2,8 +2,8 @@
  * `orlop cluster reset-shard`: starts shards anew that have lost the majority of their voters. This
  * destroys their keys, so it is refused whenever a shard may still work.
  */
-import { type Change, ChangeError } from '../cluster/topology/change.js';
-import type { Topology } from '../cluster/topology/topology.js';
+import { type Change, ChangeError } from '../topology/change.js';
+import type { Topology } from '../topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
 import { ResetShardRequest } from './requestSchemas.js';
 import { nameShards, type ShardView, shardsIn, shardViews } from './shardStatus.js';

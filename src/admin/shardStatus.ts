@@ -1,7 +1,8 @@
 /** The cluster's view of each shard of the strong keyspace, merged from its nodes' reports. */
-import { nodeOfRaftId, raftIdOf } from '../cluster/topology/shards.js';
-import type { Topology } from '../cluster/topology/topology.js';
+
 import type { StatusShard } from '../protocol/clusterStatus.js';
+import { nodeOfRaftId, raftIdOf } from '../topology/shards.js';
+import type { Topology } from '../topology/topology.js';
 import type { NodeStats, ShardReport } from './nodeStats.js';
 
 export interface ShardView {

@@ -4,20 +4,20 @@
  */
 
 import type { SplittingDocument } from '../cluster/rebalance/rangeSplitter.js';
+import type { StatusNode, StatusRemote } from '../protocol/clusterStatus.js';
 import {
   countDegradedPartitions,
   type DegradedPartitions,
-} from '../cluster/topology/degradedPartitions.js';
-import { divideByWeight } from '../cluster/topology/loadBounds.js';
-import { loadsOf, type Placement } from '../cluster/topology/placement.js';
+} from '../topology/degradedPartitions.js';
+import { divideByWeight } from '../topology/loadBounds.js';
+import { loadsOf, type Placement } from '../topology/placement.js';
 import {
   isDraining,
   type Member,
   memberOf,
   membersOf,
   type Topology,
-} from '../cluster/topology/topology.js';
-import type { StatusNode, StatusRemote } from '../protocol/clusterStatus.js';
+} from '../topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardStatus.js';

@@ -7,11 +7,11 @@ import { nodeSockets } from '../client/nodeSocket.js';
 import { levelNumber, resolveOptions } from '../client/options.js';
 import { Router } from '../client/routing/router.js';
 import { type ReadResult, SingleCall } from '../client/singleCall.js';
-import type { Topology } from '../cluster/topology/topology.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import type { Request } from '../protocol/request.js';
 import { pingRequest } from '../protocol/requestBuilders.js';
 import { readOk } from '../protocol/results.js';
+import type { Topology } from '../topology/topology.js';
 import type { ConnectionOptions } from './connectionFlags.js';
 import { withScheme } from './nodeAddress.js';
 

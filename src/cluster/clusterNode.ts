@@ -14,6 +14,7 @@ import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { ClusterConfig, Config } from '../config/config.js';
 import type { SendRequest } from '../pipeline/scan.js';
+import type { ClusterView } from '../topology/view.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
 import {
   Discovery,
@@ -41,7 +42,6 @@ import { Rebalancer } from './rebalance/rebalancer.js';
 import type { RollbackRequest, StreamRequest } from './repair/operations.js';
 import type { RecoveryGate } from './repair/rejoin/recoveryGate.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
-import type { ClusterView } from './topology/view.js';
 import { AdminRpc } from './transport/adminRpc.js';
 import type { Channel, ChannelStats } from './transport/channel.js';
 import { EncryptedChannel } from './transport/encryptedChannel.js';

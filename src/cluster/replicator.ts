@@ -14,6 +14,8 @@ import { sleep, type Timer } from '../base/timers.js';
 import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
+import { INITIAL_VERSION } from '../topology/bootstrap.js';
+import { type Member, membersOf } from '../topology/topology.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
@@ -29,8 +31,6 @@ import { lagsOf, type PeerLag } from './replication/peerLag.js';
 import { PeerState, type PeerStateDeps } from './replication/peerState.js';
 import { ReplicationFailover } from './replication/replicationFailover.js';
 import type { Sender } from './replication/sender.js';
-import { INITIAL_VERSION } from './topology/bootstrap.js';
-import { type Member, membersOf } from './topology/topology.js';
 import type { Forwarder } from './transport/forwarder.js';
 
 export interface ReplicatorDeps

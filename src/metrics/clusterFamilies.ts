@@ -1,7 +1,7 @@
 /** Metrics for gossip, the topology and migrations. */
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
-import { countDegradedPartitions } from '../cluster/topology/degradedPartitions.js';
+import { countDegradedPartitions } from '../topology/degradedPartitions.js';
 import { type Family, histogram, labelled, scalar } from './family.js';
 import type { ClusterSource } from './snapshot.js';
 

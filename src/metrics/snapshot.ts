@@ -1,6 +1,5 @@
 /** The sources of a node's metrics and statistics, and a snapshot that reads each of them once. */
 import type { Clock } from '../base/clock.js';
-import type { RaftGroups } from '../cluster/linearizable/raftGroups.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
 import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
@@ -8,7 +7,7 @@ import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import type { RepairStats } from '../cluster/repair/antiEntropy.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
-import type { ClusterView } from '../cluster/topology/view.js';
+import type { RaftGroups } from '../cluster/strong/raftGroups.js';
 import type { ChannelStats } from '../cluster/transport/channel.js';
 import type { FsyncPolicy } from '../config/config.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
@@ -21,6 +20,7 @@ import {
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
+import type { ClusterView } from '../topology/view.js';
 
 /** Properties that are constant while a node runs. */
 export interface NodeInfo {

@@ -1,5 +1,5 @@
 /** Metrics for the shards of the strong keyspace. */
-import type { ShardStatus } from '../cluster/linearizable/raftGroups.js';
+import type { ShardStatus } from '../cluster/strong/raftGroups.js';
 import { type Family, labelled, scalar } from './family.js';
 
 export const STRONG_PREFIX = 'orlop_strong_';

@@ -10,8 +10,8 @@ import type { Replicator } from '../cluster/replicator.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
 import { statsDocument } from '../metrics/stats.js';
+import { NodeScripts } from '../redis/scripting/scriptCache.js';
 import type { AdminRequest } from '../server/http/router.js';
-import { NodeScripts } from '../services/scripting/scriptCache.js';
 import type { DiagnosticsService } from './diagnosticsService.js';
 
 interface NodeSources extends MetricSources {

@@ -14,21 +14,21 @@ import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
-import { ClusterView } from '../cluster/topology/view.js';
 import { WalState } from '../persistence/wal/walState.js';
 import { SharedState } from '../pipeline/counters.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
 import type { ThreadListener } from '../server/listeners/listener.js';
-import type { ThreadPorts, ThreadPortsFactory } from '../server/protocolPorts/threadPorts.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
 import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
 import type { BrokerMessage } from '../services/pubsub/broker.js';
 import { Store } from '../store/store.js';
+import { ClusterView } from '../topology/view.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
+import type { ThreadPorts, ThreadPortsFactory } from './threadPorts.js';
 
 /** Sockets handed over just before the main thread detached this thread arrive within this time. */
 const HANDOVER_GRACE_MS = 20;
@@ -100,8 +100,7 @@ export class IoThread {
   /** Throws if the listener cannot be loaded. */
   static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
     const { listener, protocols } = data;
-    const ports =
-      protocols.length > 0 ? await import('../server/protocolPorts/threadPorts.js') : undefined;
+    const ports = protocols.length > 0 ? await import('./threadPorts.js') : undefined;
     const createPorts = await ports?.loadThreadPorts(protocols);
     return new IoThread(port, data, await loadListener(listener), createPorts);
   }

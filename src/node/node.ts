@@ -18,7 +18,6 @@ import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
-import { StrongService } from '../cluster/linearizable/strongService.js';
 import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
@@ -26,7 +25,7 @@ import { hintLocationOf } from '../cluster/replication/hints/hintedHandoff.js';
 import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
 import { Replicator, type ReplicatorDeps } from '../cluster/replicator.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
-import { ClusterView } from '../cluster/topology/view.js';
+import { StrongService } from '../cluster/strong/strongService.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
@@ -43,13 +42,13 @@ import {
   type ListenerFactory,
 } from '../server/listeners/chooseListener.js';
 import type { Listener } from '../server/listeners/listener.js';
-import type { PortListeners } from '../server/protocolPorts/portListeners.js';
 import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
 import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
+import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
 import { DiagnosticsService } from './diagnosticsService.js';
 import { drainNode } from './drain.js';
@@ -57,6 +56,7 @@ import { type DurableStore, openStore } from './durableStore.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
+import type { PortListeners } from './portListeners.js';
 import type { RecentLogs } from './recentLogs.js';
 import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
@@ -525,7 +525,7 @@ class RunningNode implements Node {
   async #loadPorts(): Promise<void> {
     const { protocolPorts } = this.#config;
     if (protocolPorts === undefined) return;
-    const { PortListeners } = await import('../server/protocolPorts/portListeners.js');
+    const { PortListeners } = await import('./portListeners.js');
     this.#ports = await PortListeners.load(protocolPorts, this.#thread, this.#tls);
     if (this.threads > 0 && this.#ports.threadProtocols.length === 0)
       this.#log.warn(

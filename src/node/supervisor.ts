@@ -14,23 +14,23 @@ import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
 import type { Timers } from '../base/timers.js';
-import type { ConnectStrong, SubmitStrong } from '../cluster/linearizable/keyspace.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
-import type { ClusterView } from '../cluster/topology/view.js';
+import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
 import { COUNTER, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
-import type { PortListeners } from '../server/protocolPorts/portListeners.js';
-import type { PortTargets } from '../server/protocolPorts/threadPorts.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
+import type { ClusterView } from '../topology/view.js';
 import type { NodeSecurity } from './nodeSecurity.js';
+import type { PortListeners } from './portListeners.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { createViewUpdate } from './threadMessages.js';
+import type { PortTargets } from './threadPorts.js';
 
 export interface SupervisorDeps {
   readonly store: StoreHandle;

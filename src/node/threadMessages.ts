@@ -3,8 +3,6 @@
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminResponse } from '../admin/messages.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
-import { decodeTopology, encodeTopology } from '../cluster/topology/topologyCodec.js';
-import type { ClusterView } from '../cluster/topology/view.js';
 import type { FsyncPolicy, PortProtocol } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
@@ -14,10 +12,12 @@ import type { SecurityPolicy } from '../security/securityPolicy.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
-import type { PortTargets } from '../server/protocolPorts/threadPorts.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { BrokerMessage } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
+import { decodeTopology, encodeTopology } from '../topology/topologyCodec.js';
+import type { ClusterView } from '../topology/view.js';
+import type { PortTargets } from './threadPorts.js';
 
 /** The `workerData` of an I/O thread. */
 export interface IoThreadData {

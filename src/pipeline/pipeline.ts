@@ -15,8 +15,8 @@
  */
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
+import { HostStage, type HostStageDeps } from './computedWrites.js';
 import { Executor, type ExecutorDeps } from './executor.js';
-import { HostStage, type HostStageDeps } from './hostStage.js';
 import type { HotKeys } from './hotKeys.js';
 import {
   FrameCall,

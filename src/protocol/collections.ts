@@ -32,6 +32,6 @@ export interface CollectionPage {
 }
 
 /**
- * The command of a CALL that stores a collection: see `services/datatypes/restoreCollection.ts`.
+ * The command of a CALL that stores a collection: see `redis/datatypes/restoreCollection.ts`.
  */
 export const RESTORE_COLLECTION = 'orlop.restore';

@@ -4,16 +4,16 @@ import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
 import { tokenService } from '../cluster/coordinator/tokenService.js';
 import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
-import type { ConnectStrong } from '../cluster/linearizable/keyspace.js';
-import { StrongStage } from '../cluster/linearizable/stage.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
-import type { ClusterView } from '../cluster/topology/view.js';
+import type { ConnectStrong } from '../cluster/strong/keyspace.js';
+import { StrongStage } from '../cluster/strong/stage.js';
 import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
+import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
   readonly view: ClusterView;

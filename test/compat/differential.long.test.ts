@@ -1,7 +1,7 @@
 /** Sends the same random commands to Orlop and to Redis 8.8, and compares every reply. */
 import { expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
-import { KEYSPACE_COMMANDS } from '../../src/services/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
 import { startServer } from '../e2e/support/server.js';
 import { startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand, type RespFrame } from '../support/respClient.js';

@@ -8,7 +8,7 @@ import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import type { KeyPage } from '../../src/protocol/diagnostics.js';
 import { Refusal } from '../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../src/security/principal.js';
-import type { RpcConnection, RpcHost } from '../../src/server/rpc/rpcServer.js';
+import type { RpcConnection, RpcHost } from '../../src/server/ports/protocolServer.js';
 import { MAX_CALLS_IN_FLIGHT } from '../../src/server/thrift/thriftConnection.js';
 import { createRpcServer } from '../../src/server/thrift/thriftServer.js';
 import { PipelineHarness } from '../support/pipelineHarness.js';

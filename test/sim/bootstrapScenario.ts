@@ -14,7 +14,7 @@
 import { seededRandom } from '../../src/base/random.js';
 import { decodeHardState } from '../../src/cluster/metadata/hardState.js';
 import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
-import type { Topology } from '../../src/cluster/topology/topology.js';
+import type { Topology } from '../../src/topology/topology.js';
 import { type Fault, FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, GOSSIP_PORT } from './memberNode.js';

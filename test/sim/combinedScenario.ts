@@ -10,9 +10,9 @@
  * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Strategy } from '../../src/cluster/topology/topology.js';
 import type { Config } from '../../src/config/config.js';
 import { statusName } from '../../src/protocol/status.js';
+import type { Strategy } from '../../src/topology/topology.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';

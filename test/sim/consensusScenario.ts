@@ -8,9 +8,9 @@
 import { seededRandom } from '../../src/base/random.js';
 import { startController } from '../../src/cluster/metadata/controller.js';
 import type { MetadataService } from '../../src/cluster/metadata/metadataService.js';
-import { createBootstrap } from '../../src/cluster/topology/bootstrap.js';
-import type { Topology } from '../../src/cluster/topology/topology.js';
-import { topologyDigest } from '../../src/cluster/topology/topologyCodec.js';
+import { createBootstrap } from '../../src/topology/bootstrap.js';
+import type { Topology } from '../../src/topology/topology.js';
+import { topologyDigest } from '../../src/topology/topologyCodec.js';
 import { EchoWorkload } from './echoWorkload.js';
 import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';

@@ -13,11 +13,11 @@
  * Topology changes are applied directly; the `consensus` scenario covers agreeing on them.
  */
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
-import { applyChange, type Change } from '../../src/cluster/topology/change.js';
-import { inSyncOwners } from '../../src/cluster/topology/roles.js';
-import { membersOf, type Strategy, type Topology } from '../../src/cluster/topology/topology.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_ONE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import { applyChange, type Change } from '../../src/topology/change.js';
+import { inSyncOwners } from '../../src/topology/roles.js';
+import { membersOf, type Strategy, type Topology } from '../../src/topology/topology.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

@@ -5,16 +5,15 @@
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
-import { StrongKeyspace } from '../../src/cluster/linearizable/keyspace.js';
-import type { RaftGroups } from '../../src/cluster/linearizable/raftGroups.js';
-import { volatileStorage } from '../../src/cluster/linearizable/storage.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import {
   createClusterState,
   type SharedClusterState,
 } from '../../src/cluster/sharedClusterState.js';
-import { ClusterView } from '../../src/cluster/topology/view.js';
+import { StrongKeyspace } from '../../src/cluster/strong/keyspace.js';
+import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
+import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
 import { SharedState } from '../../src/pipeline/counters.js';
@@ -23,6 +22,7 @@ import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
+import { ClusterView } from '../../src/topology/view.js';
 import { simulateWakeups } from '../support/simulatedWakeups.js';
 import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';

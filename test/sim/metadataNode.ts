@@ -10,10 +10,10 @@ import { type Controller, startController } from '../../src/cluster/metadata/con
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
 import { JoinService } from '../../src/cluster/metadata/join.js';
 import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
-import type { DynamicBootstrap } from '../../src/cluster/topology/bootstrap.js';
-import type { Strategy } from '../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../src/cluster/topology/view.js';
 import { AdminRpc } from '../../src/cluster/transport/adminRpc.js';
+import type { DynamicBootstrap } from '../../src/topology/bootstrap.js';
+import type { Strategy } from '../../src/topology/topology.js';
+import { ClusterView } from '../../src/topology/view.js';
 import type { Host } from './host.js';
 import { addressOf, createMemberNode, type MemberOptions } from './memberNode.js';
 

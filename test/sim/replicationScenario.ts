@@ -16,8 +16,6 @@
  */
 import { seededRandom } from '../../src/base/random.js';
 import { versionTimeMs } from '../../src/base/versionTime.js';
-import type { Topology } from '../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../src/cluster/topology/view.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
   FLAG_TTL,
@@ -28,6 +26,8 @@ import {
   OP_GET,
   OP_SET,
 } from '../../src/protocol/wire.js';
+import type { Topology } from '../../src/topology/topology.js';
+import { ClusterView } from '../../src/topology/view.js';
 import { DataNode } from './dataNode.js';
 import { type Fault, FaultInjector } from './faults.js';
 import type { Host } from './host.js';

@@ -1,8 +1,6 @@
 /** Replacing, restarting and losing members, with all cluster modules and default settings. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js';
-import type { Strategy, Topology } from '../../src/cluster/topology/topology.js';
-import { topologyDigest } from '../../src/cluster/topology/topologyCodec.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
@@ -13,6 +11,8 @@ import {
   OP_SCAN,
   OP_SET,
 } from '../../src/protocol/wire.js';
+import type { Strategy, Topology } from '../../src/topology/topology.js';
+import { topologyDigest } from '../../src/topology/topologyCodec.js';
 import { byTier } from '../support/tier.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';

@@ -1,12 +1,12 @@
 /** A small cluster for hand-written fault tests. Topology changes bypass consensus. */
 
-import { applyChange, type Change } from '../../src/cluster/topology/change.js';
-import type { Topology } from '../../src/cluster/topology/topology.js';
 import type { Request } from '../../src/protocol/request.js';
 import type { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_SET } from '../../src/protocol/wire.js';
+import { applyChange, type Change } from '../../src/topology/change.js';
+import type { Topology } from '../../src/topology/topology.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

@@ -15,11 +15,11 @@
  */
 
 import type { Rebalancer } from '../../src/cluster/rebalance/rebalancer.js';
-import { applyChange } from '../../src/cluster/topology/change.js';
-import type { Topology } from '../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../src/cluster/topology/view.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_QUORUM, OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import { applyChange } from '../../src/topology/change.js';
+import type { Topology } from '../../src/topology/topology.js';
+import { ClusterView } from '../../src/topology/view.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

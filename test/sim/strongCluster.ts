@@ -6,19 +6,19 @@
  */
 
 import type { Message } from '../../src/cluster/consensus/raft/types.js';
-import { StrongKeyspace, type SubmitStrong } from '../../src/cluster/linearizable/keyspace.js';
-import { dropIdentityWithoutRaftFile } from '../../src/cluster/linearizable/openRaftStorage.js';
-import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/linearizable/raftGroups.js';
-import { volatileStorage } from '../../src/cluster/linearizable/storage.js';
-import { decodeRaftRequest } from '../../src/cluster/linearizable/transport.js';
-import { createBootstrap, initialTopology } from '../../src/cluster/topology/bootstrap.js';
-import { applyChange, type Change } from '../../src/cluster/topology/change.js';
-import { type Member, memberOf, type Topology } from '../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../src/cluster/topology/view.js';
+import { StrongKeyspace, type SubmitStrong } from '../../src/cluster/strong/keyspace.js';
+import { dropIdentityWithoutRaftFile } from '../../src/cluster/strong/openRaftStorage.js';
+import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/strong/raftGroups.js';
+import { volatileStorage } from '../../src/cluster/strong/storage.js';
+import { decodeRaftRequest } from '../../src/cluster/strong/transport.js';
 import type { ResponseCallback } from '../../src/pipeline/localClient.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { ID_AT, NAMESPACE_STRONG, REQUEST_HEADER_BYTES } from '../../src/protocol/wire.js';
+import { createBootstrap, initialTopology } from '../../src/topology/bootstrap.js';
+import { applyChange, type Change } from '../../src/topology/change.js';
+import { type Member, memberOf, type Topology } from '../../src/topology/topology.js';
+import { ClusterView } from '../../src/topology/view.js';
 import { SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';
 import { addressOf } from './memberNode.js';

@@ -1,6 +1,6 @@
 /** The quota of the strong keyspace, and its bounds on memory and on the main thread's work. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { StateMachine } from '../../src/cluster/linearizable/stateMachine.js';
+import { StateMachine } from '../../src/cluster/strong/stateMachine.js';
 import type { Request } from '../../src/protocol/request.js';
 import { getRequest, setRequest } from '../../src/protocol/requestBuilders.js';
 import { Script } from './strongCases.js';

@@ -1,5 +1,5 @@
 /** Topologies for scenarios that bypass consensus. */
-import { NO_DIGEST, type Strategy, type Topology } from '../../src/cluster/topology/topology.js';
+import { NO_DIGEST, type Strategy, type Topology } from '../../src/topology/topology.js';
 import { INSTANCE_ID } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';

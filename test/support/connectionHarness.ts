@@ -1,11 +1,12 @@
 /** A `Connection` on a scripted socket, with its timeouts driven by fake timers. */
-import { ClusterView } from '../../src/cluster/topology/view.js';
+
 import { PeerAuthenticator } from '../../src/cluster/transport/peerCredentials.js';
 import type { Limits } from '../../src/pipeline/limits.js';
 import { Connection } from '../../src/server/websocket/connection.js';
 import { Handshake } from '../../src/server/websocket/handshake.js';
 import type { Socket } from '../../src/server/websocket/socket.js';
 import { Timeouts, tickMs } from '../../src/server/websocket/timeouts.js';
+import { ClusterView } from '../../src/topology/view.js';
 import { frameOf, hello } from '../e2e/support/rawSocket.js';
 import { PipelineHarness } from './pipelineHarness.js';
 

@@ -1,8 +1,8 @@
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { type Reply, ReplyError } from '../../src/protocol/resp/reply.js';
-import { runCommand } from '../../src/services/datatypes/commandTable.js';
-import type { Item, Keyspace } from '../../src/services/datatypes/keyspace.js';
-import { TOO_LARGE } from '../../src/services/datatypes/packed.js';
+import { runCommand } from '../../src/redis/datatypes/commandTable.js';
+import type { Item, Keyspace } from '../../src/redis/datatypes/keyspace.js';
+import { TOO_LARGE } from '../../src/redis/datatypes/packed.js';
 import { seed } from './seed.js';
 
 export type Word = string | number | bigint | Uint8Array;

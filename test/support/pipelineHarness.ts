@@ -1,4 +1,3 @@
-import { ClusterView } from '../../src/cluster/topology/view.js';
 import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
@@ -10,6 +9,7 @@ import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import { Store } from '../../src/store/store.js';
+import { ClusterView } from '../../src/topology/view.js';
 import { type DecodedResponse, decodeResponses } from '../e2e/support/rawSocket.js';
 import { ManualTimers } from './manualTimers.js';
 

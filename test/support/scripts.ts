@@ -2,8 +2,8 @@ import { type Clock, systemClock } from '../../src/base/clock.js';
 import { seededRandom } from '../../src/base/random.js';
 import { error, ReplyError, type RespVersion } from '../../src/protocol/resp/reply.js';
 import { encodeReply } from '../../src/protocol/resp/replyWriter.js';
-import type { Keyspace } from '../../src/services/datatypes/keyspace.js';
-import { ScriptEngine } from '../../src/services/scripting/scriptEngine.js';
+import type { Keyspace } from '../../src/redis/datatypes/keyspace.js';
+import { ScriptEngine } from '../../src/redis/scripting/scriptEngine.js';
 import { MemoryKeyspace } from './memoryKeyspace.js';
 import { seed } from './seed.js';
 

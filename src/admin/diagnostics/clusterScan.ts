@@ -4,12 +4,13 @@
  * down or may lack keys is skipped. If one has to be skipped later, or the topology changes, keys
  * move to owners that have been scanned already, so the scan starts again and repeats keys.
  */
-import type { ClusterView } from '../../cluster/topology/view.js';
+
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { KeyScope, viewOf } from '../../security/roles.js';
+import type { ClusterView } from '../../topology/view.js';
 import { type AdminResponse, errorResponse, jsonResponse } from '../messages.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import { keysOfTypes, scanLocally } from './localScan.js';

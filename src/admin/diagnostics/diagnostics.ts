@@ -1,8 +1,9 @@
 /** Serves the diagnostic routes on the main thread, and this node's part of them to its peers. */
-import { membersOf } from '../../cluster/topology/topology.js';
+
 import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
 import type { ByNode } from '../../protocol/diagnostics.js';
 import { KeyScope } from '../../security/roles.js';
+import { membersOf } from '../../topology/topology.js';
 import { type AdminResponse, jsonResponse } from '../messages.js';
 import {
   ClusterScan,

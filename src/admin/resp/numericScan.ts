@@ -14,8 +14,8 @@
  */
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { ClusterScan } from '../diagnostics/clusterScan.js';
 import type { ScanRequest, ScanResult } from './messages.js';
 

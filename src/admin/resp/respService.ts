@@ -2,8 +2,6 @@
 import type { Clock } from '../../base/clock.js';
 import { type Member as GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
-import { membersOf } from '../../cluster/topology/topology.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -11,6 +9,8 @@ import { ReplyError } from '../../protocol/resp/reply.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
 import { FLAG_VERSION, OP_CLEAR } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
+import { membersOf } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { ClusterScan } from '../diagnostics/clusterScan.js';
 import { STANDALONE } from '../diagnostics/messages.js';
 import { type AdminResponse, jsonResponse } from '../messages.js';

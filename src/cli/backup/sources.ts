@@ -1,8 +1,8 @@
 /** Decides which nodes a cluster backup lists keys from, and whether enough of them succeeded. */
 import type { BackupSourceDocument } from '../../admin/backupSource.js';
 import { isLevelMet } from '../../cluster/replication/consistencyLevel.js';
-import { ownersOf, placementOf } from '../../cluster/topology/placement.js';
-import type { Layout, Member, Topology } from '../../cluster/topology/topology.js';
+import { ownersOf, placementOf } from '../../topology/placement.js';
+import type { Layout, Member, Topology } from '../../topology/topology.js';
 
 function layoutsOf({ previous, target }: Topology): Layout[] {
   return previous === undefined ? [target] : [previous, target];

@@ -1,8 +1,8 @@
 /** The `orlop cluster` subcommands that change the cluster, each through one admin API request. */
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
-import { MAX_WEIGHT } from '../../cluster/topology/topology.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
+import { MAX_WEIGHT } from '../../topology/topology.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';

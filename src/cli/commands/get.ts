@@ -8,7 +8,7 @@ import { collectionTypeOf } from '../../protocol/collections.js';
 import { WrongTypeError } from '../../protocol/errors.js';
 import { readText } from '../../protocol/text.js';
 import { formatOf, type TypedValue } from '../../protocol/typedValue.js';
-import { collectionPage } from '../../services/datatypes/collectionJson.js';
+import { collectionPage } from '../../redis/datatypes/collectionJson.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';

@@ -9,7 +9,7 @@ import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { PackedValue } from '../../protocol/value.js';
 import { OP_CALL } from '../../protocol/wire.js';
-import { TOO_LARGE } from '../../services/datatypes/packed.js';
+import { TOO_LARGE } from '../../redis/datatypes/packed.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 import type { SourceItem } from './redisSource.js';

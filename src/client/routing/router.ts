@@ -11,7 +11,6 @@
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { clientAddressOf, type Member, type Topology } from '../../cluster/topology/topology.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import {
   ClosedError,
@@ -22,6 +21,7 @@ import {
 import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
+import { clientAddressOf, type Member, type Topology } from '../../topology/topology.js';
 import { BatchCall } from '../batchCall.js';
 import type { Call } from '../call.js';
 import { type EventListener, safeListener } from '../events.js';

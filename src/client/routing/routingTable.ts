@@ -7,19 +7,19 @@
  * node instead of conflicting later.
  */
 import { slotOf } from '../../base/slot.js';
-import { partitionOf } from '../../cluster/topology/partition.js';
-import { ownersOf, type Placement, placementOf } from '../../cluster/topology/placement.js';
-import { hasPrimaries, inSyncOwners, ownersFor, type Role } from '../../cluster/topology/roles.js';
-import { wantedVoters } from '../../cluster/topology/shards.js';
+import type { Key } from '../../protocol/apiTypes.js';
+import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
+import { partitionOf } from '../../topology/partition.js';
+import { ownersOf, type Placement, placementOf } from '../../topology/placement.js';
+import { hasPrimaries, inSyncOwners, ownersFor, type Role } from '../../topology/roles.js';
+import { wantedVoters } from '../../topology/shards.js';
 import {
   type Layout,
   type Member,
   membersOf,
   type Partitioner,
   type Topology,
-} from '../../cluster/topology/topology.js';
-import type { Key } from '../../protocol/apiTypes.js';
-import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
+} from '../../topology/topology.js';
 
 /** The purpose of a call, which selects owners by replication strategy; `list` is a scan. */
 export type Intent = Role | 'list' | 'strong';

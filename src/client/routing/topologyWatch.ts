@@ -3,11 +3,11 @@
  * topology version, always with the request's id, until the connection closes.
  */
 import { FormatError } from '../../base/fields.js';
-import type { Topology } from '../../cluster/topology/topology.js';
-import { decodeTopology } from '../../cluster/topology/topologyCodec.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { FLAG_VERSION, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
+import type { Topology } from '../../topology/topology.js';
+import { decodeTopology } from '../../topology/topologyCodec.js';
 
 /** The request id of WATCH_TOPOLOGY on every connection. */
 export const WATCH_TOPOLOGY_ID = 0xffff_ffff;

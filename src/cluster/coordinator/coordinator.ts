@@ -34,8 +34,8 @@ import {
   OP_CLEAR,
   OP_SCAN,
 } from '../../protocol/wire.js';
+import { membersOf } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
-import { membersOf } from '../topology/topology.js';
 import { applyClockChecks } from './clockChecks.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';

@@ -11,6 +11,7 @@
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_ALL } from '../../protocol/wire.js';
+import { type Member, membersOf } from '../../topology/topology.js';
 import { QuorumTracker } from '../replication/consistencyLevel.js';
 import {
   decodeReplicaResponse,
@@ -20,7 +21,6 @@ import {
   quorumPeekRequest,
   type ReplicaResponse,
 } from '../replication/replicaRequests.js';
-import { type Member, membersOf } from '../topology/topology.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { TopologyRetry } from './topologyRetry.js';
 

@@ -23,9 +23,9 @@ import {
   REQUEST_OPCODE_AT,
   SIZE_AT,
 } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
 import { isFutureWrite } from '../replication/clockMonitor.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { ClusterView } from '../topology/view.js';
 
 export interface FastPathDeps {
   readonly view: ClusterView;

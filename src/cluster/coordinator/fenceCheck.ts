@@ -18,10 +18,10 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_FENCE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
+import type { Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import { decodeFence, type EpochFence } from '../replication/epochFence.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { Topology } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 
 export interface FenceCheckDeps {
   readonly view: ClusterView;

@@ -16,7 +16,7 @@ import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { OP_CLOCK } from '../../protocol/wire.js';
-import type { Member } from '../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import type { KeyRequest } from './keyRequest.js';
 import { syncKey } from './keySync.js';

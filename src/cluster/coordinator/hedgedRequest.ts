@@ -6,7 +6,7 @@
 import type { Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import type { Member } from '../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 
 export interface FailoverOptions {
   readonly targets: readonly Member[];

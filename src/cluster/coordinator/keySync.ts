@@ -8,9 +8,9 @@ import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FLAG_NO_VALUE } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import { isMerged, mergeRequest, type ReplicaResponse } from '../replication/replicaRequests.js';
-import type { Member } from '../topology/topology.js';
 import type { KeyRequest } from './keyRequest.js';
 import { type ReplicaAccess, readFromOwners } from './quorumRead.js';
 

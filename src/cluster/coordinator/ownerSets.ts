@@ -3,8 +3,8 @@
  * frame, and chooses just enough of those peers for a consistency level.
  */
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import type { Member, Topology } from '../../topology/topology.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
-import type { Member, Topology } from '../topology/topology.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 import { countedOwners } from './routing.js';
 

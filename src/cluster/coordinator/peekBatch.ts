@@ -20,7 +20,7 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { REQUEST_FLAGS_AT, SIZE_AT } from '../../protocol/wire.js';
-import type { Member } from '../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import type { KeyRequest } from './keyRequest.js';
 import type { OwnerSet, OwnerSets } from './ownerSets.js';
 import { appendPeek, PEEK_FLAGS, type PeekHeader } from './peekFrame.js';

@@ -33,6 +33,8 @@ import {
   TYPE_MASK,
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
+import { type Member, membersOf } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import { type OwnerGroups, QuorumTracker } from '../replication/consistencyLevel.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
@@ -43,8 +45,6 @@ import {
 } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { hasOtherSiblings, joinReplicas } from '../replication/siblingReplicas.js';
-import { type Member, membersOf } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { countedOwners } from './routing.js';
 import { TopologyRetry } from './topologyRetry.js';

@@ -30,6 +30,8 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { runKeyOf, SessionToken, type Watermark } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_WATERMARK, OP_SESSION, RESPONSE_HAS_VALUE } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import {
   decodeWatermarkRequest,
@@ -38,8 +40,6 @@ import {
   watermarkRequest,
   watermarkResponse,
 } from '../replication/watermarkCheck.js';
-import type { Member } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { ProgressPoller } from './progressPoller.js';
 

@@ -13,10 +13,10 @@
 
 import type { Session } from '../../pipeline/session.js';
 import { isRead, isReadModifyWrite, isRoutedWrite } from '../../protocol/commands.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { OwnerGroups } from '../replication/consistencyLevel.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { Member } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 
 export interface RoutedRequest {
   readonly session: Session;

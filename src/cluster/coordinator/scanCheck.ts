@@ -7,9 +7,9 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_SCAN } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
 import { missingWritesReason } from '../replication/completeness.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { ClusterView } from '../topology/view.js';
 
 export interface ScanCheckDeps {
   readonly view: ClusterView;

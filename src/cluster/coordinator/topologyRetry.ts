@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
-import type { ClusterView, Unsubscribe } from '../topology/view.js';
+import type { ClusterView, Unsubscribe } from '../../topology/view.js';
 
 export interface TopologyRetryDeps {
   readonly view: ClusterView;

@@ -17,8 +17,8 @@ import {
   RESPONSE_HAS_VALUE,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
-import { encodeTopology } from '../topology/topologyCodec.js';
-import type { ClusterView } from '../topology/view.js';
+import { encodeTopology } from '../../topology/topologyCodec.js';
+import type { ClusterView } from '../../topology/view.js';
 
 export class TopologyService implements Service {
   readonly opcodes = [OP_TOPOLOGY, OP_WATCH_TOPOLOGY];

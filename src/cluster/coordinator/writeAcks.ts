@@ -29,9 +29,9 @@ import { u32At } from '../../protocol/bytes.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { ClusterView } from '../topology/view.js';
 import { ProgressPoller } from './progressPoller.js';
 
 /** The condition that a write's response waits for. */

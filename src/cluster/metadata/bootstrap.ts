@@ -12,17 +12,17 @@
 
 import { isIp } from '../../base/hosts.js';
 import { clusterSettings } from '../../config/clusterSettings.js';
-import { normalizeAddress, splitAddress } from '../discovery/discovery.js';
-import type { Gossip } from '../membership/gossip.js';
-import { endpointOfMember, type Seed } from '../membership/member.js';
 import {
   type Bootstrap,
   type BootstrapSettings,
   createBootstrap,
   type DynamicBootstrap,
   withDynamicSettings,
-} from '../topology/bootstrap.js';
-import type { Topology } from '../topology/topology.js';
+} from '../../topology/bootstrap.js';
+import type { Topology } from '../../topology/topology.js';
+import { normalizeAddress, splitAddress } from '../discovery/discovery.js';
+import type { Gossip } from '../membership/gossip.js';
+import { endpointOfMember, type Seed } from '../membership/member.js';
 
 const BOOTSTRAP_SETTINGS = ['strategy', 'partitioner', 'replicas', 'strong-shards'] as const;
 

@@ -14,11 +14,12 @@
  *
  * Time is counted in ticks, so that a paused process does not take its pause for silence.
  */
+
+import type { Bootstrap } from '../../topology/bootstrap.js';
+import { digestOf } from '../../topology/murmur.js';
 import { REFRESH_INTERVAL_MS } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent, type Member } from '../membership/member.js';
-import type { Bootstrap } from '../topology/bootstrap.js';
-import { digestOf } from '../topology/murmur.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
 import { type BootstrapStatus, decodeStatus, describeSettings } from './bootstrapStatus.js';
 

@@ -4,7 +4,7 @@
  *   boot id u64 | has a cluster u8 | view u64 | settings: u32 length, UTF-8
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
-import { type Bootstrap, isListedSeed } from '../topology/bootstrap.js';
+import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 
 /** A node's state, as reported to the nodes that may bootstrap a cluster. */
 export interface BootstrapStatus {

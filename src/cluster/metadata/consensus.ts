@@ -23,6 +23,10 @@
  * own cluster. As the only acceptor it thereby freezes that topology and can safely discard it.
  */
 import { FormatError } from '../../base/fields.js';
+import { INITIAL_VERSION, initialTopology, isListedSeed } from '../../topology/bootstrap.js';
+import { applyChange, type Change, ChangeError } from '../../topology/change.js';
+import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
+import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
 import { higherBallot } from '../consensus/paxos/ballot.js';
 import {
   handleRequest,
@@ -31,10 +35,6 @@ import {
   type ProposerRules,
   startRound,
 } from '../consensus/paxos/paxos.js';
-import { INITIAL_VERSION, initialTopology, isListedSeed } from '../topology/bootstrap.js';
-import { applyChange, type Change, ChangeError } from '../topology/change.js';
-import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
-import { decodeTopology, encodeTopology } from '../topology/topologyCodec.js';
 import {
   type Attempt,
   bootstrapVoters,

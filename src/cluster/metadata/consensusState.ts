@@ -4,12 +4,12 @@
  */
 
 import { tryDecode } from '../../base/fields.js';
+import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
+import type { Change } from '../../topology/change.js';
+import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
+import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js';
 import type { Ballot } from '../consensus/paxos/ballot.js';
 import type { Round } from '../consensus/paxos/paxos.js';
-import { type Bootstrap, isListedSeed } from '../topology/bootstrap.js';
-import type { Change } from '../topology/change.js';
-import { type Member, memberOf, NO_DIGEST, type Topology } from '../topology/topology.js';
-import { decodeTopology, topologyDigest } from '../topology/topologyCodec.js';
 import {
   type EncodedTopology,
   type HardState,

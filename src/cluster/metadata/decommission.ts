@@ -8,9 +8,9 @@
  * leave first or cannot take over its data.
  */
 import type { Timer, Timers } from '../../base/timers.js';
-import { type Change, validateChange } from '../topology/change.js';
-import { type Layout, memberOf, type Topology } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
+import { type Change, validateChange } from '../../topology/change.js';
+import { type Layout, memberOf, type Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { Controller } from './controller.js';
 import type { MetadataService } from './metadataService.js';
 

@@ -6,8 +6,8 @@
  * forced topology therefore skips many versions. It then conflicts with none of theirs, and
  * supersedes them all: a lost member that returns adopts it and joins like a new node.
  */
-import { ChangeError, forceRemoval } from '../topology/change.js';
-import type { Topology } from '../topology/topology.js';
+import { ChangeError, forceRemoval } from '../../topology/change.js';
+import type { Topology } from '../../topology/topology.js';
 
 /** Far more than the changes that the lost members could make before they meet a survivor. */
 const VERSION_GAP = 10_000;

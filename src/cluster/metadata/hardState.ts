@@ -15,10 +15,14 @@
  * node appends its join targets: a u8 count, then each with a u32 length.
  */
 import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
+import { NO_DIGEST, type Topology } from '../../topology/topology.js';
+import {
+  decodeTopology,
+  encodeTopology,
+  MAX_TOPOLOGY_BYTES,
+} from '../../topology/topologyCodec.js';
 import { readBallot, writeBallot } from '../consensus/paxos/ballot.js';
 import type { Acceptor } from '../consensus/paxos/paxos.js';
-import { NO_DIGEST, type Topology } from '../topology/topology.js';
-import { decodeTopology, encodeTopology, MAX_TOPOLOGY_BYTES } from '../topology/topologyCodec.js';
 
 /** The value that Paxos decides: an encoded topology. */
 export type EncodedTopology = Uint8Array;

@@ -7,8 +7,8 @@
 
 import { endpointOf, parseHostPort } from '../../base/hosts.js';
 import { isMemberId } from '../../base/memberId.js';
+import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
-import type { ClusterView } from '../topology/view.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
 import type { MetadataService } from './metadataService.js';

@@ -12,16 +12,16 @@
  */
 import { FieldReader, FieldWriter, FormatError, isHex64 } from '../../base/fields.js';
 import { isMemberId } from '../../base/memberId.js';
-import { readBallot, writeBallot } from '../consensus/paxos/ballot.js';
-import type { Request, Response } from '../consensus/paxos/paxos.js';
-import type { Member, Topology } from '../topology/topology.js';
+import type { Member, Topology } from '../../topology/topology.js';
 import {
   decodeTopology,
   encodeTopology,
   MAX_TOPOLOGY_BYTES,
   readMember,
   writeMember,
-} from '../topology/topologyCodec.js';
+} from '../../topology/topologyCodec.js';
+import { readBallot, writeBallot } from '../consensus/paxos/ballot.js';
+import type { Request, Response } from '../consensus/paxos/paxos.js';
 import type { EncodedTopology, PaxosInstanceId } from './hardState.js';
 
 export type Message =

@@ -8,10 +8,10 @@
 import { tryDecode } from '../../base/fields.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import type { Bootstrap } from '../topology/bootstrap.js';
-import type { Change } from '../topology/change.js';
-import type { Member, Topology } from '../topology/topology.js';
-import { topologyDigest } from '../topology/topologyCodec.js';
+import type { Bootstrap } from '../../topology/bootstrap.js';
+import type { Change } from '../../topology/change.js';
+import type { Member, Topology } from '../../topology/topology.js';
+import { topologyDigest } from '../../topology/topologyCodec.js';
 import { consensusStep } from './consensus.js';
 import {
   type ConsensusState,

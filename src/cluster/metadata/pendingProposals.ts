@@ -3,9 +3,9 @@
  * topology includes it, when it becomes invalid, or on a timeout.
  */
 import type { Timers } from '../../base/timers.js';
-import { applyChange, type Change, ChangeError } from '../topology/change.js';
-import type { Topology } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
+import { applyChange, type Change, ChangeError } from '../../topology/change.js';
+import type { Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 
 export type ProposalOutcome =
   | { readonly kind: 'committed'; readonly topology: Topology }

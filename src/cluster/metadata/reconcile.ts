@@ -10,9 +10,9 @@
  * members share its partitions. Under strategies with primaries, a member that is down is also
  * demoted immediately. `resignation.ts` and `successors.ts` remove some stopped members earlier.
  */
-import type { Change } from '../topology/change.js';
-import { hasPrimaries } from '../topology/roles.js';
-import { isDraining, type Member, membersOf, type Topology } from '../topology/topology.js';
+import type { Change } from '../../topology/change.js';
+import { hasPrimaries } from '../../topology/roles.js';
+import { isDraining, type Member, membersOf, type Topology } from '../../topology/topology.js';
 
 /** A member's state according to gossip. */
 export interface Liveness {

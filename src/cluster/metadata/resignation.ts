@@ -5,11 +5,11 @@
  * still votes.
  */
 import type { Timers } from '../../base/timers.js';
+import { validateChange } from '../../topology/change.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { Gossip } from '../membership/gossip.js';
 import type { Seed } from '../membership/member.js';
-import { validateChange } from '../topology/change.js';
-import type { Member } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 import type { Controller } from './controller.js';
 
 const POLL_MS = 50;

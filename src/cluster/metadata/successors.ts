@@ -13,8 +13,8 @@
  * Every member applies this rule, not only the controller: gossip does not tell a new node about
  * members that left before it came.
  */
-import type { Change } from '../topology/change.js';
-import type { Layout, Member, Topology } from '../topology/topology.js';
+import type { Change } from '../../topology/change.js';
+import type { Layout, Member, Topology } from '../../topology/topology.js';
 import type { LivenessMap } from './reconcile.js';
 
 const ownersOf = ({ members }: Layout): Member[] => members.filter(({ weight }) => weight > 0);

@@ -28,6 +28,8 @@ import {
 } from '../../pipeline/scan.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_VERSION, OP_DELETE } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import { type Batch, frameFor, type SendBatch } from '../repair/batches.js';
 import { mapConcurrently } from '../repair/streaming.js';
 import { compareVersions } from '../repair/versionComparison.js';
@@ -37,8 +39,6 @@ import {
   mergeRequest,
   peekRequest,
 } from '../replication/replicaRequests.js';
-import type { Member } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 
 export interface CleanupDeps {
   readonly view: ClusterView;

@@ -21,11 +21,11 @@
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import type { Timers } from '../../base/timers.js';
+import { ownershipKey } from '../../topology/change.js';
+import { inSyncOwners } from '../../topology/roles.js';
+import { type Member, memberOf, type Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
-import { ownershipKey } from '../topology/change.js';
-import { inSyncOwners } from '../topology/roles.js';
-import { type Member, memberOf, type Topology } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 import type { Rpc } from '../transport/rpc.js';
 
 export interface FailoverDeps {

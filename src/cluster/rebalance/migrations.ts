@@ -6,9 +6,14 @@
  * migration spans a split.
  */
 import { SLOTS } from '../../base/slot.js';
-import { rangeOf } from '../topology/partition.js';
-import { ownedBy, ownersOf, type Placement, placementOf } from '../topology/placement.js';
-import { compareKeys, type Layout, type Member, type Partitioner } from '../topology/topology.js';
+import { rangeOf } from '../../topology/partition.js';
+import { ownedBy, ownersOf, type Placement, placementOf } from '../../topology/placement.js';
+import {
+  compareKeys,
+  type Layout,
+  type Member,
+  type Partitioner,
+} from '../../topology/topology.js';
 
 /** A hash slot, or the key range [`from`, `to`). */
 export type Partition =

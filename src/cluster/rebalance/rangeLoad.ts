@@ -5,8 +5,8 @@
  * any owner reports.
  */
 
-import { rangeOf } from '../topology/partition.js';
-import type { KeyRange } from '../topology/topology.js';
+import { rangeOf } from '../../topology/partition.js';
+import type { KeyRange } from '../../topology/topology.js';
 import { findSplitPoint, type WeightedKey } from './splitPoint.js';
 import type { RangeReport } from './splitPolicy.js';
 

@@ -6,11 +6,11 @@
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { Timer, Timers } from '../../base/timers.js';
+import type { Change } from '../../topology/change.js';
+import { compareKeys, type Topology } from '../../topology/topology.js';
+import { encodeTopology } from '../../topology/topologyCodec.js';
+import type { ClusterView } from '../../topology/view.js';
 import { PendingProposals } from '../metadata/pendingProposals.js';
-import type { Change } from '../topology/change.js';
-import { compareKeys, type Topology } from '../topology/topology.js';
-import { encodeTopology } from '../topology/topologyCodec.js';
-import type { ClusterView } from '../topology/view.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
 import { encodeLoads, mergeLoads, type NodeLoads, parseLoads } from './rangeLoad.js';
 import { chooseSplit, type RangeReport, type Split, type SplitLimits } from './splitPolicy.js';

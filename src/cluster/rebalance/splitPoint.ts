@@ -1,5 +1,5 @@
 /** Chooses the split point of a range: the weighted median of a sample of its keys. */
-import { compareKeys, MAX_SPLIT_BYTES } from '../topology/topology.js';
+import { compareKeys, MAX_SPLIT_BYTES } from '../../topology/topology.js';
 
 /** A sampled key and the bytes or requests that it represents. */
 export interface WeightedKey {

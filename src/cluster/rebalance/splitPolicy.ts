@@ -4,7 +4,7 @@
  * requests, so that another node can take one half. Only one split is chosen at a time, because the
  * halves must be measured again.
  */
-import { compareKeys, MAX_RANGES, MAX_SPLIT_BYTES } from '../topology/topology.js';
+import { compareKeys, MAX_RANGES, MAX_SPLIT_BYTES } from '../../topology/topology.js';
 
 /** The cluster-wide estimate for one range. */
 export interface RangeReport {

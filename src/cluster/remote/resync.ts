@@ -12,13 +12,13 @@ import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
+import type { Member, Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { RateLimiter } from '../rebalance/rateLimiter.js';
 import type { SendBatch } from '../repair/batches.js';
 import { streamFrom } from '../repair/streaming.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { Member, Topology } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { LastContact } from './lastContact.js';
 

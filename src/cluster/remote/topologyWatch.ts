@@ -11,8 +11,8 @@ import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_VERSION, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
-import type { Topology } from '../topology/topology.js';
-import { decodeTopology } from '../topology/topologyCodec.js';
+import type { Topology } from '../../topology/topology.js';
+import { decodeTopology } from '../../topology/topologyCodec.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
 import type { Link, LinkFactory } from '../transport/peerLink.js';
 

@@ -1,7 +1,7 @@
 /** Finds out whether this node has applied every write that a peer has acknowledged so far. */
 import type { Clock } from '../../base/clock.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
-import type { ClusterView } from '../topology/view.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 import {

@@ -33,7 +33,7 @@ import {
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
-import type { Member } from '../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { versionIn } from './replicaRequests.js';
 import type { ReplicationProgress } from './replicationProgress.js';

@@ -2,8 +2,8 @@
  * Whether a node's keys can stand for its share of the cluster's data. Whatever lists or copies all
  * of them must ask, because it cannot tell a missing key from one that does not exist.
  */
-import { type Layout, memberOf } from '../topology/topology.js';
-import type { ClusterView } from '../topology/view.js';
+import { type Layout, memberOf } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { ReplicaState } from './replicaState.js';
 
 export const NO_MAJORITY_REASON = 'this node cannot reach a majority of the members';

@@ -15,7 +15,7 @@
 import type { Clock } from '../../base/clock.js';
 import { SLOTS, slotOf } from '../../base/slot.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import type { ClusterView } from '../topology/view.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 import type { Sender } from './sender.js';
 

@@ -8,7 +8,7 @@
  * - A node taking over a role asks whether writes are still on their way to it.
  */
 
-import type { ClusterView } from '../topology/view.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { ClockMonitor } from './clockMonitor.js';
 import { encodeFence } from './epochFence.js';
 import type { HintBuffer } from './hints/hintBuffer.js';

@@ -15,7 +15,7 @@ import { responseMessage } from '../../protocol/response.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ID_AT, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
-import type { Member } from '../topology/topology.js';
+import type { Member } from '../../topology/topology.js';
 import type { PeerCredentials } from './peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from './peerLink.js';
 import { PendingBatch, type RequestBatch } from './pendingBatch.js';

@@ -2,7 +2,7 @@
 import type { Random } from '../../base/random.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
-import type { Item, Keyspace } from '../../services/datatypes/keyspace.js';
+import type { Item, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
 
 /**

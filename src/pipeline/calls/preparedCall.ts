@@ -1,19 +1,15 @@
 /** A decoded and validated CALL request, and what its attempts have learned so far. */
 import { slotOf } from '../../base/slot.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { type DecodedCall, decodeCall } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_ONE } from '../../protocol/wire.js';
+import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { callCommandOf, findCallCommand } from '../../redis/scripting/evalCommands.js';
 import { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import {
-  hasValidArity,
-  type KeyspaceCommand,
-  keysOf,
-} from '../../services/datatypes/redisCommand.js';
-import { callCommandOf, findCallCommand } from '../../services/scripting/evalCommands.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { StoredItem } from './storeAccess.js';
 
 export type CallView = Pick<

@@ -2,7 +2,7 @@
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { badRequest, StatusError, statusError } from '../rpc/rpcServer.js';
+import { badRequest, StatusError, statusError } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {

@@ -2,7 +2,7 @@
 import type { ClusterRequest } from '../../admin/messages.js';
 import { readProblem } from '../../protocol/problem.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
-import { badRequest, StatusError } from '../rpc/rpcServer.js';
+import { badRequest, StatusError } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { RefusedChange } from './grpcStatus.js';
 import { type Long, toNumber } from './schema.js';

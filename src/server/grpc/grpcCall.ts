@@ -9,7 +9,12 @@ import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { type RpcConnection, type RpcHost, StatusError, statusError } from '../rpc/rpcServer.js';
+import {
+  type RpcConnection,
+  type RpcHost,
+  StatusError,
+  statusError,
+} from '../ports/protocolServer.js';
 import { grpcStatusOf, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
 

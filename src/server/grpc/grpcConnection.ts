@@ -6,7 +6,7 @@ import type { ServerHttp2Session } from 'node:http2';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { Session } from '../../pipeline/session.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
-import type { RpcConnection, RpcHost } from '../rpc/rpcServer.js';
+import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import type { CallOwner } from './grpcCall.js';
 
 export class GrpcConnection extends Session implements CallOwner {

@@ -26,7 +26,7 @@ import {
   type RpcServer,
   type RpcServerFactory,
   statusError,
-} from '../rpc/rpcServer.js';
+} from '../ports/protocolServer.js';
 import { addCacheService } from './cacheService.js';
 import { addClusterService } from './clusterService.js';
 import { FlowControl } from './flowControl.js';

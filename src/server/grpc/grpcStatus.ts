@@ -2,7 +2,7 @@
 import { status as Code, Metadata, type StatusObject } from '@grpc/grpc-js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { StatusError } from '../ports/protocolServer.js';
 
 /** The cluster rejected a change. Only the admin API has this status. */
 export class RefusedChange extends StatusError {

@@ -4,7 +4,7 @@
  *   compressed u8 | length u32, big-endian | message
  */
 import { STATUS } from '../../protocol/status.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { StatusError } from '../ports/protocolServer.js';
 
 const HEADER_BYTES = 5;
 /** An estimate of the objects that hold a received chunk or a message, however short it is. */

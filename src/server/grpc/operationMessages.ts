@@ -3,7 +3,7 @@ import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { badRequest } from '../rpc/rpcServer.js';
+import { badRequest } from '../ports/protocolServer.js';
 import { type Long, toLong, toNumber, toSigned, toUnsigned } from './schema.js';
 
 export type Kind = Operation['kind'];

@@ -2,7 +2,7 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { STATUS } from '../../protocol/status.js';
 import type { OperationResult } from '../operations/operations.js';
-import { type StatusError, statusError } from '../rpc/rpcServer.js';
+import { type StatusError, statusError } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {

@@ -9,7 +9,7 @@ import type {
 } from '@grpc/grpc-js';
 import type protobuf from 'protobufjs';
 import { STATUS } from '../../protocol/status.js';
-import { StatusError, statusError } from '../rpc/rpcServer.js';
+import { StatusError, statusError } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import { decode, encode } from './schema.js';

@@ -18,7 +18,7 @@ import {
   OP_TXN,
 } from '../../protocol/wire.js';
 import { requestOf, resultOf } from '../operations/operations.js';
-import { badRequest, statusError } from '../rpc/rpcServer.js';
+import { badRequest, statusError } from '../ports/protocolServer.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
 import {

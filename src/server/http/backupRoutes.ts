@@ -10,7 +10,6 @@ import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { LogLink } from '../../pipeline/executor.js';
@@ -18,12 +17,14 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import type { Principal } from '../../security/principal.js';
-import { Backup, type BackupContents } from './backup.js';
-import type { HttpExchange, Reply, ReplyStream } from './exchange.js';
+import type { ClusterView } from '../../topology/view.js';
+import { Backup, type BackupContents } from '../backup/backup.js';
+import { Restore } from '../backup/restore.js';
+import { RestoreBuffers } from '../backup/restoreBuffers.js';
+import type { ReplyStream } from '../backup/streams.js';
+import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
+import type { HttpExchange, Reply } from './exchange.js';
 import { jsonReply, statusReply } from './replies.js';
-import { Restore } from './restore.js';
-import { RestoreBuffers } from './restoreBuffers.js';
-import { findUnavailableShards, type ShardSelection } from './strongShards.js';
 
 const QUERIES = { backup: ['plain', 'keys', 'strong', 'incomplete'], restore: ['merge'] };
 

@@ -3,7 +3,7 @@ import { collectionTypeOf } from '../../protocol/collections.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { collectionPage } from '../../services/datatypes/collectionJson.js';
+import { collectionPage } from '../../redis/datatypes/collectionJson.js';
 import { etagOf } from './etags.js';
 import type { Reply } from './exchange.js';
 import type { Rejection } from './preconditions.js';

@@ -5,12 +5,12 @@ import {
   STANDALONE,
 } from '../../admin/diagnostics/messages.js';
 import { VERSION } from '../../base/version.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import type { WhoAmI } from '../../protocol/diagnostics.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
 import { jsonReply, statusReply } from './replies.js';
 

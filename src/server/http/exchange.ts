@@ -1,4 +1,5 @@
 import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
+import type { FlowControl, ReplyStream } from '../backup/streams.js';
 
 /** The request headers that the server uses. An absent header is the empty string. */
 export interface RequestHeaders {
@@ -24,26 +25,6 @@ export interface Reply {
   readonly headers: readonly (readonly [name: string, value: string])[];
   /** Copied before `respond` returns, so it may be a view on shared memory. */
   readonly body: string | Uint8Array;
-}
-
-/** The body of a streamed reply. */
-export interface ReplyStream {
-  /**
-   * Sends a chunk; `bytes` may be reused after the call. Returns false under backpressure, in which
-   * case `onDrain` is called when the client can take more.
-   */
-  write(bytes: Uint8Array): boolean;
-  /** Gives a client that is not reading another ten seconds. */
-  extendTimeout(): void;
-  end(): void;
-  /** Closes the connection, so that the client can tell the body is incomplete. */
-  abort(): void;
-}
-
-export interface FlowControl {
-  /** Stops reading. Chunks already received may still be delivered. */
-  pause(): void;
-  resume(): void;
 }
 
 /** The thread that serves an exchange. */

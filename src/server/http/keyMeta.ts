@@ -2,7 +2,6 @@
 
 import { STANDALONE } from '../../admin/diagnostics/messages.js';
 import { slotOf } from '../../base/slot.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { KeyMeta } from '../../protocol/diagnostics.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -10,6 +9,7 @@ import { STATUS } from '../../protocol/status.js';
 import { decodeTaggedEntry } from '../../protocol/taggedEntry.js';
 import { typedValueOf } from '../../protocol/typedValue.js';
 import { TYPE_SIBLINGS, TYPE_TAGGED } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
 import { codeReply, jsonReply } from './replies.js';
 

@@ -10,7 +10,6 @@
 import { parseDuration } from '../../base/durations.js';
 import { messageOf } from '../../base/errors.js';
 import type { Timers } from '../../base/timers.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
@@ -43,6 +42,7 @@ import {
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
+import type { ClusterView } from '../../topology/view.js';
 import { readAuthorizedBody } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';

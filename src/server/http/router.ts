@@ -18,7 +18,6 @@ import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
 import { NO_MAJORITY_REASON } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import { FAILED } from '../../persistence/wal/walState.js';
 import {
   COUNTER,
@@ -33,10 +32,11 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
+import type { ScriptRequest } from '../../redis/scripting/scriptCache.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
-import type { ScriptRequest } from '../../services/scripting/scriptCache.js';
+import type { ClusterView } from '../../topology/view.js';
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes } from './backupRoutes.js';
 import { ClusterRoutes } from './clusterRoutes.js';

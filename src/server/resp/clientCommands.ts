@@ -9,8 +9,8 @@ import {
   verbatim,
 } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
-import { argument, keyword, parseInteger } from '../../services/datatypes/arguments.js';
-import type { Arguments } from '../../services/datatypes/redisCommand.js';
+import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
+import type { Arguments } from '../../redis/datatypes/redisCommand.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 
 const CLIENT_TYPES = ['NORMAL', 'PUBSUB', 'MASTER', 'REPLICA', 'SLAVE'];

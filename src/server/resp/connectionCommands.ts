@@ -10,10 +10,10 @@ import {
   status,
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
-import { argument, keyword, parseInteger } from '../../services/datatypes/arguments.js';
-import { checkDatabase } from '../../services/datatypes/keys.js';
-import { type Arguments, arityError } from '../../services/datatypes/redisCommand.js';
-import { statusError } from '../rpc/rpcServer.js';
+import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
+import { checkDatabase } from '../../redis/datatypes/keys.js';
+import { type Arguments, arityError } from '../../redis/datatypes/redisCommand.js';
+import { statusError } from '../ports/protocolServer.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { userNameOf } from './errorReplies.js';

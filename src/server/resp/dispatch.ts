@@ -1,21 +1,21 @@
 /** Starts a command that has no native form. The checks come in Redis' order. */
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
-import { STATUS_BY_RULE } from '../../security/accessControl.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import {
   commandNameOf,
   KEYSPACE_COMMANDS,
   QUOTED_BYTES,
   unknownCommandError,
-} from '../../services/datatypes/commandTable.js';
+} from '../../redis/datatypes/commandTable.js';
 import {
   type Arguments,
   arityError,
   hasValidArity,
   type KeyspaceCommand,
   keysOf,
-} from '../../services/datatypes/redisCommand.js';
+} from '../../redis/datatypes/redisCommand.js';
+import { STATUS_BY_RULE } from '../../security/accessControl.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
 import { errorReplyOf, NO_AUTH, noPermissionError, statusErrorText } from './errorReplies.js';
 import { startKeyedCommand } from './keyedCommands.js';

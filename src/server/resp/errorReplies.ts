@@ -2,10 +2,10 @@
 import { messageOf } from '../../base/errors.js';
 import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import { NOT_AN_INTEGER } from '../../redis/datatypes/arguments.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import { NOT_AN_INTEGER } from '../../services/datatypes/arguments.js';
-import { StatusError } from '../rpc/rpcServer.js';
+import { StatusError } from '../ports/protocolServer.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";

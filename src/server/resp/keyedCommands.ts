@@ -5,7 +5,7 @@ import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, MAX_KEY_BYTES, OP_DELETE, OP_GET } from '../../protocol/wire.js';
-import { type Arguments, type KeySpec, keysOf } from '../../services/datatypes/redisCommand.js';
+import { type Arguments, type KeySpec, keysOf } from '../../redis/datatypes/redisCommand.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT, statusErrorText } from './errorReplies.js';
 

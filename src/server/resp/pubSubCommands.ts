@@ -4,8 +4,8 @@ import { push, type Reply, ReplyError, status } from '../../protocol/resp/reply.
 import { encodeReply } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
+import type { Arguments } from '../../redis/datatypes/redisCommand.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import type { Arguments } from '../../services/datatypes/redisCommand.js';
 import {
   type Kind,
   MAX_NAME_BYTES,

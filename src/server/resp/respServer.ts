@@ -1,7 +1,7 @@
 /** One thread's server of the Redis protocol. */
 import type { Timer } from '../../base/timers.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
-import type { RpcHost, RpcServer } from '../rpc/rpcServer.js';
+import type { RpcHost, RpcServer } from '../ports/protocolServer.js';
 import type { ServerThread } from '../serverThread.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { NativeRequest } from './nativeCommands.js';

@@ -3,12 +3,12 @@
  * node that runs the script need not know it.
  */
 import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
-import { argument, keyword } from '../../services/datatypes/arguments.js';
-import { CallAborted } from '../../services/datatypes/keyspace.js';
-import type { Arguments, KeyspaceCommand } from '../../services/datatypes/redisCommand.js';
-import { EVAL, EVAL_RO, loadScriptEngine } from '../../services/scripting/evalCommands.js';
-import { type ScriptRequest, ThreadScripts } from '../../services/scripting/scriptCache.js';
-import { sha1Of } from '../../services/scripting/scriptSource.js';
+import { argument, keyword } from '../../redis/datatypes/arguments.js';
+import { CallAborted } from '../../redis/datatypes/keyspace.js';
+import type { Arguments, KeyspaceCommand } from '../../redis/datatypes/redisCommand.js';
+import { EVAL, EVAL_RO, loadScriptEngine } from '../../redis/scripting/evalCommands.js';
+import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptCache.js';
+import { sha1Of } from '../../redis/scripting/scriptSource.js';
 import type { RespClient, RespHost, RewrittenCommand, ServerCommand } from './serverCommand.js';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';

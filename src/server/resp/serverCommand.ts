@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import type { Request } from '../../protocol/request.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redisCommand.js';
 import type { Principal } from '../../security/principal.js';
-import type { Arguments, CommandInfo, KeySpec } from '../../services/datatypes/redisCommand.js';
 import type { ServerThread } from '../serverThread.js';
 
 /**

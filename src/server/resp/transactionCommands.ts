@@ -15,8 +15,8 @@ import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
-import { type Arguments, keysOf } from '../../services/datatypes/redisCommand.js';
-import { statusError } from '../rpc/rpcServer.js';
+import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { statusError } from '../ports/protocolServer.js';
 import {
   type ConnectionCommand,
   type ConnectionState,

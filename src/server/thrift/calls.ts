@@ -9,7 +9,7 @@ import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation } from '../operations/operations.js';
-import { badRequest, type ScanPageRequest, StatusError } from '../rpc/rpcServer.js';
+import { badRequest, type ScanPageRequest, StatusError } from '../ports/protocolServer.js';
 import type { MessageReader } from './messageReader.js';
 
 type Kind = Operation['kind'];

@@ -4,7 +4,7 @@
  * does not read reaches the limit of calls in flight, and then its socket is no longer read.
  */
 import type { Socket } from 'node:net';
-import type { RpcConnection, RpcHost } from '../rpc/rpcServer.js';
+import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import { CallHandler, MAX_UNAUTHENTICATED_FRAME_BYTES } from './callHandler.js';
 import { FrameSplitter } from './frameSplitter.js';
 import { MessageReader } from './messageReader.js';

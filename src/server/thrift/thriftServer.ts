@@ -3,7 +3,12 @@
  * opens its own port, speaks one protocol, and has no backpressure or timeouts.
  */
 import type { Timer } from '../../base/timers.js';
-import type { RpcConnection, RpcHost, RpcServer, RpcServerFactory } from '../rpc/rpcServer.js';
+import type {
+  RpcConnection,
+  RpcHost,
+  RpcServer,
+  RpcServerFactory,
+} from '../ports/protocolServer.js';
 import { CHECKS_PER_TIMEOUT, ThriftConnection } from './thriftConnection.js';
 
 class ThriftServer implements RpcServer {

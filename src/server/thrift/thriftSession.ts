@@ -1,7 +1,7 @@
 /** The session of a Thrift connection, which adds the connection's buffers and backpressure. */
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
-import type { RpcConnection, RpcHost } from '../rpc/rpcServer.js';
+import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 
 export interface SessionOwner {
   /** Bytes of calls and replies that it holds. */

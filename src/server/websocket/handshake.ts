@@ -5,7 +5,6 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { VERSION } from '../../base/version.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import type { PeerAuthenticator } from '../../cluster/transport/peerCredentials.js';
 import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
 import { commandOf } from '../../protocol/commands.js';
@@ -37,6 +36,7 @@ import {
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { type Caller, ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, PEER, type Principal } from '../../security/principal.js';
+import type { ClusterView } from '../../topology/view.js';
 
 /** An admitted client, or the address of a node or of a client without access control. */
 export type Initiator = Caller | string;

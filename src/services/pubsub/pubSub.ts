@@ -11,8 +11,6 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timers } from '../../base/timers.js';
-import { type Member, membersOf } from '../../cluster/topology/topology.js';
-import type { ClusterView } from '../../cluster/topology/view.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -20,6 +18,8 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_SHARDED, OP_CHANNELS, OP_PUBLISH } from '../../protocol/wire.js';
+import { type Member, membersOf } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
 import {
   type BrokerLink,
   type BrokerMessage,

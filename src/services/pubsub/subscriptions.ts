@@ -1,10 +1,10 @@
 /** The subscriptions of one thread's connections. Names are bytes, held as Latin-1 strings. */
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
+import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { viewOf } from '../../security/roles.js';
-import { MAX_PATTERN_BYTES, matchesGlob } from '../datatypes/glob.js';
 
 /** Each kind is a namespace of its own. Patterns match only plain channels. */
 export const KIND_FLAGS = { channel: 0, pattern: FLAG_PATTERN, sharded: FLAG_SHARDED } as const;

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { readRaftFile } from '../../../src/cluster/linearizable/storage.js';
+import { readRaftFile } from '../../../src/cluster/strong/storage.js';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
 import { tier } from '../../support/tier.js';

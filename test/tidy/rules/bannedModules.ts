@@ -18,7 +18,7 @@ const FS_ALLOWED = new RegExp(
     'node/logging/(file|stdout)Sink',
     'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
     'server/http/consoleFiles',
-    'services/scripting/luaModule',
+    'redis/scripting/luaModule',
     'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
     '(store|metrics|cli|cli/commands)/\\w+',
     'cli/backup/readBackup',

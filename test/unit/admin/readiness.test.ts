@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { mergeRejectionReason, recoveryReason } from '../../../src/admin/readiness.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
-import type { Strategy, Topology } from '../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../src/cluster/topology/view.js';
+import { applyChange } from '../../../src/topology/change.js';
+import type { Strategy, Topology } from '../../../src/topology/topology.js';
+import { ClusterView } from '../../../src/topology/view.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 function viewOf(strategy: Strategy, demoted = false): ClusterView {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
-import { applyChange, type Change } from '../../../src/cluster/topology/change.js';
-import { ownersOf, placementOf } from '../../../src/cluster/topology/placement.js';
-import type { Topology } from '../../../src/cluster/topology/topology.js';
-import { decodeTopology, encodeTopology } from '../../../src/cluster/topology/topologyCodec.js';
+import { applyChange, type Change } from '../../../src/topology/change.js';
+import { ownersOf, placementOf } from '../../../src/topology/placement.js';
+import type { Topology } from '../../../src/topology/topology.js';
+import { decodeTopology, encodeTopology } from '../../../src/topology/topologyCodec.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));

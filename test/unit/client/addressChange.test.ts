@@ -1,8 +1,8 @@
 /** Nodes that come back at a different address. */
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
-import type { Member } from '../../../src/cluster/topology/topology.js';
+import { applyChange } from '../../../src/topology/change.js';
+import type { Member } from '../../../src/topology/topology.js';
 import { FakeCluster, members, SEED } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import type { ClientOptions } from '../../../src/client/options.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
-import type { Member } from '../../../src/cluster/topology/topology.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeScanPage } from '../../../src/protocol/scanPage.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_GET, OP_SCAN, OP_SET, RESPONSE_CURSOR } from '../../../src/protocol/wire.js';
+import { applyChange } from '../../../src/topology/change.js';
+import type { Member } from '../../../src/topology/topology.js';
 import { firstTopology } from '../cluster/support/clusters.js';
 import { FakeCluster, members } from './support/fakeCluster.js';
 import { FakeEnvironment, type FakeSocket, track } from './support/fakeEnvironment.js';

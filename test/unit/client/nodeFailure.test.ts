@@ -1,8 +1,8 @@
 /** Client behaviour while a node is down but still in the topology. */
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
 import { STATUS } from '../../../src/protocol/status.js';
+import { applyChange } from '../../../src/topology/change.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, type ReceivedRequest, track } from './support/fakeEnvironment.js';
 

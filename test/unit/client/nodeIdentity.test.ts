@@ -1,10 +1,10 @@
 /** The client checks which node it has reached before it sends anything else. */
 import { describe, expect, test } from 'vitest';
 import { createClient } from '../../../src/client/client.js';
-import type { Topology } from '../../../src/cluster/topology/topology.js';
 import type { NodeIdentity } from '../../../src/protocol/hello.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_HELLO, OP_IDENTIFY } from '../../../src/protocol/wire.js';
+import type { Topology } from '../../../src/topology/topology.js';
 import { FakeCluster, identityOf, SEED } from './support/fakeCluster.js';
 import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
 

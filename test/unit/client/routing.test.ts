@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { scatter } from '../../../src/client/routing/routedBatch.js';
 import { RoutingTable } from '../../../src/client/routing/routingTable.js';
 import { readTopology, watchTopologyRequest } from '../../../src/client/routing/topologyWatch.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
-import { partitionOf } from '../../../src/cluster/topology/partition.js';
-import { ownersOf, placementOf } from '../../../src/cluster/topology/placement.js';
-import type { Topology } from '../../../src/cluster/topology/topology.js';
-import { encodeTopology } from '../../../src/cluster/topology/topologyCodec.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { OP_WATCH_TOPOLOGY } from '../../../src/protocol/wire.js';
+import { applyChange } from '../../../src/topology/change.js';
+import { partitionOf } from '../../../src/topology/partition.js';
+import { ownersOf, placementOf } from '../../../src/topology/placement.js';
+import type { Topology } from '../../../src/topology/topology.js';
+import { encodeTopology } from '../../../src/topology/topologyCodec.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const key = (text: string): Uint8Array => new TextEncoder().encode(text);

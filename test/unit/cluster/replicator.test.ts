@@ -13,8 +13,6 @@ import {
 } from '../../../src/cluster/repair/repairMessage.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
-import type { Topology } from '../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
@@ -25,6 +23,8 @@ import { responseMessage } from '../../../src/protocol/response.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { PEER } from '../../../src/security/principal.js';
+import type { Topology } from '../../../src/topology/topology.js';
+import { ClusterView } from '../../../src/topology/view.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { RecordingSession } from '../../support/pipelineHarness.js';
 import { MIB, Rig } from '../../support/rig.js';

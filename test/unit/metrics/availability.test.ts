@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { SLOTS } from '../../../src/base/slot.js';
-import { applyChange } from '../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../src/cluster/topology/view.js';
 import { availabilityFamilies } from '../../../src/metrics/clusterFamilies.js';
+import { applyChange } from '../../../src/topology/change.js';
+import type { Topology } from '../../../src/topology/topology.js';
+import { ClusterView } from '../../../src/topology/view.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const clusterOf = (ids: string): Topology =>

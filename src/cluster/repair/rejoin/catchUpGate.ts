@@ -9,10 +9,10 @@
  * are delayed only just after startup, while the live members are unknown.
  */
 import type { Clock } from '../../../base/clock.js';
+import { membersOf } from '../../../topology/topology.js';
+import type { ClusterView } from '../../../topology/view.js';
 import { MAX_PAUSE_MS, type ReplicaState } from '../../replication/replicaState.js';
 import type { ReplicationProgress } from '../../replication/replicationProgress.js';
-import { membersOf } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import { DISCOVERY_MS } from './recoveryGate.js';
 
 export interface CatchUpGateDeps {

@@ -13,11 +13,11 @@
 import type { Clock } from '../../../base/clock.js';
 import { messageOf } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
+import { INITIAL_VERSION } from '../../../topology/bootstrap.js';
+import { ownershipKey } from '../../../topology/change.js';
+import { memberOf, membersOf, type Topology } from '../../../topology/topology.js';
+import type { ClusterView } from '../../../topology/view.js';
 import type { ReplicationProgress } from '../../replication/replicationProgress.js';
-import { INITIAL_VERSION } from '../../topology/bootstrap.js';
-import { ownershipKey } from '../../topology/change.js';
-import { memberOf, membersOf, type Topology } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import { RecoveryQuorum } from './recoveryQuorum.js';
 
 /** Persists across restarts that the node may be missing acknowledged writes. */

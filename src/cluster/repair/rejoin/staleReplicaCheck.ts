@@ -23,6 +23,8 @@ import type { ResponseCallback } from '../../../pipeline/localClient.js';
 import { entriesOf, type ScanEntry, type SendRequest, scanPages } from '../../../pipeline/scan.js';
 import { STATUS } from '../../../protocol/status.js';
 import { LEVEL_ALL } from '../../../protocol/wire.js';
+import { membersOf } from '../../../topology/topology.js';
+import type { ClusterView } from '../../../topology/view.js';
 import {
   decodeReplicaResponse,
   dropRequest,
@@ -30,8 +32,6 @@ import {
 } from '../../replication/replicaRequests.js';
 import type { ReplicaState } from '../../replication/replicaState.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
-import { membersOf } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import { mapConcurrently } from '../streaming.js';
 
 /** When a node was last in contact with its cluster, in Unix milliseconds. */

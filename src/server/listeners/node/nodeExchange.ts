@@ -1,14 +1,8 @@
 /** `HttpExchange` on top of node:http. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
-import type {
-  ExchangeHost,
-  FlowControl,
-  HttpExchange,
-  Reply,
-  ReplyStream,
-  RequestHeaders,
-} from '../../http/exchange.js';
+import type { FlowControl, ReplyStream } from '../../backup/streams.js';
+import type { ExchangeHost, HttpExchange, Reply, RequestHeaders } from '../../http/exchange.js';
 import { copyReply } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
 import { clientCertificateOf } from '../tlsAcceptor.js';

@@ -1,16 +1,16 @@
 /** The commands on all keys of the cluster. */
 import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
 import { sleep } from '../../../base/timers.js';
-import { membersOf } from '../../../cluster/topology/topology.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
 import { OP_CLEAR, TYPE_MASK } from '../../../protocol/wire.js';
+import { argument, keyword, parseInteger } from '../../../redis/datatypes/arguments.js';
+import { checkPattern, matchesGlob } from '../../../redis/datatypes/glob.js';
+import { typeName } from '../../../redis/datatypes/keys.js';
+import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { viewOf } from '../../../security/roles.js';
-import { argument, keyword, parseInteger } from '../../../services/datatypes/arguments.js';
-import { checkPattern, matchesGlob } from '../../../services/datatypes/glob.js';
-import { typeName } from '../../../services/datatypes/keys.js';
-import type { Arguments } from '../../../services/datatypes/redisCommand.js';
-import { statusError } from '../../rpc/rpcServer.js';
+import { membersOf } from '../../../topology/topology.js';
+import { statusError } from '../../ports/protocolServer.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { askCluster, readableKeys } from './mainThreadRequests.js';
 import { SlotRouting } from './slotRouting.js';

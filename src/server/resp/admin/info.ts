@@ -2,9 +2,9 @@
 import { VERSION } from '../../../base/version.js';
 import type { StatsDocument } from '../../../metrics/stats.js';
 import { type Reply, verbatim } from '../../../protocol/resp/reply.js';
+import { keyword } from '../../../redis/datatypes/arguments.js';
+import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { ClientPrincipal } from '../../../security/clientPrincipal.js';
-import { keyword } from '../../../services/datatypes/arguments.js';
-import type { Arguments } from '../../../services/datatypes/redisCommand.js';
 import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
 import { askMainThread } from './mainThreadRequests.js';
 

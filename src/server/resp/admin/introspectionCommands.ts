@@ -7,16 +7,16 @@ import {
   set,
   status,
 } from '../../../protocol/resp/reply.js';
-import { argument, keyword } from '../../../services/datatypes/arguments.js';
-import { commandNameOf, KEYSPACE_COMMANDS } from '../../../services/datatypes/commandTable.js';
-import { matchesGlob } from '../../../services/datatypes/glob.js';
+import { argument, keyword } from '../../../redis/datatypes/arguments.js';
+import { commandNameOf, KEYSPACE_COMMANDS } from '../../../redis/datatypes/commandTable.js';
+import { matchesGlob } from '../../../redis/datatypes/glob.js';
 import {
   type Arguments,
   type CommandInfo,
   hasValidArity,
   type KeySpec,
   keysOf,
-} from '../../../services/datatypes/redisCommand.js';
+} from '../../../redis/datatypes/redisCommand.js';
 import type { ServerCommand } from '../serverCommand.js';
 
 export interface DescribedCommand extends CommandInfo {

@@ -2,9 +2,9 @@
 import type { StatsDocument } from '../../../metrics/stats.js';
 import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
 import { map, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
-import { argument, parseAtLeast } from '../../../services/datatypes/arguments.js';
-import { matchesGlob } from '../../../services/datatypes/glob.js';
-import type { Arguments } from '../../../services/datatypes/redisCommand.js';
+import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
+import { matchesGlob } from '../../../redis/datatypes/glob.js';
+import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { info, MAXMEMORY_POLICY } from './info.js';
 import { askMainThread, fetchDiagnostic } from './mainThreadRequests.js';

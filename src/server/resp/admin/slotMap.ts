@@ -6,9 +6,9 @@ import { createHash } from 'node:crypto';
 import { parseHostPort } from '../../../base/hosts.js';
 import { SLOTS } from '../../../base/slot.js';
 import type { ReplicationProgress } from '../../../cluster/replication/replicationProgress.js';
-import { ownersFor } from '../../../cluster/topology/roles.js';
-import { type Member, membersOf } from '../../../cluster/topology/topology.js';
-import type { ClusterView } from '../../../cluster/topology/view.js';
+import { ownersFor } from '../../../topology/roles.js';
+import { type Member, membersOf } from '../../../topology/topology.js';
+import type { ClusterView } from '../../../topology/view.js';
 
 export interface Master {
   /** The node's name. */

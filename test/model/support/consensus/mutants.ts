@@ -1,7 +1,7 @@
 import type { ConsensusState } from '../../../../src/cluster/metadata/consensusState.js';
 import type { HardState } from '../../../../src/cluster/metadata/hardState.js';
 import type { Message } from '../../../../src/cluster/metadata/message.js';
-import { memberOf } from '../../../../src/cluster/topology/topology.js';
+import { memberOf } from '../../../../src/topology/topology.js';
 import { applyWithoutConsensus, type Mutant } from './world.js';
 
 function withHardState(state: ConsensusState, changes: Partial<HardState>): ConsensusState {

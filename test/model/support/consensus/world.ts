@@ -24,14 +24,10 @@ import {
   encodeMessage,
   type Message,
 } from '../../../../src/cluster/metadata/message.js';
-import { createBootstrap } from '../../../../src/cluster/topology/bootstrap.js';
-import { applyChange, type Change, ChangeError } from '../../../../src/cluster/topology/change.js';
-import {
-  type Member,
-  NO_DIGEST,
-  type Topology,
-} from '../../../../src/cluster/topology/topology.js';
-import { topologyDigest } from '../../../../src/cluster/topology/topologyCodec.js';
+import { createBootstrap } from '../../../../src/topology/bootstrap.js';
+import { applyChange, type Change, ChangeError } from '../../../../src/topology/change.js';
+import { type Member, NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
+import { topologyDigest } from '../../../../src/topology/topologyCodec.js';
 
 /** Hooks that inject a bug. Omitted hooks keep the correct behaviour. */
 export interface Mutant {

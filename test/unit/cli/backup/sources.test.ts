@@ -6,8 +6,8 @@ import {
   ownersIn,
 } from '../../../../src/cli/backup/sources.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, layout, member } from '../../cluster/support/clusters.js';
 
 const membersNamed = (ids: string) => [...ids].map((id) => member(id));

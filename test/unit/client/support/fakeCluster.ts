@@ -3,13 +3,13 @@ import type { Client } from '../../../../src/client/client.js';
 import { createClient } from '../../../../src/client/client.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import { WATCH_TOPOLOGY_ID } from '../../../../src/client/routing/topologyWatch.js';
-import { partitionOf } from '../../../../src/cluster/topology/partition.js';
-import { ownersOf, placementOf } from '../../../../src/cluster/topology/placement.js';
-import type { Member, Topology } from '../../../../src/cluster/topology/topology.js';
-import { encodeTopology } from '../../../../src/cluster/topology/topologyCodec.js';
 import type { NodeIdentity } from '../../../../src/protocol/hello.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_WATCH_TOPOLOGY, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
+import { partitionOf } from '../../../../src/topology/partition.js';
+import { ownersOf, placementOf } from '../../../../src/topology/placement.js';
+import type { Member, Topology } from '../../../../src/topology/topology.js';
+import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
 import {
   type FakeEnvironment,

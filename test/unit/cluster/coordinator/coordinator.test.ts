@@ -9,8 +9,6 @@ import {
   decodeWatermarkRequest,
   watermarkResponse,
 } from '../../../../src/cluster/replication/watermarkCheck.js';
-import type { Strategy } from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
@@ -23,6 +21,8 @@ import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_CHECK_WATERMARK, RESPONSE_VERSION } from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
+import type { Strategy } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { encodeRequest, FLAG, OP } from '../../../support/wire.js';

@@ -2,16 +2,12 @@ import { describe, expect, test } from 'vitest';
 import { FenceCheck } from '../../../../src/cluster/coordinator/fenceCheck.js';
 import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import {
-  NO_DIGEST,
-  type Strategy,
-  type Topology,
-} from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Session } from '../../../../src/pipeline/session.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { PEER } from '../../../../src/security/principal.js';
+import { NO_DIGEST, type Strategy, type Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 
 const ID = 7;
 const WRITES = Uint8Array.of(1, 2, 3);

@@ -1,11 +1,11 @@
 /** Batched reads at `quorum` and `all`, and every way in which they fall back to reads per key. */
 import { describe, expect, test } from 'vitest';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
 import { LocationFrame } from '../../../../src/persistence/tier/locationFrame.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
 import { TIER } from '../../../../src/security/principal.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { concat, encodeRequest, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, layout, member } from '../support/clusters.js';

@@ -11,7 +11,6 @@ import {
   watermarkRequest,
   watermarkResponse,
 } from '../../../../src/cluster/replication/watermarkCheck.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { LinkFactory } from '../../../../src/cluster/transport/peerLink.js';
@@ -25,6 +24,7 @@ import { readToken, SessionToken } from '../../../../src/protocol/sessionToken.j
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_GET, OP_SET } from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { bytesOf, fieldOf, hex, vectorsOf } from '../../protocol/support/vectors.js';
 import { firstTopology, member } from '../support/clusters.js';
 

@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
 import { compareVersions } from '../../../../src/cluster/repair/versionComparison.js';
-import type { Strategy } from '../../../../src/cluster/topology/topology.js';
 import { encodeRegister, newSibling } from '../../../../src/pipeline/siblings/register.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import { getSiblingsRequest, putSiblingRequest } from '../../../../src/protocol/requestBuilders.js';
 import { splitRegister, storedValuesOf } from '../../../../src/protocol/siblings.js';
 import { STATUS, statusName } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
+import type { Strategy } from '../../../../src/topology/topology.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedPipelines } from '../support/linkedPipelines.js';
 

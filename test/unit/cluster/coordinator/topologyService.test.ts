@@ -1,9 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { TopologyService } from '../../../../src/cluster/coordinator/topologyService.js';
-import { applyChange } from '../../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { decodeTopology } from '../../../../src/cluster/topology/topologyCodec.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Services } from '../../../../src/pipeline/services.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../../src/protocol/request.js';
@@ -19,6 +15,10 @@ import {
   REQUEST_RESERVED_AT,
 } from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
+import { applyChange } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { decodeTopology } from '../../../../src/topology/topologyCodec.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { fieldOf, hex, unhex, vectorsOf } from '../../protocol/support/vectors.js';
 import { firstTopology, member } from '../support/clusters.js';

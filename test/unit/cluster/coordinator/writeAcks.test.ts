@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { type DirectRetry, WriteAcks } from '../../../../src/cluster/coordinator/writeAcks.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { CLIENT } from '../../../../src/security/principal.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { Rig } from '../../../support/rig.js';

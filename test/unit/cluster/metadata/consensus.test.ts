@@ -19,9 +19,9 @@ import {
   encodeMessage,
   type Message,
 } from '../../../../src/cluster/metadata/message.js';
-import { createBootstrap } from '../../../../src/cluster/topology/bootstrap.js';
-import { applyChange } from '../../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { createBootstrap } from '../../../../src/topology/bootstrap.js';
+import { applyChange } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const SETTINGS = {

@@ -7,10 +7,10 @@ import {
   MetadataService,
   StateStoreFullError,
 } from '../../../../src/cluster/metadata/metadataService.js';
-import { createBootstrap } from '../../../../src/cluster/topology/bootstrap.js';
-import type { Change } from '../../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { topologyDigest } from '../../../../src/cluster/topology/topologyCodec.js';
+import { createBootstrap } from '../../../../src/topology/bootstrap.js';
+import type { Change } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { topologyDigest } from '../../../../src/topology/topologyCodec.js';
 import { member } from '../support/clusters.js';
 
 const SETTINGS = {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { PendingProposals } from '../../../../src/cluster/metadata/pendingProposals.js';
-import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import { applyChange, type Change } from '../../../../src/topology/change.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 

@@ -4,8 +4,8 @@ import {
   type Liveness,
   reconcile,
 } from '../../../../src/cluster/metadata/reconcile.js';
-import { applyChange } from '../../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import { applyChange } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const AFTER_MS = 600_000;

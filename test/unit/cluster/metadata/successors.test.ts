@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Liveness } from '../../../../src/cluster/metadata/reconcile.js';
 import { Successors } from '../../../../src/cluster/metadata/successors.js';
-import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
+import { applyChange, type Change } from '../../../../src/topology/change.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const WINDOW_MS = 600_000;

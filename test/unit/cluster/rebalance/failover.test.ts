@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { Failover, type FailoverDeps } from '../../../../src/cluster/rebalance/failover.js';
 import type { RollbackRequest } from '../../../../src/cluster/repair/operations.js';
-import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
+import { applyChange, type Change } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SLOTS } from '../../../../src/base/slot.js';
 import { migrationsBetween } from '../../../../src/cluster/rebalance/migrations.js';
-import { loadsOf, ownersOf, placementOf } from '../../../../src/cluster/topology/placement.js';
+import { loadsOf, ownersOf, placementOf } from '../../../../src/topology/placement.js';
 import { layout, member } from '../support/clusters.js';
 
 const key = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -5,11 +5,11 @@ import {
   isTooLargeToSplit,
   RangeSplitter,
 } from '../../../../src/cluster/rebalance/rangeSplitter.js';
-import { applyChange, type Change } from '../../../../src/cluster/topology/change.js';
-import type { Strategy, Topology } from '../../../../src/cluster/topology/topology.js';
-import { encodeTopology } from '../../../../src/cluster/topology/topologyCodec.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import type { AdminHandler, AdminMethod } from '../../../../src/cluster/transport/adminRpc.js';
+import { applyChange, type Change } from '../../../../src/topology/change.js';
+import type { Strategy, Topology } from '../../../../src/topology/topology.js';
+import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 

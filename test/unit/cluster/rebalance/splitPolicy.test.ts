@@ -17,7 +17,7 @@ import {
   MAX_AUTOMATIC_RANGES,
   type RangeReport,
 } from '../../../../src/cluster/rebalance/splitPolicy.js';
-import { compareKeys } from '../../../../src/cluster/topology/topology.js';
+import { compareKeys } from '../../../../src/topology/topology.js';
 import { replayLine, seed } from '../../../support/seed.js';
 
 const key = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -4,9 +4,6 @@ import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { RateLimiter } from '../../../../src/cluster/rebalance/rateLimiter.js';
 import type { Contact } from '../../../../src/cluster/remote/lastContact.js';
 import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { encodeTopology } from '../../../../src/cluster/topology/topologyCodec.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -20,6 +17,9 @@ import {
   RESPONSE_HAS_VALUE,
 } from '../../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 

@@ -2,13 +2,13 @@ import { expect, it } from 'vitest';
 import { systemRandom } from '../../../../src/base/random.js';
 import { RateLimiter } from '../../../../src/cluster/rebalance/rateLimiter.js';
 import { Resync, type ResyncDeps } from '../../../../src/cluster/remote/resync.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import type { ResponseCallback } from '../../../../src/pipeline/localClient.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_SCAN, RESPONSE_CURSOR } from '../../../../src/protocol/wire.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 

@@ -5,12 +5,12 @@ import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
-import { NO_DIGEST, type Topology } from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import type { Rpc } from '../../../../src/cluster/transport/rpc.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
+import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { CLUSTER, FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
 
 const SECOND_MS = 1_000;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { CommitRepair } from '../../../../src/cluster/repair/commitRepair.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
 
 /** Each letter of `ids` and `previousIds` is a member. */

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { incompleteReason } from '../../../../src/cluster/replication/completeness.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import { applyChange } from '../../../../src/cluster/topology/change.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import { applyChange } from '../../../../src/topology/change.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 function reasonIn(topology: Topology, self: string): string | undefined {

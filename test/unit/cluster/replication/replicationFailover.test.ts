@@ -3,7 +3,7 @@ import { HintBuffer } from '../../../../src/cluster/replication/hints/hintBuffer
 import { ReplicationFailover } from '../../../../src/cluster/replication/replicationFailover.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const MIN_FUTURE_VERSION = 100n;

@@ -1,7 +1,7 @@
 /** Builders for members, layouts and topologies in tests. */
 import type { Random } from '../../../../src/base/random.js';
-import type { Layout, Member, Topology } from '../../../../src/cluster/topology/topology.js';
-import { NO_DIGEST } from '../../../../src/cluster/topology/topology.js';
+import type { Layout, Member, Topology } from '../../../../src/topology/topology.js';
+import { NO_DIGEST } from '../../../../src/topology/topology.js';
 
 /** A member with default attributes. */
 export function member(id: string, changes: Partial<Member> = {}): Member {

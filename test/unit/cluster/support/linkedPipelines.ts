@@ -1,8 +1,6 @@
 /** Request pipelines over real stores, linked in memory and without replication between them. */
 import { seededRandom } from '../../../../src/base/random.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
-import type { Topology } from '../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
@@ -17,6 +15,8 @@ import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { buildPipeline } from '../../../../src/server/stages.js';
 import { Store } from '../../../../src/store/store.js';
+import type { Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 

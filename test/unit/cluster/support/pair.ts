@@ -1,8 +1,8 @@
 import { FanOut } from '../../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { firstTopology, member } from './clusters.js';
 

@@ -1,7 +1,6 @@
 /** How a node with cluster keys treats incoming connections. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import {
   InitiatorCipher,
   NO_FRAME,
@@ -19,6 +18,7 @@ import { FLAG_VERSION, OP_HELLO, OP_MERGE } from '../../../../src/protocol/wire.
 import { Connection } from '../../../../src/server/websocket/connection.js';
 import { Handshake } from '../../../../src/server/websocket/handshake.js';
 import type { Socket } from '../../../../src/server/websocket/socket.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { decodeResponses, frameOf, get, hello, set } from '../../../e2e/support/rawSocket.js';
 import { accessWithToken, localCaller } from '../../../support/accessHarness.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';

@@ -4,11 +4,11 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { peekRequest } from '../../../../src/cluster/replication/replicaRequests.js';
-import type { Member } from '../../../../src/cluster/topology/topology.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';
+import type { Member } from '../../../../src/topology/topology.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { OP } from '../../../support/wire.js';
 

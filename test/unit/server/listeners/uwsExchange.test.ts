@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
-import type { ReplyStream } from '../../../../src/server/http/exchange.js';
+import type { ReplyStream } from '../../../../src/server/backup/streams.js';
 import { loadBinding } from '../../../../src/server/listeners/uws/binding.js';
 import { UwsExchange } from '../../../../src/server/listeners/uws/uwsExchange.js';
 

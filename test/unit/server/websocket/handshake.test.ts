@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { readHelloResponse } from '../../../../src/client/handshake.js';
-import { ClusterView } from '../../../../src/cluster/topology/view.js';
 import { PeerAuthenticator } from '../../../../src/cluster/transport/peerCredentials.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../../../src/pipeline/limits.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_GET, OP_IDENTIFY, OP_PING } from '../../../../src/protocol/wire.js';
 import { Handshake } from '../../../../src/server/websocket/handshake.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { frameOf, hello } from '../../../e2e/support/rawSocket.js';
 import { accessWithToken, localCaller } from '../../../support/accessHarness.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';

@@ -6,9 +6,9 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { RecoveryGate } from '../../../../../src/cluster/repair/rejoin/recoveryGate.js';
 import { shutdownMarkerFile } from '../../../../../src/cluster/repair/rejoin/shutdownMarker.js';
 import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
-import { applyChange } from '../../../../../src/cluster/topology/change.js';
-import { ClusterView } from '../../../../../src/cluster/topology/view.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
+import { applyChange } from '../../../../../src/topology/change.js';
+import { ClusterView } from '../../../../../src/topology/view.js';
 import { ManualTimers } from '../../../../support/manualTimers.js';
 import { firstTopology, member } from '../../support/clusters.js';
 

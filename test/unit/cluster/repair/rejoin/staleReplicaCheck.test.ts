@@ -11,11 +11,11 @@ import {
   StaleReplicaCheck,
 } from '../../../../../src/cluster/repair/rejoin/staleReplicaCheck.js';
 import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
-import { NO_DIGEST, type Topology } from '../../../../../src/cluster/topology/topology.js';
-import { ClusterView } from '../../../../../src/cluster/topology/view.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import type { SendRequest } from '../../../../../src/pipeline/scan.js';
 import { ResponseReader } from '../../../../../src/protocol/responseReader.js';
+import { NO_DIGEST, type Topology } from '../../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../../src/topology/view.js';
 import { MIB, Rig, START_MS } from '../../../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../../../support/wire.js';
 

@@ -1,0 +1,419 @@
+/**
+ * The Raft groups of one node. Keeps a replica for each shard of the topology, ticks them, connects
+ * them to the storage and the other nodes, and has each leader move its group towards the voters
+ * that the topology wants. It runs on the main thread, and does its I/O once per event loop tick.
+ */
+import type { Logger } from '../../base/logger.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
+import { nodeOfRaftId, raftIdOf, wantedVoters } from '../../topology/shards.js';
+import { type Member, membersOf, type Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import type { Role } from '../consensus/raft/raft.js';
+import { initialState, type PersistentState } from '../consensus/raft/types.js';
+import type { Forwarder } from '../transport/forwarder.js';
+import { type GroupView, nextConfiguration, nextLeader } from './membership.js';
+import { Replica } from './replica.js';
+import type { RaftStorage } from './storage.js';
+import type { StrongRequest } from './strongRequest.js';
+import { decodeRaftRequest, type NodeState, RaftTransport } from './transport.js';
+
+export interface RaftGroupsDeps extends Runtime {
+  readonly view: ClusterView;
+  /** The main thread's forwarder; absent on a standalone node. */
+  readonly forwarder: () => Pick<Forwarder, 'canReach' | 'request' | 'sendOneWay'> | undefined;
+  readonly storage: RaftStorage;
+  readonly log: Logger;
+  /** The quota of all shards together. */
+  readonly memoryBytes: number;
+  /** See `RaftDeps`. */
+  readonly retainedBytes?: number | undefined;
+  /** Called whenever `isCatchingUp` changes. */
+  readonly onCatchingUp?: ((isCatchingUp: boolean) => void) | undefined;
+}
+
+export interface RaftGroupsHooks {
+  readonly retry: (request: StrongRequest) => void;
+  /** Called when the replicas have done their work. It may give them more. */
+  readonly onIdle: () => void;
+  /** Called after each flush. */
+  readonly onFlushed: () => void;
+}
+
+/** One node's knowledge of a shard. Nodes are given by name. */
+export interface ShardStatus {
+  readonly shard: number;
+  readonly generation: number;
+  readonly role: Role;
+  /** Whether this node is a voter or a learner. Otherwise the other fields may be out of date. */
+  readonly isMember: boolean;
+  readonly leader: string | undefined;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly voters: readonly string[];
+  /** The Raft ids of the voters, which tell a node from an earlier one with its name. */
+  readonly voterIds: readonly string[];
+  readonly learners: readonly string[];
+  /** For how long this node has known no leader. */
+  readonly leaderlessMs: number;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly quotaBytes: number;
+}
+
+/** The heartbeat interval. The election timeout is 1 to 2 seconds. */
+const TICK_MS = 200;
+/** A server that lacks at most this many committed entries counts as caught up. */
+const MAX_LAG_ENTRIES = 256;
+/** A leader tries at most this often to hand over to a preferred one, which may fail to win. */
+const TRANSFER_INTERVAL_MS = 10_000;
+/** How long readiness waits for a shard that has no leader, and may have lost its majority. */
+const LEADERLESS_GRACE_MS = 3_000;
+const HAND_OVER_TIMEOUT_MS = 3_000;
+const HAND_OVER_POLL_MS = 5;
+
+function hasCommands({ snapshot, entries }: PersistentState): boolean {
+  return snapshot.data.length > 0 || entries.some(({ data }) => data.length > 0);
+}
+
+export class RaftGroups {
+  readonly #deps: RaftGroupsDeps;
+  readonly #hooks: RaftGroupsHooks;
+  readonly #transport: RaftTransport;
+  readonly #unsubscribe: (() => void)[];
+  #topology: Topology | undefined;
+  #id = '';
+  #replicas: Replica[] = [];
+  /** The members of the topology, by Raft id. */
+  #members = new Map<string, Member>();
+  /** By shard, the Raft ids that should vote. */
+  #wanted: readonly (readonly string[])[] = [];
+  /** The nodes that are not `running`, including this one. */
+  readonly #states = new Map<string, NodeState>();
+  readonly #dirty = new Set<Replica>();
+  readonly #lastTransferMs = new WeakMap<Replica, number>();
+  readonly #leaderlessTicks = new WeakMap<Replica, number>();
+  #timer: Timer | undefined;
+  #isFlushScheduled = false;
+  #hasTicked = false;
+  #isCatchingUp = false;
+  #joinedMs = 0;
+  #isStopped = false;
+
+  constructor(deps: RaftGroupsDeps, hooks: RaftGroupsHooks) {
+    this.#deps = deps;
+    this.#hooks = hooks;
+    this.#transport = new RaftTransport({
+      sender: () => ({
+        cluster: this.#topology?.cluster ?? '',
+        id: this.#id,
+        state: this.#stateOf(this.#id),
+      }),
+      sendFrame: (to, frame) => {
+        const member = this.#members.get(to);
+        if (member !== undefined) deps.forwarder()?.sendOneWay(member, frame);
+      },
+    });
+    const { view } = deps;
+    // The instance id may become known after the topology.
+    this.#unsubscribe = [view.onTopology(() => this.#sync()), view.onLiveness(() => this.#sync())];
+  }
+
+  start(): void {
+    this.#sync();
+    this.scheduleFlush();
+  }
+
+  /** By shard; empty until the node has a cluster. */
+  get replicas(): readonly Replica[] {
+    return this.#replicas;
+  }
+
+  /** The Raft ids that should vote in a shard, the preferred leader first. */
+  wantedIn(shard: number): readonly string[] {
+    return this.#wanted[shard] ?? [];
+  }
+
+  /** The members of the topology, by Raft id. */
+  get members(): ReadonlyMap<string, Member> {
+    return this.#members;
+  }
+
+  #stateOf(id: string): NodeState {
+    return this.#states.get(id) ?? 'running';
+  }
+
+  #sync(): void {
+    const { view, storage, clock } = this.#deps;
+    const { topology, self, instanceId } = view;
+    if (topology === undefined || instanceId === '' || topology === this.#topology) return;
+    const isNewCluster = topology.cluster !== this.#topology?.cluster;
+    const wasMember = this.#members.has(this.#id);
+    this.#topology = topology;
+    this.#id = raftIdOf({ id: self, instanceId });
+    this.#members = new Map(membersOf(topology).map((member) => [raftIdOf(member), member]));
+    this.#wanted = wantedVoters(topology).map((members) => members.map(raftIdOf));
+    for (const id of this.#states.keys())
+      if (!this.#members.has(id) && id !== this.#id) this.#states.delete(id);
+    const old = this.#replicas;
+    this.#replicas = (topology.shards ?? []).map(({ generation }, shard) => {
+      const known = isNewCluster ? undefined : old[shard];
+      return known?.generation === generation ? known : this.#createReplica(topology, shard);
+    });
+    for (const replica of old) if (!this.#replicas.includes(replica)) this.#discard(replica);
+    storage.recovered.clear();
+    storage.track(this.#replicas.map(({ capture }) => capture));
+    if (isNewCluster || !wasMember) {
+      this.#joinedMs = clock.monotonicMs();
+      this.#setCatchingUp(this.#members.size > 1);
+    }
+    this.#startOrStopTicking();
+    for (const replica of this.#replicas) this.scheduleFlush(replica);
+  }
+
+  #createReplica({ cluster, shards = [] }: Topology, shard: number): Replica {
+    const { storage, view, memoryBytes } = this.#deps;
+    const { generation = 0, founder } = shards[shard] ?? {};
+    const id = this.#id;
+    const saved = storage.recovered.get(shard);
+    const isOwn = saved?.cluster === cluster && saved.generation === generation && saved.id === id;
+    if (saved !== undefined && !isOwn && hasCommands(saved.state)) {
+      const message = 'dropped saved strong keys: the shard was reset, or the node is a new member';
+      this.#deps.log.warn({ shard, generation: saved.generation }, message);
+    }
+    const state = isOwn ? saved.state : initialState(founder === view.instanceId ? id : undefined);
+    const replica = new Replica(
+      {
+        ...this.#deps,
+        shard,
+        shardCount: shards.length,
+        quotaBytes: Math.floor(memoryBytes / shards.length),
+        transport: this.#transport,
+        scheduleFlush: (dirty) => this.scheduleFlush(dirty),
+        retry: this.#hooks.retry,
+      },
+      { cluster, generation, id, state },
+    );
+    if (!isOwn) storage.saveState(shard, replica.capture());
+    if (replica.raft.log.configuration.voters.length === 1) replica.raft.campaign();
+    return replica;
+  }
+
+  #discard(replica: Replica): void {
+    const { shard, generation, machine } = replica;
+    replica.stop();
+    if (machine.keys === 0) return;
+    const message =
+      'dropped strong keys: the shard was reset, or the node has joined another cluster';
+    this.#deps.log.warn({ shard, generation, keys: machine.keys }, message);
+  }
+
+  /** A node that is alone in its cluster and in all its groups needs no timer. */
+  #startOrStopTicking(): void {
+    const hasPeers = ({ raft }: Replica): boolean => raft.log.configuration.voters.length > 1;
+    if (this.#members.size > 1 || this.#replicas.some(hasPeers)) {
+      this.#timer ??= this.#deps.timers.every(TICK_MS, () => this.#tick()).unref();
+    } else {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    }
+  }
+
+  #tick(): void {
+    const mayCampaign = this.#stateOf(this.#id) === 'running' && this.#deps.storage.failure === 0;
+    for (const replica of this.#replicas) {
+      const { raft, shard } = replica;
+      raft.mayCampaign = mayCampaign;
+      replica.tick();
+      const ticks = raft.leaderId === undefined ? (this.#leaderlessTicks.get(replica) ?? 0) + 1 : 0;
+      this.#leaderlessTicks.set(replica, ticks);
+      // After a restart of all nodes, there is no leader to wait a whole election timeout for.
+      const isPreferred = this.wantedIn(shard)[0] === this.#id;
+      const isIdle = raft.leaderId === undefined && raft.role !== 'candidate';
+      if (this.#isCatchingUp && isPreferred && isIdle) raft.campaign();
+    }
+    this.#hasTicked = true;
+    this.#startOrStopTicking();
+  }
+
+  /** Handles the value of a RAFT request. */
+  receive(value: Uint8Array): void {
+    const { sender, messages = [] } = decodeRaftRequest(value) ?? {};
+    if (sender === undefined || sender.cluster !== this.#topology?.cluster) return;
+    if (sender.state !== this.#stateOf(sender.id) && this.#members.has(sender.id)) {
+      this.#states.set(sender.id, sender.state);
+      for (const replica of this.#replicas) this.scheduleFlush(replica);
+    }
+    // A server that cannot save must not look healthy to its leader. A leader can still hand over.
+    const isFailing = this.#deps.storage.failure !== 0;
+    for (const { shard, generation, message } of messages) {
+      const replica = this.#replicas[shard];
+      if (replica?.generation !== generation) continue;
+      if (isFailing && replica.raft.leader === undefined) continue;
+      replica.raft.step(sender.id, message);
+      this.scheduleFlush(replica);
+    }
+  }
+
+  /** Schedules a flush for the end of this event loop tick, with `replica` if one is given. */
+  scheduleFlush(replica?: Replica): void {
+    if (replica !== undefined) this.#dirty.add(replica);
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#deps.timers.soon(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    if (this.#isStopped) return;
+    do {
+      // A replica that becomes dirty again is visited again.
+      for (const replica of this.#dirty) {
+        this.#dirty.delete(replica);
+        this.#reconcile(replica);
+        replica.flush();
+      }
+      this.#hooks.onIdle();
+    } while (this.#dirty.size > 0);
+    this.#isFlushScheduled = false;
+    this.#transport.flush(this.#hasTicked);
+    this.#hasTicked = false;
+    this.#deps.storage.flush();
+    if (this.#isCatchingUp) this.#setCatchingUp(!this.#replicas.every(this.#hasCaughtUp));
+    this.#hooks.onFlushed();
+  };
+
+  #reconcile(replica: Replica): void {
+    const { raft, shard } = replica;
+    const { leader, log } = raft;
+    if (leader === undefined || !raft.canChangeConfiguration) return;
+    const mustStepDown = this.#stateOf(raft.id) !== 'running' || this.#deps.storage.failure !== 0;
+    const wanted = this.wantedIn(shard).filter((id) => this.#stateOf(id) !== 'leaving');
+    const { voters, learners } = log.configuration;
+    const isSettled = voters.length === wanted.length && wanted.every((id) => voters.includes(id));
+    if (isSettled && learners.length === 0 && wanted[0] === raft.id && !mustStepDown) return;
+    const group = this.#groupViewOf(replica, wanted);
+    const configuration = nextConfiguration(group);
+    if (configuration !== undefined) {
+      raft.changeConfiguration(configuration);
+      return;
+    }
+    const successor = nextLeader(group, mustStepDown);
+    const nowMs = this.#deps.clock.monotonicMs();
+    const lastMs = this.#lastTransferMs.get(replica) ?? Number.NEGATIVE_INFINITY;
+    if (successor === undefined || (!mustStepDown && nowMs - lastMs < TRANSFER_INTERVAL_MS)) return;
+    this.#lastTransferMs.set(replica, nowMs);
+    leader.transferTo(successor);
+  }
+
+  #groupViewOf({ raft }: Replica, wanted: readonly string[]): GroupView {
+    const isActive = (id: string): boolean =>
+      id === raft.id || raft.leader?.progressOf(id)?.isActive === true;
+    const minIndex = Math.max(raft.log.configurationIndex, raft.commitIndex - MAX_LAG_ENTRIES);
+    return {
+      leader: raft.id,
+      configuration: raft.log.configuration,
+      wanted,
+      isActive,
+      isCaughtUp: (id) =>
+        isActive(id) && (raft.leader?.progressOf(id)?.matchIndex ?? 0) >= minIndex,
+      isGone: (id) => !this.#members.has(id),
+      isStopping: (id) => this.#stateOf(id) !== 'running',
+    };
+  }
+
+  /**
+   * True from joining a cluster or starting until this node votes in all its groups. A rolling
+   * restart must wait for that, or it could take the majority of a group away.
+   */
+  get isCatchingUp(): boolean {
+    return this.#isCatchingUp;
+  }
+
+  #setCatchingUp(isCatchingUp: boolean): void {
+    if (isCatchingUp === this.#isCatchingUp) return;
+    this.#isCatchingUp = isCatchingUp;
+    this.#deps.onCatchingUp?.(isCatchingUp);
+  }
+
+  readonly #hasCaughtUp = ({ raft, shard }: Replica): boolean => {
+    if (!this.wantedIn(shard).includes(raft.id)) return true;
+    if (raft.leaderId === undefined)
+      return this.#deps.clock.monotonicMs() - this.#joinedMs > LEADERLESS_GRACE_MS;
+    return raft.isVoter && raft.log.termAt(raft.commitIndex) === raft.term;
+  };
+
+  /** Whether any group that has a leader still counts on this node's vote. */
+  get isVoter(): boolean {
+    return this.#replicas.some(({ raft }) => raft.isVoter && raft.leaderId !== undefined);
+  }
+
+  /**
+   * Prepares a shutdown: hands over the leadership of all groups and, if the node's state ends with
+   * its process, leaves them. Calls `done` when that is finished, impossible or overdue.
+   */
+  handOver(losesState: boolean, done: () => void): void {
+    const { clock, timers } = this.#deps;
+    this.#states.set(this.#id, losesState ? 'leaving' : 'stopping');
+    for (const id of this.#members.keys()) if (id !== this.#id) this.#transport.announce(id);
+    for (const replica of this.#replicas) {
+      replica.raft.mayCampaign = false;
+      this.scheduleFlush(replica);
+    }
+    const deadlineMs = clock.monotonicMs() + HAND_OVER_TIMEOUT_MS;
+    const poll = (): void => {
+      const isPending = this.#replicas.some((replica) => this.#canHandOver(replica, losesState));
+      if (isPending && clock.monotonicMs() < deadlineMs) timers.after(HAND_OVER_POLL_MS, poll);
+      else done();
+    };
+    poll();
+  }
+
+  #canHandOver({ raft, shard }: Replica, losesState: boolean): boolean {
+    if (losesState ? !raft.isVoter : raft.leader === undefined) return false;
+    const isReachable = (id: string): boolean => {
+      const member = this.#members.get(id);
+      return member !== undefined && this.#deps.forwarder()?.canReach(member) === true;
+    };
+    const stays = (id: string): boolean => this.#stateOf(id) === 'running' && isReachable(id);
+    const others = raft.log.configuration.voters.filter((id) => id !== raft.id);
+    // The only voter of a group waits for a learner to catch up.
+    if (others.length === 0) return losesState && this.wantedIn(shard).some(stays);
+    const staying = others.filter(stays).length;
+    const leaving = others.filter(
+      (id) => this.#stateOf(id) === 'leaving' && isReachable(id),
+    ).length;
+    return 2 * staying > (losesState ? others.length - leaving : others.length + 1);
+  }
+
+  status(): ShardStatus[] {
+    const quotaBytes = Math.floor(this.#deps.memoryBytes / this.#replicas.length);
+    return this.#replicas.map((replica) => {
+      const { shard, generation, raft, machine } = replica;
+      const { role, term, commitIndex, leaderId } = raft;
+      const { voters, learners } = raft.log.configuration;
+      return {
+        shard,
+        generation,
+        role,
+        isMember: raft.isVoter || learners.includes(raft.id),
+        leader: leaderId && nodeOfRaftId(leaderId),
+        term,
+        commitIndex,
+        voters: voters.map(nodeOfRaftId).sort(),
+        voterIds: voters,
+        learners: learners.map(nodeOfRaftId).sort(),
+        leaderlessMs: TICK_MS * (this.#leaderlessTicks.get(replica) ?? 0),
+        keys: machine.keys,
+        bytes: machine.bytes,
+        quotaBytes,
+      };
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    for (const unsubscribe of this.#unsubscribe) unsubscribe();
+    for (const replica of this.#replicas) replica.stop();
+  }
+}

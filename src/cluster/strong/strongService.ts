@@ -1,0 +1,70 @@
+/** Sets up the strong keyspace of a real node, which may be standalone, and shuts it down. */
+import type { Config } from '../../config/config.js';
+import { createBootstrap, initialTopology } from '../../topology/bootstrap.js';
+import { NO_DIGEST } from '../../topology/topology.js';
+import { ClusterView } from '../../topology/view.js';
+import { type ConnectStrong, StrongKeyspace } from './keyspace.js';
+import type { RaftGroups, RaftGroupsDeps } from './raftGroups.js';
+import { type FileStorage, volatileStorage } from './storage.js';
+
+export interface StrongServiceDeps extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes'> {
+  readonly config: Config;
+  /** From `openRaftStorage`. */
+  readonly storage: FileStorage | undefined;
+}
+
+/** A standalone node has no topology, so its groups get a private one with a single member. */
+function standaloneView({ config, storage, clock }: StrongServiceDeps): ClusterView {
+  const { cluster: name, strategy, strongShards } = config.cluster;
+  const saved = [...(storage?.recovered.values() ?? [])];
+  const shards = {
+    count: saved.length || strongShards,
+    generation: saved[0]?.generation ?? clock.nowMs(),
+  };
+  const settings = { name, strategy, partitioner: 'hash', replicas: 1, shards } as const;
+  const address = { host: 'localhost', port: 1, gossipPort: 1, zone: '' };
+  const self = { id: 'standalone', instanceId: NO_DIGEST, ...address, weight: 1, demoted: false };
+  const topology = initialTopology(createBootstrap([], undefined, NO_DIGEST, settings), [self]);
+  const view = new ClusterView();
+  view.identify(self.id, self.instanceId);
+  if (topology !== undefined) view.setTopology(topology);
+  return view;
+}
+
+export class StrongService {
+  readonly groups: RaftGroups;
+  readonly connect: ConnectStrong;
+  readonly #keyspace: StrongKeyspace;
+  readonly #storage: FileStorage | undefined;
+
+  constructor(deps: StrongServiceDeps) {
+    const { config, storage } = deps;
+    this.#storage = storage;
+    this.#keyspace = new StrongKeyspace({
+      ...deps,
+      view: config.cluster.gossipEnabled ? deps.view : standaloneView(deps),
+      storage: storage ?? volatileStorage(),
+      memoryBytes: config.strongMemoryBytes,
+    });
+    this.groups = this.#keyspace.groups;
+    this.connect = this.#keyspace.connect;
+  }
+
+  /** Resolves once the Raft file exists or has failed, which must precede the cluster state. */
+  async start(): Promise<void> {
+    this.#keyspace.start();
+    const storage = this.#storage;
+    if (storage !== undefined) await new Promise<void>((done) => storage.whenOpen(done));
+  }
+
+  /** See `RaftGroups.handOver`. The peer connections must still be open. */
+  handOver(): Promise<void> {
+    return new Promise((done) => this.groups.handOver(this.#storage === undefined, done));
+  }
+
+  async close(): Promise<void> {
+    this.#keyspace.stop();
+    const storage = this.#storage;
+    if (storage !== undefined) await new Promise<void>((done) => storage.close(done));
+  }
+}

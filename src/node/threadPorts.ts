@@ -1,0 +1,106 @@
+/** One thread's servers of the protocols that have a port of their own. */
+import type { Socket } from 'node:net';
+import type { MessagePort } from 'node:worker_threads';
+import type { PortProtocol } from '../config/config.js';
+import type { TlsCredentials } from '../security/tlsFiles.js';
+import { receiveSockets, type SocketReceiver } from '../server/listeners/socketHandOff.js';
+import { PortAcceptor } from '../server/ports/portAcceptor.js';
+import type { RpcHost, RpcServer } from '../server/ports/protocolServer.js';
+import { ThreadRpcHost } from '../server/ports/threadRpcHost.js';
+import type { ServerThread } from '../server/serverThread.js';
+
+type ServerFactory = (host: RpcHost, thread: ServerThread) => RpcServer;
+
+interface Protocol {
+  readonly load: () => Promise<{ readonly createRpcServer: ServerFactory }>;
+  readonly alpnProtocols?: readonly string[];
+}
+
+const PROTOCOLS: Readonly<Record<PortProtocol, Protocol>> = {
+  grpc: { load: () => import('../server/grpc/grpcServer.js'), alpnProtocols: ['h2'] },
+  thrift: { load: () => import('../server/thrift/thriftServer.js') },
+  resp: { load: () => import('../server/resp/respServer.js') },
+  'resp-cluster': {
+    load: async () => ({
+      createRpcServer: (await import('../server/resp/respServer.js')).createClusterServer,
+    }),
+  },
+};
+
+/** Where the main thread sends an I/O thread's sockets of each port. */
+export type PortTargets = ReadonlyMap<PortProtocol, MessagePort>;
+
+export type ThreadPortsFactory = (thread: ServerThread, tls?: TlsCredentials) => ThreadPorts;
+
+/** Imports the servers of these protocols, and of no others. */
+export async function loadThreadPorts(names: readonly PortProtocol[]): Promise<ThreadPortsFactory> {
+  const factories = new Map<PortProtocol, ServerFactory>();
+  for (const name of names) factories.set(name, (await PROTOCOLS[name].load()).createRpcServer);
+  return (thread, tls) => new ThreadPorts(thread, factories, tls);
+}
+
+export class ThreadPorts {
+  readonly #thread: ServerThread;
+  readonly #servers: RpcServer[] = [];
+  readonly #acceptors = new Map<PortProtocol, PortAcceptor>();
+  readonly #receivers: SocketReceiver[] = [];
+  #isClosed = false;
+
+  constructor(
+    thread: ServerThread,
+    factories: ReadonlyMap<PortProtocol, ServerFactory>,
+    tls: TlsCredentials | undefined,
+  ) {
+    this.#thread = thread;
+    const host = new ThreadRpcHost(thread);
+    for (const [name, create] of factories) {
+      const server = create(host, thread);
+      const serve: RpcServer['accept'] = (connection) => {
+        // Its handshake may have begun before the drain.
+        if (this.#isClosed) connection.socket.destroy();
+        else server.accept(connection);
+      };
+      const { alpnProtocols } = PROTOCOLS[name];
+      this.#servers.push(server);
+      this.#acceptors.set(name, new PortAcceptor(thread, { name, alpnProtocols, serve }, tls));
+    }
+    thread.ports = this;
+  }
+
+  get isIdle(): boolean {
+    return this.#servers.every(({ isIdle }) => isIdle);
+  }
+
+  accept(name: PortProtocol, socket: Socket): void {
+    this.#thread.guard(() => this.#acceptors.get(name)?.accept(socket));
+  }
+
+  /** On an I/O thread: starts to receive sockets. The targets go to `PortListeners.attach`. */
+  receive(): PortTargets {
+    const targets = new Map<PortProtocol, MessagePort>();
+    for (const name of this.#acceptors.keys()) {
+      const receiver = receiveSockets((socket) => this.accept(name, socket));
+      this.#receivers.push(receiver);
+      targets.set(name, receiver.target);
+    }
+    return targets;
+  }
+
+  replaceTls(tls: TlsCredentials): void {
+    for (const acceptor of this.#acceptors.values()) acceptor.replaceTls(tls);
+  }
+
+  /** Closes the connections gracefully. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const server of this.#servers) server.close();
+  }
+
+  /** Closes the remaining sockets at once. */
+  destroy(): void {
+    for (const receiver of this.#receivers) receiver.close();
+    for (const acceptor of this.#acceptors.values()) acceptor.destroy();
+    this.close();
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * `POST /cache/backup`: streams every item while the thread keeps serving.
+ *
+ * A backup is an ordinary pipeline session. It scans a page of keys, reads their items and sends
+ * them before requesting the next page, one page per event loop iteration. A scan returns every key
+ * that exists for its whole duration, and each read is atomic. So the backup contains every write
+ * acknowledged before the request; a key modified meanwhile appears as it was at some instant
+ * during the backup. The strong keys follow the cache, one shard at a time.
+ *
+ *   scan ─▶ page of keys ─▶ gets ─▶ records ─▶ blocks ─▶ client      paused under backpressure
+ *     ▲                                   │
+ *     └──────────── next page ◀───────────┘
+ */
+
+import type { Clock } from '../../base/clock.js';
+import type { Timer, Timers } from '../../base/timers.js';
+import { BackupWriter } from '../../persistence/backup/backupWriter.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Session } from '../../pipeline/session.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { decodeRawScanPage } from '../../protocol/scanPage.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  ENCODING_RAW,
+  FLAG_CURSOR,
+  FLAG_LIMIT,
+  FLAG_PEEK,
+  FLAG_WITH_EXPIRY,
+  FLAG_WITH_META,
+  OP_DUMP_SHARD,
+  OP_GET,
+  OP_SCAN,
+} from '../../protocol/wire.js';
+import { BACKUP } from '../../security/principal.js';
+import type { ReplyStream } from './streams.js';
+import { ShardCopier, type ShardSelection } from './strongShards.js';
+
+/** Keys per page: small enough not to delay other sessions on the thread. */
+const PAGE_KEYS = 256;
+/** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
+const MAX_PAUSE_MS = 600_000;
+/** While paused, the connection's idle timeout is extended at this interval. */
+const EXTEND_TIMEOUT_MS = 4_000;
+const KEY_FIELDS = { kind: 'put', encoding: ENCODING_RAW, version: 0n, expiryMs: 0 } as const;
+const NO_VALUE = new Uint8Array(0);
+
+export interface BackupContents {
+  /** `keys` writes every key with an empty value and no metadata, for a cluster backup. */
+  readonly cache: 'items' | 'keys' | 'none';
+  /** Undefined leaves out the strong keyspace. */
+  readonly shards: ShardSelection | undefined;
+}
+
+export interface BackupDeps extends BackupContents {
+  readonly pipeline: Pipeline;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly salt: Uint8Array;
+  /** The first key encrypts the backup. With no keys it is written in plaintext. */
+  readonly keys: DataKeys;
+  readonly stream: ReplyStream;
+  /** Called once, with the error if the backup is incomplete. */
+  readonly done: (failure: Error | undefined) => void;
+}
+
+export class Backup extends Session {
+  readonly #deps: BackupDeps;
+  readonly #writer: BackupWriter;
+  readonly #shards: ShardCopier | undefined;
+  readonly #frame = new FrameWriter();
+  readonly #reader = new ResponseReader();
+  /** Keys of the current page. A GET's request id is the index of its key. */
+  #keys: readonly Uint8Array[] = [];
+  #cursor = 0n;
+  /** Whether the last frame submitted was a SCAN rather than GETs. */
+  #lastWasScan = false;
+  #pendingResponses = 0;
+  #backpressured = false;
+  #ended = false;
+  #pauseTimer: Timer | undefined;
+
+  constructor(deps: BackupDeps) {
+    super(BACKUP);
+    this.#deps = deps;
+    const send = (bytes: Uint8Array): void => {
+      if (!deps.stream.write(bytes)) this.#onBackpressure();
+    };
+    this.#writer = new BackupWriter(deps.salt, deps.clock.nowMs(), send, deps.keys);
+    this.#shards = deps.shards && new ShardCopier(deps.clock, this.#writer, deps.shards);
+  }
+
+  start(): void {
+    this.#deps.pipeline.open(this);
+    if (this.#deps.cache === 'none') this.#scheduleStep();
+    else this.#scan();
+  }
+
+  #onBackpressure(): void {
+    if (this.#backpressured) return;
+    this.#backpressured = true;
+    let pausedMs = 0;
+    this.#pauseTimer = this.#deps.timers.every(EXTEND_TIMEOUT_MS, () => {
+      pausedMs += EXTEND_TIMEOUT_MS;
+      if (pausedMs < MAX_PAUSE_MS) this.#deps.stream.extendTimeout();
+      else this.#end(new Error('the client stopped reading'));
+    });
+  }
+
+  /** Resumes the backup once the client's output buffer has drained. */
+  onDrain(): void {
+    if (!this.#backpressured || this.#ended) return;
+    this.#backpressured = false;
+    this.#pauseTimer?.cancel();
+    this.#deps.pipeline.resume(this);
+    if (this.#pendingResponses === 0) this.#scheduleStep();
+  }
+
+  /** Aborts the backup after the client disconnects. */
+  stop(): void {
+    this.#end(new Error('the client disconnected'));
+  }
+
+  #end(failure: Error | undefined): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#pauseTimer?.cancel();
+    this.#deps.pipeline.close(this);
+    this.#deps.done(failure);
+  }
+
+  #scan(): void {
+    const flags = FLAG_CURSOR | FLAG_LIMIT;
+    this.#frame.clear();
+    const fields = { cursor: this.#cursor, limit: PAGE_KEYS, key: '' };
+    encodeRequest(this.#frame, { id: 0, opcode: OP_SCAN, flags, ...fields });
+    this.#lastWasScan = true;
+    this.#submit(1);
+  }
+
+  #get(): void {
+    const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
+    this.#frame.clear();
+    this.#keys.forEach((key, id) => {
+      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
+    });
+    this.#lastWasScan = false;
+    this.#submit(this.#keys.length);
+  }
+
+  #submit(requests: number): void {
+    this.#pendingResponses = requests;
+    this.#deps.pipeline.submitLocal(this, this.#frame.frame());
+    this.#deps.pipeline.flush();
+  }
+
+  override get isBackpressured(): boolean {
+    return this.#backpressured;
+  }
+
+  override resumeIfWritable(): void {
+    // Only responses to writes are ever held, and a backup only reads.
+  }
+
+  override overflow(): void {
+    this.#end(new Error('a page of keys exceeds the limit on pipelined bytes'));
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    if (this.#ended) return false;
+    try {
+      if (closeCode !== 0)
+        throw new Error(`the core closed the backup session with code ${closeCode}`);
+      this.#reader.reset(responses);
+      while (this.#reader.next()) this.#onResponse(this.#reader);
+      this.#reader.release();
+      if (this.#pendingResponses === 0 && !this.#backpressured) this.#scheduleStep();
+    } catch (error) {
+      this.#end(error instanceof Error ? error : new Error(String(error)));
+    }
+    return this.#backpressured;
+  }
+
+  #onResponse(response: ResponseReader): void {
+    this.#pendingResponses--;
+    if (response.opcode === OP_DUMP_SHARD) {
+      this.#shards?.onResponse(response);
+      return;
+    }
+    if (response.opcode === OP_SCAN) {
+      if (response.status !== STATUS.OK)
+        throw new Error(`SCAN failed with status ${response.status}`);
+      this.#cursor = response.cursor() ?? 0n;
+      this.#keys = decodeRawScanPage(response.bytes, response.bodyAt, response.bodyEnd);
+      if (this.#deps.cache !== 'keys') return;
+      for (const key of this.#keys) this.#writer.put(KEY_FIELDS, key, NO_VALUE);
+      this.#keys = [];
+      return;
+    }
+    const key = this.#keys[response.id];
+    // The key was removed after the scan.
+    if (key === undefined || response.status === STATUS.NOT_FOUND) return;
+    if (response.status !== STATUS.OK) throw new Error(`GET failed with status ${response.status}`);
+    const expiryMs = response.expiryMs();
+    const version = response.version() ?? 0n;
+    const fields = { kind: 'put', encoding: response.encoding, version, expiryMs } as const;
+    const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+    this.#writer.put(fields, key, value);
+  }
+
+  #scheduleStep(): void {
+    this.#deps.timers.soon(() => {
+      if (!this.#ended) this.#step();
+    });
+  }
+
+  #step(): void {
+    if (this.#backpressured || this.#pendingResponses > 0) return;
+    if (this.#lastWasScan && this.#keys.length > 0) this.#get();
+    else if (this.#cursor !== 0n) this.#scan();
+    else if (this.#shards?.writePage()) this.#scheduleStep();
+    else this.#requestShardOrFinish();
+  }
+
+  #requestShardOrFinish(): void {
+    const request = this.#shards?.nextRequest();
+    if (request === undefined) {
+      this.#writer.finish();
+      this.#deps.stream.end();
+      this.#end(undefined);
+      return;
+    }
+    this.#pendingResponses = 1;
+    // Empty shards send the client nothing.
+    this.#deps.stream.extendTimeout();
+    this.#deps.pipeline.submit(this, request);
+  }
+}

@@ -1,0 +1,459 @@
+/**
+ * `POST /cache/restore`: writes every item of the backup in the request body.
+ *
+ * Items are written like any client's SET and routed to their owners, so they get new versions and
+ * overwrite existing values. With `merge` they keep their original versions and overwrite only
+ * older values. Siblings are joined with the stored ones either way.
+ *
+ * One frame is in flight at a time, and the request body is paused meanwhile. If a
+ * request fails transiently, the frame is retried from that request on, so that the later of two
+ * records for one key still wins.
+ *
+ * Strong keys always get new versions, because versions are fencing tokens and must only grow. With
+ * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its
+ * old lease would free the lock while the current holder still counts on it.
+ *
+ * Pausing alone is not enough: a socket that always has more data keeps being read within one event
+ * loop iteration, which leaves no time to execute anything. Excess input is therefore spilled to a
+ * `Spool` on disk. `orlop restore` sends a backup in parts that are too small to need it.
+ */
+
+import type { Clock } from '../../base/clock.js';
+import { codeOf, messageOf } from '../../base/errors.js';
+import type { Timers } from '../../base/timers.js';
+import { versionTimeMs } from '../../base/versionTime.js';
+import { BackupReader } from '../../persistence/backup/backupReader.js';
+import { Spool } from '../../persistence/backup/spool.js';
+import type { DataKeys } from '../../persistence/disk/encryption.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import { Session } from '../../pipeline/session.js';
+import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, type Request } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { encodeCall } from '../../protocol/resp/call.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import {
+  FLAG_EXPIRY,
+  FLAG_IF_ABSENT,
+  FLAG_TTL,
+  FLAG_VERSION,
+  NAMESPACE_STRONG,
+  OP_CALL,
+  OP_JOIN_SIBLINGS,
+  OP_MERGE,
+  OP_SET,
+  TYPE_SIBLINGS,
+} from '../../protocol/wire.js';
+import { BACKUP, CLIENT } from '../../security/principal.js';
+import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
+import type { FlowControl } from './streams.js';
+import { STRONG_DEADLINE_MS } from './strongShards.js';
+
+const RETRY_DELAY_MS = 10;
+const MAX_RETRIES = 300;
+const RESP_ERROR = '-'.charCodeAt(0);
+
+/** Transient statuses, with the error message to report when the retries run out. */
+const RETRYABLE: Readonly<Record<number, string>> = {
+  [STATUS.BUSY]: 'the node has no free memory',
+  [STATUS.UNAVAILABLE]: 'too few owners are reachable for some items',
+  // The write may have been applied, but repeating it is harmless.
+  [STATUS.OUTCOME_UNKNOWN]: 'too few owners acknowledged some items',
+};
+
+/** Statuses that end the restore of strong keys. `UNAVAILABLE` comes after a wait for a leader. */
+const STRONG_FAILURES: Readonly<Record<number, string>> = {
+  [STATUS.NO_SPACE]: 'the strong keys exceed the quota of a shard: raise --strong-memory',
+  [STATUS.UNAVAILABLE]: 'a shard of the strong keyspace has no leader',
+};
+
+/** The JSON reply to a completed restore. */
+export interface RestoreSummary {
+  readonly items: number;
+  readonly restored: number;
+  /** Not merged because the stored version is the same or newer, or a strong key that was kept. */
+  readonly older: number;
+  readonly expired: number;
+  /**
+   * Too large, malformed, siblings without multi-master or, when merging, carrying a future
+   * timestamp.
+   */
+  readonly refused: number;
+}
+
+/** A frame whose request ids count from 0. */
+interface Batch {
+  readonly writer: FrameWriter;
+  readonly requests: number;
+  readonly isStrong: boolean;
+}
+
+export interface RestoreFailure {
+  readonly status: StatusName;
+  readonly message: string;
+}
+
+export interface RestoreDeps {
+  readonly pipeline: Pipeline;
+  readonly merge: boolean;
+  /** How far a merged version may be ahead of the local clock. */
+  readonly maxSkewMs: number;
+  /** Returns the reason why merging is not allowed now, if any. */
+  readonly checkMerge: () => string | undefined;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly maxFrameBytes: number;
+  /** Candidate keys for decrypting the backup. */
+  readonly keys: DataKeys;
+  /** For this restore's exclusive use until it ends. */
+  readonly buffers: RestoreBuffers;
+  readonly done: (result: RestoreSummary | RestoreFailure) => void;
+}
+
+export class Restore extends Session {
+  readonly #deps: RestoreDeps;
+  readonly #backup: BackupReader;
+  readonly #reader = new ResponseReader();
+  #flow: FlowControl | undefined;
+  #writer: FrameWriter;
+  #requestsInWriter = 0;
+  #isWriterStrong = false;
+  readonly #ready: Batch[] = [];
+  /** The frame in flight. */
+  #frame: Batch | undefined;
+  #pendingResponses = 0;
+  /** Id of the first request in the frame that must be retried. */
+  #retryFrom = Number.POSITIVE_INFINITY;
+  #retryStatus: number = STATUS.BUSY;
+  #retries = 0;
+  #spool: Spool | undefined;
+  /** Whether the whole body has arrived. Some of it may still be in the spool. */
+  #bodyComplete = false;
+  /** The error that stopped parsing. Items before it are still restored. */
+  #parseError: string | undefined;
+  #ended = false;
+  #restored = 0;
+  #older = 0;
+  #expired = 0;
+  #refused = 0;
+  /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
+  readonly #outcomes = new Map<number, number>();
+
+  constructor(deps: RestoreDeps) {
+    super(deps.merge ? BACKUP : CLIENT);
+    this.#deps = deps;
+    this.#writer = deps.buffers.acquire();
+    this.#backup = new BackupReader(
+      deps.maxFrameBytes,
+      (record) => this.#add(record),
+      deps.keys,
+      deps.buffers.bytes,
+    );
+  }
+
+  /** Starts flow control. `push` may already have been called. */
+  start(flow: FlowControl): void {
+    this.#flow = flow;
+    if (!this.#ended) this.#updateFlow();
+  }
+
+  /** Aborts, by default because the client disconnected. Items already restored are kept. */
+  stop(
+    failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' },
+  ): void {
+    this.#end(failure);
+  }
+
+  #end(result: RestoreSummary | RestoreFailure): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#spool?.close();
+    const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
+    for (const writer of [this.#writer, ...frames]) this.#deps.buffers.release(writer);
+    if (this.slot >= 0) this.#deps.pipeline.close(this);
+    this.#deps.done(result);
+  }
+
+  #fail(status: StatusName, reason: string): void {
+    const before =
+      this.#restored === 0 ? '' : `; ${this.#restored} items were restored before that`;
+    this.#end({ status, message: `${reason}${before}` });
+  }
+
+  /** Consumes a chunk of the request body. */
+  push(chunk: Uint8Array, isLast: boolean): void {
+    if (this.#ended || this.#parseError !== undefined) return;
+    if (this.slot < 0) this.#deps.pipeline.open(this);
+    this.#bodyComplete = isLast;
+    const mustSpool =
+      this.#isSpooled || (this.#ready.length >= MAX_READY_FRAMES && chunk.length > 0);
+    if (!mustSpool) this.#parse(chunk);
+    else if (!this.#withSpool((spool) => spool.add(chunk))) return;
+    this.#updateFlow();
+    this.#submitIfIdle();
+  }
+
+  #submitIfIdle(): void {
+    if (!this.#ended && this.#frame === undefined) this.#submit();
+  }
+
+  get #isSpooled(): boolean {
+    return this.#spool?.isEmpty === false;
+  }
+
+  /** Returns false if the spool failed, which ends the restore. */
+  #withSpool(work: (spool: Spool) => void): boolean {
+    try {
+      this.#spool ??= new Spool();
+      work(this.#spool);
+    } catch (error) {
+      const reason = 'the body arrives faster than it is restored and cannot be spooled';
+      this.#fail('TOO_LARGE', `${reason} (${codeOf(error)}): use orlop restore`);
+    }
+    return !this.#ended;
+  }
+
+  /** Parses a chunk of the backup into request frames. */
+  #parse(chunk: Uint8Array): void {
+    const isLast = this.#bodyComplete && !this.#isSpooled;
+    try {
+      this.#backup.push(chunk);
+      if (isLast) this.#backup.finish();
+    } catch (error) {
+      // Earlier blocks passed their checks and are already queued.
+      this.#parseError = messageOf(error);
+    }
+    if (isLast || this.#parseError !== undefined) this.#finishFrame();
+  }
+
+  #add(record: RecordCursor): void {
+    const { merge, clock } = this.#deps;
+    const nowMs = clock.nowMs();
+    if (record.expiryMs !== 0 && record.expiryMs <= nowMs) {
+      this.#expired++;
+      return;
+    }
+    const isStrong = record.kind === 'strongPut';
+    if (merge && !isStrong && this.#hasFutureTimestamp(record)) {
+      this.#refused++;
+      return;
+    }
+    if (isStrong !== this.#isWriterStrong) this.#finishFrame();
+    this.#isWriterStrong = isStrong;
+    const id = this.#requestsInWriter;
+    const at = this.#writer.at;
+    encodeRequest(
+      this.#writer,
+      isStrong ? strongRequest(id, record, merge, nowMs) : cacheRequest(id, record, merge),
+    );
+    if (this.#writer.at - at > this.#deps.maxFrameBytes) {
+      this.#writer.at = at;
+      this.#refused++;
+      return;
+    }
+    this.#requestsInWriter++;
+    if (this.#writer.at >= FRAME_BYTES) this.#finishFrame();
+  }
+
+  /**
+   * Versions only grow, so clearing an item with a future timestamp would push all later versions
+   * into the future too, and other nodes would reject them.
+   */
+  #hasFutureTimestamp(record: RecordCursor): boolean {
+    const { clock, maxSkewMs } = this.#deps;
+    return versionTimeMs(record.version()) > clock.nowMs() + maxSkewMs;
+  }
+
+  /** Queues the requests written so far as one frame. */
+  #finishFrame(): void {
+    if (this.#requestsInWriter === 0) return;
+    this.#ready.push({
+      writer: this.#writer,
+      requests: this.#requestsInWriter,
+      isStrong: this.#isWriterStrong,
+    });
+    this.#writer = this.#deps.buffers.acquire();
+    this.#requestsInWriter = 0;
+  }
+
+  /** Reads more of the body only while no work is pending. */
+  #updateFlow(): void {
+    if (this.#ready.length > 0 || this.#frame !== undefined || this.#isSpooled) this.#flow?.pause();
+    else this.#flow?.resume();
+  }
+
+  /** Submits the next frame, or ends the restore if there is none left. */
+  #submit(): void {
+    const needsInput =
+      this.#ready.length === 0 && this.#isSpooled && this.#parseError === undefined;
+    if (needsInput && !this.#withSpool((spool) => this.#parse(spool.take()))) return;
+    this.#deps.buffers.release(this.#frame?.writer);
+    this.#frame = this.#ready.shift();
+    this.#retries = 0;
+    if (this.#frame !== undefined) this.#execute(this.#frame, 0);
+    else if (this.#parseError !== undefined) this.#fail('BAD_REQUEST', this.#parseError);
+    else if (this.#isSpooled) this.#deps.timers.soon(() => this.#submitIfIdle());
+    else if (this.#bodyComplete) this.#finish();
+    else this.#updateFlow();
+  }
+
+  #finish(): void {
+    const { skipped, items } = this.#backup;
+    this.#end({
+      items: items + skipped,
+      restored: this.#restored,
+      older: this.#older,
+      expired: this.#expired,
+      refused: this.#refused + skipped,
+    });
+  }
+
+  /** Submits the requests of a frame from id `first` on. */
+  #execute({ writer, requests }: Batch, first: number): void {
+    const { pipeline, merge, checkMerge } = this.#deps;
+    const rejection = merge ? checkMerge() : undefined;
+    if (rejection !== undefined) {
+      this.#fail('UNAVAILABLE', rejection);
+      return;
+    }
+    this.#pendingResponses = requests - first;
+    this.#retryFrom = Number.POSITIVE_INFINITY;
+    pipeline.submit(this, requestsFrom(writer.frame(), first));
+  }
+
+  override deliver(responses: Uint8Array, closeCode: number): boolean {
+    if (this.#ended) return false;
+    if (closeCode !== 0) {
+      this.#fail('INTERNAL', `the core rejected a frame with close code ${closeCode}`);
+      return false;
+    }
+    this.#reader.reset(responses);
+    while (!this.#ended && this.#reader.next())
+      this.#onResponse(this.#reader.id, outcomeOf(this.#reader));
+    this.#reader.release();
+    if (!this.#ended && this.#pendingResponses === 0) this.#onFrameDone();
+    return false;
+  }
+
+  #onResponse(id: number, status: number): void {
+    this.#pendingResponses--;
+    const failure = this.#frame?.isStrong ? STRONG_FAILURES[status] : undefined;
+    if (failure !== undefined) this.#fail(toStatusName(status), failure);
+    else if (status in RETRYABLE) {
+      this.#retryFrom = Math.min(this.#retryFrom, id);
+      this.#retryStatus = status;
+    } else if (isOutcome(status)) this.#outcomes.set(id, status);
+    else this.#fail(toStatusName(status), statusOf(status)?.message ?? 'the node rejected an item');
+  }
+
+  /** Counts the frame's outcomes, then retries it or moves on to the next. */
+  #onFrameDone(): void {
+    const retryFrom = this.#retryFrom;
+    for (const [id, status] of this.#outcomes) if (id < retryFrom) this.#count(status);
+    this.#outcomes.clear();
+    const { timers } = this.#deps;
+    const frame = this.#frame;
+    if (frame === undefined || retryFrom === Number.POSITIVE_INFINITY) {
+      timers.soon(() => {
+        if (!this.#ended) this.#submit();
+      });
+      return;
+    }
+    if (++this.#retries > MAX_RETRIES) {
+      this.#fail(toStatusName(this.#retryStatus), RETRYABLE[this.#retryStatus] ?? '');
+      return;
+    }
+    timers.after(RETRY_DELAY_MS, () => {
+      if (!this.#ended) this.#execute(frame, retryFrom);
+    });
+  }
+
+  #count(status: number): void {
+    if (status === STATUS.OK) this.#restored++;
+    else if (status === STATUS.EXISTS) this.#older++;
+    else this.#refused++;
+  }
+
+  override resumeIfWritable(): void {
+    // A restore never pauses: it has only one frame in flight.
+  }
+
+  override overflow(): void {
+    this.#fail('INTERNAL', 'a frame exceeds the limit on pipelined bytes');
+  }
+}
+
+/** A CALL has the status OK even if its command replies with an error. */
+function outcomeOf({ status, bytes, bodyAt, bodyEnd }: ResponseReader): number {
+  const isErrorReply = status === STATUS.OK && bodyAt < bodyEnd && bytes[bodyAt] === RESP_ERROR;
+  return isErrorReply ? STATUS.BAD_REQUEST : status;
+}
+
+function collectionRequest(id: number, record: RecordCursor): Request {
+  const text = (word: string | number): Buffer => Buffer.from(String(word));
+  const { encoding, expiryMs } = record;
+  const key = record.key();
+  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), record.value()];
+  const value = encodeCall({ version: 2, commands: [command], watched: [] });
+  return { id, opcode: OP_CALL, key, value };
+}
+
+function cacheRequest(id: number, record: RecordCursor, merge: boolean): Request {
+  const { expiryMs, encoding } = record;
+  if (!merge && collectionTypeOf(encoding) !== undefined) return collectionRequest(id, record);
+  const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
+  const isJoin = !merge && encoding === TYPE_SIBLINGS;
+  const opcode = merge ? OP_MERGE : isJoin ? OP_JOIN_SIBLINGS : OP_SET;
+  const fields = {
+    id,
+    opcode,
+    flags,
+    encoding: isJoin ? 0 : encoding,
+    expiryMs,
+    key: record.key(),
+    value: record.value(),
+  };
+  return merge ? { ...fields, version: record.version() } : fields;
+}
+
+function strongRequest(id: number, record: RecordCursor, merge: boolean, nowMs: number): Request {
+  const expires = record.expiryMs !== 0;
+  return {
+    id,
+    opcode: OP_SET,
+    namespace: NAMESPACE_STRONG,
+    flags: (expires ? FLAG_TTL : 0) | (expires || merge ? FLAG_IF_ABSENT : 0),
+    deadlineMs: STRONG_DEADLINE_MS,
+    encoding: record.encoding,
+    ttlMs: expires ? record.expiryMs - nowMs : 0,
+    key: record.key(),
+    value: record.value(),
+  };
+}
+
+const OUTCOMES: readonly number[] = [
+  STATUS.OK,
+  STATUS.EXISTS,
+  STATUS.TOO_LARGE,
+  STATUS.NO_SPACE,
+  STATUS.WRONG_STRATEGY,
+  // A record that is invalid on this node, such as one with a version far in the future.
+  STATUS.BAD_REQUEST,
+];
+
+const isOutcome = (status: number): boolean => OUTCOMES.includes(status);
+
+function toStatusName(status: number): StatusName {
+  const name = statusName(status);
+  return Object.hasOwn(STATUS, name) ? (name as StatusName) : 'INTERNAL';
+}
+
+/** Returns the rest of the frame, starting at the request with this id. */
+function requestsFrom(frame: Uint8Array, id: number): Uint8Array {
+  const reader = new RequestReader(frame);
+  while (reader.next() && reader.id !== id);
+  return frame.subarray(reader.at);
+}

@@ -1,0 +1,21 @@
+/** The byte streams that a backup is written to and a restore is read from. */
+
+/** The body of a streamed reply. */
+export interface ReplyStream {
+  /**
+   * Sends a chunk; `bytes` may be reused after the call. Returns false under backpressure, in which
+   * case `onDrain` is called when the client can take more.
+   */
+  write(bytes: Uint8Array): boolean;
+  /** Gives a client that is not reading another ten seconds. */
+  extendTimeout(): void;
+  end(): void;
+  /** Closes the connection, so that the client can tell the body is incomplete. */
+  abort(): void;
+}
+
+export interface FlowControl {
+  /** Stops reading. Chunks already received may still be delivered. */
+  pause(): void;
+  resume(): void;
+}

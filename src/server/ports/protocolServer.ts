@@ -1,0 +1,78 @@
+/**
+ * The contract between a thread and the server of an RPC protocol (gRPC or Thrift). The thread
+ * accepts sockets and applies TLS, the firewall and the connection limits. The server decodes
+ * messages and translates them to operations.
+ */
+import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
+import type { Clock } from '../../base/clock.js';
+import type { Timers } from '../../base/timers.js';
+import type { Limits } from '../../pipeline/limits.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { KeyPage } from '../../protocol/diagnostics.js';
+import { STATUS, statusOf } from '../../protocol/status.js';
+import type { Principal } from '../../security/principal.js';
+import type { ClientConnection } from './clientConnection.js';
+
+export type RpcProtocol = 'grpc' | 'thrift';
+
+export type RpcConnection = ClientConnection;
+
+/** An error status with a message for the client. */
+export class StatusError extends Error {
+  /** A `STATUS` code. */
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** An error with the standard message of its status. */
+export function statusError(status: number): StatusError {
+  return new StatusError(status, statusOf(status)?.message ?? '');
+}
+
+export function badRequest(message: string): StatusError {
+  return new StatusError(STATUS.BAD_REQUEST, message);
+}
+
+export interface ScanPageRequest {
+  readonly prefix: string;
+  /** From 1 to 1000; by default 100. */
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
+}
+
+/** The services of one thread for its RPC servers. */
+export interface RpcHost {
+  readonly pipeline: Pipeline;
+  readonly limits: Limits;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  /** New requests must be refused with `SHUTTING_DOWN`. */
+  readonly isDraining: boolean;
+  /** As `/readyz` reports it. */
+  readonly isReady: boolean;
+  /** Counts a finished call in the metrics, by its `STATUS` code. */
+  countCall(protocol: RpcProtocol, status: number): void;
+  /** One page of the cluster's keys that the principal may read. Rejects with `StatusError`. */
+  scanPage(principal: Principal, request: ScanPageRequest): Promise<KeyPage>;
+  /**
+   * Authorizes, runs and audits the operation of a `cluster` row of `HTTP_ROUTES`, such as
+   * `cluster_status`. Rejects with `StatusError` if it is refused.
+   */
+  administer(principal: Principal, name: string, request: ClusterRequest): Promise<AdminResponse>;
+}
+
+/** One protocol's server on one thread. No input may make it throw. */
+export interface RpcServer {
+  accept(connection: RpcConnection): void;
+  /** True when every call that was accepted has been answered. */
+  readonly isIdle: boolean;
+  /** Ends streams and closes the connections gracefully; the thread destroys what is left. */
+  close(): void;
+}
+
+/** Exported as `createRpcServer` by `server/grpc/grpcServer.ts` and `thrift/thriftServer.ts`. */
+export type RpcServerFactory = (host: RpcHost) => RpcServer;

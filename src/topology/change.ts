@@ -1,0 +1,253 @@
+/**
+ * Topology changes. A change is plain data, so it can be reapplied if a
+ * concurrent change was committed first.
+ */
+import { tryDecode } from '../base/fields.js';
+import { isValidHost } from '../base/hosts.js';
+import { rangeOf } from './partition.js';
+import { hasPrimaries } from './roles.js';
+import {
+  compareKeys,
+  type KeyRange,
+  type Layout,
+  type Member,
+  memberOf,
+  type Shard,
+  type Topology,
+  validateTopology,
+} from './topology.js';
+import { encodeTopology, topologyDigest } from './topologyCodec.js';
+
+/** A proposed topology change. */
+export type Change =
+  /**
+   * Adds a node, or updates its address, zone or instance id. An existing member keeps its weight.
+   * A new instance id means that the node lost its data, so under a strategy with primaries it is
+   * demoted.
+   */
+  | { readonly kind: 'admit'; readonly member: Member }
+  | { readonly kind: 'remove'; readonly id: string }
+  /** Replaces a permanently failed node with `member`. */
+  | { readonly kind: 'replace'; readonly id: string; readonly member: Member }
+  | { readonly kind: 'setWeight'; readonly id: string; readonly weight: number }
+  /** Revokes or restores a node's eligibility to be a primary. */
+  | { readonly kind: 'setDemoted'; readonly id: string; readonly demoted: boolean }
+  /** Splits the range containing `from` at that key. */
+  | { readonly kind: 'split'; readonly from: Uint8Array }
+  /** Starts a shard anew, without keys. Ignored unless the generation is higher than its own. */
+  | ({ readonly kind: 'resetShard'; readonly shard: number } & Shard)
+  /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
+  | { readonly kind: 'commit'; readonly version: number };
+
+/** The change is not valid for the current topology. */
+export class ChangeError extends Error {
+  override readonly name = 'ChangeError';
+}
+
+function sameMember(a: Member, b: Member): boolean {
+  const keys = Object.keys({ ...a, ...b }) as (keyof Member)[];
+  return keys.every((key) => a[key] === b[key]);
+}
+
+/** Inserts or replaces `member`, keeping the members sorted by id. */
+function withMember(layout: Layout, member: Member): Layout {
+  const others = layout.members.filter(({ id }) => id !== member.id);
+  const at = others.findIndex(({ id }) => id > member.id);
+  const place = at < 0 ? others.length : at;
+  return { ...layout, members: [...others.slice(0, place), member, ...others.slice(place)] };
+}
+
+function withoutMember(layout: Layout, id: string): Layout {
+  return { ...layout, members: layout.members.filter((member) => member.id !== id) };
+}
+
+function requireMember(layout: Layout, id: string): Member {
+  const member = memberOf(layout, id);
+  if (member === undefined) throw new ChangeError(`${id} is not a member`);
+  return member;
+}
+
+function splitRange(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRange[] {
+  if (ranges.length === 0) throw new ChangeError('only ranges can be split, not slots');
+  const at = rangeOf(ranges, from) + 1;
+  if (ranges.some((range) => compareKeys(range.from, from) === 0)) return ranges;
+  const id = 1 + ranges.reduce((highest, range) => Math.max(highest, range.id), 0);
+  return [...ranges.slice(0, at), { id, from }, ...ranges.slice(at)];
+}
+
+/**
+ * Rejects a host that clients could not connect to. This is checked on changes and not in
+ * `validateTopology`, because stored topologies must remain readable.
+ */
+function requireValidHost(member: Member): Member {
+  const { id, host } = member;
+  if (isValidHost(host)) return member;
+  throw new ChangeError(`invalid host ${JSON.stringify(host)} for member ${id}`);
+}
+
+function admitMember({ target: layout, previous, strategy }: Topology, member: Member): Layout {
+  const current = memberOf(layout, member.id);
+  // A removed member keeps its roles in the previous layout until the migration commits.
+  const existing = current ?? (previous && memberOf(previous, member.id));
+  if (existing === undefined) return withMember(layout, requireValidHost(member));
+  const lostData = existing.instanceId !== member.instanceId && strategy !== 'multi-master';
+  const { weight } = current ?? member;
+  const updated = { ...member, weight, demoted: existing.demoted || lostData };
+  return current && sameMember(current, updated)
+    ? layout
+    : withMember(layout, requireValidHost(updated));
+}
+
+/** Returns the layout after a change, or the same object if the change is a no-op. */
+function changeLayout(
+  before: Topology,
+  change: Exclude<Change, { kind: 'commit' | 'resetShard' }>,
+): Layout {
+  const { target } = before;
+  switch (change.kind) {
+    case 'admit':
+      return admitMember(before, change.member);
+    case 'remove':
+      return memberOf(target, change.id) === undefined ? target : withoutMember(target, change.id);
+    case 'replace': {
+      if (memberOf(target, change.id) === undefined) {
+        return admitMember(before, change.member);
+      }
+      return withMember(withoutMember(target, change.id), requireValidHost(change.member));
+    }
+    case 'setWeight': {
+      const member = requireMember(target, change.id);
+      if (member.weight === change.weight) return target;
+      return withMember(target, { ...member, weight: change.weight });
+    }
+    case 'setDemoted': {
+      const inPrevious = before.previous && memberOf(before.previous, change.id) !== undefined;
+      if (inPrevious && memberOf(target, change.id) === undefined) return target;
+      const member = requireMember(target, change.id);
+      if (member.demoted === change.demoted) return target;
+      return withMember(target, { ...member, demoted: change.demoted });
+    }
+    case 'split': {
+      const ranges = splitRange(target.ranges, change.from);
+      return ranges === target.ranges ? target : { ...target, ranges };
+    }
+  }
+}
+
+/** A comparable key of the layout fields that determine ownership, ignoring owner order. */
+export function ownershipKey({ members, replicas, ranges }: Layout): string {
+  const owners = members.flatMap(({ id, weight, zone }) =>
+    weight > 0 ? [[id, weight, zone]] : [],
+  );
+  return JSON.stringify([owners, replicas, ranges.map(({ id, from }) => [id, ...from])]);
+}
+
+function ownerOrderKey({ members }: Layout): string {
+  return JSON.stringify(members.map(({ id, demoted }) => [id, demoted]));
+}
+
+/** Refreshes the previous layout's members from the target, keeping their weight and zone. */
+function refreshMembers(previous: Layout, layout: Layout): Layout {
+  const members = previous.members.map((old) => {
+    const now = memberOf(layout, old.id);
+    return now === undefined ? old : { ...now, weight: old.weight, zone: old.zone };
+  });
+  return { ...previous, members };
+}
+
+function copiesOf({ members, replicas }: Layout): number {
+  return Math.min(replicas, members.filter(({ weight }) => weight > 0).length);
+}
+
+function nextTopology(before: Topology, layout: Layout, version = before.version + 1): Topology {
+  const ownershipChanged = ownershipKey(before.target) !== ownershipKey(layout);
+  const { previous: older, lostCopies: lostBefore = 0, ...rest } = before;
+  const lostCopies = lostBefore + copiesOf(before.target) - copiesOf(layout);
+  const head = lostCopies > 0 ? { ...rest, lostCopies } : rest;
+  const from = older ?? (ownershipChanged ? before.target : undefined);
+  const migrationDone = from === undefined || ownershipKey(from) === ownershipKey(layout);
+  const ownersChanged = ownershipChanged || ownerOrderKey(before.target) !== ownerOrderKey(layout);
+  const epoch = ownersChanged ? version : before.epoch;
+  const next = { ...head, version, previousDigest: topologyDigest(before), epoch, target: layout };
+  return migrationDone ? next : { ...next, previous: refreshMembers(from, layout) };
+}
+
+function commitMigration(before: Topology, version: number): Topology {
+  const { previous, ...head } = before;
+  if (previous === undefined || before.version !== version) return before;
+  const next = before.version + 1;
+  // Primaries came from the previous layout until now, so committing starts a new epoch.
+  const epoch = hasPrimaries(before.strategy) ? next : before.epoch;
+  return { ...head, version: next, previousDigest: topologyDigest(before), epoch };
+}
+
+function resetShard(before: Topology, change: Change & { kind: 'resetShard' }): Topology {
+  const { shard, generation, founder } = change;
+  const old = before.shards?.[shard];
+  if (old === undefined) throw new ChangeError(`there is no shard ${shard}`);
+  if (generation <= old.generation) return before;
+  const shards = (before.shards ?? []).map((it, at) =>
+    at === shard ? { generation, founder } : it,
+  );
+  const previousDigest = topologyDigest(before);
+  return requireValid({ ...before, version: before.version + 1, previousDigest, shards });
+}
+
+/** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
+function requireRoomToMigrate(topology: Topology): void {
+  if (tryDecode(() => encodeTopology({ ...topology, previous: topology.target }))) return;
+  throw new ChangeError('the topology would be too large: use shorter names and addresses');
+}
+
+/** Handles demotion of a member that exists only in the previous layout. */
+function demoteInPrevious(
+  before: Topology,
+  { id, demoted }: { readonly id: string; readonly demoted: boolean },
+): Topology | undefined {
+  const { previous, target } = before;
+  if (previous === undefined || memberOf(target, id) !== undefined) return undefined;
+  const member = memberOf(previous, id);
+  if (member === undefined || member.demoted === demoted) return undefined;
+  const version = before.version + 1;
+  const previousDigest = topologyDigest(before);
+  const updated = withMember(previous, { ...member, demoted });
+  return { ...before, version, previousDigest, epoch: version, previous: updated };
+}
+
+/**
+ * Returns the topology after a change, or the same object if the change is a no-op. Throws
+ * `ChangeError` if the change is invalid.
+ */
+export function applyChange(before: Topology, change: Change): Topology {
+  if (change.kind === 'commit') return commitMigration(before, change.version);
+  if (change.kind === 'resetShard') return resetShard(before, change);
+  const withDemotion = change.kind === 'setDemoted' ? demoteInPrevious(before, change) : undefined;
+  if (withDemotion !== undefined) return withDemotion;
+  const layout = changeLayout(before, change);
+  if (layout === before.target) return before;
+  const after = requireValid(nextTopology(before, layout));
+  if ('member' in change) requireRoomToMigrate(after);
+  return after;
+}
+
+function requireValid(topology: Topology): Topology {
+  const problem = validateTopology(topology);
+  if (problem !== undefined) throw new ChangeError(problem);
+  return topology;
+}
+
+/** Removes several members at once, as topology `version`. Throws `ChangeError` if invalid. */
+export function forceRemoval(before: Topology, ids: readonly string[], version: number): Topology {
+  return requireValid(nextTopology(before, ids.reduce(withoutMember, before.target), version));
+}
+
+/** Returns the reason a change is invalid, or undefined if it is valid. */
+export function validateChange(before: Topology, change: Change): string | undefined {
+  try {
+    applyChange(before, change);
+    return undefined;
+  } catch (error) {
+    if (error instanceof ChangeError) return error.message;
+    throw error;
+  }
+}

@@ -1,0 +1,201 @@
+/**
+ * Binary encoding of a topology, used for consensus, storage, clients and digests. Integers are
+ * little-endian; strings are ASCII with a u8 length prefix.
+ *
+ *    0        2          3             4       5      6     8         16        24         32
+ *   +--------+----------+-------------+-------+------+-----+---------+---------+----------+-------+
+ *   | format | strategy | partitioner | joint | lost | n   | cluster | version | previous | epoch |
+ *   | u16    | u8       | u8          | 0, 1  | u8   | u16 | u64     | u64     | digest   | u64   |
+ *   +--------+----------+-------------+-------+------+-----+---------+---------+----------+-------+
+ *
+ * `lost` is the number of lost copies. The cluster name follows, then the target layout, in a joint
+ * topology the previous one, and `n` shards, each a u64 generation and a u64 founder. A layout:
+ *
+ *    0          1    2         4        6
+ *   +----------+----+---------+--------+- - - - -+- - - - +
+ *   | replicas | 0  | members | ranges | members | ranges |
+ *   | u8       | u8 | u16     | u16    |         |        |
+ *   +----------+----+---------+--------+- - - - -+- - - - +
+ *
+ * A member, and a range:
+ *
+ *    0      8        10       12     14            16                     0    4
+ *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
+ *   | boot | weight | flags  | port | gossip port | id | host | zone |   | id | from  |
+ *   | u64  | u16    | u16    | u16  | u16         |    |      |      |   | u32| u8, B |
+ *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
+ *
+ * Bit 0 of a member's flags is set if it is demoted, and bit 1 if a string with its client address
+ * follows the zone. The boot field is its instance id.
+ */
+import { FieldReader, FieldWriter, FormatError } from '../base/fields.js';
+import { digestOf } from './murmur.js';
+import {
+  type KeyRange,
+  type Layout,
+  MAX_MEMBERS,
+  MAX_RANGES,
+  MAX_SPLIT_BYTES,
+  type Member,
+  type Partitioner,
+  type Shard,
+  type Strategy,
+  type Topology,
+  validateTopology,
+} from './topology.js';
+
+/** The format version written. */
+export const FORMAT = 1;
+/** Size of the fixed header, which precedes the name. */
+export const HEADER_BYTES = 40;
+/** Offset of the topology version (u64). */
+export const TOPOLOGY_VERSION_AT = 16;
+/** Maximum encoded size, chosen so that two topologies fit in one RPC message. */
+export const MAX_TOPOLOGY_BYTES = 120 * 1024;
+
+const STRATEGIES: readonly Strategy[] = ['multi-master', 'primary-replica', 'chain'];
+const PARTITIONERS: readonly Partitioner[] = ['hash', 'range'];
+const DEMOTED = 1 << 0;
+const HAS_CLIENT_ADDRESS = 1 << 1;
+
+/** Writes a member in the encoding shared by topologies and metadata messages. */
+export function writeMember(writer: FieldWriter, member: Member): void {
+  writer.hex64(member.instanceId);
+  writer.u16(member.weight);
+  const { clientAddress } = member;
+  writer.u16(
+    (member.demoted ? DEMOTED : 0) | (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS),
+  );
+  writer.u16(member.port);
+  writer.u16(member.gossipPort);
+  writer.text(member.id);
+  writer.text(member.host);
+  writer.text(member.zone);
+  if (clientAddress !== undefined) writer.text(clientAddress);
+}
+
+/** Reads a member without validating its fields; `validateTopology` does that. */
+export function readMember(reader: FieldReader): Member {
+  const instanceId = reader.hex64();
+  const weight = reader.u16();
+  const flags = reader.u16();
+  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS)) !== 0)
+    throw new FormatError('member has unknown flags');
+  const [port, gossipPort] = [reader.u16(), reader.u16()];
+  const [id, host, zone] = [reader.text(), reader.text(), reader.text()];
+  const demoted = (flags & DEMOTED) !== 0;
+  const member = { id, instanceId, host, port, gossipPort, zone, weight, demoted };
+  return (flags & HAS_CLIENT_ADDRESS) === 0 ? member : { ...member, clientAddress: reader.text() };
+}
+
+function writeLayout(writer: FieldWriter, layout: Layout): void {
+  writer.u8(layout.replicas);
+  writer.u8(0);
+  writer.u16(layout.members.length);
+  writer.u16(layout.ranges.length);
+  for (const member of layout.members) writeMember(writer, member);
+  for (const { id, from } of layout.ranges) {
+    writer.u32(id);
+    writer.u8(from.length);
+    writer.raw(from);
+  }
+}
+
+function readRange(reader: FieldReader): KeyRange {
+  const id = reader.u32();
+  const length = reader.u8();
+  if (length > MAX_SPLIT_BYTES) throw new FormatError('split point is too long');
+  return { id, from: reader.raw(length) };
+}
+
+function readLayout(reader: FieldReader): Layout {
+  const replicas = reader.u8();
+  if (reader.u8() !== 0) throw new FormatError('reserved byte is not zero');
+  const [memberCount, rangeCount] = [reader.u16(), reader.u16()];
+  if (memberCount > MAX_MEMBERS) throw new FormatError(`${memberCount} members`);
+  if (rangeCount > MAX_RANGES) throw new FormatError(`${rangeCount} ranges`);
+  const members = Array.from({ length: memberCount }, () => readMember(reader));
+  const ranges = Array.from({ length: rangeCount }, () => readRange(reader));
+  return { members, replicas, ranges };
+}
+
+/** Encodes a topology. Throws `FormatError` if it is invalid or too large. */
+export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
+  const problem = validateTopology(topology);
+  if (problem !== undefined) throw new FormatError(problem);
+  const { strategy, partitioner, previous, shards = [] } = topology;
+  const writer = new FieldWriter();
+  writer.u16(FORMAT);
+  writer.u8(STRATEGIES.indexOf(strategy));
+  writer.u8(PARTITIONERS.indexOf(partitioner));
+  writer.u8(previous === undefined ? 0 : 1);
+  writer.u8(topology.lostCopies ?? 0);
+  writer.u16(shards.length);
+  writer.hex64(topology.cluster);
+  writer.count(topology.version);
+  writer.hex64(topology.previousDigest);
+  writer.count(topology.epoch);
+  writer.text(topology.name);
+  writeLayout(writer, topology.target);
+  if (previous !== undefined) writeLayout(writer, previous);
+  for (const { generation, founder } of shards) {
+    writer.count(generation);
+    writer.hex64(founder);
+  }
+  const bytes = writer.toBytes();
+  if (bytes.length > MAX_TOPOLOGY_BYTES) {
+    throw new FormatError(`topology of ${bytes.length} bytes exceeds ${MAX_TOPOLOGY_BYTES}`);
+  }
+  return bytes;
+}
+
+function oneOf<T>(names: readonly T[], index: number, field: string): T {
+  const name = names[index];
+  if (name === undefined) throw new FormatError(`unknown ${field} ${index}`);
+  return name;
+}
+
+function readTopology(reader: FieldReader): Topology {
+  const format = reader.u16();
+  if (format !== FORMAT) throw new FormatError(`unsupported format ${format}, expected ${FORMAT}`);
+  const strategy = oneOf(STRATEGIES, reader.u8(), 'strategy');
+  const partitioner = oneOf(PARTITIONERS, reader.u8(), 'partitioner');
+  const isJoint = oneOf([false, true], reader.u8(), 'a layout');
+  const lostCopies = reader.u8();
+  const shardCount = reader.u16();
+  const [cluster, version] = [reader.hex64(), reader.count()];
+  const [previousDigest, epoch] = [reader.hex64(), reader.count()];
+  const name = reader.text();
+  const target = readLayout(reader);
+  const previous = isJoint ? readLayout(reader) : undefined;
+  const readShard = (): Shard => ({ generation: reader.count(), founder: reader.hex64() });
+  const shards = Array.from({ length: shardCount }, readShard);
+  reader.end();
+  const head = {
+    cluster,
+    name,
+    version,
+    previousDigest,
+    epoch,
+    strategy,
+    partitioner,
+    target,
+    ...(lostCopies > 0 && { lostCopies }),
+    ...(shardCount > 0 && { shards }),
+  };
+  return previous === undefined ? head : { ...head, previous };
+}
+
+/** Decodes a topology. Throws `FormatError` if it is malformed or invalid. */
+export function decodeTopology(bytes: Uint8Array): Topology {
+  if (bytes.length > MAX_TOPOLOGY_BYTES) throw new FormatError('topology is too large');
+  const topology = readTopology(new FieldReader(bytes));
+  const problem = validateTopology(topology);
+  if (problem !== undefined) throw new FormatError(problem);
+  return topology;
+}
+
+/** Digest of the encoded topology: 16 hex digits. */
+export function topologyDigest(topology: Topology): string {
+  return digestOf(encodeTopology(topology));
+}

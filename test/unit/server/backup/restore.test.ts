@@ -1,0 +1,117 @@
+import { gzipSync } from 'node:zlib';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
+import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
+import { systemDevice } from '../../../../src/persistence/disk/device.js';
+import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import {
+  Restore,
+  type RestoreFailure,
+  type RestoreSummary,
+} from '../../../../src/server/backup/restore.js';
+import { RestoreBuffers } from '../../../../src/server/backup/restoreBuffers.js';
+import { PipelineHarness } from '../../../support/pipelineHarness.js';
+
+const MAX_SKEW_MS = 500;
+
+/** Builds a backup with one item per version timestamp. */
+function backupOf(timesMs: readonly number[]): Uint8Array {
+  const chunks: Uint8Array[] = [];
+  const writer = new BackupWriter(
+    new Uint8Array(32),
+    0,
+    (bytes) => void chunks.push(bytes.slice()),
+  );
+  for (const [n, timeMs] of timesMs.entries()) {
+    const fields = {
+      kind: 'put',
+      encoding: 0,
+      version: firstVersionAt(timeMs),
+      expiryMs: 0,
+    } as const;
+    writer.put(fields, Buffer.from(`key ${n}`), Buffer.from('value'));
+  }
+  writer.finish();
+  return Buffer.concat(chunks);
+}
+
+function setUp(merge = false) {
+  const loop = new PipelineHarness();
+  const { pipeline, timers } = loop;
+  const results: (RestoreSummary | RestoreFailure)[] = [];
+  const restore = new Restore({
+    pipeline,
+    timers,
+    clock: timers,
+    merge,
+    maxSkewMs: MAX_SKEW_MS,
+    checkMerge: () => undefined,
+    maxFrameBytes: 1024 * 1024,
+    keys: NO_KEYS,
+    buffers: new RestoreBuffers(),
+    done: (result) => results.push(result),
+  });
+  return { restore, timers, results };
+}
+
+test.each([
+  { merge: true, restored: 2, refused: 2 },
+  { merge: false, restored: 4, refused: 0 },
+])('future timestamps are rejected only when merging: $merge', ({ merge, restored, refused }) => {
+  const { restore, timers, results } = setUp(merge);
+  const nowMs = timers.nowMs();
+  const skews = [-1, MAX_SKEW_MS, MAX_SKEW_MS + 1, 1e12];
+  restore.push(backupOf(skews.map((skewMs) => nowMs + skewMs)), true);
+  timers.runUntilIdle();
+  expect(results).toEqual([{ items: 4, restored, older: 0, expired: 0, refused }]);
+});
+
+describe('a body that arrives faster than it is restored', () => {
+  const ITEMS = 60_000;
+  const CHUNK_BYTES = 100_001;
+  const backup = backupOf(Array(ITEMS).fill(1));
+  afterEach(() => {
+    vi.unstubAllEnvs();
+    vi.restoreAllMocks();
+  });
+
+  /** Pushes the whole body within one event loop iteration. */
+  function flood(body: Uint8Array): unknown[] {
+    const { restore, timers, results } = setUp();
+    for (let at = 0; at < body.length; at += CHUNK_BYTES) {
+      restore.push(body.subarray(at, at + CHUNK_BYTES), false);
+    }
+    restore.push(new Uint8Array(0), true);
+    timers.runUntilIdle();
+    return results;
+  }
+
+  test('is spooled and fully restored', () => {
+    expect(flood(backup)).toMatchObject([{ items: ITEMS, restored: ITEMS }]);
+  });
+
+  test('is checked for truncation', () => {
+    const message = expect.stringContaining(`the footer is missing; ${ITEMS} items were restored`);
+    expect(flood(backup.subarray(0, -8))).toEqual([{ status: 'BAD_REQUEST', message }]);
+  });
+
+  test('is rejected if the spool cannot be created', () => {
+    vi.stubEnv('TMPDIR', '/dev/null');
+    const message = expect.stringContaining('ENOTDIR');
+    expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
+  });
+
+  test('uses at most half the free disk space, which the data log may share', () => {
+    const free = vi.spyOn(systemDevice, 'freeBytes').mockReturnValue(4 * CHUNK_BYTES);
+    const message = expect.stringContaining('ENOSPC');
+    expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
+    free.mockReturnValue(2 * backup.length);
+    expect(flood(backup)).toMatchObject([{ restored: ITEMS }]);
+  });
+
+  test('is reported as compressed, not as corrupt', () => {
+    expect(flood(gzipSync(backup))).toMatchObject([
+      { message: expect.stringMatching(/decompress it first/) },
+    ]);
+  });
+});
