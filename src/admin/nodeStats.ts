@@ -1,8 +1,8 @@
 /** Collects statistics and metrics from the other nodes for cluster-wide views. */
 
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import type { Contact } from '../cluster/remote/lastContact.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
+import type { Contact } from '../cluster/remote/remoteContacts.js';
 import type { ShardStatus } from '../cluster/strong/raftGroups.js';
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';

@@ -5,7 +5,7 @@
 
 import { systemClock } from '../base/clock.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import type { Member } from '../cluster/membership/member.js';
+import type { GossipMember } from '../cluster/membership/member.js';
 import type { Cleanup, CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
 import type { RepairScheduler, RepairStats } from '../cluster/repair/antiEntropy.js';
@@ -30,7 +30,7 @@ function topologySummary({ cluster, version, target, previous }: Topology): obje
 /** The body of `GET /cache/cluster/nodes`: the members as this node sees them. */
 export function nodesDocument({ gossip, cluster, view }: ClusterNode): object {
   const nowMs = systemClock.monotonicMs();
-  const nodes = gossip.members().map((member: Member) => ({
+  const nodes = gossip.members().map((member: GossipMember) => ({
     id: member.id,
     boot_id: member.bootId,
     host: member.host,

@@ -6,7 +6,13 @@
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { sleep, type Timers } from '../base/timers.js';
-import { callApi, field, malformed, readJson, StatusError } from '../cluster/discovery/httpApi.js';
+import {
+  callApi,
+  field,
+  HttpStatusError,
+  malformed,
+  readJson,
+} from '../cluster/discovery/httpApi.js';
 import { credentialsOf, namespaceUrl } from '../cluster/discovery/kubernetes.js';
 import type { Decommission } from '../cluster/metadata/decommission.js';
 import type { KubernetesConfig, StatefulSetPod } from '../config/config.js';
@@ -49,7 +55,7 @@ export async function readPodFate(
   try {
     return podFateOf(await callApi(request, readJson), ordinal);
   } catch (error) {
-    if (error instanceof StatusError && error.status === 404) return 'all-stop';
+    if (error instanceof HttpStatusError && error.status === 404) return 'all-stop';
     throw error;
   }
 }
@@ -63,7 +69,7 @@ export interface ScaleDownDeps {
 
 /** Uninstalling a release deletes the service account and its role while the pods still run. */
 function isDenied(error: unknown): boolean {
-  return error instanceof StatusError && [401, 403].includes(error.status);
+  return error instanceof HttpStatusError && [401, 403].includes(error.status);
 }
 
 async function readFateWithRetries(deps: ScaleDownDeps): Promise<PodFate> {

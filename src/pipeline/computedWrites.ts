@@ -23,7 +23,7 @@ import { SiblingWriter } from './siblings/siblingWriter.js';
 import { type Update, type UpdateDeps, updateOf } from './siblings/siblingWrites.js';
 import type { Deliver, Stage } from './stage.js';
 
-export interface HostStageDeps extends CallRunnerDeps {
+export interface ComputedWritesDeps extends CallRunnerDeps {
   readonly store: Pick<Store, 'clearVersion' | 'geometry' | 'arenaOf'>;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
@@ -73,8 +73,8 @@ const OPCODE_AT = wire.REQUEST_OPCODE_AT;
 const ENCODING_AT = wire.REQUEST_ENCODING_AT;
 const { OP_CALL, OP_GET, OP_MERGE, OP_JOIN_SIBLINGS, TYPE_SIBLINGS } = wire;
 
-export class HostStage implements Stage {
-  readonly #deps: HostStageDeps;
+export class ComputedWrites implements Stage {
+  readonly #deps: ComputedWritesDeps;
   readonly #updateDeps: UpdateDeps;
   readonly #writer: SiblingWriter;
   readonly #backlogs = new Map<Session, Backlog>();
@@ -87,7 +87,7 @@ export class HostStage implements Stage {
   #callsEndMs: number | undefined;
   readonly #wake = (backlog: Backlog): void => this.wake(backlog.session);
 
-  constructor(deps: HostStageDeps) {
+  constructor(deps: ComputedWritesDeps) {
     this.#deps = deps;
     const { store, clock, nextDot } = deps;
     const clearVersion = (): bigint => store.clearVersion;

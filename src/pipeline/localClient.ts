@@ -84,7 +84,7 @@ export class FrameCall extends Session {
 }
 
 /** A session with one request and one response. */
-export class SingleCall extends Session {
+export class OneRequestSession extends Session {
   readonly callback: (response: ResponseReader) => void;
 
   constructor(principal: Principal, callback: (response: ResponseReader) => void) {

@@ -10,20 +10,20 @@
  * and only if their feature is on. Frames and responses are passed as views, so a request that no
  * stage diverts allocates nothing here.
  *
- * Every frame for the executor, also from `submitLocal`, passes the host stage, which runs CALLs
+ * Every frame for the executor, also from `submitLocal`, passes the stage for computed writes, which runs CALLs
  * and lets no MERGE of siblings reach the core without being joined.
  */
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
-import { HostStage, type HostStageDeps } from './computedWrites.js';
+import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import type { HotKeys } from './hotKeys.js';
 import {
   FrameCall,
   type FrameCallback,
   LocalClient,
+  OneRequestSession,
   type ResponseCallback,
-  SingleCall,
 } from './localClient.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
@@ -33,7 +33,7 @@ import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'onExecuted' | 'onResumed'>,
-    Pick<HostStageDeps, 'store' | 'view' | 'nextDot'> {
+    Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly hotKeys?: HotKeys | undefined;
@@ -46,7 +46,7 @@ const toSession: Deliver = (session, responses, closeCode) => {
 
 export class Pipeline {
   readonly #executor: Executor;
-  readonly #host: HostStage;
+  readonly #computed: ComputedWrites;
   readonly #memory: SessionMemory | undefined;
   readonly #hotKeys: HotKeys | undefined;
   readonly #slowLog: SlowLog | undefined;
@@ -63,13 +63,13 @@ export class Pipeline {
     this.#executor = new Executor({
       ...deps,
       deliver: this.#responsePathFrom(0),
-      onResumed: (session) => this.#host.wake(session),
+      onResumed: (session) => this.#computed.wake(session),
       onExecuted: () => {
         for (const stage of this.#stages) stage.executed?.();
       },
     });
     const executor = this.#executor;
-    this.#host = this.use((deliver) => new HostStage({ ...deps, executor, deliver }));
+    this.#computed = this.use((deliver) => new ComputedWrites({ ...deps, executor, deliver }));
   }
 
   /**
@@ -115,7 +115,7 @@ export class Pipeline {
   /** Drops the session's queued frames. Those already in the inbox run without a response. */
   close(session: Session): void {
     this.#executor.close(session);
-    this.#host.wake(session);
+    this.#computed.wake(session);
     for (const stage of this.#requestStages) stage.close?.(session);
   }
 
@@ -124,17 +124,17 @@ export class Pipeline {
     const authorized = authorize(session, frame);
     if (authorized !== undefined) this.#hotKeys?.sample(session.principal, authorized);
     const local = this.#runRequestStages(session, authorized);
-    if (local !== undefined) this.#host.submit(session, local);
+    if (local !== undefined) this.#computed.submit(session, local);
   }
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */
   submitLocal(session: Session, frame: Uint8Array): void {
-    this.#host.submit(session, frame);
+    this.#computed.submit(session, frame);
   }
 
   /** See `Executor.whenExecuted`. */
   whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
-    this.#host.whenExecuted(session, deadlineMs, callback);
+    this.#computed.whenExecuted(session, deadlineMs, callback);
   }
 
   #runRequestStages(session: Session, authorized: Uint8Array | undefined): Uint8Array | undefined {
@@ -153,10 +153,10 @@ export class Pipeline {
   call(
     principal: Principal,
     request: Uint8Array,
-    callback: SingleCall['callback'],
+    callback: OneRequestSession['callback'],
     tokenState?: TokenState,
   ): () => void {
-    const session = new SingleCall(principal, (response) => {
+    const session = new OneRequestSession(principal, (response) => {
       this.close(session);
       callback(response);
     });
@@ -201,7 +201,7 @@ export class Pipeline {
   }
 
   /**
-   * Routes the frames of paused sessions and of the host stage again after a topology change: they
+   * Routes the frames of paused sessions and of the stage for computed writes again after a topology change: they
    * may have waited for long, and their keys may have other owners now.
    */
   reroute(): void {
@@ -212,7 +212,7 @@ export class Pipeline {
         const local = this.#runRequestStages(session, bytes);
         if (local !== undefined && session.slot >= 0) session.queue.push(local, arrivalMs);
       }
-      this.#host.reroute(session, (frame) => this.#runRequestStages(session, frame));
+      this.#computed.reroute(session, (frame) => this.#runRequestStages(session, frame));
       session.isReroutingEarlierFrames = false;
     }
   }

@@ -3,7 +3,11 @@
  * faults. After healing, their member lists must converge and stay stable.
  */
 import { seededRandom } from '../../src/base/random.js';
-import { isPresent, type Member, type MemberState } from '../../src/cluster/membership/member.js';
+import {
+  type GossipMember,
+  isPresent,
+  type MemberState,
+} from '../../src/cluster/membership/member.js';
 import { EchoWorkload } from './echoWorkload.js';
 import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';
@@ -39,7 +43,12 @@ class MemberListChecker {
     gossip.onChange((member, before) => this.#onChange(gossip.self, bootId, member, before));
   }
 
-  #onChange(self: Member, bootId: string, member: Member, _before: MemberState | undefined): void {
+  #onChange(
+    self: GossipMember,
+    bootId: string,
+    member: GossipMember,
+    _before: MemberState | undefined,
+  ): void {
     this.changes++;
     if (member.id === self.id && (member.state === 'dead' || member.state === 'suspect')) {
       this.violations.push(`${self.id} considers itself ${member.state}`);

@@ -1,6 +1,6 @@
 /** Serves the Redis commands that involve every node, and this node's part of them to its peers. */
 import type { Clock } from '../../base/clock.js';
-import { type Member as GossipMember, isPresent } from '../../cluster/membership/member.js';
+import { type GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
 import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
 import type { SendRequest } from '../../pipeline/scan.js';

@@ -258,7 +258,7 @@ export class Dispatcher {
   }
 
   #dispatch(request: KeyRequest): boolean {
-    // With primaries, the host stage of this node refuses it, whichever nodes are reachable.
+    // With primaries, `ComputedWrites` on this node refuses it, whichever nodes are reachable.
     const usesSiblings =
       request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
     if (usesSiblings && this.#deps.view.hasPrimaries) return true;

@@ -26,7 +26,7 @@ export interface ApiRequest {
 }
 
 /** A response with a status other than 200. */
-export class StatusError extends Error {
+export class HttpStatusError extends Error {
   readonly status: number;
 
   constructor(status: number, accessHint: string) {
@@ -54,7 +54,8 @@ export async function callApi<Result>(
       request.on('close', () => reject(new Error('the connection closed without a response')));
       request.end(body && JSON.stringify(body));
     });
-    if (response.statusCode !== 200) throw new StatusError(response.statusCode ?? 0, accessHint);
+    if (response.statusCode !== 200)
+      throw new HttpStatusError(response.statusCode ?? 0, accessHint);
     return await read(response.setEncoding('utf8'));
   } catch (error) {
     throw hasTimedOut ? new Error(`no complete response within ${timeoutMs} ms`) : error;

@@ -17,11 +17,11 @@ import {
   type ApiRequest,
   callApi,
   field,
+  HttpStatusError,
   listField,
   malformed,
   readJson,
   readJsonLines,
-  StatusError,
 } from './httpApi.js';
 import {
   PROVIDER_SEEDS_MAX,
@@ -144,7 +144,7 @@ class SliceWatch implements ProviderTask {
     } catch (error) {
       // Only a network error leaves no doubt about the events so far.
       if (codeOf(error)?.startsWith('ECONN') !== true) this.#version = undefined;
-      const hasExpired = error instanceof StatusError && error.status === GONE;
+      const hasExpired = error instanceof HttpStatusError && error.status === GONE;
       if (!hasExpired || !isResuming) throw error;
       this.#deps.log.info({}, 'the Kubernetes watch has expired; listing the endpoints again');
     }
@@ -188,7 +188,9 @@ class SliceWatch implements ProviderTask {
   #apply(type: unknown, object: unknown): void {
     if (type === 'ERROR') {
       const code = field(object, 'code');
-      throw typeof code === 'number' ? new StatusError(code, ACCESS_HINT) : malformed('no code');
+      throw typeof code === 'number'
+        ? new HttpStatusError(code, ACCESS_HINT)
+        : malformed('no code');
     }
     const version = metadataText(object, 'resourceVersion');
     if (type === 'ADDED' || type === 'MODIFIED') putSlice(this.#slices, object);

@@ -28,8 +28,8 @@ import { Awareness } from './localHealth.js';
 import {
   areTied,
   endpointOfMember,
+  type GossipMember,
   isPresent,
-  type Member,
   type MemberRecord,
   type MemberState,
   type NodeInfo,
@@ -68,7 +68,7 @@ export interface GossipDeps {
 }
 
 /** Receives a new or changed member and its previous state. */
-export type MemberListener = (member: Member, before: MemberState | undefined) => void;
+export type MemberListener = (member: GossipMember, before: MemberState | undefined) => void;
 
 /** One node's instance of the membership protocol. */
 export class Gossip {
@@ -106,12 +106,12 @@ export class Gossip {
       endpointOf: endpoint,
     });
     const awareness = this.#awareness;
-    const onFailed = (member: Member): void => this.#suspect(member);
+    const onFailed = (member: GossipMember): void => this.#suspect(member);
     const onAck = (tookMs: number): void => this.stats.recordProbe(tookMs);
     const shared = { memberList, clock, timers, random };
     this.#prober = new Prober({ ...shared, packets, awareness, onFailed, onAck });
-    const onTimeout = (member: Member): void => this.#declareDead(member);
-    const remind = (member: Member): void => this.#prober.remind(member);
+    const onTimeout = (member: GossipMember): void => this.#declareDead(member);
+    const remind = (member: GossipMember): void => this.#prober.remind(member);
     this.#suspects = new Suspects({ memberList, clock, timers, onTimeout, remind });
     const rpc = this.#rpc;
     this.#pushPull = new PushPull({
@@ -172,17 +172,17 @@ export class Gossip {
   }
 
   /** This node. */
-  get self(): Member {
+  get self(): GossipMember {
     return this.#memberList.self;
   }
 
   /** All members, including this node. */
-  members(): Member[] {
+  members(): GossipMember[] {
     return this.#memberList.all();
   }
 
   /** Finds a member by id. */
-  member(id: string): Member | undefined {
+  member(id: string): GossipMember | undefined {
     return this.#memberList.get(id);
   }
 
@@ -294,7 +294,7 @@ export class Gossip {
   }
 
   /** Marks a member as suspect after a failed probe. */
-  #suspect(target: Member): void {
+  #suspect(target: GossipMember): void {
     const member = this.#memberList.get(target.id);
     if (member === undefined || !isPresent(member) || member.bootId !== target.bootId) return;
     this.stats.failedProbes++;
@@ -340,7 +340,7 @@ export class Gossip {
     this.#packets.send(endpoint, { kind: 'update', record: known });
   }
 
-  #onAccepted(id: string, before: Member | undefined): void {
+  #onAccepted(id: string, before: GossipMember | undefined): void {
     const member = this.#memberList.get(id);
     if (member === undefined) return;
     if (member.state === 'suspect') this.#suspects.begin(member);
@@ -351,11 +351,11 @@ export class Gossip {
   }
 
   /** The suspicion timed out without a refutation. */
-  #declareDead(member: Member): void {
+  #declareDead(member: GossipMember): void {
     this.#applyUpdate({ ...member, state: 'dead', suspectedBy: this.self.id });
   }
 
-  #notifyChange(member: Member, before: MemberState | undefined): void {
+  #notifyChange(member: GossipMember, before: MemberState | undefined): void {
     this.#broadcast(member);
     if (this.#running) this.#prober.start();
     for (const listener of this.#listeners) listener(member, before);

@@ -8,7 +8,7 @@ import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { endpointOfMember, isPresent, type Member, type Seed } from './member.js';
+import { endpointOfMember, type GossipMember, isPresent, type Seed } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { PushPull } from './pushPull.js';
 
@@ -28,7 +28,7 @@ export interface JoinerDeps {
   readonly random: Random;
   readonly pushPull: PushPull;
   /** Pings a member that is considered dead. */
-  readonly ping: (member: Member) => void;
+  readonly ping: (member: GossipMember) => void;
   /** Whether an endpoint is this node, which may be listed under any of its addresses. */
   readonly isOwn: (endpoint: string) => boolean;
 }
@@ -120,7 +120,7 @@ export class Joiner {
     return undefined;
   }
 
-  #memberAt(endpoint: string): Member | undefined {
+  #memberAt(endpoint: string): GossipMember | undefined {
     return this.#deps.memberList.others().find((member) => endpointOfMember(member) === endpoint);
   }
 

@@ -50,7 +50,7 @@ export interface MemberRecord extends NodeInfo {
 }
 
 /** An entry of the local member list. */
-export interface Member extends MemberRecord {
+export interface GossipMember extends MemberRecord {
   /** Monotonic time of the last state change. */
   readonly sinceMs: number;
 }

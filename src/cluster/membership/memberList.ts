@@ -4,8 +4,8 @@
  */
 import type { Clock } from '../../base/clock.js';
 import {
+  type GossipMember,
   isPresent,
-  type Member,
   type MemberRecord,
   type NodeInfo,
   precedenceOf,
@@ -30,11 +30,11 @@ const CONFLICTS_MAX = 16;
 /** All known members, including this node. */
 export class MemberList {
   readonly #clock: Clock;
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, GossipMember>();
   readonly #idsByBoot = new Map<string, string>();
-  #self: Member;
+  #self: GossipMember;
   /** Cache for `others()`. */
-  #others: Member[] | undefined;
+  #others: GossipMember[] | undefined;
   /** Refutation counts, by boot id, of other processes that use this node's name. */
   readonly #conflictCounts = new Map<string, number>();
   #conflictingNode: MemberRecord | undefined;
@@ -47,7 +47,7 @@ export class MemberList {
   }
 
   /** This node. */
-  get self(): Member {
+  get self(): GossipMember {
     return this.#self;
   }
 
@@ -57,23 +57,23 @@ export class MemberList {
   }
 
   /** All members, in any state. */
-  all(): Member[] {
+  all(): GossipMember[] {
     return [...this.#members.values()];
   }
 
   /** Finds a member by id. */
-  get(id: string): Member | undefined {
+  get(id: string): GossipMember | undefined {
     return this.#members.get(id);
   }
 
   /** Finds a member by its current boot id. */
-  byBootId(bootId: string): Member | undefined {
+  byBootId(bootId: string): GossipMember | undefined {
     const id = this.#idsByBoot.get(bootId);
     return id === undefined ? undefined : this.#members.get(id);
   }
 
   /** Alive or suspect members other than this node. The array is shared. */
-  others(): readonly Member[] {
+  others(): readonly GossipMember[] {
     this.#others ??= this.all().filter((member) => member !== this.#self && isPresent(member));
     return this.#others;
   }
@@ -83,7 +83,7 @@ export class MemberList {
     return this.#conflictingNode;
   }
 
-  #put(member: Member): void {
+  #put(member: GossipMember): void {
     const before = this.#members.get(member.id);
     if (before !== undefined) this.#idsByBoot.delete(before.bootId);
     this.#members.set(member.id, member);
@@ -101,11 +101,13 @@ export class MemberList {
   }
 
   /** Updates this node's record under a new incarnation. */
-  updateSelf(change: Partial<Pick<MemberRecord, 'state' | 'weight' | 'zone' | 'port'>>): Member {
+  updateSelf(
+    change: Partial<Pick<MemberRecord, 'state' | 'weight' | 'zone' | 'port'>>,
+  ): GossipMember {
     return this.#setIncarnation(this.#self.incarnation + 1, change);
   }
 
-  #setIncarnation(incarnation: number, change: Partial<MemberRecord> = {}): Member {
+  #setIncarnation(incarnation: number, change: Partial<MemberRecord> = {}): GossipMember {
     const sinceMs = this.#clock.monotonicMs();
     this.#self = { ...this.#self, ...change, incarnation, sinceMs };
     this.#put(this.#self);
@@ -135,7 +137,7 @@ export class MemberList {
     return 'accepted';
   }
 
-  #accept(record: MemberRecord, known: Member | undefined): void {
+  #accept(record: MemberRecord, known: GossipMember | undefined): void {
     const same = known !== undefined && known.state === record.state;
     this.#put({ ...record, sinceMs: same ? known.sinceMs : this.#clock.monotonicMs() });
   }

@@ -14,7 +14,7 @@ import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Awareness } from './localHealth.js';
-import { endpointOfMember, type Member } from './member.js';
+import { endpointOfMember, type GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { Ack, IndirectPing, Ping } from './message.js';
 import type { PacketWriter } from './packetWriter.js';
@@ -47,13 +47,13 @@ export interface ProberDeps {
   readonly timers: Timers;
   readonly random: Random;
   /** Called when a probe fails. */
-  readonly onFailed: (member: Member) => void;
+  readonly onFailed: (member: GossipMember) => void;
   /** Called with the latency of a successful probe. */
   readonly onAck: (tookMs: number) => void;
 }
 
 interface Probe {
-  readonly target: Member;
+  readonly target: GossipMember;
   readonly sentMs: number;
   timer: Timer;
   expectedNacks: number;
@@ -124,7 +124,7 @@ export class Prober {
     this.#probes.clear();
   }
 
-  #next(): Member | undefined {
+  #next(): GossipMember | undefined {
     const { memberList, random } = this.#deps;
     const others = memberList.others();
     if (others.length === 0) return undefined;
@@ -142,7 +142,7 @@ export class Prober {
     return this.#seq;
   }
 
-  #probe(target: Member): void {
+  #probe(target: GossipMember): void {
     const { clock, timers, awareness } = this.#deps;
     const seq = this.#nextSeq();
     const directMs = awareness.scaleTimeout(DIRECT_TIMEOUT_MS);
@@ -152,14 +152,14 @@ export class Prober {
     this.#ping(target, seq);
   }
 
-  #ping(target: Member, seq: number): void {
+  #ping(target: GossipMember, seq: number): void {
     const { state, incarnation, id } = this.#deps.memberList.get(target.id) ?? target;
     const ping: Ping = { kind: 'ping', seq, state, incarnation, target: id };
     this.#deps.packets.send(endpointOfMember(target), ping);
   }
 
   /** Pings a member without awaiting an ack, so that it learns its state and can refute. */
-  remind(member: Member): void {
+  remind(member: GossipMember): void {
     this.#ping(member, this.#nextSeq());
   }
 
@@ -263,7 +263,7 @@ export class Prober {
   }
 }
 
-function shuffled(members: readonly Member[], random: Random): string[] {
+function shuffled(members: readonly GossipMember[], random: Random): string[] {
   const ids = members.map(({ id }) => id);
   for (let at = ids.length - 1; at > 0; at--) {
     const other = random.below(at + 1);

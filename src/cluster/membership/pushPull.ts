@@ -8,7 +8,7 @@ import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { AppStates } from './appStates.js';
-import { isPresent, type Member, type MemberRecord } from './member.js';
+import { type GossipMember, isPresent, type MemberRecord } from './member.js';
 import type { MemberList } from './memberList.js';
 import type { AppState } from './message.js';
 import { sample } from './prober.js';
@@ -63,7 +63,7 @@ export class PushPull {
    * Merges a remote state and returns its sender. A member that is live here but dead there becomes
    * suspect, so that it has a chance to refute.
    */
-  learn(body: Uint8Array): Member | undefined {
+  learn(body: Uint8Array): GossipMember | undefined {
     const { memberList, applyUpdate, applyAppState, onMalformed } = this.#deps;
     let localState: PushPullState;
     try {
@@ -84,7 +84,7 @@ export class PushPull {
   }
 
   /** Syncs with a new member, with a probability such that only a few nodes do. */
-  onMemberJoined(member: Member): void {
+  onMemberJoined(member: GossipMember): void {
     const { memberList, random } = this.#deps;
     if (random.below(memberList.presentCount) < JOIN_SYNC_NODES) this.#syncWith(member);
   }
@@ -95,7 +95,7 @@ export class PushPull {
     if (member !== undefined) this.#syncWith(member);
   }
 
-  #syncWith(member: Member): void {
+  #syncWith(member: GossipMember): void {
     const { rpc } = this.#deps;
     rpc.request(member.id, RPC_TOPICS.members, this.localState(), TIMEOUT_MS, (response) => {
       if (response !== undefined) this.learn(response);

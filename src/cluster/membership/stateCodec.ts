@@ -13,7 +13,7 @@ import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
 import { ID_PATTERN } from '../../base/memberId.js';
 import type { Random } from '../../base/random.js';
 import { RPC_BODY_MAX } from '../transport/rpc.js';
-import type { Member, MemberRecord } from './member.js';
+import type { GossipMember, MemberRecord } from './member.js';
 import { MEMBERS_MAX } from './memberList.js';
 import { APP_STATE_MAX, type AppState } from './message.js';
 import { readRecord, writeRecord } from './recordCodec.js';
@@ -68,8 +68,8 @@ function writeSized(to: FieldWriter, record: MemberRecord): void {
  * values, so the state may exceed one RPC body. A random subset is sent in that case.
  */
 export function encodeState(
-  self: Member,
-  members: readonly Member[],
+  self: GossipMember,
+  members: readonly GossipMember[],
   appStates: readonly AppState[],
   random: Random,
 ): Uint8Array {

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import type { Member } from './member.js';
+import type { GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
 import { Suspicion, suspicionBounds } from './suspicion.js';
 
@@ -16,9 +16,9 @@ export interface SuspectsDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Called when a suspicion times out without a refutation. */
-  readonly onTimeout: (member: Member) => void;
+  readonly onTimeout: (member: GossipMember) => void;
   /** Pings a suspect to inform it of the suspicion. */
-  readonly remind: (member: Member) => void;
+  readonly remind: (member: GossipMember) => void;
 }
 
 /** The active suspicions. */
@@ -32,7 +32,7 @@ export class Suspects {
   }
 
   /** Starts or restarts the suspicion of a member. */
-  begin(member: Member): void {
+  begin(member: GossipMember): void {
     const { memberList, clock, timers, onTimeout } = this.#deps;
     this.end(member.id);
     const bounds = suspicionBounds(memberList.presentCount);

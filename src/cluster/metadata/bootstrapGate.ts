@@ -19,7 +19,7 @@ import type { Bootstrap } from '../../topology/bootstrap.js';
 import { digestOf } from '../../topology/murmur.js';
 import { REFRESH_INTERVAL_MS } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
-import { isPresent, type Member } from '../membership/member.js';
+import { type GossipMember, isPresent } from '../membership/member.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
 import { type BootstrapStatus, decodeStatus, describeSettings } from './bootstrapStatus.js';
 
@@ -46,7 +46,7 @@ function formatList(items: readonly string[]): string {
   return items.slice(0, LISTED_MAX).join(', ') + rest;
 }
 
-function liveNodes(gossip: Gossip): Member[] {
+function liveNodes(gossip: Gossip): GossipMember[] {
   const live = gossip.members().filter(isPresent);
   return live.sort((a, b) => (a.id < b.id ? -1 : 1));
 }
@@ -118,12 +118,12 @@ export class BootstrapGate {
     });
   }
 
-  #statusOf({ id, bootId }: Member): BootstrapStatus | undefined {
+  #statusOf({ id, bootId }: GossipMember): BootstrapStatus | undefined {
     const status = this.#statuses.get(id);
     return status?.bootId === bootId ? status : undefined;
   }
 
-  #evaluate(live: readonly Member[], own: BootstrapStatus, isIsolated: boolean): GateState {
+  #evaluate(live: readonly GossipMember[], own: BootstrapStatus, isIsolated: boolean): GateState {
     if (this.#clusterNodes.size > 0) {
       const reason =
         `a cluster already exists on ${formatList([...this.#clusterNodes].sort())}; waiting for ` +
@@ -147,8 +147,8 @@ export class BootstrapGate {
     return { voters: ids, reason: `bootstrapping a cluster with ${formatList(ids)}` };
   }
 
-  #waitReason(live: readonly Member[], voters: readonly Member[]): string | undefined {
-    const idsOf = (nodes: readonly Member[]): string => formatList(nodes.map(({ id }) => id));
+  #waitReason(live: readonly GossipMember[], voters: readonly GossipMember[]): string | undefined {
+    const idsOf = (nodes: readonly GossipMember[]): string => formatList(nodes.map(({ id }) => id));
     const unknown = live.filter((node) => this.#statusOf(node) === undefined);
     const silent = [...this.#silentTicks.keys()];
     if (voters.length < this.#expect) {

@@ -16,7 +16,7 @@ import type { OutboxLimits } from '../replication/outbox.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
-import { type Contact, LastContact, type LastContactDeps } from './lastContact.js';
+import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
 import { Resync, type ResyncDeps } from './resync.js';
 import { resyncBitOf, resyncRequest } from './resyncRequest.js';
@@ -25,7 +25,7 @@ import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
 export interface RemoteClusterDeps
   extends Omit<TopologyWatchDeps, 'onTopology'>,
     Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected'>,
-    LastContactDeps,
+    RemoteContactsDeps,
     Pick<RemoteMemberDeps, 'clocks'> {
   /** The name of the local cluster. */
   readonly localName: string;
@@ -67,7 +67,7 @@ export class RemoteCluster {
   /** The owners of each slot, computed lazily. */
   readonly #routes = new Array<readonly RemoteMember[] | undefined>(SLOTS);
   readonly #hintStore: HintStore;
-  readonly #lastContact: LastContact;
+  readonly #lastContact: RemoteContacts;
   readonly #resync: Resync;
   readonly #topologyWatch: TopologyWatch;
   readonly #unsubscribe: () => void;
@@ -87,7 +87,7 @@ export class RemoteCluster {
     const limits = { ...HINT_LIMITS, memoryBytes: deps.hintBytes };
     // Hints need no file: after a restart of this node, the remote members resync from it.
     this.#hintStore = new HintStore({ ...deps, limits, location: undefined });
-    this.#lastContact = new LastContact(deps);
+    this.#lastContact = new RemoteContacts(deps);
     this.#resync = new Resync({
       ...deps,
       forwarder: new Forwarder({ ...deps, self: () => `of ${deps.localName}` }),

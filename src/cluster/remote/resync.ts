@@ -20,7 +20,7 @@ import { streamFrom } from '../repair/streaming.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import type { Forwarder } from '../transport/forwarder.js';
-import type { LastContact } from './lastContact.js';
+import type { RemoteContacts } from './remoteContacts.js';
 
 export interface ResyncDeps extends Runtime {
   /** The name of the remote cluster. */
@@ -35,7 +35,7 @@ export interface ResyncDeps extends Runtime {
   /** Has links of its own, so that a scan does not delay replicated writes. */
   readonly forwarder: Forwarder;
   readonly rateLimiter: RateLimiter;
-  readonly lastContact: Pick<LastContact, 'advance' | 'isSeparated'>;
+  readonly lastContact: Pick<RemoteContacts, 'advance' | 'isSeparated'>;
   /** Returns the remote member if its link is up. */
   readonly connected: (id: string) => Member | undefined;
 }

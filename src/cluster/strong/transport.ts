@@ -14,7 +14,7 @@ import type { Message } from '../consensus/raft/types.js';
 export const NODE_STATES = ['running', 'stopping', 'leaving'] as const;
 export type NodeState = (typeof NODE_STATES)[number];
 
-export interface Sender {
+export interface BatchOrigin {
   readonly cluster: string;
   readonly id: string;
   readonly state: NodeState;
@@ -27,7 +27,7 @@ export interface ShardMessage {
 }
 
 export interface RaftTransportDeps {
-  readonly sender: () => Sender;
+  readonly sender: () => BatchOrigin;
   /** Sends a frame to the node with this Raft id, or drops it. */
   readonly sendFrame: (to: string, frame: Uint8Array) => void;
 }
@@ -101,7 +101,7 @@ export class RaftTransport {
 /** Decodes the value of a RAFT request; undefined if it is malformed. */
 export function decodeRaftRequest(
   value: Uint8Array,
-): { readonly sender: Sender; readonly messages: readonly ShardMessage[] } | undefined {
+): { readonly sender: BatchOrigin; readonly messages: readonly ShardMessage[] } | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(value);
     const [cluster, id] = [reader.hex64(), reader.text()];

@@ -18,6 +18,7 @@
 import type { Arena } from '../arena.js';
 import type { StoreLane } from '../lane.js';
 import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
+import { ArenaSplitter } from './arenaSplitter.js';
 import {
   type BarrierCodes,
   executeOne,
@@ -26,7 +27,6 @@ import {
   readBarrierCodes,
 } from './barrierRequest.js';
 import { MultiArenaClear } from './clear.js';
-import { FrameSplitter } from './frameSplitter.js';
 import { arenaOfFrame, NO_ARENA, readU32, SIZE_AT } from './placement.js';
 import { ResponseJoiner } from './responseJoiner.js';
 import { scanArenas } from './scan.js';
@@ -41,7 +41,7 @@ interface Barrier {
 export class SplitLane implements StoreLane {
   readonly index: number;
   readonly arenaLanes: readonly Lane[];
-  readonly #splitter: FrameSplitter;
+  readonly #splitter: ArenaSplitter;
   readonly #joiner: ResponseJoiner;
   readonly #codes: BarrierCodes;
   readonly #responseBytesMax: number;
@@ -56,7 +56,7 @@ export class SplitLane implements StoreLane {
     this.index = index;
     this.arenaLanes = arenas.map((arena) => arena.openLane(index));
     const { module } = first.handle;
-    this.#splitter = new FrameSplitter(module, arenas.length, first.geometry.inboxBytes);
+    this.#splitter = new ArenaSplitter(module, arenas.length, first.geometry.inboxBytes);
     this.#responseBytesMax = first.constant('MESSAGE_BYTES_MAX');
     this.#joiner = new ResponseJoiner(this.#responseBytesMax);
     this.#codes = readBarrierCodes(first);

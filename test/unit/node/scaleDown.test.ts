@@ -1,6 +1,6 @@
 import { setImmediate as tick } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { StatusError } from '../../../src/cluster/discovery/httpApi.js';
+import { HttpStatusError } from '../../../src/cluster/discovery/httpApi.js';
 import { leaveIfScaledDown, type PodFate, podFateOf } from '../../../src/node/scaleDown.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
@@ -71,7 +71,7 @@ function deferred(): { promise: Promise<void>; resolve: () => void } {
 
 describe('a stopping node', () => {
   const down = new Error('connection refused');
-  const denied = new StatusError(403, '');
+  const denied = new HttpStatusError(403, '');
   const stayed = { hasStopped: true, hasStarted: false };
   const left = { hasStopped: true, hasLeft: true };
 
@@ -88,7 +88,7 @@ describe('a stopping node', () => {
   });
 
   it('leaves if a later request shows a scale-down', async () => {
-    expect(await stop([down, new StatusError(503, ''), 'scale-down'])).toMatchObject(left);
+    expect(await stop([down, new HttpStatusError(503, ''), 'scale-down'])).toMatchObject(left);
   });
 
   it.each([down, 'restart'] as const)('keeps leaving after the response "%s"', async (next) => {

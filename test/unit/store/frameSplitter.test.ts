@@ -4,7 +4,7 @@ import { SLOTS, slotOf } from '../../../src/base/slot.js';
 import { ARENAS_MAX } from '../../../src/config/config.js';
 import * as wire from '../../../src/protocol/wire.js';
 import { instantiateCore } from '../../../src/store/core.js';
-import { FrameSplitter } from '../../../src/store/multi/frameSplitter.js';
+import { ArenaSplitter } from '../../../src/store/multi/arenaSplitter.js';
 import * as placement from '../../../src/store/multi/placement.js';
 import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { replayLine, seed } from '../../support/seed.js';
@@ -17,11 +17,11 @@ const MALFORMED = 0x100;
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 const arenaOfKey = (key: string, arenas: number): number => slotOf(bytesOf(key)) % arenas;
 
-const splitterFor = (arenas: number): FrameSplitter =>
-  new FrameSplitter(loadCore('debug'), arenas, FRAME_BYTES_MAX);
+const splitterFor = (arenas: number): ArenaSplitter =>
+  new ArenaSplitter(loadCore('debug'), arenas, FRAME_BYTES_MAX);
 
 /** Copies each arena's part, in arena order. */
-function partsOf(splitter: FrameSplitter, arenas: number): Uint8Array[] {
+function partsOf(splitter: ArenaSplitter, arenas: number): Uint8Array[] {
   return Array.from({ length: arenas }, (_, arena) => {
     const part = splitter.part(arena).slice();
     expect(part.length).toBe(splitter.partBytes(arena));

@@ -21,7 +21,7 @@ export interface Contact {
   readonly timeMs: number;
 }
 
-export interface LastContactDeps {
+export interface RemoteContactsDeps {
   readonly name: string;
   readonly clock: Clock;
   readonly log: Logger;
@@ -38,8 +38,8 @@ const SAVE_INTERVAL_MS = 600_000;
 const FIRST_POLL_MS = 200;
 const POLL_INTERVAL_MS = 5_000;
 
-export class LastContact {
-  readonly #deps: LastContactDeps;
+export class RemoteContacts {
+  readonly #deps: RemoteContactsDeps;
   readonly #fileName: string;
   #contact: Contact | undefined;
   #saved: Contact | undefined;
@@ -47,7 +47,7 @@ export class LastContact {
   #nextPollMs = 0;
 
   /** Throws if the file cannot be read. */
-  constructor(deps: LastContactDeps) {
+  constructor(deps: RemoteContactsDeps) {
     this.#deps = deps;
     this.#fileName = `cluster.remote.${deps.name}`;
     this.#contact = this.#load();

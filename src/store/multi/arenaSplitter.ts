@@ -10,7 +10,7 @@ import { createMemory, PAGE_BYTES, type WasmModule } from '../wasm.js';
 /** Enough memory to query the core for the size it needs. */
 const PROBE_PAGES = 1;
 
-export class FrameSplitter {
+export class ArenaSplitter {
   readonly frameBytesMax: number;
   readonly #arenas: number;
   readonly #core: Core;
