@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 #
-# Generates the clients of thrift/orlop.thrift that the examples and the tests use:
+# Generates the clients of schemas/thrift/orlop.thrift that the examples and the tests use:
 #
 #   scripts/generateThrift.sh [FOLDER]
 #
@@ -25,7 +25,8 @@ if [ ! -e "$TOOLS/.complete" ]; then
 fi
 
 rm -rf "$out/gen-nodejs" "$out/gen-py"
-"$TOOLS/bin/thrift" -strict -o "$out" --gen js:node,ts,es6 --gen py "$root/thrift/orlop.thrift"
+"$TOOLS/bin/thrift" -strict -o "$out" --gen js:node,ts,es6 --gen py \
+  "$root/schemas/thrift/orlop.thrift"
 # The generated modules are CommonJS, unlike the rest of the repository.
 echo '{ "type": "commonjs" }' >"$out/gen-nodejs/package.json"
 rm "$out/gen-py/orlop/Cache-remote"

@@ -6,7 +6,7 @@ import type { RpcBenchProtocol } from './rpcProtocol.js';
 
 export const CACHE_SERVICE = loadSync('orlop/v1/cache.proto', {
   keepCase: true,
-  includeDirs: [packageFile('proto')],
+  includeDirs: [packageFile('schemas', 'proto')],
 })['orlop.v1.Cache'] as ServiceDefinition;
 
 interface Response {

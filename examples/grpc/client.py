@@ -1,7 +1,7 @@
 """Uses Orlop over gRPC. With `pip install grpcio protobuf` and protoc, or Debian's python3-grpcio,
 python3-protobuf and protobuf-compiler:
 
-    protoc -I ../../proto --python_out=. ../../proto/orlop/v1/*.proto
+    protoc -I ../../schemas/proto --python_out=. ../../schemas/proto/orlop/v1/*.proto
     orlop serve --grpc-port 7702
     python3 client.py 127.0.0.1:7702
 

@@ -10,8 +10,8 @@
  * and only if their feature is on. Frames and responses are passed as views, so a request that no
  * stage diverts allocates nothing here.
  *
- * Every frame for the executor, also from `submitLocal`, passes the stage for computed writes, which runs CALLs
- * and lets no MERGE of siblings reach the core without being joined.
+ * Every frame for the executor, also from `submitLocal`, passes the stage for computed writes,
+ * which runs CALLs and lets no MERGE of siblings reach the core without being joined.
  */
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
@@ -201,8 +201,8 @@ export class Pipeline {
   }
 
   /**
-   * Routes the frames of paused sessions and of the stage for computed writes again after a topology change: they
-   * may have waited for long, and their keys may have other owners now.
+   * Routes the frames of paused sessions and of the stage for computed writes again after a
+   * topology change: they may have waited for long, and their keys may have other owners now.
    */
   reroute(): void {
     for (const session of [...this.sessions]) {

@@ -54,7 +54,13 @@ beforeAll(async () => {
   ]);
   grpcurlPath = (await run(packageFile('scripts', 'grpcurl.sh'))).trim();
   const files = ['types', 'cache', 'strong', 'cluster'].map((name) => `orlop/v1/${name}.proto`);
-  await run('protoc', '-I', packageFile('proto'), `--python_out=${folder.path}`, ...files);
+  await run(
+    'protoc',
+    '-I',
+    packageFile('schemas', 'proto'),
+    `--python_out=${folder.path}`,
+    ...files,
+  );
 });
 
 afterAll(async () => {

@@ -48,7 +48,7 @@ function withoutRpcModules(): Record<string, string> {
   const moduleUrl = (code: string): string => `data:text/javascript;base64,${btoa(code)}`;
   const hooks = `export function load(url, context, next) {
     const path = url.split(/\\/(?=dist|node_modules)/).pop();
-    if (/\\/(server\\/ports|node\\/(threadPorts|portListeners)\\.js|@?grpc[^/]*|thrift)(\\/|$)/.test(path))
+    if (/\\/(server\\/ports|portListeners.js|@?grpc[^/]*|thrift)(\\/|$)/.test(path))
       throw new Error('loaded an RPC module');
     return next(url, context);
   }`;

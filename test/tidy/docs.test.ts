@@ -158,7 +158,7 @@ describe('the example production config', () => {
       'consul-token',
       'log-loki-token',
     ];
-    const { text } = sourceAt('config/prod.yaml');
+    const { text } = sourceAt('examples/config/prod.yaml');
     const shown = [...text.matchAll(/^(?:# )?([a-z-]+): \S+$/gm)].map((match) => match[1]);
     expect(
       SETTING_NAMES.filter((name) => !secrets.includes(name) && !shown.includes(name)),

@@ -13,7 +13,7 @@ import { formatTable } from '../table.js';
 const EXAMPLES = `
 Examples:
   orlop config                                the settings a node would use here
-  orlop config --config config/prod.yaml
+  orlop config --config examples/config/prod.yaml
   orlop config --check --config new.yaml      exits with 0 if valid, otherwise with 2
   ORLOP_MEMORY=2gb orlop config --json
 

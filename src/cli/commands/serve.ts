@@ -23,7 +23,7 @@ const EXAMPLES = `
 Examples:
   orlop serve                                 on 127.0.0.1:7700
   orlop serve --memory 512mb --threads 2
-  orlop serve --config config/prod.yaml --port 7701
+  orlop serve --config examples/config/prod.yaml --port 7701
   ORLOP_AUTH_TOKEN=… orlop serve --host 0.0.0.0 --tls-cert cert.pem --tls-key key.pem
   orlop serve --nodes 3                       a cluster of three on this machine, see orlop dev
 

@@ -34,7 +34,7 @@ function corrected(bytes: Buffer): Uint8Array {
 }
 
 export function addReflection(server: Server): void {
-  const options = { keepCase: true, includeDirs: [packageFile('proto')] };
+  const options = { keepCase: true, includeDirs: [packageFile('schemas', 'proto')] };
   // Every message of a definition has the descriptors of all files.
   const message = loadSync([...PROTO_FILES, HEALTH_PROTO], options)['orlop.v1.Value'];
   const files = (message as { fileDescriptorProtos: Buffer[] }).fileDescriptorProtos;

@@ -1,6 +1,7 @@
 /**
- * Loads `proto/`, and decodes and encodes its messages. `protobufjs` is used directly, because
- * `@grpc/proto-loader` copies every message once more and cannot limit the work of decoding.
+ * Loads `schemas/proto/`, and decodes and encodes its messages. `protobufjs` is used directly,
+ * because `@grpc/proto-loader` copies every message once more and cannot limit the work of
+ * decoding.
  */
 import protobuf from 'protobufjs';
 import { packageFile } from '../../base/packageRoot.js';
@@ -13,7 +14,7 @@ export const PROTO_FILES = ['cache', 'strong', 'cluster'].map((name) => `orlop/v
 /** In decoded messages, an `optional` field that is absent is null, and not 0. */
 export function loadSchema(): protobuf.Root {
   const root = new protobuf.Root();
-  root.resolvePath = (_, file) => packageFile('proto', file);
+  root.resolvePath = (_, file) => packageFile('schemas', 'proto', file);
   root.loadSync(PROTO_FILES, { keepCase: true }).resolveAll();
   for (const type of (root.lookup('orlop.v1') as protobuf.Namespace).nestedArray) {
     if (!(type instanceof protobuf.Type)) continue;

@@ -1,7 +1,7 @@
 /**
- * Decodes the calls of thrift/orlop.thrift directly to operations. Generated code would trust the
- * sizes of lists, and build several more objects for each key. The tests keep this file and
- * `replies.ts` true to the IDL by using generated clients.
+ * Decodes the calls of schemas/thrift/orlop.thrift directly to operations. Generated code would
+ * trust the sizes of lists, and build several more objects for each key. The tests keep this file
+ * and `replies.ts` true to the IDL by using generated clients.
  */
 import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
 import { passwordToken } from '../../protocol/hello.js';

@@ -1,4 +1,4 @@
-/** Encodes the replies of thrift/orlop.thrift. Each function returns a whole frame. */
+/** Encodes the replies of schemas/thrift/orlop.thrift. Each function returns a whole frame. */
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';

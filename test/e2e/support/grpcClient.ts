@@ -20,7 +20,7 @@ const DEFINITION = loadSync(
     longs: String,
     enums: String,
     defaults: true,
-    includeDirs: [packageFile('proto')],
+    includeDirs: [packageFile('schemas', 'proto')],
   },
 );
 

@@ -302,7 +302,7 @@ describe('the variables of Kubernetes services and Docker links', () => {
 
 describe('the example configurations', () => {
   it.each(['dev.yaml', 'prod.yaml'])('%s is valid', (name) => {
-    const { config } = loadConfig({ machine, file: packageFile('config', name) });
+    const { config } = loadConfig({ machine, file: packageFile('examples', 'config', name) });
     expect(config.host).toBe('127.0.0.1');
   });
 });

@@ -6,7 +6,7 @@ orlop_package: /srv/orlop/orlop-server-0.1.0-linux-x64.tgz
 
 orlop_memory: 4gb
 
-# Any other setting of config/prod.yaml.
+# Any other setting of examples/config/prod.yaml.
 orlop_settings:
   fsync: everysec
 

@@ -1,10 +1,10 @@
 # Development settings: small, verbose, reachable only from this machine.
 #
-#   npx orlop serve --config config/dev.yaml
+#   npx orlop serve --config examples/config/dev.yaml
 #
 # Every key is also a flag (--memory) and an environment variable (ORLOP_MEMORY). Precedence: flags,
-# then variables, then this file, then defaults. `orlop config --config config/dev.yaml` shows the
-# effective values and their origins. Unknown keys are rejected.
+# then variables, then this file, then defaults. `orlop config --config examples/config/dev.yaml`
+# shows the effective values and their origins. Unknown keys are rejected.
 
 # No auth token is required on loopback.
 host: 127.0.0.1

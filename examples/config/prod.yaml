@@ -2,13 +2,13 @@
 #
 #   npx orlop cert dev --dir secrets
 #   npx orlop user add app --role writer --users-file secrets/users.yaml > secrets/app.key
-#   npx orlop serve --config config/prod.yaml
+#   npx orlop serve --config examples/config/prod.yaml
 #
 # npx does not forward SIGTERM, so a supervisor should run node_modules/.bin/orlop directly.
 #
 # Commented-out keys show defaults or examples. Precedence: flags, then environment variables
-# (ORLOP_MEMORY), then this file, then defaults. `orlop config --config config/prod.yaml` shows the
-# effective values and their origins. Unknown keys are rejected.
+# (ORLOP_MEMORY), then this file, then defaults. `orlop config --config examples/config/prod.yaml`
+# shows the effective values and their origins. Unknown keys are rejected.
 
 # ---- Network ------------------------------------------------------------------------------------
 # 0.0.0.0 accepts connections from other machines, and requires authentication and TLS.
@@ -38,7 +38,7 @@ tls-client-auth: optional
 # allow-plaintext: false
 
 users-file: secrets/users.yaml
-firewall-file: config/firewall.yaml
+firewall-file: examples/config/firewall.yaml
 
 # Name your identity provider here, or delete these lines if you have none.
 jwt-issuer: https://login.invalid/
