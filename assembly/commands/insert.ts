@@ -12,7 +12,7 @@
  *   - a pending entry earlier in the chain: this insert aborts and helps that one finish;
  *   - none: this insert commits, unless the version floor has reached its version meanwhile.
  * Commit and abort are one compare-and-swap on the item's state, so exactly one of the helping
- * threads decides. Entries never move, so all threads agree on their order. `test/model/spin`
+ * threads decides. Entries never move, so all threads agree on their order. `test/spin`
  * checks a model of this protocol exhaustively.
  *
  * A full chain grows or evicts an item: see `chainEviction.ts`.

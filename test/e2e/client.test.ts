@@ -5,7 +5,7 @@ import { testValueProperties } from '../support/values.js';
 import { LISTENERS } from './support/listeners.js';
 import { startServer, type TestServer } from './support/server.js';
 
-// client-package.long.test.ts runs this file against the installed `@orlop/client`.
+// client-package.test.ts runs this file against the installed `@orlop/client`.
 const { connect }: typeof import('../../src/client/index.js') = await import(
   process.env.ORLOP_TEST_CLIENT ?? '../../src/client/index.js'
 );

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { replayLine, seed } from '../../support/seed.js';
-import { byTier } from '../../support/tier.js';
-import { fuzz } from './support/fuzz.js';
+import { replayLine, seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
+import { fuzz } from '../unit/protocol/support/fuzz.js';
 
 /** How long each build of the core is fuzzed. */
 const DURATION_MS = byTier({ ci: 0, nightly: 30_000 });
@@ -20,7 +20,7 @@ test.each(['debug', 'release'] as const)(
       );
       expect(frames).toBeGreaterThan(20_000);
     } catch (error) {
-      throw new Error(replayLine('test/unit/protocol/fuzz.long.test.ts'), { cause: error });
+      throw new Error(replayLine('test/stress/protocol-fuzz.test.ts'), { cause: error });
     }
   },
 );

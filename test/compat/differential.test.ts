@@ -11,7 +11,7 @@ import { Comparison, nameOf } from './differential/comparison.js';
 import { Draw } from './differential/draw.js';
 import { drawCommands } from './differential/workload.js';
 
-const FILE = 'test/compat/differential.long.test.ts';
+const FILE = 'test/compat/differential.test.ts';
 const COMMANDS = effort * byTier({ quick: 100_000, nightly: 500_000 });
 const MAX_PIPELINE = 400;
 

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
 import {
   checkIncrements,
   checkNoStarvation,
   checkSwaps,
   type ThreadReport,
   WorkerGroup,
-} from './support/threads.js';
+} from '../model/support/threads.js';
+import { seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
 
 const THREADS = 4;
 const OPERATIONS = byTier({ ci: 4_000_000, nightly: 24_000_000 });

@@ -73,7 +73,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 function explore(model: string, flags: string, level: '-O0' | '-O1'): string {
   const run = (command: string, args: readonly string[]): string =>
     execFileSync(command, args, { cwd: folder, encoding: 'utf8', maxBuffer: 1 << 26 });
-  copyFileSync(packageFile(`test/model/spin/${model}.pml`), join(folder, `${model}.pml`));
+  copyFileSync(packageFile(`test/spin/${model}.pml`), join(folder, `${model}.pml`));
   run('spin', ['-a', ...flags.split(' ').filter(Boolean), `${model}.pml`]);
   run('cc', ['-w', level, '-DSAFETY', '-o', 'pan', 'pan.c']);
   return run('./pan', ['-m1000000']);

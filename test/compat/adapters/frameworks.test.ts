@@ -1,6 +1,6 @@
 /** The frameworks that take too long to install and build for `.ci/run`. */
 import { describe } from 'vitest';
-import { useDeployment } from '../deployment.js';
+import { useDeployment } from './deployment.js';
 import { describeNest } from './nest.js';
 import { describeNext } from './next.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { fuzz } from '../model/support/fuzz.js';
 import { seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
-import { fuzz } from './support/fuzz.js';
 
 describe.each(['debug', 'release'] as const)('a long run of fuzzed frames (%s)', (build) => {
   test('get valid responses and do not affect other connections', () => {

@@ -1,7 +1,7 @@
 import { describe, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
+import { checkFailures } from '../model/support/allocationFailures.js';
 import { byTier } from '../support/tier.js';
-import { checkFailures } from './support/allocationFailures.js';
 
 const policies = byTier({ ci: POLICIES.slice(0, 1), nightly: [...POLICIES] });
 

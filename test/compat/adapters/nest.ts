@@ -4,9 +4,9 @@ import { Controller, Get, Module, UseInterceptors } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Keyv } from 'keyv';
 import { expect, it, onTestFinished } from 'vitest';
-import { KeyvOrlop } from '../../../../src/adapters/keyv.js';
-import type { Client } from '../../../../src/client/index.js';
-import type { Deployment } from '../deployment.js';
+import { KeyvOrlop } from '../../../src/adapters/keyv.js';
+import type { Client } from '../../../src/client/index.js';
+import type { Deployment } from './deployment.js';
 
 const HOUR_MS = 3_600_000;
 

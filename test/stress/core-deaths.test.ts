@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { runDeaths } from '../model/support/deaths.js';
 import { effort, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
-import { runDeaths } from './support/deaths.js';
 
 /** Kills per round; 200 in total in the nightly tier. */
 const KILLS = Math.ceil(byTier({ ci: 3, nightly: 25 }) * effort);

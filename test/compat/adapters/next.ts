@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { createCacheHandler } from '../../../../src/adapters/next.js';
-import { plainEnvironment } from '../../../e2e/support/server.js';
+import { createCacheHandler } from '../../../src/adapters/next.js';
+import { plainEnvironment } from '../../e2e/support/server.js';
 import {
   copyApplication,
   type Deployment,
@@ -15,9 +15,9 @@ import {
   installClient,
   keysOf,
   startInstance,
-} from '../deployment.js';
+} from './deployment.js';
 
-const NEXT = join(import.meta.dirname, '..', 'node_modules', 'next', 'dist', 'bin', 'next');
+const NEXT = join(import.meta.dirname, 'node_modules', 'next', 'dist', 'bin', 'next');
 const QUIET = { NEXT_TELEMETRY_DISABLED: '1', NO_COLOR: '1' };
 
 /** `data` counts the requests to the origin, and `render` differs for each rendering. */
