@@ -1,15 +1,15 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { tier } from './test/support/tier.js';
 
-// Each test file belongs to exactly one project. The npm scripts choose the projects of a tier:
+// A test's folder says what it needs, and so to which project it belongs:
 //
 //   npm run check          tidy
-//   npm test               unit, isolated, model, smoke
-//   npm run test:ci        smoke, e2e, durable, sim, long
-//   npm run test:versions  smoke, on each version of Node
-//   npm run test:nightly   unit, isolated, model, smoke, e2e, durable, sim, long
+//   npm test               unit, isolated, model, smoke, without their `SLOW` tests
+//   npm run test:ci        slow (those tests), e2e, sim, stress
+//   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress
+//   npm run test:versions  smoke, on other versions of Node
 //   npm run test:compat    compat
 //   npm run test:adapters  adapters
 //   npm run test:deploy    deploy, deploy-static (the second also runs in .ci/run)
@@ -57,39 +57,31 @@ const SMOKE = filesIn(
   'durable/replication',
 );
 
-/** The part of test/e2e/durable that `npm run test:ci` runs beside the smoke tests. */
-const DURABLE_IN_CI = filesIn(
-  'test/e2e',
-  'durable/addresses',
-  'durable/calls',
-  'durable/client-cluster',
-  'durable/hinted-handoff',
-  'durable/log-compaction',
-  'durable/log-encryption',
-  'durable/log-faults',
-  'durable/cluster-backup',
-  'durable/collections',
-  'durable/data-directory',
-  'durable/read-your-writes',
-  'durable/remote-clusters',
-  'durable/strong-keys',
-  'durable/tier',
-);
+const REAL_PROCESSES = ['test/{e2e,faults,monitoring}/**/*.test.ts', 'test/compat/*.test.ts'];
+const TAGS = [{ name: 'slow', description: 'left out of npm test', skip: tier === 'quick' }];
 
-const DURABLE = 'test/e2e/durable/*.test.ts';
-const LONG = 'test/**/*.long.test.ts';
-
-function project(name: string, timeoutMs: number, include: string[], exclude: string[] = [LONG]) {
+function project(name: string, timeoutMs: number, include: string[], exclude: string[] = []) {
   const pool = 'forks' as const;
   const isolate = name !== 'unit';
   const timeouts = { testTimeout: timeoutMs, hookTimeout: timeoutMs };
-  return { test: { name, include, exclude, pool, isolate, ...timeouts } };
+  return { test: { name, include, exclude, pool, isolate, tags: TAGS, ...timeouts } };
+}
+
+/** What `npm test` leaves out, so that CI need not run the rest of those files a second time. */
+function slowProject() {
+  const inFolder = (folder: string): string[] =>
+    readdirSync(new URL(folder, import.meta.url), { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.test.ts'))
+      .map((name) => `${folder}/${name}`);
+  const files = [...inFolder('test/unit'), ...inFolder('test/model'), ...SMOKE].filter((path) =>
+    /\bSLOW\b/.test(readFileSync(new URL(path, import.meta.url), 'utf8')),
+  );
+  return { test: { ...project('slow', 300_000, files).test, tagsFilter: ['slow'] } };
 }
 
 /** Needs the packages of its own folder, which `npm run test:NAME` installs. */
 function compatProject(name: string, folder: string) {
-  const files = tier === 'nightly' ? '{,nightly/}*.test.ts' : '*.test.ts';
-  const { test } = project(name, 180_000, [`test/compat/${folder}/${files}`]);
+  const { test } = project(name, 300_000, [`test/compat/${folder}/*.test.ts`]);
   return { test: { ...test, expect: { poll: { timeout: 30_000, interval: 50 } } } };
 }
 
@@ -105,14 +97,14 @@ export default defineConfig({
   test: {
     projects: [
       project('tidy', 60_000, ['test/tidy/**/*.test.ts']),
-      project('unit', 60_000, ['test/unit/**/*.test.ts'], [LONG, ...ISOLATED]),
+      project('unit', 60_000, ['test/unit/**/*.test.ts'], ISOLATED),
       project('isolated', 60_000, ISOLATED),
       project('model', 300_000, ['test/model/**/*.test.ts']),
       project('smoke', 300_000, SMOKE),
-      project('e2e', 180_000, ['test/e2e/**/*.test.ts'], [LONG, DURABLE, ...SMOKE]),
-      project('durable', 300_000, tier === 'ci' ? DURABLE_IN_CI : [DURABLE], [LONG, ...SMOKE]),
-      project('sim', 600_000, ['test/sim/**/*.test.ts']),
-      project('long', 1_800_000, [LONG], []),
+      ...(tier === 'ci' ? [slowProject()] : []),
+      project('e2e', 600_000, REAL_PROCESSES, SMOKE),
+      project('sim', 1_800_000, ['test/sim/**/*.test.ts']),
+      project('stress', 1_800_000, ['test/{explorer,spin,stress}/*.test.ts']),
       compatProject('compat', 'redis'),
       compatProject('adapters', 'adapters'),
       project('ansible', 900_000, ['test/ansible/playbooks.test.ts']),

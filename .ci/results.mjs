@@ -2,7 +2,7 @@
  * A reporter of vitest that writes down what happens as it happens, one line of JSON each, to the
  * file that `RESULTS` names: a run that is stopped in the middle leaves what it has found by then.
  *
- * - `{began: FILE}` and `{ended: FILE}`: the tests of a file run in between.
+ * - `{began: FILE}` and `{ended: FILE, seconds}`: the tests of a file run in between.
  * - `{file, test, passed, messages}`: a test that ran, or a group whose hooks failed; without
  *   `test` it is about the file.
  */
@@ -48,7 +48,8 @@ class Results {
     const file = fileOf(module);
     const messages = messagesOf(module.errors());
     if (messages.length > 0) note({ file, passed: false, messages });
-    note({ ended: file });
+    const { collectDuration, duration } = module.diagnostic();
+    note({ ended: file, seconds: Math.round((collectDuration + duration) / 1000) });
   }
 
   onTestRunEnd(_modules, errors) {

@@ -1,7 +1,8 @@
 /**
  * Sums up test runs: `node .ci/totals.mjs FOLDER NAME…` reads `NAME.jsonl` (see `results.mjs`) and
- * `NAME.code` (how the run ended) of each, names what failed, and ends with one line of totals. A
- * run that was stopped counts with what it had found, and as one failure more.
+ * `NAME.code` (the run's exit code and its seconds) of each. It prints where the time went, names
+ * what failed, and ends with one line of totals. A run that was stopped counts with what it had
+ * found, and as one failure more.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -53,16 +54,28 @@ function endOf(name, code, lines) {
 
 function sumUp(name) {
   const lines = linesOf(read(`${name}.jsonl`));
-  const code = Number(read(`${name}.code`).trim() || 1);
+  const [code, seconds = 0] = (read(`${name}.code`).trim() || '1').split(' ').map(Number);
   const passed = lines.filter((line) => line.passed === true).length;
   const failures = lines.filter((line) => line.passed === false).map(failureOf);
   const unexplained = failures.length === 0 && code !== 0;
   if (STOPPED.has(code) || unexplained) failures.push(endOf(name, code, lines));
   if (failures.length === 0 && passed === 0) failures.push(`${name}: no test ran`);
-  return { passed, failures };
+  const files = lines.flatMap((line) => (line.ended ? [{ ...line, name: line.ended }] : []));
+  return { name, seconds, files, passed, failures };
+}
+
+const SLOWEST_FILES = 20;
+
+function printTimes(title, rows) {
+  console.log(title);
+  for (const { seconds, name } of rows) console.log(`${String(seconds).padStart(6)} s  ${name}`);
+  console.log();
 }
 
 const runs = names.map(sumUp);
+const files = runs.flatMap((run) => run.files).sort((a, b) => b.seconds - a.seconds);
+printTimes('The steps:', runs);
+printTimes('The slowest files:', files.slice(0, SLOWEST_FILES));
 const passed = runs.reduce((sum, run) => sum + run.passed, 0);
 const failures = runs.flatMap((run) => run.failures);
 for (const failure of failures) console.log(`failed: ${failure}`);

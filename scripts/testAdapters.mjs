@@ -2,8 +2,6 @@
  * Installs the frameworks of `test/compat/adapters`, and runs the adapters inside them:
  *
  *   npm run test:adapters -- [VITEST FLAGS]
- *
- * `TIER=nightly` adds the slow parts: Next.js, NestJS, and a type check against the frameworks.
  */
 import { spawnSync } from 'node:child_process';
 import { delimiter, dirname } from 'node:path';
@@ -11,7 +9,6 @@ import { fileURLToPath } from 'node:url';
 import { findNode } from './findNode.mjs';
 
 const FOLDER = 'test/compat/adapters';
-const isNightly = process.env.TIER === 'nightly';
 
 function fail(message) {
   process.stderr.write(`test:adapters: ${message}\n`);
@@ -30,8 +27,7 @@ function run(command, ...args) {
   if (status !== 0) process.exit(status ?? 1);
 }
 
-const omitted = isNightly ? [] : ['--omit=dev', '--omit=optional'];
-run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', ...omitted);
-if (isNightly) run(node, 'node_modules/typescript/bin/tsc', '-p', FOLDER);
+run('npm', 'ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline');
+run(node, 'node_modules/typescript/bin/tsc', '-p', FOLDER);
 const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
 run(node, ...vitest, ...process.argv.slice(2));

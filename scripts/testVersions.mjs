@@ -6,7 +6,8 @@
  *
  * The tests, the client and the nodes all run on that version, and the nodes with two I/O threads,
  * which `test/e2e/support/server.ts` verifies. `TIER=nightly` adds the protocol suites in full.
- * `SKIP_RUNNING_VERSION=1` leaves out the version that runs this script.
+ * `TIER=ci` runs only the oldest and the newest version, apart from the one that runs this script,
+ * because `npm test` has covered that.
  */
 import { spawnSync } from 'node:child_process';
 import { delimiter, dirname } from 'node:path';
@@ -44,13 +45,13 @@ function testVersion(major, node) {
   return runTests(major, node, 'nightly', files) && passed;
 }
 
-const majors = process.env.NODE_VERSIONS?.match(/[^\s,]+/g) ?? SUPPORTED;
+const running = process.versions.node.split('.')[0];
+const inCi = [SUPPORTED[0], SUPPORTED.at(-1)].filter((major) => major !== running);
+const majors =
+  process.env.NODE_VERSIONS?.match(/[^\s,]+/g) ?? (process.env.TIER === 'ci' ? inCi : SUPPORTED);
 const unknown = majors.find((major) => !SUPPORTED.includes(major));
 if (unknown !== undefined) fail(`NODE_VERSIONS takes ${SUPPORTED.join(', ')}, not ${unknown}`);
-const skipped = process.env.SKIP_RUNNING_VERSION === '1' && process.versions.node.split('.')[0];
-const nodes = majors
-  .filter((major) => major !== skipped)
-  .map((major) => [major, findNode(major, fail)]);
+const nodes = majors.map((major) => [major, findNode(major, fail)]);
 const failed = nodes.filter(([major, node]) => !testVersion(major, node)).map(([major]) => major);
 if (failed.length > 0) {
   process.stderr.write(`test:versions: tests failed on Node ${failed.join(', ')}\n`);

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
-import { slowTest } from '../support/slowTest.js';
+import { SLOW } from '../support/tier.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -64,7 +64,7 @@ describe('set and get', () => {
     expect(readFileSync(to).equals(bytes)).toBe(true);
   });
 
-  slowTest('round-trip structured data and piped text with --as', async () => {
+  it('round-trip structured data and piped text with --as', SLOW, async () => {
     await run(['set', 'data', '{"a":[1,null,"é"]}', '--as', 'data']);
     expect(JSON.parse((await run(['get', 'data'])).stdout)).toEqual({ a: [1, null, 'é'] });
     expect(await json(['get', 'data'])).toMatchObject({
@@ -75,7 +75,7 @@ describe('set and get', () => {
     expect(await json(['get', 'piped'])).toMatchObject({ type: 'text', value: 'é' });
   });
 
-  slowTest('reject a missing value or one that does not match --as', async () => {
+  it('reject a missing value or one that does not match --as', SLOW, async () => {
     expect(await run(['set', 'k', '{', '--as', 'data'])).toMatchObject({ code: 2 });
     expect(await run(['set', 'k', 'v', '--as', 'xml'])).toMatchObject({ code: 2 });
     const notText = await run(['set', 'k', '-', '--as', 'text'], { stdin: Buffer.from([0xff]) });
@@ -84,7 +84,7 @@ describe('set and get', () => {
     expect(await run(['set', 'k', '--file', join(folder, 'none')])).toMatchObject({ code: 2 });
   });
 
-  slowTest('report the version and TTL', async () => {
+  it('report the version and TTL', SLOW, async () => {
     const stored = await json(['set', 'timed', 'x', '--ttl', '1h']);
     expect(stored).toMatchObject({ key: 'timed', stored: true, ttl_ms: 3_600_000 });
     const got = await json(['get', 'timed']);
@@ -92,7 +92,7 @@ describe('set and get', () => {
     expect((await run(['get', 'timed', '--meta'])).stderr).toContain(`version ${stored.version}`);
   });
 
-  slowTest('honour conditions', async () => {
+  it('honour conditions', SLOW, async () => {
     await run(['set', 'there', 'a']);
     const exists = await run(['set', 'there', 'b', '--if-absent']);
     expect(exists).toMatchObject({
@@ -119,7 +119,7 @@ describe('del', () => {
 });
 
 describe('incr', () => {
-  slowTest('increments and decrements beyond double precision', async () => {
+  it('increments and decrements beyond double precision', SLOW, async () => {
     expect(await run(['incr', 'visits'])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await run(['incr', 'visits', '-11'])).toMatchObject({ code: 0, stdout: '-10\n' });
     const big = await run(['incr', 'big', '1', '--initial', '9007199254740992']);
@@ -127,7 +127,7 @@ describe('incr', () => {
     expect(await json(['incr', 'big'])).toEqual({ key: 'big', value: '9007199254740994' });
   });
 
-  slowTest('distinguishes a non-numeric value from a missing key', async () => {
+  it('distinguishes a non-numeric value from a missing key', SLOW, async () => {
     await run(['set', 'word', 'x']);
     const word = await run(['incr', 'word', '--json']);
     expect(word.code).toBe(4);
@@ -138,7 +138,7 @@ describe('incr', () => {
 });
 
 describe('touch and ttl', () => {
-  slowTest('update and report the TTL', async () => {
+  it('update and report the TTL', SLOW, async () => {
     await run(['set', 'brief', 'x']);
     expect(await run(['ttl', 'brief'])).toMatchObject({ code: 0, stdout: 'never\n' });
     expect(await run(['ttl', 'brief', '--ms'])).toMatchObject({ code: 0, stdout: '-1\n' });
@@ -150,7 +150,7 @@ describe('touch and ttl', () => {
     expect(await json(['ttl', 'brief'])).toEqual({ key: 'brief', found: true, ttl_ms: null });
   });
 
-  slowTest('exit with 1 on a miss and with 2 on invalid arguments', async () => {
+  it('exit with 1 on a miss and with 2 on invalid arguments', SLOW, async () => {
     expect(await run(['touch', 'absent', '--ttl', '1h'])).toMatchObject({ code: 1 });
     expect(await run(['ttl', 'absent'])).toMatchObject({ code: 1 });
     expect(await run(['touch', 'brief'])).toMatchObject({ code: 2 });
@@ -164,7 +164,7 @@ describe('touch and ttl', () => {
 });
 
 describe('scan', () => {
-  slowTest('lists keys by prefix and count', async () => {
+  it('lists keys by prefix and count', SLOW, async () => {
     const names = Array.from({ length: 30 }, (_, i) => `scan:${i}`);
     await Promise.all(names.slice(0, 3).map((name) => run(['set', name, 'x'])));
     const lines = (await run(['scan', '--prefix', 'scan:'])).stdout.trim().split('\n');
@@ -176,7 +176,7 @@ describe('scan', () => {
     expect(await run(['scan', '--count', '0'])).toMatchObject({ code: 2 });
   });
 
-  slowTest('can be piped into del as shown in the help', async () => {
+  it('can be piped into del as shown in the help', SLOW, async () => {
     const client = connect(server.url, { token: TOKEN });
     const gone = ['session:9 a', "session:it's", 'session:"'];
     await client.setMany(['a', ...gone].map((name) => [name, 1] as const));
@@ -189,7 +189,7 @@ describe('scan', () => {
     await client.close();
   });
 
-  slowTest('loses nothing when its output is read late', async () => {
+  it('loses nothing when its output is read late', SLOW, async () => {
     const client = connect(server.url, { token: TOKEN });
     const names = Array.from({ length: 20_000 }, (_, i) => `late:key:number:${i}`);
     await client.setMany(names.map((name) => [name, 1] as const));
@@ -207,13 +207,13 @@ describe('cluster, with several addresses', () => {
     variables: { ORLOP_URL: `127.0.0.1:1,${server.url}` },
   });
 
-  slowTest('reads from any reachable node', async () => {
+  it('reads from any reachable node', SLOW, async () => {
     for (const view of ['status', 'nodes', 'slots']) {
       expect(await run(['cluster', view], firstNodeDown())).toMatchObject({ code: 0, stderr: '' });
     }
   });
 
-  slowTest('fails over for topology changes, but not for leave without a name', async () => {
+  it('fails over for topology changes, but not for leave without a name', SLOW, async () => {
     expect(await run(['cluster', 'leave'], firstNodeDown())).toMatchObject({ code: 2 });
     expect(await run(['cluster', 'rebalance'], firstNodeDown())).toMatchObject({ code: 0 });
   });
@@ -235,7 +235,7 @@ describe('ping, stats and clear', () => {
     expect(await json(['stats'])).toMatchObject({ server: { version: VERSION, pid: server.pid } });
   });
 
-  slowTest('clear requires --yes', async () => {
+  it('clear requires --yes', SLOW, async () => {
     await run(['set', 'kept', 'x']);
     const unconfirmed = await run(['clear']);
     expect(unconfirmed).toMatchObject({ code: 2 });
@@ -248,7 +248,7 @@ describe('ping, stats and clear', () => {
 });
 
 describe('connecting to a node', () => {
-  slowTest('reads the token from a flag, a file or the environment', async () => {
+  it('reads the token from a flag, a file or the environment', SLOW, async () => {
     const path = join(folder, 'token');
     writeFileSync(path, `${TOKEN}\n`);
     const bare = { variables: { ORLOP_URL: server.url } };
@@ -266,7 +266,7 @@ describe('connecting to a node', () => {
     expect(await orlop(both, bare)).toMatchObject({ code: 2 });
   });
 
-  slowTest('accepts host:port', async () => {
+  it('accepts host:port', SLOW, async () => {
     const short = ['get', 'x', '--url', `127.0.0.1:${server.port}`];
     expect(await run(short)).toMatchObject({ code: 0, stdout: 'y\n' });
     expect(await run(['ping', '--url', 'ftp://127.0.0.1'])).toMatchObject({ code: 2 });
@@ -281,7 +281,7 @@ describe('connecting to a node', () => {
     expect(await run(['stats', '--url', 'ws://127.0.0.1:1'])).toMatchObject({ code: 3 });
   });
 
-  slowTest('exits with 3 after the timeout if the server never responds', async () => {
+  it('exits with 3 after the timeout if the server never responds', SLOW, async () => {
     const silentServer = createServer(() => undefined);
     await new Promise<void>((resolve) => silentServer.listen(0, '127.0.0.1', resolve));
     const address = silentServer.address();
@@ -293,7 +293,7 @@ describe('connecting to a node', () => {
 });
 
 describe('help', () => {
-  slowTest('shows examples for every command', async () => {
+  it('shows examples for every command', SLOW, async () => {
     const main = await run(['--help']);
     for (const name of COMMANDS) expect(main.stdout).toMatch(new RegExp(`^  ${name} `, 'm'));
     expect(main.stdout).toContain('Exit codes:');
@@ -313,7 +313,7 @@ describe('help', () => {
     );
   });
 
-  slowTest('suggests corrections for typos', async () => {
+  it('suggests corrections for typos', SLOW, async () => {
     const command = await run(['stast']);
     expect(command).toMatchObject({ code: 2 });
     expect(command.stderr).toContain('Did you mean stats?');
@@ -324,18 +324,18 @@ describe('help', () => {
     expect(await run(['--version'])).toMatchObject({ code: 0, stdout: `${VERSION}\n` });
   });
 
-  slowTest.each([
+  it.each([
     ['set', 'unitless', 'x', '--ttl', '10'],
     ['incr', 'unitless', '--ttl', '10'],
     ['touch', 'unitless', '--ttl', '10'],
     ['get', 'unitless', '--timeout', '10'],
-  ])('%s rejects a duration without a unit', async (...args) => {
+  ])('%s rejects a duration without a unit', SLOW, async (...args) => {
     const { code, stderr } = await run(args);
     expect(code).toBe(2);
     expect(stderr).toContain('needs a unit, such as 10s');
   });
 
-  slowTest('reports usage errors as JSON with --json', async () => {
+  it('reports usage errors as JSON with --json', SLOW, async () => {
     const wrong = [['get', 'x', '--tttl', '5'], ['get'], ['gett', 'x'], ['clear'], ['cluster']];
     for (const args of wrong) {
       const { code, stdout, stderr } = await run([...args, '--json']);
@@ -356,7 +356,7 @@ it.runIf(existsSync('/dev/full'))('fails if stdout cannot be written (ENOSPC)', 
 });
 
 describe('bench', () => {
-  slowTest('forwards flags to the load generator and rejects unknown names', async () => {
+  it('forwards flags to the load generator and rejects unknown names', SLOW, async () => {
     const help = await orlop(['bench', '--', '--help']);
     expect(help).toMatchObject({ code: 0, stdout: expect.stringContaining('--connections') });
     expect(await orlop(['bench', 'nope'])).toMatchObject({ code: 2 });

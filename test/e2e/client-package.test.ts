@@ -18,7 +18,6 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import * as source from '../../src/client/index.js';
-import { tier } from '../support/tier.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
 
 const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
@@ -156,7 +155,6 @@ describe('the installed client', () => {
     symlinkSync(packageFile('node_modules', '@bufbuild'), peer);
     try {
       expect(await run([NODE, write('protobuf.cjs', program)])).toBe('7\n');
-      if (tier !== 'nightly') return;
       const files = ['protobuf.mts', 'protobuf.cts'].map((name) => write(name, types));
       const flags = ['--strict', '--noEmit', '--module', 'node16', '--skipDefaultLibCheck'];
       expect(await run([...tool('typescript', 'bin', 'tsc'), ...flags, ...files])).toBe('');
@@ -229,8 +227,7 @@ describe('under fake timers, installed at any step, calls settle', () => {
     expect(await run([...tool('vitest', 'vitest.mjs'), ...args])).toMatch(/Tests +3 passed/);
   });
 
-  // Installing Jest takes longer than all the other tests in this file.
-  it.runIf(tier === 'nightly')('with Jest', async () => {
+  it('with Jest', async () => {
     const tools = join(folder, 'tools');
     await install(tools, 'jest@30.5.2');
     const program = `

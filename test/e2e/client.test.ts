@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { testValueProperties } from '../support/values.js';
-import { LISTENERS } from './support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { startServer, type TestServer } from './support/server.js';
 
 // client-package.test.ts runs this file against the installed `@orlop/client`.
@@ -22,7 +22,7 @@ const same = (a: unknown, b: Uint8Array): boolean =>
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-describe.each(LISTENERS)('the client against a node ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('the client against a node ($name)', ({ flags }) => {
   let server: TestServer;
   let cache: Client;
 

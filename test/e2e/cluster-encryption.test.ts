@@ -19,7 +19,7 @@ import {
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../src/protocol/wire.js';
-import { LISTENERS } from './support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { ProxiedCluster } from './support/proxiedCluster.js';
 import { frameOf, RawSocket } from './support/rawSocket.js';
 
@@ -60,7 +60,7 @@ async function generateTraffic(nodes: ProxiedCluster): Promise<void> {
   }
 }
 
-it.each(LISTENERS)(
+it.each(SLOW_SUITE_LISTENERS)(
   'encrypted peer traffic cannot be read, forged or replayed: $name',
   async ({ flags }) => {
     const { key, text, path } = keyFile();

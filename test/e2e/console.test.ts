@@ -6,7 +6,6 @@ import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
-import { tier } from '../support/tier.js';
 import { freePorts, startMember } from './support/cluster.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
@@ -17,7 +16,6 @@ const KEY_COUNT = 4000;
 const MIB = 1024 * 1024;
 const PROFILE = { id: 7, name: 'Ada Lovelace', roles: ['author'], address: { city: 'London' } };
 
-const nightly = it.skipIf(tier === 'ci');
 const folder = new SecretFolder();
 const servers: TestServer[] = [];
 let flags: string[];
@@ -307,7 +305,7 @@ it('adds a node, and shows the migration', async () => {
   await tab.region('Health').waitFor({ state: 'detached' });
 });
 
-nightly('sets a weight, resets it, and decommissions a node', async () => {
+it('sets a weight, resets it, and decommissions a node', async () => {
   const expectWeight = async (weight: number): Promise<void> => {
     const state = async (): Promise<unknown> => {
       const { nodes } = JSON.parse(await admin('/cache/cluster/status'));
@@ -363,7 +361,7 @@ it('needs no login on a node without authentication', async () => {
   await tab.inspect('standalone');
 });
 
-nightly('searches among a million keys', async () => {
+it('searches among a million keys', async () => {
   const server = await startServer({ flags: ['--memory', '256mb'] });
   servers.push(server);
   const writer = connect(server.url, { timeoutMs: 30_000 });

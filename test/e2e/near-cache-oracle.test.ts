@@ -24,7 +24,6 @@ const CASES = byTier({
     [strategy, 'killed'],
   ]),
 });
-const JOINS = byTier({ quick: false, nightly: true });
 const REPLAY = replayLine('test/e2e/near-cache-oracle.test.ts');
 
 /** A reader's observations since its last report; `nearCacheReader.mjs` describes the fields. */
@@ -199,10 +198,8 @@ it.each(CASES)(
     await runPhase(oracle, resume());
     await settle(oracle);
 
-    if (JOINS) {
-      await runPhase(oracle, cluster.addNode());
-      await settle(oracle);
-    }
+    await runPhase(oracle, cluster.addNode());
+    await settle(oracle);
 
     oracle.victim = oracle.random.below(3);
     const victim = cluster.at(oracle.victim);

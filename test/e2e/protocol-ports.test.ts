@@ -7,7 +7,6 @@ import { transformSync } from 'rolldown/utils';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { listenOn } from '../../src/server/listeners/listenOn.js';
-import { tier } from '../support/tier.js';
 import type { Target } from './conformance/adapter.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
@@ -23,7 +22,6 @@ import {
 
 const RPC = ADAPTERS.filter(({ port }) => port !== 'main');
 const ALL_SERVED = RPC.map(() => 'NOT_FOUND');
-const nightly = it.runIf(tier === 'nightly');
 const folder = new SecretFolder();
 afterAll(() => folder.remove());
 
@@ -94,7 +92,7 @@ it('the ports follow a replaced thread and a renewed certificate, and drain', as
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });
 
-nightly.each([
+it.each([
   ['without I/O threads', { flags: [...RPC_PORT_FLAGS, '--threads', '0'] }],
   ['without koffi', { flags: RPC_PORT_FLAGS, environment: withPackages({ koffi: null }) }],
 ])('%s, the main thread serves them', async (_, options) => {
@@ -103,7 +101,7 @@ nightly.each([
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });
 
-nightly('a port that is in use stops the start', async () => {
+it('a port that is in use stops the start', async () => {
   const other = createServer();
   onTestFinished(() => void other.close());
   const port = await listenOn(other, { host: '127.0.0.1', port: 0, inUseMessage: '' });
@@ -112,7 +110,7 @@ nightly('a port that is in use stops the start', async () => {
   );
 });
 
-nightly('the check for RPC modules notices those of a port that is on', async () => {
+it('the check for RPC modules notices those of a port that is on', async () => {
   const options = { environment: withoutRpcModules(), flags: ['--thrift-port', '0'] };
   await expect(start(options)).rejects.toThrow('loaded an RPC module');
 });

@@ -14,7 +14,7 @@ import {
   type Vector,
   vectorsOf,
 } from '../unit/protocol/support/vectors.js';
-import { LISTENERS } from './support/listeners.js';
+import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { startServer, type TestServer } from './support/server.js';
 
 /** A connection that sends and receives raw bytes, without the client library. */
@@ -79,7 +79,7 @@ function idAndStatus(response: Uint8Array): [id: number, status: number] {
   return [reader.id, reader.status];
 }
 
-describe.each(LISTENERS)(
+describe.each(SLOW_SUITE_LISTENERS)(
   'a node matches the vectors in docs/internals/protocol.md ($name)',
   ({ flags }) => {
     let server: TestServer;

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
-import { byTier } from '../support/tier.js';
 import { wrapJson } from '../support/wrappedJson.js';
 import { orlop } from './support/cli.js';
 import { POLL, request } from './support/security.js';
@@ -13,7 +12,6 @@ import { plainEnvironment, startServer, type TestServer } from './support/server
 const JSON_TYPE = { 'content-type': 'application/json' };
 const TEXT_TYPE = { 'content-type': 'text/plain' };
 const VERSION = expect.stringMatching(/^\d+$/);
-const nightlyTest = it.runIf(byTier({ quick: false, ci: false, nightly: true }));
 
 let server: TestServer;
 let client: Client;
@@ -227,7 +225,7 @@ describe('orlop strong', () => {
     expect([code, JSON.parse(stdout)]).toEqual([1, (await txn(json)).body]);
   });
 
-  nightlyTest('rejects a level and a malformed transaction as usage errors', async () => {
+  it('rejects a level and a malformed transaction as usage errors', async () => {
     expect(await strong('get', 'k', '--level', 'all')).toMatchObject({ code: 2 });
     expect(await strong('txn', '{"compare": 1}')).toMatchObject({ code: 2 });
   });
@@ -279,7 +277,7 @@ describe('orlop lock', () => {
     expect(await closed).toMatchObject({ code: 76 });
   });
 
-  nightlyTest('ends the program with SIGTERM when the only node is gone', async () => {
+  it('ends the program with SIGTERM when the only node is gone', async () => {
     const other = await startServer();
     const script = 'trap "echo terminated; exit 0" TERM; echo started; sleep 600 & wait';
     const { closed } = await hold(lock('job', '--ttl', '10s'), script, other.url);
@@ -288,7 +286,7 @@ describe('orlop lock', () => {
     expect(await closed).toEqual({ code: 76, output });
   });
 
-  nightlyTest('reports a program that cannot be started, and releases', async () => {
+  it('reports a program that cannot be started, and releases', async () => {
     expect(await run(lock('job', '--', 'no-such-program'))).toMatchObject({ code: 127 });
     for (const path of ['/dev/null', '/dev/null/program'])
       expect(await run(lock('job', '--', path))).toMatchObject({ code: 126 });

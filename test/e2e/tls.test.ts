@@ -10,7 +10,7 @@ import { type ConnectionOptions, connect as connectTls, createServer } from 'nod
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
-import { byTier, tier } from '../support/tier.js';
+import { byTier } from '../support/tier.js';
 import {
   fetchTls,
   makeAuthority,
@@ -31,7 +31,6 @@ import { type ServerOptions, startServer, type TestServer } from './support/serv
 
 const LIMIT = { timeout: 60_000, interval: 50 };
 const PATIENT = { timeoutMs: 60_000, connectTimeoutMs: 60_000 };
-const nightlyTest = it.runIf(tier === 'nightly');
 
 const folder = mkdtempSync(join(tmpdir(), 'orlop-tls-test-'));
 const caFile = join(folder, 'ca.pem');
@@ -163,7 +162,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     await expect.poll(() => servedSerial(port), LIMIT).toBeDefined();
   });
 
-  nightlyTest('closes a handshake that stalls or trickles', async () => {
+  it('closes a handshake that stalls or trickles', async () => {
     const [silent, slow] = [0, 1].map(() => connectTcp(server.port, '127.0.0.1').resume());
     // The header of a handshake record of 4 KiB, and of a ClientHello that fills it.
     slow?.write(Uint8Array.of(22, 3, 1, 16, 0, 1, 0, 15, 252));
@@ -220,7 +219,7 @@ describe.each(RELOAD_CASES)('a reload ($listener, $threads threads)', ({ listene
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  nightlyTest('stops trusting an authority that is removed', async () => {
+  it('stops trusting an authority that is removed', async () => {
     const [client, next] = [await issue(), await makeAuthority({ name: 'next' })];
     const trusted = join(folder, `${name}-ca.pem`);
     writeFileSync(trusted, ca);
@@ -342,7 +341,7 @@ describe('a cluster of three', () => {
     const backup = ['backup', '--cluster', file, '--tls-ca', caFile, ...connection];
     expect(await orlop(backup, { variables: environment })).toMatchObject({ code: 0 });
     const commands = [['restore', file], ['stats'], ['cluster', 'nodes'], ['get', 'key 1']];
-    for (const command of byTier({ ci: commands.slice(0, 1), nightly: commands })) {
+    for (const command of commands) {
       expect(await orlop([...command, ...connection], { variables })).toMatchObject({ code: 0 });
     }
 
@@ -353,7 +352,7 @@ describe('a cluster of three', () => {
     await expect.poll(() => outcomes.get(`${last}/v1`), LIMIT).toContain('altnames');
   });
 
-  nightlyTest('switches to TLS by a rolling restart', async () => {
+  it('switches to TLS by a rolling restart', async () => {
     const launch = await launcher('rolling');
     const nodes = await Promise.all([0, 1, 2].map((n) => launch(n, [])));
     await waitForLinks(nodes);
@@ -396,7 +395,7 @@ describe('the command line', () => {
     expect(run.stderr).toMatch(/expired\.pem, line 1: the certificate expired on .* Renew it/);
   });
 
-  nightlyTest.each([
+  it.each([
     [['cert', 'dev', '--dir', folder, '--client', '../x'], '--client must be'],
     [['cert', 'dev', '--dir', folder, '--host', 'a:1'], '--host must be'],
     [['cert', 'dev', '--dir', folder], 'ca-key.pem: no such file'],

@@ -3,7 +3,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
-import { tier } from '../support/tier.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -92,7 +91,7 @@ it('copies nothing from a damaged backup or a missing file', async () => {
   expect(await target.has('a:1')).toBe(false);
 });
 
-it.runIf(tier === 'nightly')('exits with 3 if the source is unreachable', async () => {
+it('exits with 3 if the source is unreachable', async () => {
   const { code, stderr } = await warm('orlop://127.0.0.1:1', '--timeout', '2s');
   expect([code, stderr]).toEqual([3, expect.stringContaining('cannot read the source')]);
 });

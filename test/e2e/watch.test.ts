@@ -18,7 +18,7 @@ import {
   OP_WATCH,
 } from '../../src/protocol/wire.js';
 import { upTo } from '../support/stores.js';
-import { byTier, tier } from '../support/tier.js';
+import { byTier } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { type DecodedResponse, RawSocket } from './support/rawSocket.js';
@@ -289,7 +289,6 @@ it('reports a change of a cluster once, through a failure, a restart and a join'
   expect(lines).not.toContain('reset');
   await cluster.launch(1);
   await until('reset');
-  if (tier !== 'nightly') return;
   lines.length = 0;
   await cluster.addNode();
   await until('reset');

@@ -20,13 +20,9 @@ const SHARE_MAX = 3;
 
 const { BUILD, BOUND, COUNT, SCENARIO, SCHEDULE } = process.env;
 const bound = Number(BOUND ?? byTier({ ci: 1, nightly: BOUND_DEFAULT }));
-const count = Number(COUNT ?? Math.ceil(102 * effort));
+const count = Number(COUNT ?? Math.ceil(byTier({ ci: 12, nightly: 102 }) * effort));
 const builds = (['release', 'debug'] as const).filter((build) => (BUILD ?? build) === build);
-/** One scenario in so many is run, unless some are asked for by name. */
-const stride = SCENARIO === undefined ? byTier({ ci: 8, nightly: 1 }) : 1;
-const scenarios = SCENARIOS.filter(
-  ({ name }, n) => n % stride === 0 && name.includes(SCENARIO ?? ''),
-);
+const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
 
 /**
  * The preemption bound of a scenario. At low effort, only a seed-dependent subset of scenarios gets
@@ -58,7 +54,10 @@ function withReplay(build: string, scenario: Scenario, cause: unknown): unknown 
   if (!(cause instanceof Failure)) return cause;
   const schedule = formatSchedule(cause.schedule);
   const line = `BUILD=${build} SCENARIO='${scenario.name}' SCHEDULE='${schedule}'`;
-  return new Error(`${cause.message}\nreplay with: ${line} npm run test:explore`, { cause });
+  return new Error(
+    `${cause.message}\nreplay with: ${line} npx vitest run test/explorer/explorer.test`,
+    { cause },
+  );
 }
 
 beforeAll(() => {

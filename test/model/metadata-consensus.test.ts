@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
-import { slowTest } from '../support/slowTest.js';
-import { tier } from '../support/tier.js';
+import { byTier, SLOW } from '../support/tier.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
@@ -14,9 +13,10 @@ const HEALING_ROUNDS = 120;
 
 /** It takes hundreds of seeds to detect this mutant, so only the nightly tier tries. */
 const RARE_MUTANT = 'two proposers share a ballot';
-const mutants = Object.entries(MUTANTS).filter(
-  ([name]) => tier === 'nightly' || name !== RARE_MUTANT,
-);
+const mutants = byTier({
+  quick: Object.entries(MUTANTS).filter(([name]) => name !== RARE_MUTANT),
+  nightly: Object.entries(MUTANTS),
+});
 
 /** The outcome of one seeded run. */
 interface Outcome {
@@ -68,7 +68,7 @@ describe('metadata consensus', () => {
     expect([...first.world.learned]).toEqual([...second.world.learned]);
   });
 
-  slowTest.each(mutants)('detects the mutant: %s', (name, mutant) => {
+  test.each(mutants)('detects the mutant: %s', SLOW, (name, mutant) => {
     const seeds = 2000;
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {

@@ -18,7 +18,7 @@ import {
   type Round,
   startRound,
 } from '../../src/cluster/consensus/paxos/paxos.js';
-import { slowTest } from '../support/slowTest.js';
+import { SLOW } from '../support/tier.js';
 
 const SEED = Number(process.env.RING_SEED ?? Date.now() % 2 ** 31);
 const ACCEPTORS = ['x', 'y', 'z'];
@@ -240,7 +240,7 @@ const MUTANTS: Readonly<Record<string, Implementation>> = {
 };
 
 describe('single-decree Paxos', () => {
-  slowTest('never chooses two values under any message order', () => {
+  test('never chooses two values under any message order', SLOW, () => {
     const { states, chosen, violated } = explore(PRODUCTION, BALLOTS);
     console.info(`${states} states`);
     expect(violated).toBe(false);

@@ -8,7 +8,6 @@ import { parse } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { makeCertificate } from '../e2e/support/certificates.js';
 import { keyOf, POLL, SecretFolder } from '../e2e/support/security.js';
-import { tier } from '../support/tier.js';
 import { type MonitoredCluster, startMonitoredCluster } from './monitoredCluster.js';
 import { startPrometheus } from './prometheus.js';
 
@@ -83,7 +82,7 @@ async function writeSecrets(): Promise<string> {
   return client.key.split('\n')[1] ?? '';
 }
 
-describe.runIf(tier === 'nightly')('monitoring.yml', () => {
+describe('monitoring.yml', () => {
   let clientKey: string;
 
   beforeAll(async () => {

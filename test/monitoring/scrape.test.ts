@@ -6,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { fetchTls, makeCertificate, writeCertificate } from '../e2e/support/certificates.js';
 import { keyOf, SecretFolder } from '../e2e/support/security.js';
-import { tier } from '../support/tier.js';
 import { ALERT_RULES, PROMETHEUS_FOLDER } from './alertRules.js';
 import { type MonitoredCluster, runLoad, startMonitoredCluster } from './monitoredCluster.js';
 import { type Prometheus, promtool, startPrometheus } from './prometheus.js';
@@ -178,7 +177,7 @@ describe('a cluster that Prometheus scrapes', () => {
     );
   });
 
-  it.runIf(tier === 'nightly')('fires the alerts for a lost majority', async () => {
+  it('fires the alerts for a lost majority', async () => {
     await cluster.nodes.b.stop('SIGKILL');
     await expect
       .poll(firingNames, POLL)

@@ -1,5 +1,5 @@
 /**
- * `npm run sim:campaign -- [--from S] [--count N] [--scenario NAME]` runs many seeds in one
+ * `node dist/test/sim/campaign.js [--from S] [--count N] [--scenario NAME]` runs many seeds in one
  * process, typically for hours. Each seed picks a random scenario unless one is given. Prints
  * progress every minute, and prints each failing seed without stopping. One seed in a hundred runs
  * twice to check determinism. Exits with 1 if any seed failed.

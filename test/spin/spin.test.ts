@@ -1,6 +1,6 @@
 /**
  * Model-checks the lock-free algorithms with Spin and verifies that every mutant fails. `SPIN=full
- * npm run test:spin` adds the configurations that take minutes and gigabytes.
+ * npx vitest run test/spin` adds the configurations that take minutes and gigabytes.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';

@@ -32,10 +32,10 @@ async function run(shouldKill: (results: string) => boolean): Promise<void> {
   }, 20);
   const [code] = await exited;
   clearInterval(poller);
-  writeFileSync(join(folder, 'long.code'), `${code ?? 137}\n`);
+  writeFileSync(join(folder, 'long.code'), `${code ?? 137} 42\n`);
 }
 
-function totals(): string {
+function output(): string {
   const program = packageFile('.ci', 'totals.mjs');
   try {
     return execFileSync(process.execPath, [program, folder, 'long'], { encoding: 'utf8' });
@@ -44,7 +44,21 @@ function totals(): string {
   }
 }
 
+/** The output after the two tables of times. */
+const totals = (): string => output().split('\n\n').slice(2).join('\n\n');
+
 describe('the CI totals', () => {
+  it('begin with the time of each step and of the 20 slowest files', () => {
+    const files = Array.from({ length: 25 }, (_, n) => ({ ended: `file-${n}`, seconds: n }));
+    writeFileSync(join(folder, 'long.jsonl'), files.map((file) => JSON.stringify(file)).join('\n'));
+    writeFileSync(join(folder, 'long.code'), '0 42\n');
+    const [steps, slowest = ''] = output().split('\n\n');
+    expect(steps).toMatch(/ 42 s +long$/);
+    expect(slowest.match(/\d+(?= s +file)/g)?.map(Number)).toEqual(
+      files.map((_, n) => 24 - n).slice(0, 20),
+    );
+  });
+
   it('list the failures, even if the run was killed', async () => {
     const tests = [
       `it('is fine', () => {});`,
@@ -77,5 +91,6 @@ describe('the CI totals', () => {
     writeFileSync(join(folder, 'good.test.js'), `it('is fine', () => {});`);
     await run(() => false);
     expect(totals()).toBe('1 passed, 0 failed\n');
+    expect(output()).toMatch(/ \d+ s +good.test.js/);
   });
 });

@@ -1,4 +1,4 @@
-/** The frameworks that take too long to install and build for `.ci/run`. */
+/** The adapters inside applications of NestJS and Next.js. */
 import { describe } from 'vitest';
 import { useDeployment } from './deployment.js';
 import { describeNest } from './nest.js';

@@ -4,7 +4,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { freePorts } from '../../e2e/support/cluster.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
-import { tier } from '../../support/tier.js';
 import { browser, copyApplication, type Deployment, startInstance } from './deployment.js';
 
 /** A copy of the example with its own database, in which tea costs 4. */
@@ -88,7 +87,7 @@ export function describeShop(deployment: Deployment): void {
     expect(await (await visit(`${two}/cart`)).json()).toEqual(['tea']);
   });
 
-  it.runIf(tier === 'nightly')('shares all but the limits between two regions', async () => {
+  it('shares all but the limits between two regions', async () => {
     const shop = new Shop();
     const [euNode = '', usNode = ''] = await startRegions();
     const eu = await shop.start([euNode], { REGION: 'eu' });

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, vi } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
-import { tier } from '../../support/tier.js';
+import { byTier } from '../../support/tier.js';
 import {
   fetchTls,
   makeAuthority,
@@ -77,7 +77,7 @@ export class SecureCluster {
       gossipPorts.map(async (port, n) => {
         const own = ['--name', `node-${n}`, '--gossip-port', `${port}`];
         // Without I/O threads a node starts faster, and that way of serving is covered too.
-        if (n > 0 && tier !== 'nightly') own.push('--threads', '0');
+        if (n > 0) own.push('--threads', byTier({ ci: '0', nightly: '1' }));
         this.servers[n] = await startServer({ flags: [...flags, ...own], tls: this.#tls });
       }),
     );

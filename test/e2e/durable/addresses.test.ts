@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { hasIpv6 } from '../../support/ipv6.js';
-import { tier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { freePorts, type NodesJson } from '../support/cluster.js';
 import { hasMountNamespaces, withHostsFile } from '../support/mountNamespace.js';
@@ -109,7 +108,6 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
   const { stdout } = await run('cluster', 'status');
   expect(stdout).toContain(`127.0.0.3:${clientPort}`);
   expect(stdout).toContain(`[::1]:${b.port}`);
-  if (tier !== 'nightly') return;
 
   // One connection reads the values at quorum; the others list the node's keys.
   const before = clientForwarder.connections;
@@ -118,7 +116,7 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
   expect(clientForwarder.connections).toBeGreaterThan(before + 1);
 });
 
-test.runIf(tier === 'nightly' && hasMountNamespaces && hasIpv6)(
+test.runIf(hasMountNamespaces && hasIpv6)(
   'nodes advertise DNS names, and follow a name to its new address',
   async () => {
     const hostsFile = join(folder, 'hosts');

@@ -11,8 +11,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { slowTest } from '../../support/slowTest.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { freePorts, startMember } from '../support/cluster.js';
 import { keyFlags } from '../support/keyFile.js';
@@ -35,9 +34,7 @@ async function fill(client: Client): Promise<void> {
   await client.set('long', 'lived', { ttl: '1h' });
 }
 
-const listeners = byTier({ quick: [], ci: SLOW_SUITE_LISTENERS, nightly: SLOW_SUITE_LISTENERS });
-
-describe.each(listeners)('backup and restore ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', SLOW, ({ flags }) => {
   let server: TestServer;
   let client: Client;
   beforeAll(async () => {
@@ -294,9 +291,9 @@ async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restor
   return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
 }
 
-it.for(byTier({ ci: [], nightly: [false, true] }))(
+it.for(byTier({ ci: [false], nightly: [false, true] }))(
   'backup and restore use under 5% extra memory (encrypted tier: %s)',
-  { timeout: 600_000 },
+  { ...SLOW, timeout: 600_000 },
   async (hasTier) => {
     const memoryBytes = 512 * 2 ** 20;
     // Garbage collection lags on a loaded machine, so use the minimum of three runs.
@@ -312,7 +309,7 @@ it.for(byTier({ ci: [], nightly: [false, true] }))(
   },
 );
 
-slowTest('an encrypted backup cannot be read without the key', async () => {
+it('an encrypted backup cannot be read without the key', SLOW, async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
   const file = join(temp.root, 'sealed.orlop');
   const keyArgs = keyFlags(temp.root);
@@ -329,7 +326,7 @@ slowTest('an encrypted backup cannot be read without the key', async () => {
   await server.stop();
 });
 
-slowTest('a restored key that was deleted survives a restart', async () => {
+it('a restored key that was deleted survives a restart', SLOW, async () => {
   const start = (): Promise<TestServer> =>
     startServer({ flags: ['--memory', '64mb', '--data-dir', temp.dataDir] });
   const file = join(temp.root, 'all.orlop');
@@ -348,7 +345,7 @@ slowTest('a restored key that was deleted survives a restart', async () => {
   await second.stop();
 });
 
-slowTest('restores into a smaller node and skips oversized values', async () => {
+it('restores into a smaller node and skips oversized values', SLOW, async () => {
   const file = join(temp.root, 'all.orlop');
   const large = await startServer({ flags: ['--memory', '128mb', '--max-value', '1mb'] });
   const client = connectTo(large);
@@ -366,7 +363,7 @@ slowTest('restores into a smaller node and skips oversized values', async () => 
   await small.stop();
 });
 
-slowTest("warns if the node holds only part of the cluster's keys", async () => {
+it("warns if the node holds only part of the cluster's keys", SLOW, async () => {
   const ports = await freePorts(2);
   const start = (name: string, at: number) =>
     startMember(name, ports[at] ?? 0, ports, ['--replicas', '1']);

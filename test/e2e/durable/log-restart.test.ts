@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
 import type { Client } from '../../../src/client/index.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { RawSocket, set } from '../support/rawSocket.js';
@@ -75,8 +75,9 @@ describe.each(SLOW_SUITE_LISTENERS)('a node with a log ($name)', ({ flags }) => 
 });
 
 describe('a node with a log', () => {
-  slowTest.each(['everysec', 'never'])(
+  it.each(['everysec', 'never'])(
     'keeps all writes after a clean shutdown (%s)',
+    SLOW,
     async (fsync) => {
       let server = await start('--fsync', fsync);
       await withClient(server, fill);
@@ -90,14 +91,14 @@ describe('a node with a log', () => {
     },
   );
 
-  slowTest('writes nothing without a data directory', async () => {
+  it('writes nothing without a data directory', SLOW, async () => {
     const server = await startServer();
     await withClient(server, fill);
     await server.stop();
     expect(existsSync(temp.dataDir)).toBe(false);
   });
 
-  slowTest('can restart with a different number of arenas', async () => {
+  it('can restart with a different number of arenas', SLOW, async () => {
     for (const arenas of ['3', '1', '2']) {
       const server = await start('--fsync', 'always', '--arenas', arenas, '--memory', '96mb');
       if (arenas === '3') await withClient(server, fill);
@@ -117,14 +118,14 @@ describe('a node with a log', () => {
     await again.stop();
   });
 
-  slowTest('locks its data directory', async () => {
+  it('locks its data directory', SLOW, async () => {
     const server = await start();
     await expect(start()).rejects.toThrow(/another process uses/);
     await server.stop('SIGKILL');
     await (await start()).stop();
   });
 
-  slowTest('reports damage and refuses to start until the log is salvaged', async () => {
+  it('reports damage and refuses to start until the log is salvaged', SLOW, async () => {
     const first = await start('--fsync', 'always');
     await withClient(first, (client) => client.set('a', '1'));
     await withClient(first, (client) => client.set('b', '2'));
@@ -146,7 +147,7 @@ describe('a node with a log', () => {
     await server.stop();
   });
 
-  slowTest('is live but not ready while loading', async () => {
+  it('is live but not ready while loading', SLOW, async () => {
     const server = await start('--memory', '512mb');
     const socket = await RawSocket.connect(server.url);
     const value = Buffer.alloc(1000, 'x');

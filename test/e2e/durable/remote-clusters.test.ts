@@ -10,7 +10,7 @@ import { connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_RESYNC } from '../../../src/protocol/wire.js';
-import { byTier, tier } from '../../support/tier.js';
+import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { GrpcClient } from '../support/grpcClient.js';
 import { PortForwarder } from '../support/portForwarder.js';
@@ -21,7 +21,6 @@ import { stopClusters, TestCluster } from '../support/testCluster.js';
 const LIMIT = { timeout: 90_000, interval: 50 };
 const HOST = '127.0.0.1';
 const KEYS_PER_CASE = byTier({ ci: 10, nightly: 100 });
-const nightly = it.runIf(tier === 'nightly');
 const keyOf = (name: string): string => Buffer.alloc(32, name).toString('base64');
 const keysOf = (prefix: string): string[] =>
   Array.from({ length: KEYS_PER_CASE }, (_, n) => `${prefix}:${n}`);
@@ -282,7 +281,7 @@ describe('two single nodes', () => {
     expect(status).toBe(STATUS.FORBIDDEN);
   });
 
-  nightly('refuses to resync after more than a day, until one side is cleared', async () => {
+  it('refuses to resync after more than a day, until one side is cleared', async () => {
     await west.cluster.at(0).stop();
     link.cut();
     const file = join(folder, 'w', 'cluster.remote.east');
@@ -301,7 +300,7 @@ describe('two single nodes', () => {
     expect(await west.metric('resyncs_total')).toBeGreaterThan(0);
   });
 
-  nightly('neither replicates a clear, nor undoes it with a resync', async () => {
+  it('neither replicates a clear, nor undoes it with a resync', async () => {
     const resyncs = await east.metric('resyncs_total');
     link.cut();
     await east.waitFor({ state: 'disconnected' });

@@ -2,7 +2,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { waitForView } from '../support/cluster.js';
 import { stopClusters, TestCluster } from '../support/testCluster.js';
 
@@ -25,7 +25,7 @@ describe('three nodes', () => {
     for (const n of [0, 1, 2]) expect(await cluster.get(n, 'key 0')).toBeUndefined();
   });
 
-  slowTest('forward requests for keys they do not own, and keep counters exact', async () => {
+  it('forward requests for keys they do not own, and keep counters exact', SLOW, async () => {
     const cluster = await TestCluster.start(['--replicas', '2']);
     const clients = cluster.servers.map(({ url }) => connect(url, { timeoutMs: 20_000 }));
     const sets = Array.from({ length: 300 }, (_, n) => clients[n % 3]?.set(`key ${n}`, n));
@@ -41,7 +41,7 @@ describe('three nodes', () => {
     await Promise.all(clients.map((client) => client.close()));
   });
 
-  slowTest('repair a node that restarts empty', async () => {
+  it('repair a node that restarts empty', SLOW, async () => {
     const cluster = await TestCluster.start(['--replicas', '3']);
     for (let n = 0; n < 100; n++) await cluster.put(0, `old ${n}`, 'old');
     await cluster.at(2).stop('SIGKILL');

@@ -6,7 +6,6 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { readRaftFile } from '../../../src/cluster/strong/storage.js';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
-import { tier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { keyOf, usersFile } from '../support/security.js';
@@ -19,8 +18,6 @@ const HOUR_MS = 3_600_000;
 /** Enough for every shard to have some, and for several pages in each. */
 const KEYS = Array.from({ length: 400 }, (_, n) => `known key ${n}`);
 const valueFor = (key: string): string => `known value of ${key}`.padEnd(3_000, '.');
-const isInCi = tier === 'ci';
-const nightly = it.skipIf(isInCi);
 
 const temp = useTempDir();
 afterEach(stopClusters);
@@ -108,7 +105,7 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   });
 });
 
-it.for(isInCi ? ['cluster.raft'] : ['cluster.raft', 'standalone.raft'])(
+it.for(['cluster.raft', 'standalone.raft'])(
   '%s keeps strong keys through kill -9 and a key rotation',
   async (fileName) => {
     const [oldKey, newKey] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
@@ -151,43 +148,40 @@ it.for(isInCi ? ['cluster.raft'] : ['cluster.raft', 'standalone.raft'])(
   },
 );
 
-nightly(
-  'a corrupt Raft file stops the start, and without one the node is a new member',
-  async () => {
-    const restart = (): Promise<TestServer> => start('--data-dir', temp.dataDir);
-    const path = join(temp.dataDir, 'cluster.raft');
-    const raftId = () => readRaftFile(readFileSync(path), NO_KEYS, path).get(0)?.id;
-    const first = await restart();
-    await withClient(first, fill);
-    await withClient(first, (client) => client.set('cached', 1));
-    await first.stop();
-    const oldId = raftId();
-    const bytes = readFileSync(path);
-    const at = bytes.indexOf('known value');
-    // This also shows that the search for plaintext can succeed.
-    expect(at).toBeGreaterThan(0);
-    writeFileSync(path, bytes.fill(0, at, at + 1));
-    await expect(restart()).rejects.toThrow(/exited with 2:.*cluster\.raft is corrupt; delete it/s);
-    for (const command of ['inspect', 'verify', 'salvage'])
-      expect(await orlop(['log', command, temp.dataDir])).toMatchObject({ code: 0 });
-    expect(readFileSync(path).equals(bytes)).toBe(true);
+it('a corrupt Raft file stops the start, and without one the node is a new member', async () => {
+  const restart = (): Promise<TestServer> => start('--data-dir', temp.dataDir);
+  const path = join(temp.dataDir, 'cluster.raft');
+  const raftId = () => readRaftFile(readFileSync(path), NO_KEYS, path).get(0)?.id;
+  const first = await restart();
+  await withClient(first, fill);
+  await withClient(first, (client) => client.set('cached', 1));
+  await first.stop();
+  const oldId = raftId();
+  const bytes = readFileSync(path);
+  const at = bytes.indexOf('known value');
+  // This also shows that the search for plaintext can succeed.
+  expect(at).toBeGreaterThan(0);
+  writeFileSync(path, bytes.fill(0, at, at + 1));
+  await expect(restart()).rejects.toThrow(/exited with 2:.*cluster\.raft is corrupt; delete it/s);
+  for (const command of ['inspect', 'verify', 'salvage'])
+    expect(await orlop(['log', command, temp.dataDir])).toMatchObject({ code: 0 });
+  expect(readFileSync(path).equals(bytes)).toBe(true);
 
-    rmSync(path);
-    const second = await restart();
-    expect(second.output()).toContain('the Raft log is missing');
-    const client = connectTo(second);
-    expect(await client.strong.set('known key 0', 1, { ifAbsent: true })).toBe(true);
-    expect(await client.get('cached')).toBe(1);
-    expect(raftId()).toEqual(expect.any(String));
-    expect(raftId()).not.toBe(oldId);
+  rmSync(path);
+  const second = await restart();
+  expect(second.output()).toContain('the Raft log is missing');
+  const client = connectTo(second);
+  expect(await client.strong.set('known key 0', 1, { ifAbsent: true })).toBe(true);
+  expect(await client.get('cached')).toBe(1);
+  expect(raftId()).toEqual(expect.any(String));
+  expect(raftId()).not.toBe(oldId);
 
-    await second.stop();
-    rmSync(join(temp.dataDir, 'cluster.memory'));
-    await expect.poll((await restart()).output, LIMIT).toContain('dropped saved strong keys');
-  },
-);
+  await second.stop();
+  rmSync(join(temp.dataDir, 'cluster.memory'));
+  await expect.poll((await restart()).output, LIMIT).toContain('dropped saved strong keys');
+});
 
-nightly('any node backs up all shards, and leaves some out only if asked', async () => {
+it('any node backs up all shards, and leaves some out only if asked', async () => {
   // With one replica, a node has only a part of the cache, and is in only some Raft groups.
   const cluster = await TestCluster.start(['--replicas', '1', '--strong-shards', '16'], 4);
   const node = cluster.at(0);

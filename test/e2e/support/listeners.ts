@@ -34,12 +34,12 @@ const ALL = [...MOST, ...(HAS_NATIVE ? [configuration('portable', 0)] : [])];
 /** `npm test` uses only the first configuration. */
 export const CONFIGURATIONS = byTier({ quick: ALL.slice(0, 1), ci: MOST, nightly: ALL });
 
-/** For suites that depend mostly on the listener: CI uses one configuration of each. */
+/** For suites about sockets and HTTP: CI uses one configuration of each. */
 export const LISTENERS = byTier({
   quick: ALL.slice(0, 1),
   ci: LISTENER_NAMES.map((listener) => configuration(listener, 2)),
   nightly: ALL,
 });
 
-/** For slow suites, which use all configurations only in the nightly tier. */
+/** For the other suites, which use all configurations only in the nightly tier. */
 export const SLOW_SUITE_LISTENERS = byTier({ ci: ALL.slice(0, 1), nightly: ALL });

@@ -1,23 +1,12 @@
 /** The short version of `npm run test:cluster`, and checks that the suite can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
-import { byTier } from '../../support/tier.js';
 import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
 import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 
-const IN_CI = ['kill-logged', 'partition', 'strong', 'lock'];
-const scenarios = byTier({
-  ci: SCENARIOS.filter(({ name }) => IN_CI.includes(name)),
-  nightly: SCENARIOS,
-});
-
-test('the scenarios selected for CI exist', () => {
-  expect(SCENARIOS.map(({ name }) => name)).toEqual(expect.arrayContaining(IN_CI));
-});
-
-test.each(scenarios)('a cluster keeps its guarantees: $name', async (scenario) => {
+test.each(SCENARIOS)('a cluster keeps its guarantees: $name', async (scenario) => {
   const amount = { seed, seconds: scenario.small, idleMachine: false };
   const results = await runScenario(scenario, amount);
   if (results === undefined) return;

@@ -7,17 +7,14 @@ import { checkPrefix, emptyResults, KeyOracle, type Results, recordVerdict } fro
 import { isClean, type RunOptions, runScenario, SCENARIOS } from './scenarios/index.js';
 import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 
-/** One scenario for each kind of fault, with its count. */
-const IN_CI: Readonly<Record<string, number>> = {
+/** The counts in CI, where they are more than 1. */
+const CI_COUNTS: Readonly<Record<string, number>> = {
   torn: 100,
   device: 2,
-  'off-at-calls': 1,
   'kill-always': 4,
+  'kill-everysec': 2,
   'kill-encrypted': 2,
   'kill-tier': 2,
-  'kill-at-calls': 1,
-  'kill-live': 1,
-  'power-always': 1,
 };
 /** The share of each scenario's small count that the nightly tier runs. */
 const NIGHTLY_SHARE = 0.34;
@@ -26,11 +23,7 @@ const stride = byTier({ ci: 11, nightly: 1 });
 
 const scenarios = SCENARIOS.map((scenario) => {
   const nightly = Math.max(scenario.minCount ?? 1, scenario.small * NIGHTLY_SHARE);
-  return { ...scenario, count: byTier({ ci: IN_CI[scenario.name] ?? 0, nightly }) };
-}).filter(({ count }) => count > 0);
-
-test('the scenarios selected for CI exist', () => {
-  expect(SCENARIOS.map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(IN_CI)));
+  return { ...scenario, count: byTier({ ci: CI_COUNTS[scenario.name] ?? 1, nightly }) };
 });
 
 test.each(scenarios)('the data log survives $name', async (scenario) => {

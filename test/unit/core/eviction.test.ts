@@ -4,8 +4,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
-import { slowTest } from '../../support/slowTest.js';
-import { firstIfQuick } from '../../support/tier.js';
+import { byTier, SLOW } from '../../support/tier.js';
 import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -58,7 +57,7 @@ function chainLength({ arena }: Rig): number {
 }
 
 describeBuilds('a full arena in steady state', (open) => {
-  slowTest.each([100, 150])('averages two buckets per chain (%i-byte values)', (valueBytes) => {
+  test.each([100, 150])('averages two buckets per chain (%i-byte values)', SLOW, (valueBytes) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     fill(rig, 0, 100_000, valueBytes);
     const { evicted, memory, items } = rig.arena.stats();
@@ -78,7 +77,7 @@ describeBuilds('a full arena in steady state', (open) => {
     expect(evicted.forced).toBe(0);
   });
 
-  slowTest('never evicts a fresh write from a chain, despite a tiny small pool', () => {
+  test('never evicts a fresh write from a chain, despite a tiny small pool', SLOW, () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     let lost = 0;
     for (let first = 0; first < 120_000; first += 200) {
@@ -92,7 +91,7 @@ describeBuilds('a full arena in steady state', (open) => {
     expect(lost).toBe(0);
   });
 
-  slowTest('evicts unread items from a chain before items that had a hit', () => {
+  test('evicts unread items from a chain before items that had a hit', SLOW, () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
     const hotKeys = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
     for (const key of hotKeys) {
@@ -107,7 +106,7 @@ describeBuilds('a full arena in steady state', (open) => {
 });
 
 describeBuilds('a full arena', (open) => {
-  slowTest('evicts and never fails a write that fits', () => {
+  test('evicts and never fails a write that fits', SLOW, () => {
     for (const policy of POLICIES) {
       const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
       const random = seededRandom(11);
@@ -121,21 +120,24 @@ describeBuilds('a full arena', (open) => {
     }
   });
 
-  test.each(firstIfQuick(POLICIES))('never exceeds maxItems (%s)', (policy) => {
-    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy, maxItems: 500 });
-    const random = seededRandom(3);
-    const draw = zipf(5000, 0.9, random);
-    let maxCount = 0;
-    for (let index = 0; index < 20_000; index++) {
-      const key = `key ${draw()}`;
-      if (rig.call({ op: OP.GET, key }).status === STATUS.OK) continue;
-      expect(rig.call({ op: OP.SET, key, value: 'x'.repeat(random.below(300)) }).status).toBe(0);
-      maxCount = Math.max(maxCount, rig.arena.stats().items);
-    }
-    expect(maxCount).toBe(500);
-  });
+  test.each(byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] }))(
+    'never exceeds maxItems (%s)',
+    (policy) => {
+      const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy, maxItems: 500 });
+      const random = seededRandom(3);
+      const draw = zipf(5000, 0.9, random);
+      let maxCount = 0;
+      for (let index = 0; index < 20_000; index++) {
+        const key = `key ${draw()}`;
+        if (rig.call({ op: OP.GET, key }).status === STATUS.OK) continue;
+        expect(rig.call({ op: OP.SET, key, value: 'x'.repeat(random.below(300)) }).status).toBe(0);
+        maxCount = Math.max(maxCount, rig.arena.stats().items);
+      }
+      expect(maxCount).toBe(500);
+    },
+  );
 
-  slowTest('stays within its budget and is mostly filled with live items', () => {
+  test('stays within its budget and is mostly filled with live items', SLOW, () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 100_000; index++) {
       rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100 + (index % 100)) });
@@ -145,7 +147,7 @@ describeBuilds('a full arena', (open) => {
     expect(itemBytes).toBeGreaterThan(memory.storeBytes * 0.6);
   });
 
-  slowTest('does not evict other keys when a few are overwritten repeatedly', () => {
+  test('does not evict other keys when a few are overwritten repeatedly', SLOW, () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     const value = 'x'.repeat(200);
     for (let index = 0; index < 8000; index++) {
@@ -162,15 +164,18 @@ describeBuilds('a full arena', (open) => {
     expect(remaining).toBeGreaterThan(7200);
   });
 
-  test.each(firstIfQuick(ALWAYS_ADMITTING))('serves a key right after its write (%s)', (policy) => {
-    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
-    let lost = 0;
-    for (let index = 0; index < 20_000; index++) {
-      rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
-      if (rig.call({ op: OP.GET, key: `key ${index}` }).status !== STATUS.OK) lost++;
-    }
-    expect(lost).toBe(0);
-  });
+  test.each(byTier({ quick: ALWAYS_ADMITTING.slice(0, 1), nightly: [...ALWAYS_ADMITTING] }))(
+    'serves a key right after its write (%s)',
+    (policy) => {
+      const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
+      let lost = 0;
+      for (let index = 0; index < 20_000; index++) {
+        rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
+        if (rig.call({ op: OP.GET, key: `key ${index}` }).status !== STATUS.OK) lost++;
+      }
+      expect(lost).toBe(0);
+    },
+  );
 
   test('sieve evicts old items before new ones despite overwrites', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy: 'sieve' });
@@ -184,14 +189,14 @@ describeBuilds('a full arena', (open) => {
     expect(latest.filter((key) => rig.get(key) === undefined)).toEqual([]);
   });
 
-  slowTest('s3fifo has a higher hit ratio than fifo on a workload with scans', () => {
+  test('s3fifo has a higher hit ratio than fifo on a workload with scans', SLOW, () => {
     const memory = { memoryBytes: MIB, segmentBytes: 4096 };
     const s3fifo = hitRatio(open({ ...memory, policy: 's3fifo' }), withScans(60_000));
     const fifo = hitRatio(open({ ...memory, policy: 'fifo' }), withScans(60_000));
     expect(s3fifo).toBeGreaterThan(fifo * 1.1);
   });
 
-  slowTest('bounds the cleaning work of a single write', () => {
+  test('bounds the cleaning work of a single write', SLOW, () => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 8192 });
     for (let index = 0; index < 60_000; index++) {
       rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(100) });

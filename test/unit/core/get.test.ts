@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB } from '../../support/rig.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 describeBuilds('get', (open) => {
@@ -124,7 +124,7 @@ describeBuilds('get', (open) => {
     );
   });
 
-  slowTest('protects an item from eviction, unless it is only a PEEK', () => {
+  test('protects an item from eviction, unless it is only a PEEK', SLOW, () => {
     const survivors = (flags: number, version = 0n): number => {
       const rig = open({ memoryBytes: 5 * MIB, maxValueBytes: 10_000 });
       for (let n = 0; n < 60_000; n++) {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { describeStores } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { encodeFrame, OP, STATUS } from '../../support/wire.js';
 
 describeStores('lanes', (open) => {
@@ -27,7 +27,7 @@ describeStores('lanes', (open) => {
     expect(first.get('n')).toBe('1500');
   });
 
-  slowTest('reuse memory that another lane freed', () => {
+  test('reuse memory that another lane freed', SLOW, () => {
     const first = open({ lanes: 2, memoryBytes: 2 * MIB, segmentBytes: 8192 });
     const second = first.onLane(1);
     for (let index = 0; index < 20_000; index++) {
@@ -38,7 +38,7 @@ describeStores('lanes', (open) => {
     expect(first.get('two 19996')).toBe('y'.repeat(400));
   });
 
-  slowTest('of a dead thread are recovered together with their memory', () => {
+  test('of a dead thread are recovered together with their memory', SLOW, () => {
     const first = open({ lanes: 2, memoryBytes: 2 * MIB, segmentBytes: 8192 });
     for (let death = 0; death < 200; death++) {
       const dying = first.onLane(1);

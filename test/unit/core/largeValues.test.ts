@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 /** Pseudo-random bytes determined by `seed`. */
@@ -33,7 +33,7 @@ describeBuilds('large values', (open) => {
     expect(over.status).toBe(STATUS.TOO_LARGE);
   });
 
-  slowTest('of the maximum size are still accepted by a full arena', () => {
+  test('of the maximum size are still accepted by a full arena', SLOW, () => {
     const rig = open({ memoryBytes: 256 * MIB, maxValueBytes: 16 * MIB });
     const values = [pattern(16 * MIB, 1), pattern(16 * MIB - 77, 2), pattern(11 * MIB, 3)];
     for (let round = 0; round < 40; round++) {
@@ -60,7 +60,7 @@ describeBuilds('large values', (open) => {
     expect(evicted.policy + evicted.chain + evicted.forced).toBe(0);
   });
 
-  slowTest('coexist with small values under churn', () => {
+  test('coexist with small values under churn', SLOW, () => {
     const rig = open({ memoryBytes: 8 * MIB });
     const sizes = new Map<string, [number, number]>();
     for (let round = 0; round < 3000; round++) {

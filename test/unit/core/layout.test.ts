@@ -8,7 +8,7 @@ import { instantiateCore } from '../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB } from '../../support/rig.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { ENCODING, FLAG, OP, RESPONSE, STATUS } from '../../support/wire.js';
 
 /** The constants that the core exports, read without creating an arena. */
@@ -123,7 +123,7 @@ function sections(bytes: Uint8Array): number[] {
 }
 
 describeBuilds('overhead', (open) => {
-  slowTest('per item with a TTL is at most 39 bytes in a full arena', () => {
+  test('per item with a TTL is at most 39 bytes in a full arena', SLOW, () => {
     const rig = open({ memoryBytes: 64 * MIB });
     const value = 'v'.repeat(100);
     for (let index = 0; index < 700_000; index += 1000) {

@@ -5,7 +5,7 @@ import * as pendingReads from '../../../src/store/pendingReads.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
-import { firstIfQuick } from '../../support/tier.js';
+import { byTier } from '../../support/tier.js';
 import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 const VERSION = 1_700_000_000_000n << 22n;
@@ -88,7 +88,7 @@ describeBuilds('a tier', (open) => {
     expect((tiered ?? 0) - (plain ?? 0)).toBe(8);
   });
 
-  test.each(firstIfQuick(POLICIES))(
+  test.each(byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] }))(
     'restores items evicted by %s with the same version',
     (policy) => {
       const rig = openTiered(open, undefined, policy);

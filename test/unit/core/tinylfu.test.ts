@@ -13,7 +13,7 @@ import {
 } from '../../support/regions.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { seed } from '../../support/seed.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -114,7 +114,7 @@ describeBuilds('tinylfu', (open) => {
     expect(sketchCounts(rig.arena).map(({ count }) => count)).toEqual([15, 15, 15, 15]);
   });
 
-  slowTest('halves all counters after ten requests per item', () => {
+  test('halves all counters after ten requests per item', SLOW, () => {
     const rig = open({ ...BOUNDED, maxItems: 100, policy: 'tinylfu' });
     const sum = () => sketchCounts(rig.arena).reduce((all, { count }) => all + count, 0);
     let peak = 0;
@@ -150,7 +150,7 @@ describeBuilds('tinylfu', (open) => {
     expect(through).toBeGreaterThan(lru * 1.15);
   });
 
-  slowTest('grows the window more for recency than for frequency workloads', () => {
+  test('grows the window more for recency than for frequency workloads', SLOW, () => {
     const recent = open({ ...BOUNDED, policy: 'tinylfu' });
     // Each key is hot for a short time and then never requested again.
     const random = seededRandom(seed);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { describeBuilds } from '../../support/builds.js';
-import { slowTest } from '../../support/slowTest.js';
+import { SLOW } from '../../support/tier.js';
 import { FLAG, OP } from '../../support/wire.js';
 
 const COUNTER_BITS = 22n;
@@ -40,7 +40,7 @@ describeBuilds('versions', (open) => {
     }
   });
 
-  slowTest('increase across evictions while the clock steps back', () => {
+  test('increase across evictions while the clock steps back', SLOW, () => {
     const rig = open({ memoryBytes: 1024 * 1024, segmentBytes: 4096 });
     const last = new Map<number, bigint>();
     for (let round = 0; round < 6; round++) {

@@ -10,8 +10,7 @@ import {
   InvalidArgumentError,
   type SharedCache,
 } from '../../../src/embedded/index.js';
-import { slowTest } from '../../support/slowTest.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, SLOW } from '../../support/tier.js';
 
 const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
 
@@ -91,7 +90,7 @@ describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
     expect(cache.get('greeted')).toBe(String(rounds));
   });
 
-  slowTest('survives threads that are terminated in the middle of operations', async () => {
+  test('survives threads that are terminated in the middle of operations', SLOW, async () => {
     const cache = create(3, 12 * MIB);
     let written = 0;
     for (let round = 0; round < byTier({ quick: 7, nightly: 40 }); round++) {

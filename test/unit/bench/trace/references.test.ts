@@ -12,7 +12,7 @@ import { countMisses, type Simulation } from '../../../../bench/trace/reference/
 import { Sketch } from '../../../../bench/trace/reference/sketch.js';
 import { TinyLfu } from '../../../../bench/trace/reference/tinylfu.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 import * as oracles from './oracles.js';
 import { SketchOracle, tinyLfu } from './tinylfuOracle.js';
 
@@ -105,7 +105,7 @@ describe('the reference simulations', () => {
     }
   });
 
-  slowTest('the sketch matches the 64-bit implementation', () => {
+  test('the sketch matches the 64-bit implementation', SLOW, () => {
     for (const seed of SEEDS) {
       const random = seededRandom(seed);
       const capacity = 1 + random.below(300);

@@ -8,7 +8,7 @@ import { kubernetesSource } from '../../../../src/cluster/discovery/kubernetes.j
 import { makeCertificate, type TestCertificate } from '../../../e2e/support/certificates.js';
 import { hasIpv6 } from '../../../support/ipv6.js';
 import { ProviderHarness, scriptedServer } from '../../../support/providerHarness.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 
 let certificate: TestCertificate;
 beforeAll(async () => {
@@ -106,7 +106,7 @@ describe('Kubernetes discovery', () => {
     expect(harness.lines.join()).toContain('no complete response within 70000 ms');
   });
 
-  slowTest('keeps its seeds through garbage in a watch and in a list', async () => {
+  it('keeps its seeds through garbage in a watch and in a list', SLOW, async () => {
     const { harness, api, source, listed } = await setUp();
     const good = slice('a', ['10.0.0.1']);
     const huge = ' '.repeat(MAX_TEXT_LENGTH + 1);

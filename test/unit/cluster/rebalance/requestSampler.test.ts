@@ -6,7 +6,7 @@ import {
   RequestSampler,
 } from '../../../../src/cluster/rebalance/requestSampler.js';
 import { seed } from '../../../support/seed.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 import { concat, encodeFrame, encodeRequest, OP } from '../../../support/wire.js';
 
 const random = seededRandom(seed);
@@ -22,7 +22,7 @@ function sums(reader: RequestSampleReader): Record<string, number> {
 }
 
 describe('request sampling', () => {
-  slowTest('is unbiased for any number of requests per frame', () => {
+  test('is unbiased for any number of requests per frame', SLOW, () => {
     for (const batch of [1, 3, 100]) {
       const buffer = createSampleBuffer(1);
       const [writer, reader] = [

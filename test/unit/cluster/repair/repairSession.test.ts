@@ -7,8 +7,8 @@ import type { StreamPage, StreamResult } from '../../../../src/cluster/repair/op
 import { streamFrom } from '../../../../src/cluster/repair/streaming.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import { MIB } from '../../../support/rig.js';
-import { slowTest } from '../../../support/slowTest.js';
 import { FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 
 function fill(sides: readonly TestReplica[], count: number): void {
@@ -178,18 +178,17 @@ describe('repair session', () => {
     }
   });
 
-  slowTest(
-    'falls back to streaming when almost all keys are missing',
-    async () => {
-      const [a, b] = [new TestReplica(), new TestReplica()];
-      fill([b], 30_000);
-      b.drain();
-      const report = await a.repairWith(b);
-      expect(report).toMatchObject({ complete: true, keys: 30_000, repaired: 30_000 });
-      expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
-    },
-    60_000,
-  );
+  test('falls back to streaming when almost all keys are missing', {
+    ...SLOW,
+    timeout: 60_000,
+  }, async () => {
+    const [a, b] = [new TestReplica(), new TestReplica()];
+    fill([b], 30_000);
+    b.drain();
+    const report = await a.repairWith(b);
+    expect(report).toMatchObject({ complete: true, keys: 30_000, repaired: 30_000 });
+    expect(await a.repairWith(b)).toMatchObject({ complete: true, slots: 0 });
+  });
 
   test('defers future timestamps and reports when they are acceptable', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];

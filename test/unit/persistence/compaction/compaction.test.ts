@@ -7,8 +7,7 @@ import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
 import { applyManifestEdit } from '../../../../src/persistence/wal/manifestEdit.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { slowTest } from '../../../support/slowTest.js';
-import { byTier } from '../../../support/tier.js';
+import { byTier, SLOW } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { compactUntilIdle, openCompacted, recoverCopy } from '../support/compactionRig.js';
 import type { LogRig } from '../support/logRig.js';
@@ -132,21 +131,13 @@ async function checkBounds(cold: number, hot: number): Promise<void> {
   expect(written / user).toBeLessThan(2.5);
 }
 
-slowTest(
-  'bounds space and write amplification',
-  async () => {
-    await checkBounds(0, 10_000);
-  },
-  60_000,
-);
+test('bounds space and write amplification', { ...SLOW, timeout: 60_000 }, async () => {
+  await checkBounds(0, 10_000);
+});
 
-slowTest(
-  'cold keys do not stall compaction',
-  async () => {
-    await checkBounds(20_000, 1000);
-  },
-  60_000,
-);
+test('cold keys do not stall compaction', { ...SLOW, timeout: 60_000 }, async () => {
+  await checkBounds(20_000, 1000);
+});
 
 test('leaves a damaged file in place and reports it', async () => {
   const { log, compactor, messages } = openCompacted();
@@ -183,36 +174,35 @@ test('stop cancels compaction and leaves no orphaned file', async () => {
   expect(files.every(({ condition }) => condition === 'intact')).toBe(true);
 });
 
-slowTest(
-  'recovery restores old hot keys when newer data exceeds memory',
-  async () => {
-    const memoryBytes = 8 * MIB;
-    const { log, compactor } = openCompacted({ memoryBytes, fileBytes: 1_000_000 });
-    const { rig, writer, walState } = log;
-    const used = Array.from({ length: 1000 }, (_, n) => `used ${n}`);
-    for (const key of used) rig.set(key, `${key} `.padEnd(1000, 'x'));
-    for (let n = 0; n < 30_000; n++) {
-      if (n % 10 === 0) rig.nowMs++;
-      rig.set(`once ${n}`, `${n} `.padEnd(1000, 'y'));
-      if (n % 250 !== 0) continue;
-      writer.commit();
-      if (walState.counter('logBytes') > 2.5 * memoryBytes) await compactor.compact();
-      // Overwrite a hot key occasionally; its old value must not reappear.
-      rig.set(used[n / 250] ?? '', `${n} anew`);
-      for (const key of used) rig.get(key);
-    }
+test('recovery restores old hot keys when newer data exceeds memory', {
+  ...SLOW,
+  timeout: 60_000,
+}, async () => {
+  const memoryBytes = 8 * MIB;
+  const { log, compactor } = openCompacted({ memoryBytes, fileBytes: 1_000_000 });
+  const { rig, writer, walState } = log;
+  const used = Array.from({ length: 1000 }, (_, n) => `used ${n}`);
+  for (const key of used) rig.set(key, `${key} `.padEnd(1000, 'x'));
+  for (let n = 0; n < 30_000; n++) {
+    if (n % 10 === 0) rig.nowMs++;
+    rig.set(`once ${n}`, `${n} `.padEnd(1000, 'y'));
+    if (n % 250 !== 0) continue;
     writer.commit();
-    const isPresent = (key: string): boolean => rig.get(key) !== undefined;
-    const before = used.filter(isPresent);
-    expect(before.length).toBeGreaterThan(500);
-    const { rig: copy } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: rig.nowMs });
-    const after = used.filter((key) => copy.get(key) !== undefined);
-    expect(after.length).toBeGreaterThan(0.95 * before.length);
-    for (const key of after) expect(copy.get(key)).toBe(rig.get(key));
-    for (let n = 29_000; n < 30_000; n++) expect(copy.get(`once ${n}`)).toMatch(`${n} `);
-  },
-  60_000,
-);
+    if (walState.counter('logBytes') > 2.5 * memoryBytes) await compactor.compact();
+    // Overwrite a hot key occasionally; its old value must not reappear.
+    rig.set(used[n / 250] ?? '', `${n} anew`);
+    for (const key of used) rig.get(key);
+  }
+  writer.commit();
+  const isPresent = (key: string): boolean => rig.get(key) !== undefined;
+  const before = used.filter(isPresent);
+  expect(before.length).toBeGreaterThan(500);
+  const { rig: copy } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: rig.nowMs });
+  const after = used.filter((key) => copy.get(key) !== undefined);
+  expect(after.length).toBeGreaterThan(0.95 * before.length);
+  for (const key of after) expect(copy.get(key)).toBe(rig.get(key));
+  for (let n = 29_000; n < 30_000; n++) expect(copy.get(`once ${n}`)).toMatch(`${n} `);
+});
 
 /** Writes a few files' worth of unrelated keys. */
 function fill({ rig, writer }: LogRig): void {

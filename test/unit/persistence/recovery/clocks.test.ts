@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
 import { recoverRig } from '../support/recoveryRig.js';
@@ -32,23 +32,27 @@ function writeOversizedLog(ahead: 'one key' | 'all keys'): LogRig {
   return log;
 }
 
-slowTest.each([
+test.each([
   ['one key', false],
   ['all keys', false],
   ['all keys', true],
-] as const)('recovers the newest data with %s in the future (tier: %s)', async (ahead, hasTier) => {
-  const { folder, rig: before } = writeOversizedLog(ahead);
-  const tier = hasTier ? { minValueBytes: 256, bytes: 64 * MIB, stubs: KEYS } : undefined;
-  const options = { folder, memoryBytes, nowMs: before.nowMs, tier };
-  const { rig } = await recoverRig({ ...options, random: seededRandom(seed) });
-  expect(rig.get('counter')).toBe(`${WRITES - 1}`);
-  expect(rig.scan().length).toBeGreaterThan(hasTier ? 15_000 : 3500);
-  for (let n = WRITES - (hasTier ? 1000 : KEYS); n < WRITES; n++) {
-    const found = rig.get(`key ${n % KEYS}`);
-    const isDue = found !== undefined || n >= WRITES - 1000;
-    if (isDue) expect(found, replayLine(FILE)).toBe(valueFor(n));
-  }
-});
+] as const)(
+  'recovers the newest data with %s in the future (tier: %s)',
+  SLOW,
+  async (ahead, hasTier) => {
+    const { folder, rig: before } = writeOversizedLog(ahead);
+    const tier = hasTier ? { minValueBytes: 256, bytes: 64 * MIB, stubs: KEYS } : undefined;
+    const options = { folder, memoryBytes, nowMs: before.nowMs, tier };
+    const { rig } = await recoverRig({ ...options, random: seededRandom(seed) });
+    expect(rig.get('counter')).toBe(`${WRITES - 1}`);
+    expect(rig.scan().length).toBeGreaterThan(hasTier ? 15_000 : 3500);
+    for (let n = WRITES - (hasTier ? 1000 : KEYS); n < WRITES; n++) {
+      const found = rig.get(`key ${n % KEYS}`);
+      const isDue = found !== undefined || n >= WRITES - 1000;
+      if (isDue) expect(found, replayLine(FILE)).toBe(valueFor(n));
+    }
+  },
+);
 
 test('a value that expires during recovery does not uncover older values', async () => {
   const log = new LogRig({ fileBytes: 500_000, fsync: 'never', memoryBytes });

@@ -3,8 +3,7 @@ import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { slowTest } from '../../../support/slowTest.js';
-import { firstIfQuick } from '../../../support/tier.js';
+import { byTier, SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
 import { type RecoveredRig, type RecoverOptions, recoverRig } from '../support/recoveryRig.js';
@@ -55,15 +54,18 @@ const HISTORIES = [
   ['all writes in one millisecond', { share: 0.6, hotShare: 0.5, stepMs: 0 }],
 ] as const;
 
-test.each(firstIfQuick(HISTORIES))('recovers every key: %s', async (_, history) => {
-  const { log, keys } = writeLog(history);
-  for (const options of [{ lanes: 1 }, { lanes: 2, policy: 'tinylfu' }] as const) {
-    const { rig, recovered, stores } = await restart(log, options);
-    expect([itemCount(rig), recovered.sinceMs, stores], replayLine(FILE)).toEqual([keys, 0, 1]);
-  }
-});
+test.each(byTier({ quick: HISTORIES.slice(0, 1), nightly: [...HISTORIES] }))(
+  'recovers every key: %s',
+  async (_, history) => {
+    const { log, keys } = writeLog(history);
+    for (const options of [{ lanes: 1 }, { lanes: 2, policy: 'tinylfu' }] as const) {
+      const { rig, recovered, stores } = await restart(log, options);
+      expect([itemCount(rig), recovered.sinceMs, stores], replayLine(FILE)).toEqual([keys, 0, 1]);
+    }
+  },
+);
 
-slowTest('does not raise the eviction watermark if memory is not full', async () => {
+test('does not raise the eviction watermark if memory is not full', SLOW, async () => {
   const { log } = writeLog({ share: 0.75, hotShare: 1, stepMs: 20 });
   const { rig, recovered } = await restart(log, {});
   expect(recovered.sinceMs).toBeGreaterThan(0);

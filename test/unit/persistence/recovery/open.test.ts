@@ -6,7 +6,7 @@ import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { readManifest } from '../../../../src/persistence/format/manifest.js';
 import { MIB } from '../../../support/rig.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
 import { newFolder, START_MS } from '../support/files.js';
 import { inlineCompactor } from '../support/inlineCompactor.js';
@@ -88,7 +88,7 @@ test('does not write to a cleanly closed file', async () => {
   expect(calls.filter(({ name }) => name === 'write' || name === 'sync')).toEqual([]);
 });
 
-slowTest('repeated restarts keep the file count and folder listings bounded', async () => {
+test('repeated restarts keep the file count and folder listings bounded', SLOW, async () => {
   const [folder, memoryBytes] = [newFolder(), 16 * MIB];
   const device = new FaultyDevice(systemDevice);
   let files = 0;

@@ -8,7 +8,7 @@ import { readManifest } from '../../../../src/persistence/format/manifest.js';
 import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { newFolder } from '../support/files.js';
 import { LogRig } from '../support/logRig.js';
@@ -139,39 +139,38 @@ test('new writes win after the clock was set back', async () => {
   }
 });
 
-slowTest(
-  'new writes survive restarts after evictions and a clock rollback',
-  async () => {
-    const memoryBytes = 8 * MIB;
-    const log = new LogRig({ lanes: 3, fileBytes: 500_000, fsync: 'never', memoryBytes });
-    const oracle: Oracle = new Map([[NO_TTL_KEY, undefined]]);
-    work(log, oracle, 54_000, 24_000, 1000);
-    const evicted = log.rig.arena.stats().evicted.policy;
-    expect(evicted).toBeGreaterThan(10_000);
-    const options = { folder: log.folder, memoryBytes, nowMs: log.rig.nowMs - 288_000 };
-    const random = seededRandom(seed);
-    const first = await recoverRig({ ...options, random });
-    expect(check(first.rig, oracle)).toBeGreaterThan(1500);
-    const next = new LogRig({ rig: first.rig, folder: log.folder, fsync: 'never' });
-    [...oracle.keys()].forEach((key, n) => {
-      if (n % 5 !== 0) return;
-      first.rig.set(key, `new ${n}`);
-      oracle.set(key, `new ${n}`);
-      expect(first.rig.get(key), replayLine(FILE)).toBe(`new ${n}`);
-      if (n % 10 === 0) {
-        first.rig.delete(key);
-        oracle.set(key, undefined);
-      }
-      if (n % 100 === 0) next.writer.commit();
-    });
-    next.writer.commit();
-    for (let restart = 0; restart < 2; restart++) {
-      const { rig } = await recoverRig({ ...options, random });
-      expect(check(rig, oracle)).toBeGreaterThan(1500);
+test('new writes survive restarts after evictions and a clock rollback', {
+  ...SLOW,
+  timeout: 60_000,
+}, async () => {
+  const memoryBytes = 8 * MIB;
+  const log = new LogRig({ lanes: 3, fileBytes: 500_000, fsync: 'never', memoryBytes });
+  const oracle: Oracle = new Map([[NO_TTL_KEY, undefined]]);
+  work(log, oracle, 54_000, 24_000, 1000);
+  const evicted = log.rig.arena.stats().evicted.policy;
+  expect(evicted).toBeGreaterThan(10_000);
+  const options = { folder: log.folder, memoryBytes, nowMs: log.rig.nowMs - 288_000 };
+  const random = seededRandom(seed);
+  const first = await recoverRig({ ...options, random });
+  expect(check(first.rig, oracle)).toBeGreaterThan(1500);
+  const next = new LogRig({ rig: first.rig, folder: log.folder, fsync: 'never' });
+  [...oracle.keys()].forEach((key, n) => {
+    if (n % 5 !== 0) return;
+    first.rig.set(key, `new ${n}`);
+    oracle.set(key, `new ${n}`);
+    expect(first.rig.get(key), replayLine(FILE)).toBe(`new ${n}`);
+    if (n % 10 === 0) {
+      first.rig.delete(key);
+      oracle.set(key, undefined);
     }
-  },
-  60_000,
-);
+    if (n % 100 === 0) next.writer.commit();
+  });
+  next.writer.commit();
+  for (let restart = 0; restart < 2; restart++) {
+    const { rig } = await recoverRig({ ...options, random });
+    expect(check(rig, oracle)).toBeGreaterThan(1500);
+  }
+});
 
 test('a deleted key stays deleted through any number of restarts', async () => {
   const log = new LogRig({ fsync: 'never' });

@@ -1,7 +1,7 @@
 /** Tombstones and the eviction watermark after recovering a log larger than memory. */
 import { expect, test } from 'vitest';
 import { MIB, type Rig } from '../../../support/rig.js';
-import { slowTest } from '../../../support/slowTest.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
 import { type RecoveredRig, type RecoverOptions, recoverRig } from '../support/recoveryRig.js';
@@ -64,7 +64,7 @@ test('leaves the eviction watermark at 0 if everything fits', async () => {
   expect(absentMeta(rig, 'never there').watermark).toBe(0n);
 });
 
-slowTest('keeps a tombstone with a disk tier and identical write times', async () => {
+test('keeps a tombstone with a disk tier and identical write times', SLOW, async () => {
   const { rig, writer, folder } = new LogRig({ fileBytes: MIB, fsync: 'never' });
   rig.arena.publish(true, 'peers');
   rig.delete('gone');
