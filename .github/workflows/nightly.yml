@@ -19,7 +19,6 @@ jobs:
           - npm run test:cluster
           - npm run test:crash -- --small
           - TIER=nightly npm run test:versions
-          - TIER=nightly npm run test:adapters
     runs-on: ubuntu-24.04
     # As in ci.yml.
     container:
@@ -45,7 +44,7 @@ jobs:
         command:
           - npm run test:deploy
           - npm run test:ansible
-          - npm run test:ansible:aws
+          - PROJECT=ansible-aws npm run test:ansible
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

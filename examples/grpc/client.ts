@@ -11,7 +11,8 @@ import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/
 import { loadSync, type MethodDefinition } from '@grpc/proto-loader';
 
 // Versions need 64 bits, so they must not become numbers.
-const options = { includeDirs: ['../../schemas/proto'], keepCase: true, longs: String, defaults: true };
+const includeDirs = ['../../schemas/proto'];
+const options = { includeDirs, keepCase: true, longs: String, defaults: true };
 const service = loadSync('orlop/v1/cache.proto', options)['orlop.v1.Cache'];
 
 const client = new Client(process.argv[2] ?? '127.0.0.1:7702', credentials.createInsecure());

@@ -2,7 +2,8 @@
 #
 # npm run test:ansible: runs the playbooks against four Debian hosts under systemd-nspawn. Needs
 # root on Debian or Ubuntu, and a built package. Arguments go to Vitest. The tests build on each
-# other, so the first failure ends the run, unless BAIL=0 is set.
+# other, so the first failure ends the run, unless BAIL=0 is set. PROJECT=ansible-aws uses the
+# inventory of the AWS templates.
 #
 # The tests run in their own process, mount and network namespaces. When they end, for whatever
 # reason, the kernel therefore removes every process, mount and interface that they made.

@@ -14,6 +14,7 @@ import { testAllSeeds } from './seeds.js';
 
 const KILLS = 100;
 const SIZES = byTier({ ci: [3, 7], nightly: [3, 7, 100] });
+const HOURS = byTier({ ci: 2, nightly: 20 });
 const JOINS = byTier({ ci: [1], nightly: [1, 2, 3, 4, 5] });
 const HOUR_MS = 3_600_000;
 
@@ -26,8 +27,8 @@ describe('a killed node', () => {
 });
 
 describe('a healthy node', () => {
-  it('is never declared dead in two hours of seven nodes at 5 % loss', () => {
-    const { died, suspected, probes } = measureFalsePositives(2, 7, 0.05, 2 * HOUR_MS);
+  it(`is never declared dead in ${HOURS} hours of seven nodes at 5 % loss`, () => {
+    const { died, suspected, probes } = measureFalsePositives(2, 7, 0.05, HOURS * HOUR_MS);
     expect(probes).toBeGreaterThan(100_000);
     // The loss must cause suspicions, or the test proves nothing.
     expect(suspected).toBeGreaterThan(0);
