@@ -37,10 +37,6 @@ export class LocalClient extends Session {
     return false;
   }
 
-  override resumeIfWritable(): void {
-    // It never applies backpressure.
-  }
-
   override overflow(): void {
     for (const callback of this.#callbacks.values()) callback(undefined);
     this.#callbacks.clear();
@@ -74,10 +70,6 @@ export class FrameCall extends Session {
     return false;
   }
 
-  override resumeIfWritable(): void {
-    // It never applies backpressure.
-  }
-
   override overflow(): void {
     // The queue always has room for a single frame.
   }
@@ -97,10 +89,6 @@ export class OneRequestSession extends Session {
     reader.reset(responses);
     if (reader.next()) this.callback(reader);
     return false;
-  }
-
-  override resumeIfWritable(): void {
-    // No request follows its only response.
   }
 
   override overflow(): void {

@@ -29,7 +29,7 @@ export abstract class Session {
   forwardedBytes = 0;
   /** Bytes of frames that the coordinator holds until those requests have finished. */
   blockedBytes = 0;
-  /** Bytes of writes of siblings that have not finished, and of the requests behind them. */
+  /** Bytes of computed writes that have not finished, and of the requests behind them. */
   deferredBytes = 0;
   /** The frames being routed arrived before requests that wait; see `Pipeline.reroute`. */
   isReroutingEarlierFrames = false;
@@ -82,6 +82,25 @@ export abstract class Session {
     return this.held || this.inbox?.isExecuted === false;
   }
 
+  /** The bytes of its requests that wait in the pipeline for their turn. */
+  get queuedBytes(): number {
+    const tokenBytes = this.tokenState?.waitingBytes ?? 0;
+    return tokenBytes + this.blockedBytes + this.deferredBytes + this.queue.bytes;
+  }
+
+  /** What the stages buffer for it, except `forwardedBytes`, which has a budget of its own. */
+  get pipelineBytes(): number {
+    return this.queuedBytes + this.heldBytes;
+  }
+
+  /**
+   * False only if every request without a response is certain not to run once the session is
+   * closed. That holds for frames that wait for a token, so they do not count.
+   */
+  get owesResponses(): boolean {
+    return this.hasUnexecutedFrames || this.heldBytes + this.forwardedBytes + this.blockedBytes > 0;
+  }
+
   /** Whether shutdown need not wait for it. By default, it is busy until it is closed. */
   get isIdle(): boolean {
     return false;
@@ -92,7 +111,10 @@ export abstract class Session {
     return false;
   }
 
-  /** The buffered bytes that `evict` would free. */
+  /**
+   * The bytes that `evict` would free: `pipelineBytes` and the protocol's own buffers. A session
+   * that reports none is never evicted.
+   */
   get memoryBytes(): number {
     return 0;
   }
@@ -113,14 +135,16 @@ export abstract class Session {
     if (this.deliver(responses, 0)) this.pause();
   }
 
+  /** A stage released the last response it held. A session that paused for it should resume. */
+  resumeIfWritable(): void {
+    // A session that applies no backpressure has nothing to resume.
+  }
+
   /**
    * Receives one message of responses. The bytes are valid only during the call. A `closeCode`
    * other than 0 ends the session after them. Returns true to be paused.
    */
   abstract deliver(responses: Uint8Array, closeCode: number): boolean;
-
-  /** A stage released the last response it held. A session that paused for it should resume. */
-  abstract resumeIfWritable(): void;
 
   /** The session has more request bytes waiting than the limit allows. */
   abstract overflow(): void;

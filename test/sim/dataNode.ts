@@ -60,10 +60,6 @@ export class CallbackSession extends Session {
     return false;
   }
 
-  override resumeIfWritable(): void {
-    // This session never applies backpressure.
-  }
-
   override overflow(): void {
     throw new Error('a simulated session exceeded its buffer limit');
   }

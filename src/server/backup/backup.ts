@@ -160,10 +160,6 @@ export class Backup extends Session {
     return this.#backpressured;
   }
 
-  override resumeIfWritable(): void {
-    // Only responses to writes are ever held, and a backup only reads.
-  }
-
   override overflow(): void {
     this.#end(new Error('a page of keys exceeds the limit on pipelined bytes'));
   }

@@ -377,10 +377,6 @@ export class Restore extends Session {
     else this.#refused++;
   }
 
-  override resumeIfWritable(): void {
-    // A restore never pauses: it has only one frame in flight.
-  }
-
   override overflow(): void {
     this.#fail('INTERNAL', 'a frame exceeds the limit on pipelined bytes');
   }

@@ -84,8 +84,4 @@ export class GrpcConnection extends Session implements CallOwner {
   override deliver(): boolean {
     return false;
   }
-
-  override resumeIfWritable(): void {
-    // It submits no requests.
-  }
 }

@@ -188,8 +188,7 @@ export class OperationSession extends Session {
   }
 
   override get memoryBytes(): number {
-    const requestBytes = this.queue.bytes + this.blockedBytes + this.deferredBytes;
-    return requestBytes + this.heldBytes + this.#valueBytes;
+    return this.pipelineBytes + this.#valueBytes;
   }
 
   /** Closes the session and fails its unfinished operations. Later batches fail with `BUSY`. */

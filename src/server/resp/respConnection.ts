@@ -38,7 +38,7 @@ const MAX_UNANSWERED_COMMANDS = 4096;
 /** A pause does not hold back the replies of other nodes, so fewer are requested at once. */
 const MAX_UNANSWERED_WHEN_FORWARDING = 128;
 /** No command starts while requests of this total size wait in the pipeline. */
-const MAX_WAITING_BYTES = 256 * 1024;
+const MAX_QUEUED_BYTES = 256 * 1024;
 /** The input that is read ahead while no command can start. */
 const READ_AHEAD_BYTES = 64 * 1024;
 /** How often `check` must be called within the frame timeout. */
@@ -237,7 +237,7 @@ export class RespConnection implements ConnectionState, SessionOwner {
     const { replies, session } = this;
     if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
     if (replies.length + session.callbackCount >= maxUnanswered) return false;
-    if (session.waitingBytes >= MAX_WAITING_BYTES) return false;
+    if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
     const { maxBackpressureBytes } = this.#thread.limits;
     const maxBytes = this.#token === undefined ? MAX_HANDSHAKE_UNREAD_BYTES : maxBackpressureBytes;
     return replies.unsentBytes < maxBytes;

@@ -92,13 +92,8 @@ export class RespSession extends Session {
     return this.#callbacks.size;
   }
 
-  /** The bytes of requests that wait in the pipeline. */
-  get waitingBytes(): number {
-    return this.queue.bytes + this.blockedBytes + this.deferredBytes;
-  }
-
   override get memoryBytes(): number {
-    return this.waitingBytes + this.heldBytes + this.#replies.unsentBytes + this.#owner.memoryBytes;
+    return this.pipelineBytes + this.#replies.unsentBytes + this.#owner.memoryBytes;
   }
 
   override get isBackpressured(): boolean {

@@ -266,11 +266,7 @@ export class Connection extends Session {
 
   /** A peer is not counted: closing it would stop replication, and its send window bounds it. */
   override get memoryBytes(): number {
-    if (this.isPeer) return 0;
-    const requestBytes =
-      this.queue.bytes + this.blockedBytes + (this.tokenState?.waitingBytes ?? 0);
-    const responseBytes = this.heldBytes + (this.#socket?.getBufferedAmount() ?? 0);
-    return requestBytes + this.deferredBytes + responseBytes;
+    return this.isPeer ? 0 : this.pipelineBytes + (this.#socket?.getBufferedAmount() ?? 0);
   }
 
   /** A close frame would wait behind the unread responses, and keep them in memory. */

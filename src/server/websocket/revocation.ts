@@ -17,8 +17,7 @@ export function closeRevoked(connection: Connection, clock: Clock, timers: Timer
   connection.isRevoked = true;
   const deadlineMs = clock.monotonicMs() + MAX_WAIT_MS;
   const poll = timers.every(POLL_MS, () => {
-    const { hasUnexecutedFrames, heldBytes, forwardedBytes, blockedBytes } = connection;
-    const owesResponses = hasUnexecutedFrames || heldBytes + forwardedBytes + blockedBytes > 0;
+    const { owesResponses } = connection;
     if (owesResponses && clock.monotonicMs() < deadlineMs) return;
     poll.cancel();
     connection.end(owesResponses ? CLOSE_OUTCOME_UNKNOWN : CLOSE_GOING_AWAY, REASON);

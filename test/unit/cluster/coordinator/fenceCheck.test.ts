@@ -39,7 +39,6 @@ class Peer extends Session {
   override deliver(): boolean {
     return false;
   }
-  override resumeIfWritable(): void {}
   override overflow(): void {}
 }
 

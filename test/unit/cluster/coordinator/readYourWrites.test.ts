@@ -47,8 +47,6 @@ class Client extends Session {
     return false;
   }
 
-  override resumeIfWritable(): void {}
-
   override overflow(): void {
     this.slot = -1;
   }

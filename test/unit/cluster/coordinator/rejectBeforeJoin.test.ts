@@ -15,7 +15,6 @@ class NullSession extends Session {
   deliver(): boolean {
     return false;
   }
-  resumeIfWritable(): void {}
   overflow(): void {}
 }
 

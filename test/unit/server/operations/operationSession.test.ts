@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Session } from '../../../../src/pipeline/session.js';
+import { TokenState } from '../../../../src/pipeline/tokenState.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
+import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS, statusName } from '../../../../src/protocol/status.js';
 import type { TypedValue } from '../../../../src/protocol/typedValue.js';
 import { OP_GET, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
@@ -142,6 +144,13 @@ describe('a session', () => {
     session.resumeIfWritable();
     timers.runUntilIdle();
     expect(session.isIdle).toBe(true);
+  });
+
+  it('counts the frames that wait for its token as its memory', () => {
+    const { session } = setUp();
+    session.tokenState = new TokenState(0, new SessionToken());
+    session.tokenState.waitingBytes = KIB;
+    expect(session.memoryBytes).toBe(KIB);
   });
 
   it('responds to everything when evicted, with an unknown outcome for writes', async () => {
