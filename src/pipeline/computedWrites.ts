@@ -73,6 +73,20 @@ const OPCODE_AT = wire.REQUEST_OPCODE_AT;
 const ENCODING_AT = wire.REQUEST_ENCODING_AT;
 const { OP_CALL, OP_GET, OP_MERGE, OP_JOIN_SIBLINGS, TYPE_SIBLINGS } = wire;
 
+/**
+ * Invariants:
+ *
+ * - A client has at most one batch in progress. `#advance` takes nothing from `frames` until
+ *   `running` is 0, `calls` is empty and the batch's responses have been passed on. `running` also
+ *   counts a batch that waits for the executor, so nothing overtakes it before it has started.
+ * - A client's `deferredBytes` is above 0 as long as this stage has an unfinished request of it.
+ *   `submit` then diverts all its frames, even plain ones, and `hasUnexecutedFrames` is true. It is
+ *   lowered only between batches, so it is an upper bound on the bytes that are held.
+ * - Between batches, `receivedBytes - frames.bytes` of a client's bytes have finished or are in the
+ *   executor. `whenExecuted` waits for that position, so later frames cannot delay it forever.
+ * - The requests of a peer or of this node leave `frames` as they arrive. Their `deferredBytes`
+ *   stays 0, so neither their plain requests nor `whenExecuted` wait for this stage.
+ */
 export class ComputedWrites implements Stage {
   readonly #deps: ComputedWritesDeps;
   readonly #updateDeps: UpdateDeps;

@@ -7,9 +7,9 @@
  *                         ├─ write above `one` ─▶ `versionCheck.ts` ─▶ execute ─▶ `writeAcks.ts`
  *                         └─ otherwise ─▶ execute
  *
- * After each wait, the request is routed again from the start, because the topology or the counter
- * leader may have changed. `KeyRequest` records the steps that it has completed. The methods that
- * return a boolean return true if the request is to be executed locally now.
+ * After a wait, `#resume` routes the request again from the start, because the topology or the
+ * counter leader may have changed. `KeyRequest` records the steps that it has completed. `accept`,
+ * `#dispatch`, `#applyLevel` and `#write` return true if it is to be executed locally now.
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
@@ -75,6 +75,23 @@ const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
  */
 const LARGE_WRITE_BYTES = 4096;
 
+/**
+ * Invariants:
+ *
+ * - `state` only moves forward: `new`, `queued`, `waiting`, `finished`, and may skip the middle
+ *   two. In those a request has a memory reservation and counts in `#unfinished`. One that can be
+ *   executed at once stays `new`, and leaves nothing here.
+ * - A request waits for one step at a time, so it is resumed once. The exception is a version check
+ *   that starts while the request is queued: whichever of the two ends last resumes it.
+ * - A read of several owners starts after the session's earlier local requests have run. So does
+ *   forwarding, if this node has a copy of the key; it also waits for the acknowledgements that the
+ *   session's earlier writes of the key still need. A write that this node coordinates above `one`
+ *   passes the version check, waits for the clock, is registered with `acks`, and is submitted.
+ * - A client's requests for one key keep their order, except that reads may overtake each other.
+ *   Those that never wait are ordered by the executor. A `waiting` one holds its key, and later
+ *   ones queue behind it. It releases the key only after it has been submitted or responded to, so
+ *   the next one reaches the executor behind it.
+ */
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
   readonly #ownerSets: OwnerSets;

@@ -20,7 +20,15 @@
  *
  * A one-node cluster may have to join another cluster: on an operator's request, on meeting one of
  * its seeds, or on learning that it is a member there and lost its state. It first dissolves its
- * own cluster. As the only acceptor it thereby freezes that topology and can safely discard it.
+ * own cluster, and discards that topology once it is admitted. That abandons no other member:
+ *
+ * - Only the sole member of a topology dissolves it. It is the only proposer and the only acceptor
+ *   of the next version, and such a round ends within one step, so no later version was chosen.
+ * - None is chosen afterwards. A dissolved node neither proposes nor votes, and `joinTargets` is
+ *   hard state, so this holds before the first join request is sent, and after a restart.
+ * - If two dissolved nodes ask to join each other, the one with the lower cluster id resumes its
+ *   cluster. It has kept its topology and its acceptor state, so to Paxos it was only unavailable.
+ *   If a third cluster has admitted it meanwhile, `maySwitchTo` decides where it belongs.
  */
 import { FormatError } from '../../base/fields.js';
 import { INITIAL_VERSION, initialTopology, isListedSeed } from '../../topology/bootstrap.js';
