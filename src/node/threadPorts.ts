@@ -5,14 +5,12 @@ import type { PortProtocol } from '../config/config.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { receiveSockets, type SocketReceiver } from '../server/listeners/socketHandOff.js';
 import { PortAcceptor } from '../server/ports/portAcceptor.js';
-import type { RpcHost, RpcServer } from '../server/ports/protocolServer.js';
+import type { RpcServer, RpcServerFactory } from '../server/ports/protocolServer.js';
 import { ThreadRpcHost } from '../server/ports/threadRpcHost.js';
 import type { ServerThread } from '../server/serverThread.js';
 
-type ServerFactory = (host: RpcHost, thread: ServerThread) => RpcServer;
-
 interface Protocol {
-  readonly load: () => Promise<{ readonly createRpcServer: ServerFactory }>;
+  readonly load: () => Promise<{ readonly createRpcServer: RpcServerFactory }>;
   readonly alpnProtocols?: readonly string[];
 }
 
@@ -34,7 +32,7 @@ export type ThreadPortsFactory = (thread: ServerThread, tls?: TlsCredentials) =>
 
 /** Imports the servers of these protocols, and of no others. */
 export async function loadThreadPorts(names: readonly PortProtocol[]): Promise<ThreadPortsFactory> {
-  const factories = new Map<PortProtocol, ServerFactory>();
+  const factories = new Map<PortProtocol, RpcServerFactory>();
   for (const name of names) factories.set(name, (await PROTOCOLS[name].load()).createRpcServer);
   return (thread, tls) => new ThreadPorts(thread, factories, tls);
 }
@@ -48,13 +46,13 @@ export class ThreadPorts {
 
   constructor(
     thread: ServerThread,
-    factories: ReadonlyMap<PortProtocol, ServerFactory>,
+    factories: ReadonlyMap<PortProtocol, RpcServerFactory>,
     tls: TlsCredentials | undefined,
   ) {
     this.#thread = thread;
     const host = new ThreadRpcHost(thread);
     for (const [name, create] of factories) {
-      const server = create(host, thread);
+      const server = create(host);
       const serve: RpcServer['accept'] = (connection) => {
         // Its handshake may have begun before the drain.
         if (this.#isClosed) connection.socket.destroy();

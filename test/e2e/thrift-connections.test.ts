@@ -24,7 +24,7 @@ const ticker = setInterval(() => timers.tick(), 1);
 /** The scans that have started, each of which ends when the test says so. */
 const scans: ((page: KeyPage) => void)[] = [];
 let finishedCalls = 0;
-const host: RpcHost = {
+const host: Partial<RpcHost> = {
   pipeline,
   timers,
   clock: timers,
@@ -39,11 +39,12 @@ const host: RpcHost = {
   },
   isDraining: false,
   isReady: true,
+  guard: (work) => work(),
   countCall: () => finishedCalls++,
   scanPage: () => new Promise((resolve) => scans.push(resolve)),
   administer: () => Promise.reject(new Error('Thrift has no such call')),
 };
-const server = createRpcServer(host);
+const server = createRpcServer(host as RpcHost);
 const listener = createServer().listen(0, '127.0.0.1');
 await once(listener, 'listening');
 const sockets: Socket[] = [];

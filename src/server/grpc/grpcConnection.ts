@@ -6,10 +6,14 @@ import type { ServerHttp2Session } from 'node:http2';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { Session } from '../../pipeline/session.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
+import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import type { CallOwner } from './grpcCall.js';
 
-export class GrpcConnection extends Session implements CallOwner {
+/** How often `check` must be called. */
+export const CHECK_PERIOD_MS = 250;
+
+export class GrpcConnection extends Session implements CallOwner, ProtocolConnection {
   readonly host: RpcHost;
   readonly #connection: RpcConnection;
   readonly #http2: ServerHttp2Session;
@@ -25,6 +29,7 @@ export class GrpcConnection extends Session implements CallOwner {
     this.#http2 = http2;
     this.#maxBytes = maxUnreadBytes(host.limits);
     host.pipeline.open(this);
+    connection.socket.once('close', () => host.pipeline.close(this));
   }
 
   override get label(): string {
@@ -48,11 +53,12 @@ export class GrpcConnection extends Session implements CallOwner {
   }
 
   /**
-   * Probes a client that has been silent for `timeoutChecks` calls, and closes the connection after
-   * as many more. After some protocol errors, Node stops reading a socket without any event, and
+   * Probes a client that has been silent for the frame timeout, and closes the connection after
+   * another one. After some protocol errors, Node stops reading a socket without any event, and
    * would keep it open even when the client has gone.
    */
-  checkKeepalive(timeoutChecks: number): void {
+  check(): void {
+    const timeoutChecks = Math.ceil(this.host.limits.frameTimeoutMs / CHECK_PERIOD_MS);
     const { bytesRead } = this.#connection.socket;
     this.#silentChecks = bytesRead === this.#bytesRead ? this.#silentChecks + 1 : 0;
     this.#bytesRead = bytesRead;
@@ -63,7 +69,7 @@ export class GrpcConnection extends Session implements CallOwner {
   }
 
   /** Closes the connection once its calls have finished. */
-  shutDown(): void {
+  close(): void {
     this.#http2.close();
   }
 

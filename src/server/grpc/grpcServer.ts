@@ -17,9 +17,9 @@ import {
   type ServerMethodDefinition,
 } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
-import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
+import { ConnectionSet } from '../ports/connectionSet.js';
 import {
   type RpcConnection,
   type RpcHost,
@@ -31,7 +31,7 @@ import { addCacheService } from './cacheService.js';
 import { addClusterService } from './clusterService.js';
 import { FlowControl } from './flowControl.js';
 import { CONNECTION_FULL, GrpcCall } from './grpcCall.js';
-import { GrpcConnection } from './grpcConnection.js';
+import { CHECK_PERIOD_MS, GrpcConnection } from './grpcConnection.js';
 import { addReflection } from './reflection.js';
 import { loadSchema } from './schema.js';
 import { type CallLookup, ServiceBuilder } from './serviceBuilder.js';
@@ -40,7 +40,6 @@ import { addStrongService } from './strongService.js';
 const MAX_CONCURRENT_CALLS = 128;
 /** The limit on a request of the health and reflection services. */
 const MAX_STANDARD_MESSAGE_BYTES = 4096;
-const CHECK_PERIOD_MS = 250;
 
 const SERVICES = {
   'orlop.v1.Cache': addCacheService,
@@ -74,22 +73,21 @@ function ignore(): void {
   // A stream that fails also closes.
 }
 
-class GrpcServer implements RpcServer {
+class GrpcServer extends ConnectionSet implements RpcServer {
   readonly #host: RpcHost;
   readonly #injector: ConnectionInjector;
   readonly #http2: Http2Server;
   readonly #dispatch: Dispatch;
   readonly #health = new HealthImplementation();
-  readonly #connections = new Set<GrpcConnection>();
   /** By slot, with gaps. The old tables of a busy `Map` could keep finished calls alive. */
   readonly #calls: (GrpcCall | undefined)[] = [];
   readonly #freeSlots: number[] = [];
   #serial = 0;
   #dispatching: GrpcCall | undefined;
   #isServing: boolean | undefined;
-  #timer: Timer | undefined;
 
   constructor(host: RpcHost) {
+    super(host, CHECK_PERIOD_MS);
     this.#host = host;
     const server = new Server({
       'grpc.enable_channelz': 0,
@@ -140,24 +138,15 @@ class GrpcServer implements RpcServer {
 
   #open(accepted: RpcConnection, session: ServerHttp2Session): void {
     const connection = new GrpcConnection(this.#host, accepted, session);
-    this.#connections.add(connection);
-    this.#timer ??= this.#host.timers.every(CHECK_PERIOD_MS, () => this.#check()).unref();
+    this.add(connection, accepted.socket);
     session.on('stream', (stream, headers) => this.#admit(connection, stream, headers));
-    accepted.socket.once('close', () => {
-      this.#host.pipeline.close(connection);
-      this.#connections.delete(connection);
-      if (this.#connections.size > 0) return;
-      this.#timer?.cancel();
-      this.#timer = undefined;
-    });
   }
 
-  #check(): void {
+  protected override check(): void {
     this.#updateHealth();
     const nowMs = this.#host.clock.monotonicMs();
     for (const call of this.#calls) call?.checkTimeout(nowMs);
-    const timeoutChecks = Math.ceil(this.#host.limits.frameTimeoutMs / CHECK_PERIOD_MS);
-    for (const connection of this.#connections) connection.checkKeepalive(timeoutChecks);
+    super.check();
   }
 
   #updateHealth(): void {
@@ -226,14 +215,14 @@ class GrpcServer implements RpcServer {
     this.#dispatching = undefined;
   }
 
-  get isIdle(): boolean {
+  override get isIdle(): boolean {
     return this.#calls.every((call) => call === undefined || call.inFlight === 0);
   }
 
-  close(): void {
+  override close(): void {
     this.#updateHealth();
     for (const call of this.#calls) call?.onShutdown?.();
-    for (const connection of this.#connections) connection.shutDown();
+    super.close();
   }
 }
 

@@ -1,16 +1,13 @@
 /**
- * The contract between a thread and the server of an RPC protocol (gRPC or Thrift). The thread
- * accepts sockets and applies TLS, the firewall and the connection limits. The server decodes
- * messages and translates them to operations.
+ * The contract between a thread and the server of a protocol with its own port (gRPC, Thrift or
+ * RESP). The thread accepts sockets and applies TLS, the firewall and the connection limits. The
+ * server decodes messages and translates them to requests for the pipeline.
  */
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
-import type { Clock } from '../../base/clock.js';
-import type { Timers } from '../../base/timers.js';
-import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { STATUS, statusOf } from '../../protocol/status.js';
 import type { Principal } from '../../security/principal.js';
+import type { ServerThread } from '../serverThread.js';
 import type { ClientConnection } from './clientConnection.js';
 
 export type RpcProtocol = 'grpc' | 'thrift';
@@ -44,14 +41,16 @@ export interface ScanPageRequest {
   readonly cursor?: string | undefined;
 }
 
-/** The services of one thread for its RPC servers. */
-export interface RpcHost {
-  readonly pipeline: Pipeline;
-  readonly limits: Limits;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  /** New requests must be refused with `SHUTTING_DOWN`. */
-  readonly isDraining: boolean;
+/** The part of a thread that a protocol may use. */
+type ThreadServices = Pick<
+  ServerThread,
+  | ('pipeline' | 'limits' | 'clock' | 'timers' | 'isDraining' | 'guard' | 'fail' | 'count')
+  | ('counters' | 'lane' | 'sharedState' | 'access' | 'view' | 'progress' | 'pubSub')
+  | 'handleAdmin'
+>;
+
+/** The services of one thread for the servers of all protocols. */
+export interface RpcHost extends Readonly<ThreadServices> {
   /** As `/readyz` reports it. */
   readonly isReady: boolean;
   /** Counts a finished call in the metrics, by its `STATUS` code. */
@@ -68,11 +67,11 @@ export interface RpcHost {
 /** One protocol's server on one thread. No input may make it throw. */
 export interface RpcServer {
   accept(connection: RpcConnection): void;
-  /** True when every call that was accepted has been answered. */
+  /** True when every request that was accepted has been answered. */
   readonly isIdle: boolean;
   /** Ends streams and closes the connections gracefully; the thread destroys what is left. */
   close(): void;
 }
 
-/** Exported as `createRpcServer` by `server/grpc/grpcServer.ts` and `thrift/thriftServer.ts`. */
+/** Exported as `createRpcServer` by the module of each protocol's server. */
 export type RpcServerFactory = (host: RpcHost) => RpcServer;

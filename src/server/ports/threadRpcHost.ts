@@ -1,11 +1,7 @@
 /** The `RpcHost` of a `ServerThread`, under the same rules as the HTTP routes. */
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Timers } from '../../base/timers.js';
-import { COUNTER, increment } from '../../pipeline/counters.js';
-import type { Limits } from '../../pipeline/limits.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
+import { COUNTER, type CounterName, increment } from '../../pipeline/counters.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
 import type { Problem } from '../../protocol/problem.js';
@@ -37,10 +33,18 @@ function errorIn(body: unknown): StatusError {
 }
 
 export class ThreadRpcHost implements RpcHost {
-  readonly pipeline: Pipeline;
-  readonly limits: Limits;
-  readonly clock: Clock;
-  readonly timers: Timers;
+  readonly pipeline;
+  readonly limits;
+  readonly clock;
+  readonly timers;
+  readonly counters;
+  readonly lane;
+  readonly sharedState;
+  readonly access;
+  readonly view;
+  readonly progress;
+  readonly pubSub;
+  readonly handleAdmin;
   readonly #thread: ServerThread;
 
   constructor(thread: ServerThread) {
@@ -49,6 +53,14 @@ export class ThreadRpcHost implements RpcHost {
     this.limits = thread.limits;
     this.clock = thread.clock;
     this.timers = thread.timers;
+    this.counters = thread.counters;
+    this.lane = thread.lane;
+    this.sharedState = thread.sharedState;
+    this.access = thread.access;
+    this.view = thread.view;
+    this.progress = thread.progress;
+    this.pubSub = thread.pubSub;
+    this.handleAdmin = thread.handleAdmin;
   }
 
   get isDraining(): boolean {
@@ -57,6 +69,18 @@ export class ThreadRpcHost implements RpcHost {
 
   get isReady(): boolean {
     return this.#thread.router.isReady;
+  }
+
+  guard(work: () => void): void {
+    this.#thread.guard(work);
+  }
+
+  fail(error: unknown): void {
+    this.#thread.fail(error);
+  }
+
+  count(name: CounterName): void {
+    this.#thread.count(name);
   }
 
   countCall(protocol: RpcProtocol, status: number): void {

@@ -20,7 +20,8 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { DirectSocket } from '../listeners/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
-import type { ServerThread } from '../serverThread.js';
+import type { ProtocolConnection } from '../ports/connectionSet.js';
+import type { RpcHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, Transaction } from './connectionState.js';
 import { dispatch } from './dispatch.js';
@@ -44,7 +45,7 @@ const READ_AHEAD_BYTES = 64 * 1024;
 /** How often `check` must be called within the frame timeout. */
 export const CHECKS_PER_TIMEOUT = 8;
 
-export class RespConnection implements ConnectionState, SessionOwner {
+export class RespConnection implements ConnectionState, SessionOwner, ProtocolConnection {
   readonly host: ConnectionHost;
   readonly id: number;
   readonly socket: Socket;
@@ -57,7 +58,7 @@ export class RespConnection implements ConnectionState, SessionOwner {
   redirect: Redirect | undefined;
   transaction = new Transaction();
   collectedBytes = 0;
-  readonly #thread: ServerThread;
+  readonly #thread: RpcHost;
   readonly #connection: ClientConnection;
   readonly #parser: CommandParser;
   readonly openedMs: number;

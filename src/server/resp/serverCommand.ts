@@ -5,7 +5,7 @@ import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redisCommand.js';
 import type { Principal } from '../../security/principal.js';
-import type { ServerThread } from '../serverThread.js';
+import type { RpcHost } from '../ports/protocolServer.js';
 
 /**
  * Reported by HELLO and INFO, as Valkey does, because libraries check it before they use a command.
@@ -17,10 +17,8 @@ export type Redirect = (bytes: Uint8Array, at: number, end: number) => string | 
 
 /** The RESP server of one thread. */
 export interface RespHost {
-  /** Has the pipeline, the limits, the clock, the cluster view and the admin handler. */
-  readonly thread: ServerThread;
-  /** The thread's open connections. */
-  readonly clients: ReadonlySet<RespClient>;
+  /** The thread's services, which its servers of all protocols share. */
+  readonly thread: RpcHost;
   /** Whether the node has peers, so that a command's keys must share a slot. */
   readonly hasPeers: boolean;
 }

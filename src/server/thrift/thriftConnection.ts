@@ -4,6 +4,7 @@
  * does not read reaches the limit of calls in flight, and then its socket is no longer read.
  */
 import type { Socket } from 'node:net';
+import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import { CallHandler, MAX_UNAUTHENTICATED_FRAME_BYTES } from './callHandler.js';
 import { FrameSplitter } from './frameSplitter.js';
@@ -13,7 +14,7 @@ import { ThriftSession } from './thriftSession.js';
 export const MAX_CALLS_IN_FLIGHT = 32;
 /** No further call starts while those in flight have frames of this total size. */
 const MAX_REQUEST_BYTES_IN_FLIGHT = 1024 * 1024;
-/** How often `checkProgress` must be called within the frame timeout. */
+/** How often `check` must be called within the frame timeout. */
 export const CHECKS_PER_TIMEOUT = 4;
 
 interface Message {
@@ -27,7 +28,7 @@ interface CallInFlight {
   reply: Buffer | undefined;
 }
 
-export class ThriftConnection {
+export class ThriftConnection implements ProtocolConnection {
   readonly #host: RpcHost;
   readonly #socket: Socket;
   readonly #session: ThriftSession;
@@ -73,7 +74,7 @@ export class ThriftConnection {
   }
 
   /** Destroys a connection whose frame, reply or close has been unfinished for a whole timeout. */
-  checkProgress(): void {
+  check(): void {
     const socket = this.#socket;
     const awaitsInput = this.#splitter.hasInput && this.#canStartCall;
     const awaitsClose = socket.writableEnded && socket.writableLength === 0;

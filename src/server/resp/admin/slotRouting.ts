@@ -6,7 +6,7 @@
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { slotOf } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
-import type { ServerThread } from '../../serverThread.js';
+import type { RpcHost } from '../../ports/protocolServer.js';
 import type { Redirect, RespClient } from '../serverCommand.js';
 import { type SlotMap, SlotMapCache, standaloneSlotMap } from './slotMap.js';
 
@@ -22,8 +22,8 @@ const RANGE_PARTITIONER =
   'connect with a client that is not in cluster mode';
 
 export class SlotRouting {
-  static readonly #byThread = new WeakMap<ServerThread, SlotRouting>();
-  readonly #thread: ServerThread;
+  static readonly #byThread = new WeakMap<RpcHost, SlotRouting>();
+  readonly #thread: RpcHost;
   readonly #cache: SlotMapCache | undefined;
   #latest: SlotMap | undefined;
   #unchangedRefreshes = 0;
@@ -35,7 +35,7 @@ export class SlotRouting {
     return routing;
   }
 
-  private constructor(thread: ServerThread) {
+  private constructor(thread: RpcHost) {
     this.#thread = thread;
     this.#cache = thread.progress && new SlotMapCache(thread.view, thread.progress);
   }

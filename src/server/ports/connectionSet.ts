@@ -1,0 +1,44 @@
+/** The open connections of one protocol on one thread, which its server extends. */
+import type { Socket } from 'node:net';
+import { ConditionalTimer } from '../../base/conditionalTimer.js';
+import type { RpcHost } from './protocolServer.js';
+
+export interface ProtocolConnection {
+  /** True when every request that it has accepted has been answered. */
+  readonly isIdle: boolean;
+  /** Called periodically, to apply the protocol's rule for a connection that makes no progress. */
+  check(): void;
+  /** Closes it after the responses to the requests that have started. */
+  close(): void;
+}
+
+export class ConnectionSet {
+  readonly #connections = new Set<ProtocolConnection>();
+  readonly #timer: ConditionalTimer;
+
+  constructor(host: RpcHost, checkPeriodMs: number) {
+    const isNeeded = (): boolean => this.#connections.size > 0;
+    const check = (): void => host.guard(() => this.check());
+    this.#timer = new ConditionalTimer(host.timers, checkPeriodMs, isNeeded, check);
+  }
+
+  get isIdle(): boolean {
+    return [...this.#connections].every(({ isIdle }) => isIdle);
+  }
+
+  close(): void {
+    for (const connection of this.#connections) connection.close();
+  }
+
+  /** Keeps the connection until its socket has closed. */
+  protected add(connection: ProtocolConnection, socket: Socket): void {
+    this.#connections.add(connection);
+    socket.once('close', () => this.#connections.delete(connection));
+    this.#timer.start();
+  }
+
+  /** Runs only while there are connections. An exception fails the thread. */
+  protected check(): void {
+    for (const connection of this.#connections) connection.check();
+  }
+}
