@@ -1,6 +1,6 @@
 /**
- * Entry point of `npm run bench` and `npm run bench:peers`. Prints tables, and writes the rows and
- * run metadata to `bench/results/latest.json` or `peers.json`.
+ * Entry point of `npm run bench`. Prints tables, and writes the rows and run metadata to
+ * `bench/results/latest.json` or `peers.json`.
  */
 import { Command, Option } from 'commander';
 import { LISTENERS } from '../src/config/config.js';
@@ -25,33 +25,51 @@ import { benchEncryption } from './studies/encryption.js';
 import { benchLimit } from './studies/limit/main.js';
 import { benchPairs } from './studies/limit/pairs.js';
 import { benchParts } from './studies/limit/parts.js';
+import { buildWalk } from './studies/limit/walk.js';
 import { benchRepair } from './studies/repair.js';
 
-const BENCHES = [
-  'micro',
-  'scale',
-  'limit',
-  'arenas',
-  'embedded',
-  'repair',
-  'encryption',
-  'load',
-  'http',
-  'peers',
-  'floor',
-  'portable',
-  'values',
-  'resp',
-  'tls',
-  'roles',
-  'console',
-  'rpc',
-  'startup',
-  'collections',
-  'near-cache',
-] as const;
-type Bench = (typeof BENCHES)[number];
-const DEFAULT_BENCHES: readonly Bench[] = ['micro', 'scale', 'load', 'http'];
+/** A benchmark has one of these. */
+interface Bench {
+  readonly run?: (settings: Settings) => Row[] | Promise<Row[]>;
+  /** These run last, and share one node. */
+  readonly runOnNode?: (node: Target, settings: Settings) => Promise<Row[]>;
+  /** Starts a program with flags and reports of its own, which therefore runs alone. */
+  readonly program?: () => Promise<unknown>;
+}
+
+/** Those that need development dependencies are imported on use. */
+const BENCHES: Readonly<Record<string, Bench>> = {
+  micro: { run: async (s) => (await import('./core/micro/main.js')).benchMicro(s) },
+  scale: { run: benchScale },
+  limit: { run: benchAllLimits },
+  arenas: { run: benchArenas },
+  embedded: { run: async (s) => (await import('./embedded/main.js')).benchEmbedded(s) },
+  repair: { run: benchRepair },
+  encryption: { run: benchEncryption },
+  load: { runOnNode: benchLoad },
+  http: { runOnNode: async (node, s) => (await import('./server/http.js')).benchHttp(node, s) },
+  peers: { run: benchPeers },
+  floor: { run: benchFloor },
+  portable: { run: benchPortable },
+  values: { run: benchValues },
+  resp: { run: benchResp },
+  tls: { run: async (s) => (await import('./server/tls.js')).benchTls(s) },
+  roles: { run: async (s) => (await import('./server/roles.js')).benchRoles(s) },
+  console: { run: async (s) => (await import('./server/console.js')).benchConsole(s) },
+  rpc: { run: async (s) => (await import('./server/rpc.js')).benchRpc(s) },
+  startup: { run: async (s) => (await import('./server/startup.js')).benchStartup(s) },
+  collections: { run: async (s) => (await import('./server/collections.js')).benchCollections(s) },
+  'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
+  memory: { program: () => import('./memory/main.js') },
+  trace: { program: () => import('./trace/main.js') },
+  log: { program: () => import('./persistence/log/main.js') },
+  tier: { program: () => import('./persistence/tier/main.js') },
+  cluster: { program: () => import('./cluster/main.js') },
+  tables: { program: () => import('./tables/main.js') },
+};
+const PROGRAMS = Object.keys(BENCHES).filter((name) => BENCHES[name]?.program);
+const NAMES = Object.keys(BENCHES).filter((name) => !PROGRAMS.includes(name));
+const DEFAULT_BENCHES = ['micro', 'scale', 'load', 'http'];
 
 interface Flags extends PeerFlags {
   readonly baseline: readonly string[];
@@ -72,8 +90,8 @@ function commandLine(): Command {
     .description('Benchmarks Orlop on this machine and compares it with other servers.')
     .argument(
       '[benches...]',
-      `any of ${BENCHES.join(', ')} (default: ${DEFAULT_BENCHES.join(', ')})`,
-      oneOf('benches', BENCHES),
+      `any of ${NAMES.join(', ')} (default: ${DEFAULT_BENCHES.join(', ')})`,
+      oneOf('benches', NAMES),
     )
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 1_000_000)
@@ -103,12 +121,15 @@ function commandLine(): Command {
     .addHelpText(
       'after',
       `
+These must be named first, and have their own flags and --help:
+  ${PROGRAMS.join(', ')}
+
 Examples:
   npm run bench                         micro, scale, load and http (about three minutes)
   npm run bench -- scale --rounds 5     only the thread scaling benchmark
   npm run bench -- limit                the core versus raw memory accesses (needs 5 GB)
   npm run bench -- embedded --rounds 5  the in-process cache; also takes --baseline DIR
-  npm run bench:peers                   compare with Redis, Valkey and memcached
+  npm run bench -- peers                compare with Redis, Valkey and memcached
   npm run bench -- peers --baseline DIR also compare with the Orlop build in DIR
   npm run bench -- portable --node BIN  the portable listener on that Node, against Redis
   npm run bench -- values               4 KiB and 64 KiB values, against Redis
@@ -126,61 +147,42 @@ function settingsOf(flags: Flags): Settings {
   };
 }
 
-function needsServer(bench: Bench): boolean {
-  return bench === 'load' || bench === 'http';
-}
-
-/** `micro`, `embedded` and `http` are imported lazily: they need development dependencies. */
-async function runOne(bench: Bench, settings: Settings, target?: Target): Promise<Row[]> {
-  settings.print(`\n${bench}`);
-  if (bench === 'micro') return (await import('./core/micro/main.js')).benchMicro(settings);
-  if (bench === 'scale') return benchScale(settings);
-  if (bench === 'limit') return benchAllLimits(settings);
-  if (bench === 'arenas') return benchArenas(settings);
-  if (bench === 'embedded') return (await import('./embedded/main.js')).benchEmbedded(settings);
-  if (bench === 'repair') return benchRepair(settings);
-  if (bench === 'encryption') return benchEncryption(settings);
-  if (bench === 'peers') return benchPeers(settings);
-  if (bench === 'floor') return benchFloor(settings);
-  if (bench === 'portable') return benchPortable(settings);
-  if (bench === 'values') return benchValues(settings);
-  if (bench === 'resp') return benchResp(settings);
-  if (bench === 'roles') return (await import('./server/roles.js')).benchRoles(settings);
-  if (bench === 'console') return (await import('./server/console.js')).benchConsole(settings);
-  if (bench === 'rpc') return (await import('./server/rpc.js')).benchRpc(settings);
-  if (bench === 'startup') return (await import('./server/startup.js')).benchStartup(settings);
-  if (bench === 'collections')
-    return (await import('./server/collections.js')).benchCollections(settings);
-  if (bench === 'near-cache')
-    return (await import('./server/nearCache.js')).benchNearCache(settings);
-  if (bench === 'tls') return (await import('./server/tls.js')).benchTls(settings);
-  if (target === undefined) throw new Error(`${bench} needs a running node`);
-  if (bench === 'load') return benchLoad(target, settings);
-  return (await import('./server/http.js')).benchHttp(target, settings);
-}
-
 async function benchAllLimits(settings: Settings): Promise<Row[]> {
+  buildWalk();
   const rows = [...benchLimit(settings), ...benchParts(settings)];
   return [...rows, ...(await benchPairs(settings))];
 }
 
-async function runAll(benches: readonly Bench[], settings: Settings): Promise<Row[]> {
+async function runAll(names: readonly string[], settings: Settings): Promise<Row[]> {
+  const benches = names.map((name) => ({ name, ...BENCHES[name] }));
   const rows: Row[] = [];
-  for (const bench of benches.filter((bench) => !needsServer(bench))) {
-    rows.push(...(await runOne(bench, settings)));
+  for (const { name, run } of benches) {
+    if (run === undefined) continue;
+    settings.print(`\n${name}`);
+    rows.push(...(await run(settings)));
   }
-  const onServer = benches.filter(needsServer);
-  if (onServer.length === 0) return rows;
-  return withTargets([ORLOP], settings, async ([target]) => {
-    for (const bench of onServer) rows.push(...(await runOne(bench, settings, target)));
+  if (!benches.some(({ runOnNode }) => runOnNode)) return rows;
+  return withTargets([ORLOP], settings, async ([node]) => {
+    for (const { name, runOnNode } of benches) {
+      if (runOnNode === undefined) continue;
+      settings.print(`\n${name}`);
+      rows.push(...(await runOnNode(node as Target, settings)));
+    }
     return rows;
   });
 }
 
 async function main(): Promise<void> {
-  const program = withPeerOptions(commandLine()).parse();
-  const flags = program.opts<Flags>();
-  const benches = selectedOr(program, DEFAULT_BENCHES);
+  const { program } = BENCHES[process.argv[2] ?? ''] ?? {};
+  if (program !== undefined) {
+    // The program parses the other arguments when it is imported.
+    process.argv.splice(2, 1);
+    await program();
+    return;
+  }
+  const command = withPeerOptions(commandLine()).parse();
+  const flags = command.opts<Flags>();
+  const benches = selectedOr(command, DEFAULT_BENCHES);
   const settings = settingsOf(flags);
   const { about, seconds } = startRun(settings.print);
   const rows = await runAll(benches, settings);

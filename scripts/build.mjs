@@ -1,13 +1,21 @@
 /**
- * Builds what has changed: the WebAssembly modules and the console in `build/`, and `dist/`.
+ * Builds what has changed: both builds of the core and the console in `build/`, and `dist/`.
  * A target is skipped when its inputs and its outputs have the same content as after its last
  * build. Types are not checked here; `npm run check` does that.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
@@ -44,29 +52,18 @@ async function runNode(args) {
   if (code !== 0) throw new Error(`failed: node ${args.join(' ')}`);
 }
 
-/** One target for each script of `package.json` like `asc ENTRY --config FILE --target NAME`. */
-function wasmTargets() {
-  const commands = Object.values(readJson('package.json').scripts);
-  return commands
-    .filter((command) => command.startsWith('asc '))
-    .map((command) => {
-      const args = command.split(/\s+/).slice(1);
-      const config = args[args.indexOf('--config') + 1];
-      const name = args[args.indexOf('--target') + 1];
-      const { outFile, textFile } = readJson(config).targets[name];
-      return {
-        name,
-        args,
-        // An entry point outside of assembly/ may still import from it.
-        inputs: [
-          config,
-          'node_modules/assemblyscript/package.json',
-          ...sourcesUnder(['assembly', dirname(args[0])]),
-        ],
-        outputs: () => [outFile, textFile].filter(Boolean),
-        build: () => runNode(['node_modules/assemblyscript/bin/asc.js', ...args]),
-      };
-    });
+/** `name` is a target of `asconfig.json`. */
+function coreTarget(name) {
+  const args = ['assembly/index.ts', '--config', 'asconfig.json', '--target', name];
+  const { outFile, textFile } = readJson('asconfig.json').targets[name];
+  const compiler = 'node_modules/assemblyscript';
+  return {
+    name,
+    args,
+    inputs: ['asconfig.json', `${compiler}/package.json`, ...sourcesUnder(['assembly'])],
+    outputs: () => [outFile, textFile],
+    build: () => runNode([`${compiler}/bin/asc.js`, ...args]),
+  };
 }
 
 /** The compiler leaves behind what it made of a source that was since deleted or renamed. */
@@ -97,7 +94,8 @@ function typescriptTarget() {
       if (!outputsAreIntact) rmSync(TSC_STATE, { force: true });
       await runNode(['node_modules/typescript/bin/tsc', ...args]);
       removeStaleOutputs();
-      await import('./markCommand.mjs');
+      // The compiler does not set this, and npm's links to the command would break without it.
+      chmodSync(readJson('package.json').bin.orlop, 0o755);
     },
   };
 }
@@ -128,7 +126,9 @@ async function buildIfChanged(target) {
 
 mkdirSync(STAMPS, { recursive: true });
 const results = await Promise.allSettled(
-  [typescriptTarget(), consoleTarget(), ...wasmTargets()].map(buildIfChanged),
+  [typescriptTarget(), consoleTarget(), coreTarget('release'), coreTarget('debug')].map(
+    buildIfChanged,
+  ),
 );
 for (const { reason } of results.filter(({ status }) => status === 'rejected')) {
   console.error(reason.message);

@@ -1,10 +1,11 @@
 /**
  * Packs the npm packages and the Helm chart of a release, and publishes nothing:
  *
- *   npm run pack:release -- --tag v1.2.3 --source URL --image NAME [--out DIRECTORY]
+ *   node scripts/packRelease.mjs --tag v1.2.3 --source URL --image NAME [--out DIRECTORY]
  *
  * `--source` is the repository's URL, which npm compares with the provenance. `--image` becomes the
- * chart's default image. Both are set in copies, so the clone does not change. Needs `helm`.
+ * chart's default image. Both are set in copies, so the clone does not change. Needs `helm`
+ * and a current build.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,7 +26,7 @@ const options = {
 };
 
 function fail(message) {
-  process.stderr.write(`pack:release: ${message}\n`);
+  process.stderr.write(`packRelease: ${message}\n`);
   process.exit(2);
 }
 

@@ -40,7 +40,7 @@ jobs:
         env:
           IMAGE: ${{ steps.names.outputs.image }}
         run: >-
-          npm run pack:release --
+          node scripts/packRelease.mjs
           --tag "$GITHUB_REF_NAME" --source "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --image "$IMAGE"
       - uses: actions/upload-artifact@v4
         with:

@@ -1,4 +1,4 @@
-/** Entry point of `npm run bench:cluster`, which runs the named cluster benchmarks. */
+/** Entry point of `npm run bench -- cluster`, which runs the named cluster benchmarks. */
 import { Command } from 'commander';
 import {
   createPrinter,
@@ -48,7 +48,7 @@ function defaultRoundsOf(name: Name): number {
 async function main(): Promise<void> {
   const names = Object.keys(ALL) as Name[];
   const defaults = Object.keys(BENCHMARKS) as Name[];
-  const program = new Command('bench:cluster')
+  const program = new Command('bench cluster')
     .description('Measures clusters of nodes on this machine.')
     .argument(
       '[benches...]',
@@ -79,4 +79,4 @@ async function main(): Promise<void> {
   if (flags.json) process.stdout.write(rowsJson(all));
 }
 
-runBench('bench:cluster', main);
+runBench('bench cluster', main);

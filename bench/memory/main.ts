@@ -1,5 +1,6 @@
 /**
- * `npm run bench:memory`. Writes the rows and run metadata to `bench/results/` and prints tables.
+ * `npm run bench -- memory`. Prints tables, and writes the rows and run metadata to
+ * `bench/results/`.
  */
 import { Command, InvalidArgumentError } from 'commander';
 import { type PeerFlags, withPeerOptions } from '../lib/binaries.js';
@@ -34,7 +35,7 @@ function parseMebibytes(text: string): number {
 }
 
 function commandLine(): Command {
-  return new Command('bench:memory')
+  return new Command('bench memory')
     .description('Measures per-item overhead and memory utilization.')
     .argument(
       '[parts...]',
@@ -75,4 +76,4 @@ async function main(): Promise<void> {
   if (flags.json) process.stdout.write(memoryJson(rows));
 }
 
-runBench('bench:memory', main);
+runBench('bench memory', main);

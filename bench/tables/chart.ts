@@ -38,7 +38,7 @@ function bar(row: Row, y: number, maxRate: number): string[] {
   ];
 }
 
-/** Returns the SVG document for the published results of `bench:peers`. */
+/** Returns the SVG document for the published results of the `peers` benchmark. */
 export function drawPeersChart({ about, rows }: Published<Row>): string {
   const ordered = [...rows].sort(
     (a, b) => Number(b.system === 'orlop') - Number(a.system === 'orlop'),

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:tables`: publishes the latest local results to `docs/results`, then regenerates
+ * `npm run bench -- tables`: publishes the latest local results to `docs/results`, then regenerates
  * the tables in the documentation and the peers chart. `--no-publish` only regenerates.
  */
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:trace`: replays traces to measure the store's miss ratio under each eviction
+ * `npm run bench -- trace`: replays traces to measure the store's miss ratio under each eviction
  * policy, and compares it with exact simulations and with Belady's optimum.
  */
 import { existsSync } from 'node:fs';
@@ -127,6 +127,6 @@ async function main(): Promise<void> {
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit());
 
 main().catch((error: unknown) => {
-  process.stderr.write(`bench:trace: ${messageOf(error)}\n`);
+  process.stderr.write(`bench trace: ${messageOf(error)}\n`);
   process.exitCode = error instanceof InputError ? EXIT_USAGE : EXIT_FAILED;
 });

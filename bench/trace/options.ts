@@ -88,15 +88,15 @@ const EXAMPLES = `
 Synthetic traces: ${SYNTHETIC_TRACES.join(', ')}.
 
 Examples:
-  npm run bench:trace -- --trace zipf
-  npm run bench:trace -- --trace web07.u32.br orm-busy.u32.br --capacity 1%,10%
-  npm run bench:trace -- --trace t.csv -t "time-col=1, obj-id-col=2, has-header=true"
-  npm run -s bench:trace -- --trace loop --policy s3fifo,lru --json >rows.json`;
+  npm run bench -- trace --trace zipf
+  npm run bench -- trace --trace web07.u32.br orm-busy.u32.br --capacity 1%,10%
+  npm run bench -- trace --trace t.csv -t "time-col=1, obj-id-col=2, has-header=true"
+  npm run -s bench -- trace --trace loop --policy s3fifo,lru --json >rows.json`;
 
 /** `LIST` is a comma-separated list. */
 export function traceCommand(): Command {
   const capacities = listOf(parseCapacity);
-  const command = new Command('bench:trace')
+  const command = new Command('bench trace')
     .description('Replays traces on the store and compares its misses with exact simulations.')
     .requiredOption('--trace <streams...>', 'trace files, or names of synthetic traces')
     .option('--trace-type <name>', `file format: ${TRACE_TYPES.join(', ')}`, traceType)

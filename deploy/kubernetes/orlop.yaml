@@ -1,4 +1,4 @@
-# Generated from deploy/helm/orlop by `npm run manifests`. Do not edit by hand.
+# Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.
 # The namespace and the Secrets must exist: see docs/deployment/kubernetes.md.
 ---
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Regenerate shop/ with: npm run generate:serializers
+# Regenerate shop/ with: npm run generate -- serializers
 version: v2
 inputs:
   - directory: examples/serializers/proto

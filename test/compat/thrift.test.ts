@@ -60,7 +60,7 @@ it('runs the TypeScript example', async () => {
   expect(await run(process.execPath, ...args)).toBe(EXAMPLE_OUTPUT);
 });
 
-it('has generated code that is current: run scripts/generateThrift.sh', async () => {
+it('has generated code that is current: npm run generate -- thrift', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'orlop-thrift-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   await run(packageFile('scripts', 'generateThrift.sh'), folder);

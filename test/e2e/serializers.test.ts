@@ -190,9 +190,9 @@ describe('the example', () => {
     ]);
   });
 
-  it('has current generated code', async () => {
-    const args = ['run', 'generate:serializers', '--', '--output', folder];
-    await run('npm', args, { cwd: packageRoot() });
+  it('has current generated code (npm run generate -- serializers)', async () => {
+    const template = ['--template', 'examples/serializers/buf.gen.yaml'];
+    await run('npx', ['buf', 'generate', ...template, '--output', folder], { cwd: packageRoot() });
     for (const name of ['shop_pb.js', 'shop_pb.d.ts']) {
       const path = join('examples', 'serializers', 'shop', 'v1', name);
       expect(readFileSync(packageFile(path), 'utf8')).toBe(

@@ -33,7 +33,7 @@ async function replay(stream: string, seed: number) {
   });
   return {
     rows: JSON.parse(stdout) as Row[],
-    command: `npm run bench:trace -- ${flags.join(' ')}`,
+    command: `npm run bench -- trace ${flags.join(' ')}`,
   };
 }
 

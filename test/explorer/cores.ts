@@ -1,4 +1,4 @@
-/** Instrumented cores, built from the WAT files that `npm run build:core` writes to `build/`. */
+/** Instrumented cores, built from the WAT files that `npm run build` writes to `build/`. */
 import { readFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
 import type { CoreBuild } from '../../src/store/wasm.js';

@@ -104,7 +104,7 @@ describe('the configuration guide', () => {
   const page = 'docs/guides/configuration.md';
 
   // The script runs this test with --update, which rewrites the page.
-  it('is up to date (npm run docs:config regenerates it)', async () => {
+  it('is up to date (npm run generate -- docs)', async () => {
     const expected = withTables(sourceAt(page).text, settingsTable);
     await expect(expected).toMatchFileSnapshot(packageFile(page));
   });
@@ -115,7 +115,7 @@ describe('the configuration guide', () => {
 });
 
 describe('the overview of the protocols', () => {
-  it('has the current status table (npm run docs:config regenerates it)', async () => {
+  it('has the current status table (npm run generate -- docs)', async () => {
     const page = 'docs/api/README.md';
     const rows = STATUSES.map(({ name, code, http, grpc, message }) => [
       `\`${name}\``,
@@ -132,7 +132,7 @@ describe('the overview of the protocols', () => {
 });
 
 describe('the page on the Redis port', () => {
-  it('has the current command table (npm run docs:redis regenerates it)', async () => {
+  it('has the current command table (npm run generate -- docs)', async () => {
     const page = 'docs/api/redis.md';
     const rows = describeCommands(SERVER_COMMANDS)
       .sort((a, b) => a.group.localeCompare(b.group, 'en'))

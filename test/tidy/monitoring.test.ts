@@ -33,7 +33,7 @@ describe('every alert', () => {
 
 // The script runs these tests with --update, which rewrites the files.
 it.each(Object.entries(DASHBOARDS))(
-  '%s.json is up to date (npm run dashboards regenerates it)',
+  '%s.json is up to date (npm run generate -- dashboards)',
   async (name, dashboard) => {
     const file = packageFile('deploy', 'monitoring', 'grafana', 'dashboards', `${name}.json`);
     await expect(`${JSON.stringify(dashboard, undefined, 2)}\n`).toMatchFileSnapshot(file);

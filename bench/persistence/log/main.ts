@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run bench:log`. Prints tables, and writes the rows and run metadata to
+ * Entry point of `npm run bench -- log`. Prints tables, and writes the rows and run metadata to
  * `bench/results/log.json`.
  */
 import { tmpdir } from 'node:os';
@@ -40,7 +40,7 @@ interface Flags extends PeerFlags {
 }
 
 function commandLine(): Command {
-  return new Command('bench:log')
+  return new Command('bench log')
     .description('Compares the data log with no persistence and with the AOF of Redis and Valkey.')
     .argument('[parts...]', `any of ${PARTS.join(', ')} (default: all)`, oneOf('parts', PARTS))
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
@@ -94,4 +94,4 @@ async function main(): Promise<void> {
   if (flags.json) process.stdout.write(logJson(rows));
 }
 
-runBench('bench:log', main);
+runBench('bench log', main);

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run bench:tier`. Two nodes with a data log and the same memory are loaded
+ * Entry point of `npm run bench -- tier`. Two nodes with a data log and the same memory are loaded
  * with ten times as much data as fits; one of them has an SSD tier. It measures reads of hot keys
  * that both have in memory, and uniform reads from the tier with a warm and a cold page cache.
  */
@@ -225,7 +225,7 @@ async function readUniform(
 }
 
 async function main(): Promise<void> {
-  const program = new Command('bench:tier')
+  const program = new Command('bench tier')
     .description('Measures reads from the SSD tier, and its effect on reads from memory.')
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--dir <path>', 'a directory on the disk under test', tmpdir())
@@ -248,4 +248,4 @@ async function main(): Promise<void> {
   if (flags.json) process.stdout.write(rowsJson(rows));
 }
 
-runBench('bench:tier', main);
+runBench('bench tier', main);

@@ -1,4 +1,7 @@
 /** Runs the raw memory accesses of `assembly/walk.ts` over a memory the size of an arena. */
+import { execFileSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { packageRoot } from '../../../src/base/packageRoot.js';
 import { adviseHugePages } from '../../../src/store/hugePages.js';
 import {
   createMemory,
@@ -188,6 +191,13 @@ export class Walk {
 
 function alignDown(bytes: number, to: number): number {
   return Math.floor(bytes / to) * to;
+}
+
+/** Compiles `build/limit.wasm`, which nothing else needs, in a process of its own. */
+export function buildWalk(): void {
+  const compiler = fileURLToPath(import.meta.resolve('assemblyscript/bin/asc.js'));
+  const args = [compiler, 'bench/studies/limit/assembly/walk.ts', '--target', 'limit'];
+  execFileSync(process.execPath, args, { cwd: packageRoot() });
 }
 
 function load(memory: WasmMemory): Exports {

@@ -1,4 +1,4 @@
-/** The contents of the Grafana dashboards. `npm run dashboards` writes them to dashboards/. */
+/** The Grafana dashboards. `npm run generate -- dashboards` writes them to dashboards/. */
 import { buildDashboard, type Layout, type Panel } from './layout.js';
 
 /** Builds PromQL for the series of the selected cluster or node. */

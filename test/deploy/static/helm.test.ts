@@ -17,14 +17,14 @@ async function specOf(kind: string, values = {}): Promise<Record<string, unknown
 }
 
 // The script runs these tests with --update, which rewrites the files.
-describe('generated files are up to date (npm run manifests regenerates them)', () => {
+describe('generated files are up to date (npm run generate -- manifests)', () => {
   it('the alerts in the chart', async () => {
     await expect(alerts).toMatchFileSnapshot(join(CHART, 'files', 'alerts.yml'));
   });
 
   it('the plain manifests', async () => {
     const header =
-      '# Generated from deploy/helm/orlop by `npm run manifests`. Do not edit by hand.\n' +
+      '# Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.\n' +
       '# The namespace and the Secrets must exist: see docs/deployment/kubernetes.md.\n';
     const helmOnly = /^(# Source:| *helm\.sh\/chart:| *app\.kubernetes\.io\/managed-by:|$)/;
     const lines = (await render()).split('\n').filter((line) => !helmOnly.test(line));

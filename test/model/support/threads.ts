@@ -53,7 +53,7 @@ export class WorkerGroup {
 
   constructor(storeOptions: StoreOptions, options: ThreadOptions) {
     if (!existsSync(packageFile('dist', 'src', 'store', 'arena.js'))) {
-      throw new Error('workers run from dist/; run `npm run build:ts` first');
+      throw new Error('workers run from dist/; run `npm run build` first');
     }
     this.store = Store.create(storeOptions);
     this.#options = options;

@@ -9,7 +9,7 @@ function parse(...words: string[]): TraceFlags {
   return command.parse(words, { from: 'user' }).opts<TraceFlags>();
 }
 
-describe('the command line of bench:trace', () => {
+describe('the command line of bench trace', () => {
   test('applies the defaults', () => {
     expect(parse('--trace', 'zipf')).toMatchObject({
       trace: ['zipf'],
