@@ -12,7 +12,7 @@ import {
   noSkippedTests,
   noSpreadLiteral,
 } from './rules/language.js';
-import { importCycles, layering } from './rules/layers.js';
+import { folderCycles, importCycles, layering } from './rules/layers.js';
 import { linksResolve, oneTitle } from './rules/markdown.js';
 import { looseVersions, registryHosts } from './rules/packages.js';
 import { nodeOnlyImports, unreferenced } from './rules/reachable.js';
@@ -188,5 +188,19 @@ it('reports an import cycle, but not two paths to the same file', () => {
   expect(importCycles([file('a', 'b', 'c'), file('b', 'c'), file('c')])).toEqual([]);
   expect(importCycles([file('a', 'b'), file('b', 'c'), file('c', 'b')])).toEqual([
     'src/base/b.ts:1 import cycle: src/base/b.ts → src/base/c.ts → src/base/b.ts',
+  ]);
+});
+
+it('reports a cycle between top folders, although its files form none', () => {
+  const file = (name: string, to: string) => ({
+    path: `src/${name}.ts`,
+    text: `import type { T } from '../../${to}.js';`,
+  });
+  const downward = [file('a/high/x', 'b/middle/x'), file('a/high/y', 'a/low/x')];
+  const sources = [...downward, file('b/middle/x', 'a/low/x')];
+  expect(folderCycles(downward)).toEqual([]);
+  expect(importCycles(sources)).toEqual([]);
+  expect(folderCycles(sources)).toEqual([
+    expect.stringContaining('src/a → src/b → src/a (src/a/high/x.ts, src/b/middle/x.ts)'),
   ]);
 });

@@ -8,7 +8,7 @@ import {
   noSkippedTests,
   noSpreadLiteral,
 } from './rules/language.js';
-import { importCycles, layering } from './rules/layers.js';
+import { folderCycles, importCycles, layering } from './rules/layers.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
 import { findings, sourcesMatching } from './support/sources.js';
 
@@ -31,6 +31,10 @@ describe('the code', () => {
 
   it('has no import cycles', () => {
     expect(importCycles([...production, ...sourcesMatching(/^assembly\/.*\.ts$/)])).toEqual([]);
+  });
+
+  it('has no cycles between the top folders of src/', () => {
+    expect(folderCycles(production)).toEqual([]);
   });
 
   it('uses clocks, randomness, timers and console only where allowed', () => {

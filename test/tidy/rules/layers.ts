@@ -104,25 +104,59 @@ export function layering(source: Source): Finding[] {
   });
 }
 
-/** Finds import cycles, including those through types: one for each back edge of a search. */
-export function importCycles(sources: readonly Source[]): Finding[] {
-  const byPath = new Map(sources.map((source) => [source.path, source]));
+/** Finds the cycles of a graph: one for each back edge of a depth-first search. */
+function cyclesOf(graph: ReadonlyMap<string, readonly string[]>): string[][] {
   const finished = new Set<string>();
   const stack: string[] = [];
-  const cycles: Finding[] = [];
-  const visit = (path: string): void => {
-    const source = byPath.get(path);
-    if (source === undefined || finished.has(path)) return;
-    if (stack.includes(path)) {
-      const cycle = [...stack.slice(stack.indexOf(path)), path];
-      cycles.push(`${path}:1 import cycle: ${cycle.join(' → ')}`);
+  const cycles: string[][] = [];
+  const visit = (node: string): void => {
+    if (finished.has(node)) return;
+    if (stack.includes(node)) {
+      cycles.push([...stack.slice(stack.indexOf(node)), node]);
       return;
     }
-    stack.push(path);
-    for (const { specifier } of importsOf(source)) visit(resolve(path, specifier) ?? '');
+    stack.push(node);
+    for (const next of graph.get(node) ?? []) visit(next);
     stack.pop();
-    finished.add(path);
+    finished.add(node);
   };
-  for (const path of byPath.keys()) visit(path);
+  for (const node of graph.keys()) visit(node);
   return cycles;
+}
+
+function importedPaths(source: Source): string[] {
+  return importsOf(source).flatMap(({ specifier }) => resolve(source.path, specifier) ?? []);
+}
+
+/** Finds import cycles, including those through types. */
+export function importCycles(sources: readonly Source[]): Finding[] {
+  const graph = new Map(sources.map((source) => [source.path, importedPaths(source)]));
+  return cyclesOf(graph).map((cycle) => `${cycle[0]}:1 import cycle: ${cycle.join(' → ')}`);
+}
+
+const topFolderOf = (path: string): string => path.split('/', 2).join('/');
+
+/**
+ * Finds cycles between the top folders of `src/`, including those through types. The layers alone
+ * allow them, because the subfolders of two folders may alternate in the list.
+ */
+export function folderCycles(sources: readonly Source[]): Finding[] {
+  // For each folder, the folders that it imports, each with one file that does so.
+  const importers = new Map<string, Map<string, string>>();
+  for (const source of sources) {
+    const from = topFolderOf(source.path);
+    const imported = importers.get(from) ?? new Map<string, string>();
+    importers.set(from, imported);
+    for (const to of importedPaths(source).map(topFolderOf)) {
+      if (to !== from) imported.set(to, source.path);
+    }
+  }
+  const graph = new Map([...importers].map(([from, imported]) => [from, [...imported.keys()]]));
+  return cyclesOf(graph).map((cycle) => {
+    const files = cycle.slice(1).map((to, index) => importers.get(cycle[index] ?? '')?.get(to));
+    return (
+      `${files[0]}:1 folder cycle: ${cycle.join(' → ')} (${files.join(', ')}): ` +
+      'move what they share down, or declare an interface and inject it'
+    );
+  });
 }
