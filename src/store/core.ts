@@ -91,9 +91,9 @@ function hasValue(global: unknown): global is { readonly value: number } {
 
 /** Creates a core instance over `memory`. A thread needs one for each lane it holds. */
 export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
-  const exported = instantiate(module, memory);
+  const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory);
   return {
-    functions: exported as unknown as CoreFunctions,
+    functions: exported,
     constant(name) {
       const global = exported[name];
       if (!hasValue(global)) throw new Error(`the core exports no constant ${name}; rebuild it`);

@@ -48,14 +48,9 @@ const modules = new Map<CoreBuild, WasmModule>();
 export function loadCore(build: CoreBuild): WasmModule {
   const known = modules.get(build);
   if (known !== undefined) return known;
-  const module = loadModule(`core.${build}.wasm`);
+  const module = new webAssembly.Module(readFileSync(packageFile('build', `core.${build}.wasm`)));
   modules.set(build, module);
   return module;
-}
-
-/** Compiles a module from the build directory. Throws if it has not been built. */
-export function loadModule(name: string): WasmModule {
-  return new webAssembly.Module(readFileSync(packageFile('build', name)));
 }
 
 /** A zeroed, fixed-size memory. The OS commits its pages on first touch. */
@@ -63,12 +58,9 @@ export function createMemory(pages: number): WasmMemory {
   return new webAssembly.Memory({ initial: pages, maximum: pages, shared: true });
 }
 
-/** Instantiates `module` over `memory` and returns its exports. */
-export function instantiate(
-  module: WasmModule,
-  memory: WasmMemory,
-): Readonly<Record<string, unknown>> {
+/** Instantiates a module, or the bytes of one, over `memory`, and returns its exports. */
+export function instantiate<Exports>(source: WasmModule | Uint8Array, memory: WasmMemory): Exports {
   const imports = { env: { memory } } as unknown as Imports;
   // The raw exports: the loader's own `exports` wraps every function in a JavaScript closure.
-  return instantiateSync(module, imports).instance.exports;
+  return instantiateSync(source, imports).instance.exports as Exports;
 }

@@ -1,15 +1,10 @@
 /** Runs the raw memory accesses of `assembly/walk.ts` over a memory the size of an arena. */
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { packageRoot } from '../../../src/base/packageRoot.js';
+import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 import { adviseHugePages } from '../../../src/store/hugePages.js';
-import {
-  createMemory,
-  instantiate,
-  loadModule,
-  PAGE_BYTES,
-  type WasmMemory,
-} from '../../../src/store/wasm.js';
+import { createMemory, instantiate, PAGE_BYTES, type WasmMemory } from '../../../src/store/wasm.js';
 import { KEY_BYTES, VALUE_BYTES } from '../../lib/workload.js';
 
 /** An operation's memory access pattern. */
@@ -201,5 +196,5 @@ export function buildWalk(): void {
 }
 
 function load(memory: WasmMemory): Exports {
-  return instantiate(loadModule('limit.wasm'), memory) as unknown as Exports;
+  return instantiate(readFileSync(packageFile('build', 'limit.wasm')), memory);
 }

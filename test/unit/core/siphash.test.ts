@@ -43,8 +43,8 @@ const K1 = 0x0f0e0d0c0b0a0908n;
 /** The core's hash function, applied to input at an unaligned address. */
 function coreHash(build: 'debug' | 'release') {
   const memory = createMemory(2);
-  const exported = instantiate(loadCore(build), memory);
-  const hash = exported.sipHash13 as (at: number, length: number, k0: bigint, k1: bigint) => bigint;
+  type Hash = (at: number, length: number, k0: bigint, k1: bigint) => bigint;
+  const hash = instantiate<{ sipHash13: Hash }>(loadCore(build), memory).sipHash13;
   return (data: Uint8Array, k0: bigint, k1: bigint): bigint => {
     new Uint8Array(memory.buffer).fill(0xee).set(data, 4097);
     return BigInt.asUintN(64, hash(4097, data.length, k0, k1));
