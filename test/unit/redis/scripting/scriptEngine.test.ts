@@ -91,6 +91,23 @@ describe('the sandbox', () => {
     expect(run("return (function(a, b, ...) return a + select('#', ...) end)(1)")).toBe(':1\r\n');
   });
 
+  it('does not write past the stack for many missing arguments (CVE-2014-5461)', () => {
+    const parameters = Array.from({ length: 190 }, (_, index) => `p${index}`).join();
+    // A new coroutine has a small stack, and some of the tables are allocated right behind it.
+    // The fault needs a function that reads `...`.
+    const script = `
+      local tables = {}
+      local function f(${parameters}, ...)
+        local kept = ... or 7
+        for i = 1, 500 do tables[#tables + 1] = {i} end
+        return kept
+      end
+      local sum = 0
+      for _ = 1, 20 do sum = sum + coroutine.wrap(function() return (f()) end)() end
+      return sum`;
+    expect(run(script)).toBe(':140\r\n');
+  });
+
   it('does not let a script stop the collector', () => {
     expect(run("collectgarbage('stop')")).toContain('cannot configure the collector');
   });
