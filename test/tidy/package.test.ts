@@ -1,10 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { looseVersions, registryHosts } from './rules/packages.js';
 import { nodeOnlyImports, unreferenced } from './rules/reachable.js';
 import { wasmProblems } from './rules/wasm.js';
-import { sourcesMatching } from './support/sources.js';
+import { sourceAt, sourcesMatching } from './support/sources.js';
 
 const manifest = JSON.parse(readFileSync(packageFile('package.json'), 'utf8'));
 
@@ -54,6 +55,41 @@ describe('the package', () => {
   it.each(packages)('has a lockfile without registry URLs in %s', (folder) => {
     const lockfile = readFileSync(packageFile(folder, 'package-lock.json'), 'utf8');
     expect(registryHosts(lockfile)).toEqual([]);
+  });
+});
+
+describe('the record of third-party dependencies', () => {
+  const { text } = sourceAt('docs/adr/0007-third-party-dependencies.md');
+
+  /** The backticked names in the first cells of the table under `heading`. */
+  function packagesUnder(heading: string): string[] {
+    const section = text.split(/^#+ /m).find((part) => part.startsWith(`${heading}\n`)) ?? '';
+    const cells = section.match(/^\| `[^|]+/gm) ?? [];
+    return cells.flatMap((cell) => cell.match(/(?<= `)[^`]+/g) ?? []).sort();
+  }
+
+  it.each([
+    ['Runtime dependencies', 'dependencies'],
+    ['Optional dependencies', 'optionalDependencies'],
+    ['Optional peer dependencies', 'peerDependencies'],
+  ])('lists under "%s" exactly the %s of package.json', (heading, group) => {
+    expect(packagesUnder(heading)).toEqual(Object.keys(manifest[group]).sort());
+  });
+
+  it('names only files that exist', () => {
+    const paths = text.match(/(?<=`)(src|test|bench)\/[^`]+/g) ?? [];
+    expect(paths).not.toEqual([]);
+    expect(paths.filter((path) => !existsSync(packageFile(path)))).toEqual([]);
+  });
+
+  it('has the hashes of the installed binaries of uws-pack', () => {
+    const folder = packageFile('node_modules', 'uws-pack', 'dist', 'bin');
+    const lineOf = (name: string): string => {
+      const hash = createHash('sha256').update(readFileSync(`${folder}/${name}`));
+      return `${hash.digest('hex')}  ${name}\n`;
+    };
+    const lines = readdirSync(folder).sort().map(lineOf);
+    expect(sourceAt('docs/uws-pack.sha256').text).toBe(lines.join(''));
   });
 });
 
