@@ -15,8 +15,8 @@
  * those of the current attempt are handled.
  */
 
+import { fullJitterMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
-import type { Random } from '../base/random.js';
 import type { Timer } from '../base/timers.js';
 import {
   DisconnectedError,
@@ -41,16 +41,6 @@ import { checkIdentity, type ExpectedIdentity } from './nodeIdentity.js';
 import { type CredentialsProvider, credentialsToken, type Settings } from './options.js';
 import type { Runtime } from './runtime.js';
 import type { Socket, SocketEvents } from './socket.js';
-
-/**
- * Exponential backoff with full jitter: a random delay of up to `minMs * 2^attempt`, capped at
- * `maxMs`; `attempt` is 0 for the first retry. The jitter keeps clients that lost the same node
- * from reconnecting at the same time.
- */
-export function backoffMs(attempt: number, minMs: number, maxMs: number, random: Random): number {
-  const ceilingMs = Math.min(maxMs, minMs * 2 ** Math.min(attempt, 30));
-  return Math.round(random.fraction() * ceilingMs);
-}
 
 /** Receives the events of a connection. */
 export interface ConnectionOwner {
@@ -312,7 +302,7 @@ export class Connection {
       isRejected || isFull
         ? [REJECTED_BACKOFF_MS, REJECTED_BACKOFF_MS]
         : [backoffMinMs, backoffMaxMs];
-    const retryInMs = backoffMs(this.#round, minMs, maxMs, this.#runtime.random);
+    const retryInMs = fullJitterMs(this.#round, minMs, maxMs, this.#runtime.random);
     this.#attempt++;
     // Unref'd so that an idle process can exit; the deadline of a pending call keeps it alive.
     this.#timer = this.#runtime.timers.after(retryInMs, () => this.start()).unref();

@@ -4,6 +4,8 @@
  * version of the write that created it is the fencing token (Kleppmann, "How to do distributed
  * locking", 2016). Acquiring, renewing and releasing check the owner id, so each can be retried.
  */
+
+import { backoffMs } from '../base/backoff.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { Key, Ttl } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
@@ -262,7 +264,7 @@ export async function acquireLock(deps: LockDeps, name: Key, options?: LockOptio
       }
       const remainingMs = deadlineMs - clock.monotonicMs();
       if (remainingMs <= 0) throw failure;
-      const pollMs = Math.min(POLL_MS.max, POLL_MS.min * 2 ** attempt);
+      const pollMs = backoffMs(attempt, POLL_MS.min, POLL_MS.max);
       await sleep(timers, Math.min(remainingMs, pollMs * (0.5 + random.fraction())));
     }
   } catch (error) {

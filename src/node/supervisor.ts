@@ -10,6 +10,7 @@
 import { Worker } from 'node:worker_threads';
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminResponse } from '../admin/messages.js';
+import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
@@ -90,7 +91,7 @@ export class Supervisor {
   #starting = false;
   #stopping = false;
   #lastFailure = 'see the log for the cause';
-  #backoffMs = MIN_BACKOFF_MS;
+  #failedStarts = 0;
   #waiters: (() => void)[] = [];
 
   constructor(deps: SupervisorDeps) {
@@ -194,7 +195,7 @@ export class Supervisor {
     thread.target = target;
     thread.portTargets = portTargets;
     this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
-    this.#backoffMs = MIN_BACKOFF_MS;
+    this.#failedStarts = 0;
     if (!this.#stopping) this.#deps.listener.attach(target);
     if (!this.#stopping) this.#deps.ports?.attach(portTargets);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
@@ -276,9 +277,7 @@ export class Supervisor {
     this.#deps.recoverLane(thread.lane);
     this.#notify();
     if (this.#stopping || this.#starting) return;
-    const backoffMs = this.#backoffMs;
-    this.#backoffMs = Math.min(MAX_BACKOFF_MS, backoffMs * 2);
-    this.#deps.timers.after(backoffMs, () => {
+    this.#deps.timers.after(backoffMs(this.#failedStarts++, MIN_BACKOFF_MS, MAX_BACKOFF_MS), () => {
       if (!this.#stopping) this.#spawn(thread.lane);
     });
   }

@@ -2,6 +2,7 @@
  * The firewall's state in shared memory, so that a limit applies to the node and not to each of its
  * threads. Entries are identified by a keyed 32-bit hash of an address or a user, which is never 0.
  */
+import { backoffMs } from '../base/backoff.js';
 
 const SLOTS = 16_384;
 const WAYS = 8;
@@ -114,7 +115,7 @@ export class LoginBackoff {
       const earlier = isForgotten ? 0 : Number(entry % FAILURES_RADIX);
       const failures = Math.min(earlier + 1, Number(FAILURES_RADIX) - 1);
       const excess = failures - rule.failures;
-      const delayMs = excess < 0 ? 0 : Math.min(rule.maxDelayMs, FIRST_DELAY_MS * 2 ** excess);
+      const delayMs = excess < 0 ? 0 : backoffMs(excess, FIRST_DELAY_MS, rule.maxDelayMs);
       const next = BigInt(Math.floor(nowMs + delayMs)) * FAILURES_RADIX + BigInt(failures);
       if (Atomics.compareExchange(times, slot, entry, next) === entry) return;
     }

@@ -3,6 +3,8 @@
  * that are repeated until the node stops. A task that fails is retried with exponential backoff,
  * and the last list of seeds stays in use meanwhile.
  */
+
+import { backoffMs } from '../../base/backoff.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -104,7 +106,7 @@ async function repeat(task: ProviderTask, context: TaskContext, deps: ProviderDe
       delayMs = Math.max(0, startMs + task.intervalMs - clock.monotonicMs());
     } catch (error) {
       if (context.signal.aborted) return;
-      const limitMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** failures++);
+      const limitMs = backoffMs(failures++, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
       delayMs = (limitMs * (1 + random.fraction())) / 2;
       const fields = { reason: reasonOf(error), failures };
       log.failed(fields, `${task.name} failed; retrying, with the last known seeds`);

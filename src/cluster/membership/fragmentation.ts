@@ -1,4 +1,6 @@
 /** Fragmentation and reassembly of RPC bodies, with a send window and retransmission. */
+
+import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { FRAGMENT_BYTES } from './message.js';
@@ -62,7 +64,7 @@ export class Fragmenter {
   }
 
   #arm(): void {
-    const delayMs = Math.min(RESEND_MS_MAX, RESEND_MS * 2 ** Math.min(10, this.#retries));
+    const delayMs = backoffMs(this.#retries, RESEND_MS, RESEND_MS_MAX);
     this.#timer = this.#time.timers.after(delayMs, () => this.#retransmit());
   }
 

@@ -12,6 +12,7 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
+import { backoffMs } from '../../base/backoff.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { ProtocolError } from '../../protocol/errors.js';
@@ -108,7 +109,7 @@ export class PeerLink implements Link {
   #up = false;
   #failed = false;
   #stopped = false;
-  #backoffMs = INITIAL_BACKOFF_MS;
+  #retries = 0;
   #timer: Timer | undefined;
 
   constructor(deps: PeerLinkDeps) {
@@ -248,7 +249,7 @@ export class PeerLink implements Link {
     this.#up = true;
     this.#failed = false;
     this.#keyRejected = false;
-    this.#backoffMs = INITIAL_BACKOFF_MS;
+    this.#retries = 0;
     const { run, maxFrame } = hello;
     this.#deps.onUp((bytes) => this.#send(socket, bytes), run, maxFrame);
   }
@@ -268,9 +269,8 @@ export class PeerLink implements Link {
   }
 
   #nextBackoffMs(): number {
-    const waitMs = this.#backoffMs * (0.5 + this.#deps.random.fraction());
-    this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2);
-    return waitMs;
+    const meanMs = backoffMs(this.#retries++, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS);
+    return meanMs * (0.5 + this.#deps.random.fraction());
   }
 
   #reportKeyRejection(code: number): void {

@@ -1,8 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../src/base/random.js';
 import { parseAddress } from '../../../src/client/address.js';
-import { backoffMs } from '../../../src/client/connection.js';
 import { Fifo } from '../../../src/client/fifo.js';
 import { connect } from '../../../src/client/index.js';
 import { resolveOptions } from '../../../src/client/options.js';
@@ -73,19 +71,6 @@ describe('options', () => {
   ])('%j is rejected', (options, message) => {
     expect(() => resolveOptions(options, undefined)).toThrow(message);
     expect(() => connect('ws://127.0.0.1:1', options)).toThrow(InvalidArgumentError);
-  });
-});
-
-describe('backoff', () => {
-  test('is spread between zero and a doubling ceiling', () => {
-    const random = seededRandom(7);
-    for (let attempt = 0; attempt < 100; attempt++) {
-      const ceilingMs = Math.min(5000, 50 * 2 ** attempt);
-      const delays = Array.from({ length: 200 }, () => backoffMs(attempt, 50, 5000, random));
-      expect(Math.max(...delays)).toBeLessThanOrEqual(ceilingMs);
-      expect(Math.max(...delays)).toBeGreaterThan(ceilingMs * 0.9);
-      expect(Math.min(...delays)).toBeLessThan(ceilingMs * 0.1);
-    }
   });
 });
 
