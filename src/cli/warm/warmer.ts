@@ -1,6 +1,7 @@
 /** Writes the items that a cluster lacks, at a limited rate, and counts the skipped ones. */
 import type { Clock } from '../../base/clock.js';
 import { sleep, type Timers } from '../../base/timers.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
 import { CommandError, ForbiddenError, TooLargeError } from '../../protocol/errors.js';
 import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { writeStoredItemIfAbsent } from '../import/itemWriter.js';
@@ -34,14 +35,15 @@ export class Warmer {
   /** The number of skipped keys, by reason. */
   readonly skipped = new Map<string, number>();
   readonly #deps: WarmerDeps;
-  readonly #keysPerMs: number;
-  /** The monotonic time at which the next batch may start. */
-  #dueMs = 0;
+  readonly #batchKeys: number;
+  readonly #bucket: TokenBucket;
 
   /** `keysPerSecond` may be Infinity. */
   constructor(deps: WarmerDeps, keysPerSecond: number) {
     this.#deps = deps;
-    this.#keysPerMs = keysPerSecond / 1000;
+    this.#batchKeys = Math.ceil((keysPerSecond / 1000) * INTERVAL_MS);
+    // Time lost to a slow source or target is not made up for.
+    this.#bucket = new TokenBucket(deps.clock, { perSecond: keysPerSecond, burstSeconds: 0 });
   }
 
   /** Whether a key of the source is missing from the target. */
@@ -51,14 +53,14 @@ export class Warmer {
 
   /** Throws if the target fails for a reason other than one key. */
   async copy(items: readonly Item[]): Promise<void> {
-    const { clock, timers, onProgress } = this.#deps;
+    const { timers, onProgress } = this.#deps;
     const sized = items.map((item) => ({ item, bytes: item.key.length + item.value.length }));
-    for (const batch of inBatches(sized, Math.ceil(this.#keysPerMs * INTERVAL_MS))) {
+    for (const batch of inBatches(sized, this.#batchKeys)) {
       if (batch.length === 0) return;
-      const waitMs = this.#dueMs - clock.monotonicMs();
+      // Each batch waits for the one before it, so that the last is not followed by a pause.
+      const waitMs = this.#bucket.take(0);
       if (waitMs > 0) await sleep(timers, waitMs);
-      // Time lost to a slow source or target is not made up for.
-      this.#dueMs = clock.monotonicMs() + batch.length / this.#keysPerMs;
+      this.#bucket.take(batch.length);
       const reasons = await Promise.all(
         batch.map(({ item }) => this.#copyItem(item).catch(skipReasonOf)),
       );

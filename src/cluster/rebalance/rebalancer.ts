@@ -19,6 +19,7 @@ import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { slotMask } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
 import { ownershipKey } from '../../topology/change.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, type Topology } from '../../topology/topology.js';
@@ -26,7 +27,6 @@ import type { ClusterView } from '../../topology/view.js';
 import type { StreamRequest, StreamResult } from '../repair/operations.js';
 import type { Rpc } from '../transport/rpc.js';
 import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
-import { RateLimiter } from './rateLimiter.js';
 import {
   type MigrationProgress,
   type SourceState,
@@ -117,7 +117,7 @@ export function migrationsOf(topology: Topology): readonly Migration[] {
 /** Runs one node's part of a migration. */
 export class Rebalancer {
   readonly #deps: RebalancerDeps;
-  readonly #limiter: RateLimiter;
+  readonly #bandwidth: TokenBucket;
   #plan = new StreamPlan([]);
   /** Ownership in the previous layout. Completed streams stay valid while it is unchanged. */
   #previousOwnership = '';
@@ -139,7 +139,10 @@ export class Rebalancer {
 
   constructor(deps: RebalancerDeps) {
     this.#deps = deps;
-    this.#limiter = new RateLimiter(deps.bytesPerSecond, deps.clock);
+    this.#bandwidth = new TokenBucket(deps.clock, {
+      perSecond: deps.bytesPerSecond,
+      burstSeconds: 1,
+    });
     const { rpc, topic, view } = deps;
     rpc.serve(topic, (_, __, reply) => reply(encodeReport(this.report())));
     const isMigrating = (): boolean => view.topology?.previous !== undefined;
@@ -160,12 +163,12 @@ export class Rebalancer {
 
   /** Rate limit for incoming data. */
   get bytesPerSecond(): number {
-    return this.#limiter.bytesPerSecond;
+    return this.#bandwidth.perSecond;
   }
 
   /** Also applies to a stream in progress. */
   setRate(bytesPerSecond: number): void {
-    this.#limiter.setRate(bytesPerSecond);
+    this.#bandwidth.setRate(bytesPerSecond);
   }
 
   report(): MigrationReport {
@@ -294,7 +297,7 @@ export class Rebalancer {
         plan.recordTransfer(repaired, bytes);
         this.#items += repaired;
         this.#bytes += bytes;
-        return this.#limiter.pauseAfter(bytes);
+        return Math.ceil(this.#bandwidth.take(bytes));
       },
       done: (end) => this.#onStreamEnd(task, end, plan),
     });

@@ -1,12 +1,12 @@
 /** Sets up cross-cluster replication from the configuration. Loaded only if there are remotes. */
 import type { Timer } from '../../base/timers.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
 import type { Config } from '../../config/config.js';
 import { readSecretFile } from '../../config/readFile.js';
 import { parseRemoteKeys } from '../../config/remoteSettings.js';
 import { systemDevice } from '../../persistence/disk/device.js';
 import { watchFiles } from '../../security/fileWatch.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import { RateLimiter } from '../rebalance/rateLimiter.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { LinkKeyring } from '../transport/linkKeyring.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
@@ -50,7 +50,10 @@ export class RemoteClusters {
       localName: cluster.cluster,
       linkName: `peer of ${cluster.cluster}`,
       location: dataDir === undefined ? undefined : { device: systemDevice, folder: dataDir },
-      rateLimiter: new RateLimiter(cluster.migrationBytesPerSecond, deps.clock),
+      bandwidth: new TokenBucket(deps.clock, {
+        perSecond: cluster.migrationBytesPerSecond,
+        burstSeconds: 1,
+      }),
       // A budget of their own, so that a remote cluster cannot displace the hints for peers.
       queueBytes: budget.replicationBytes / 2 / remotes.length,
       hintBytes: budget.hintBytes / 2 / remotes.length,

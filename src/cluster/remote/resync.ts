@@ -8,13 +8,13 @@
  */
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
+import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { RateLimiter } from '../rebalance/rateLimiter.js';
 import type { SendBatch } from '../repair/batches.js';
 import { streamFrom } from '../repair/streaming.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
@@ -34,7 +34,7 @@ export interface ResyncDeps extends Runtime {
   readonly sendLocalBatch: SendBatch;
   /** Has links of its own, so that a scan does not delay replicated writes. */
   readonly forwarder: Forwarder;
-  readonly rateLimiter: RateLimiter;
+  readonly bandwidth: TokenBucket;
   readonly lastContact: Pick<RemoteContacts, 'advance' | 'isSeparated'>;
   /** Returns the remote member if its link is up. */
   readonly connected: (id: string) => Member | undefined;
@@ -160,7 +160,7 @@ export class Resync {
 
   async #stream(member: Member): Promise<number> {
     const { name: remote, log, clock, timers, view, store, progress } = this.#deps;
-    const { sendLocal, sendLocalBatch, forwarder, rateLimiter, connected } = this.#deps;
+    const { sendLocal, sendLocalBatch, forwarder, bandwidth, connected } = this.#deps;
     const itemsBefore = this.stats.items;
     let deferredUntilMs = Number.POSITIVE_INFINITY;
     const isComplete = await new Promise<boolean>((resolve) =>
@@ -185,7 +185,7 @@ export class Resync {
           onPage: (page) => {
             this.stats.items += page.repaired;
             deferredUntilMs = Math.min(deferredUntilMs, page.deferredUntilMs);
-            const pauseMs = rateLimiter.pauseAfter(page.bytes + page.keys * LISTED_KEY_BYTES);
+            const pauseMs = Math.ceil(bandwidth.take(page.bytes + page.keys * LISTED_KEY_BYTES));
             return Math.max(PAGE_PAUSE_MS, pauseMs);
           },
           done: ({ complete }) => resolve(complete),

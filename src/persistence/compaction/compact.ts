@@ -35,7 +35,7 @@ import { DONE } from '../../store/lane.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import { type Device, isResourceExhausted } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
-import { Throttle } from '../disk/throttle.js';
+import { createThrottle, type Throttle } from '../disk/throttle.js';
 import type { DamageLocation } from '../format/damage.js';
 import { FileScan } from '../format/fileScan.js';
 import { LogFile, type NewFileHeader } from '../format/logFile.js';
@@ -117,7 +117,7 @@ class Compaction {
     const permissions = store.constant('PERMISSIONS_ALL');
     const lane = store.openLane(task.lane);
     this.#liveness = new LivenessFilter(lane, permissions, deps);
-    this.#throttle = new Throttle(deps.clock, deps.pause, task.bytesPerSecond);
+    this.#throttle = createThrottle(deps.clock, deps.pause, task.bytesPerSecond);
   }
 
   run(): CompactResult {
@@ -152,7 +152,7 @@ class Compaction {
     try {
       scanBlocks(scan, (cursor) => {
         this.#copyBlock(scan, cursor);
-        this.#throttle.consume(scan.recordsEnd - scan.recordsAt);
+        this.#throttle(scan.recordsEnd - scan.recordsAt);
         if (this.#stopped) scan.abort('cancelled');
       });
       if (this.#stopped || classifyFile(scan, false, end !== undefined) === 'intact')

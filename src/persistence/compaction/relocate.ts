@@ -9,7 +9,7 @@
 import { Store } from '../../store/store.js';
 import { isResourceExhausted } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
-import { Throttle } from '../disk/throttle.js';
+import { createThrottle } from '../disk/throttle.js';
 import { FileScan } from '../format/fileScan.js';
 import { classifyFile } from '../format/tornWrite.js';
 import { scanBlocks } from '../format/verify.js';
@@ -49,14 +49,14 @@ export function relocate(task: RelocateTask, deps: CompactDeps): void {
   const stop = new Int32Array(task.stop);
   const stopped = (): boolean => Atomics.load(stop, 0) !== 0;
   const locator = Locator.open(Store.attach(task.store), task.lane, clock);
-  const throttle = new Throttle(clock, pause, bytesPerSecond);
+  const throttle = createThrottle(clock, pause, bytesPerSecond);
   const scan = openWithRetry(logPath(folder, file), deps, stopped);
   if (scan === undefined) return;
   try {
     scanBlocks(scan, (cursor) => {
       while (cursor.next()) locator.add(cursor, file, scan.offset);
       locator.flush();
-      throttle.consume(scan.recordsEnd - scan.recordsAt);
+      throttle(scan.recordsEnd - scan.recordsAt);
       if (stopped()) scan.abort('cancelled');
     });
     if (stopped() || classifyFile(scan, false, false) === 'intact') return;

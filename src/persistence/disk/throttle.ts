@@ -1,25 +1,22 @@
 /** Rate limit for background jobs, so that their reads do not saturate the disk. */
 import type { Clock } from '../../base/clock.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
 
-export class Throttle {
-  readonly #clock: Clock;
-  readonly #pause: (ms: number) => void;
-  readonly #bytesPerSecond: number;
-  readonly #startMs: number;
-  #bytes = 0;
+/** Accounts for bytes read, and sleeps if the job is ahead of its average rate. */
+export type Throttle = (bytes: number) => void;
 
-  constructor(clock: Clock, pause: (ms: number) => void, bytesPerSecond: number) {
-    this.#clock = clock;
-    this.#pause = pause;
-    this.#bytesPerSecond = bytesPerSecond;
-    this.#startMs = clock.monotonicMs();
-  }
-
-  /** Accounts for bytes read, and sleeps if the job is ahead of its rate. */
-  consume(bytes: number): void {
-    this.#bytes += bytes;
-    const dueMs = (this.#bytes / this.#bytesPerSecond) * 1000;
-    const aheadMs = dueMs - (this.#clock.monotonicMs() - this.#startMs);
-    if (aheadMs >= 1) this.#pause(aheadMs);
-  }
+export function createThrottle(
+  clock: Clock,
+  pause: (ms: number) => void,
+  bytesPerSecond: number,
+): Throttle {
+  const bucket = new TokenBucket(clock, {
+    perSecond: bytesPerSecond,
+    burstSeconds: Number.POSITIVE_INFINITY,
+    startsEmpty: true,
+  });
+  return (bytes) => {
+    const aheadMs = bucket.take(bytes);
+    if (aheadMs >= 1) pause(aheadMs);
+  };
 }

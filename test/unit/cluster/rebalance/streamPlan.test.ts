@@ -1,8 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Migration } from '../../../../src/cluster/rebalance/migrations.js';
-import { RateLimiter } from '../../../../src/cluster/rebalance/rateLimiter.js';
 import { type SourceState, StreamPlan } from '../../../../src/cluster/rebalance/streamPlan.js';
-import { ManualTimers } from '../../../support/manualTimers.js';
 
 function migration(slot: number, sources: readonly string[], owners = 'd'): Migration {
   return { partition: { kind: 'slot', slot }, sources, target: 'd', owners };
@@ -117,26 +115,5 @@ describe('StreamPlan', () => {
       plan,
     );
     expect(afterSplit.progress(states()).done).toBe(1);
-  });
-});
-
-describe('RateLimiter', () => {
-  test('limits the average rate and allows a one-second burst', () => {
-    const clock = new ManualTimers();
-    const limiter = new RateLimiter(1000, clock);
-    let [bytes, waitedMs] = [0, 0];
-    for (let page = 0; page < 50; page++) {
-      const pauseMs = limiter.pauseAfter(200);
-      bytes += 200;
-      waitedMs += pauseMs;
-      clock.advance(pauseMs);
-    }
-    expect(waitedMs).toBe(bytes - 1000);
-    clock.advance(100_000);
-    expect(limiter.pauseAfter(1000)).toBe(0);
-    expect(limiter.pauseAfter(500)).toBe(500);
-    limiter.setRate(100);
-    clock.advance(5_000);
-    expect([limiter.bytesPerSecond, limiter.pauseAfter(100)]).toEqual([100, 1_000]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { systemRandom } from '../../../../src/base/random.js';
+import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
-import { RateLimiter } from '../../../../src/cluster/rebalance/rateLimiter.js';
 import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import type { Contact } from '../../../../src/cluster/remote/remoteContacts.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
@@ -106,7 +106,7 @@ function setUp(
     clocks: { minFutureVersion: 2n ** 64n },
     sendLocal: ignore,
     sendLocalBatch: ignore,
-    rateLimiter: new RateLimiter(1e9, timers),
+    bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
     fetchPeerContacts: async () => peerContacts(timers.nowMs()),
     queueBytes: 0,
     hintBytes: 1024 * 1024,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { systemRandom } from '../../../../src/base/random.js';
-import { RateLimiter } from '../../../../src/cluster/rebalance/rateLimiter.js';
+import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { Resync, type ResyncDeps } from '../../../../src/cluster/remote/resync.js';
 import type { ResponseCallback } from '../../../../src/pipeline/localClient.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -46,7 +46,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     sendLocal: ignore,
     sendLocalBatch: ignore,
     forwarder: { request, retain: ignore } as unknown as ResyncDeps['forwarder'],
-    rateLimiter: new RateLimiter(1e9, timers),
+    bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
     lastContact: { advance: ignore, isSeparated: () => false },
     connected: () => remote,
   });
