@@ -6,12 +6,11 @@
  * The time belongs to the cluster, not to the node. A node that is new, or was down, takes the
  * latest one of its peers, so that restarts during a separation do not hide it.
  */
-import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { replaceFile } from '../../persistence/disk/atomicFile.js';
-import { type Device, readWholeFile } from '../../persistence/disk/device.js';
+import type { Device } from '../../persistence/disk/device.js';
+import { readLine, writeLine } from '../../persistence/disk/lineFile.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 
 export interface Contact {
@@ -31,7 +30,7 @@ export interface RemoteContactsDeps {
   readonly fetchPeerContacts: (name: string) => Promise<readonly Contact[] | undefined>;
 }
 
-const LINE = /^([0-9a-f]{16}) (\d{1,15})\n$/;
+const LINE = /^([0-9a-f]{16}) (\d{1,15})$/;
 /** Stands for every cluster id. A corrupt file reads as this, with the time 0. */
 const ANY_CLUSTER = '';
 const SAVE_INTERVAL_MS = 600_000;
@@ -109,9 +108,9 @@ export class RemoteContacts {
   #load(): Contact | undefined {
     if (this.#deps.location === undefined) return undefined;
     const { device, folder } = this.#deps.location;
-    if (!device.list(folder).includes(this.#fileName)) return undefined;
-    const bytes = readWholeFile(device, join(folder, this.#fileName));
-    const [, clusterId = ANY_CLUSTER, time = 0] = LINE.exec(Buffer.from(bytes).toString()) ?? [];
+    const line = readLine(device, folder, this.#fileName);
+    if (line === undefined) return undefined;
+    const [, clusterId = ANY_CLUSTER, time = 0] = LINE.exec(line) ?? [];
     return { clusterId, timeMs: Number(time) };
   }
 
@@ -119,9 +118,9 @@ export class RemoteContacts {
     const { name, location, log } = this.#deps;
     this.#saved = contact;
     if (location === undefined) return;
-    const line = Buffer.from(`${contact.clusterId} ${Math.floor(contact.timeMs)}\n`);
+    const line = `${contact.clusterId} ${Math.floor(contact.timeMs)}`;
     try {
-      replaceFile(location.device, location.folder, this.#fileName, line);
+      writeLine(location.device, location.folder, this.#fileName, line);
     } catch (error) {
       log.warn(
         { remote: name, reason: messageOf(error) },

@@ -4,29 +4,24 @@
  */
 import { join } from 'node:path';
 import type { Config } from '../../config/config.js';
-import { replaceFile } from '../../persistence/disk/atomicFile.js';
-import { type Device, readWholeFile, systemDevice } from '../../persistence/disk/device.js';
+import { type Device, systemDevice } from '../../persistence/disk/device.js';
+import { readLine, writeLine } from '../../persistence/disk/lineFile.js';
 import type { ClearBaselineStore } from './clusterClear.js';
 
 const FILE_NAME = 'cluster.baseline';
-const LINE = /^([0-9a-f]{16}) (\d{1,20})\n$/;
+const LINE = /^([0-9a-f]{16}) (\d{1,20})$/;
 
 export function clearBaselineFile(device: Device, folder: string): ClearBaselineStore {
-  const path = join(folder, FILE_NAME);
-  const exists = (): boolean => device.list(folder).includes(FILE_NAME);
   return {
     load() {
-      if (!exists()) return undefined;
-      const text = Buffer.from(readWholeFile(device, path)).toString('latin1');
-      const [, cluster, version = ''] = LINE.exec(text) ?? [];
+      const [, cluster, version = ''] = LINE.exec(readLine(device, folder, FILE_NAME) ?? '') ?? [];
       return cluster === undefined ? undefined : { cluster, version: BigInt(version) };
     },
     save(baseline) {
       if (baseline !== undefined) {
-        const line = `${baseline.cluster} ${baseline.version}\n`;
-        replaceFile(device, folder, FILE_NAME, Buffer.from(line, 'latin1'));
-      } else if (exists()) {
-        device.remove(path);
+        writeLine(device, folder, FILE_NAME, `${baseline.cluster} ${baseline.version}`);
+      } else if (device.list(folder).includes(FILE_NAME)) {
+        device.remove(join(folder, FILE_NAME));
         device.syncFolder(folder);
       }
     },
