@@ -15,6 +15,7 @@
  * reconnect attempts, or the request that is still in flight, serve as probes.
  */
 import type { Clock } from '../base/clock.js';
+import { coalesce } from '../base/coalesce.js';
 import { messageOf } from '../base/errors.js';
 import type { Timer, Timers } from '../base/timers.js';
 import {
@@ -65,6 +66,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #timers: Timers;
+  readonly #scheduleFlush: () => void;
   readonly #connection: Connection;
   readonly #inFlight = new InFlightTable();
   readonly #frames: FrameBuilder;
@@ -79,7 +81,6 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #paused = false;
   /** The monotonic time at the start of the current event. */
   #nowMs = 0;
-  #flushing = false;
   /** A call has timed out since the node's last message. */
   #timedOut = false;
   /** Why the connection is currently down. */
@@ -101,6 +102,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#queue = new CallQueue(settings);
     this.#clock = runtime.clock;
     this.#timers = runtime.timers;
+    this.#scheduleFlush = coalesce(runtime.timers, () => this.#flush());
     this.#deadlines = new DeadlineTimer(runtime.clock, runtime.timers, (nowMs) =>
       this.#expire(nowMs),
     );
@@ -282,13 +284,10 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   }
 
   #flushSoon(): void {
-    if (this.#flushing || this.#frames.empty) return;
-    this.#flushing = true;
-    this.#timers.soon(() => this.#flush());
+    if (!this.#frames.empty) this.#scheduleFlush();
   }
 
   #flush(): void {
-    this.#flushing = false;
     if (!this.#connection.up) return;
     this.#frames.flush();
     this.#drain();

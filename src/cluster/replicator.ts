@@ -10,6 +10,7 @@
  * sets its `SleepFlag`, so that the next write wakes it, and ticks only for the housekeeping.
  */
 
+import { coalesce } from '../base/coalesce.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
@@ -84,10 +85,10 @@ export class Replicator {
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
   readonly #clusterClear: ClusterClear;
+  readonly #pumpSoon: () => void;
   #timer: Timer | undefined;
   #publishing = false;
   #isAsleep = false;
-  #isPumpScheduled = false;
   /** The sum of the feed positions at the last tick. */
   #tickPosition = 0;
   readonly repairs: RepairScheduler;
@@ -99,6 +100,7 @@ export class Replicator {
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
     const { store, view, progress, clock, timers, random, log, forwarder, sendLocal } = deps;
+    this.#pumpSoon = coalesce(timers, () => this.#pump());
     this.#feeds = openFeeds(deps);
     const sendLocalBatch = localBatchSender(deps.callLocalFrame);
     this.#clockMonitor = this.#createClockMonitor();
@@ -326,12 +328,7 @@ export class Replicator {
   #pump(): void {
     if (this.#stopped || !this.#publishing) return;
     this.#deps.progress.batchAcks(() => {
-      if (!this.#fanOut.pump() || this.#isPumpScheduled) return;
-      this.#isPumpScheduled = true;
-      this.#deps.timers.soon(() => {
-        this.#isPumpScheduled = false;
-        this.#pump();
-      });
+      if (this.#fanOut.pump()) this.#pumpSoon();
     });
   }
 

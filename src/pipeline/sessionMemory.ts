@@ -4,6 +4,8 @@
  * buffer the most are closed. Requests that would wait for other nodes are delayed instead, and
  * refused only if that is not enough.
  */
+
+import { coalesce } from '../base/coalesce.js';
 import type { Timers } from '../base/timers.js';
 
 /** One thread's share of the process budget. */
@@ -29,11 +31,10 @@ const MIN_SESSION_BYTES = 32 * 1024;
 
 export class SessionMemory {
   readonly #limits: SessionMemoryLimits;
-  readonly #timers: Timers;
+  readonly #evictSoon: () => void;
   readonly #sessions: () => readonly (Evictable | undefined)[];
   #addedBytes = 0;
   #reservedBytes = 0;
-  #isScheduled = false;
 
   constructor(
     limits: SessionMemoryLimits,
@@ -41,7 +42,7 @@ export class SessionMemory {
     sessions: () => readonly (Evictable | undefined)[],
   ) {
     this.#limits = limits;
-    this.#timers = timers;
+    this.#evictSoon = coalesce(timers, () => this.#evictLargest());
     this.#sessions = sessions;
   }
 
@@ -65,13 +66,10 @@ export class SessionMemory {
   /** Notes that a session has buffered `bytes` more. Never closes a session during the call. */
   onBuffered(bytes: number): void {
     this.#addedBytes += bytes;
-    if (this.#isScheduled || this.#addedBytes < CHECK_SHARE * this.#limits.connectionBytes) return;
-    this.#isScheduled = true;
-    this.#timers.soon(() => this.#evictLargest());
+    if (this.#addedBytes >= CHECK_SHARE * this.#limits.connectionBytes) this.#evictSoon();
   }
 
   #evictLargest(): void {
-    this.#isScheduled = false;
     this.#addedBytes = 0;
     const users = this.#sessions().flatMap((session) => {
       const bytes = session?.memoryBytes ?? 0;

@@ -5,6 +5,7 @@
  * runs exactly once: with the response, or with undefined on disconnect or timeout.
  */
 import type { Clock } from '../../base/clock.js';
+import { coalesce } from '../../base/coalesce.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
@@ -71,11 +72,14 @@ export class Forwarder {
   onRun: (id: string, run: string) => void = () => {};
   readonly #deps: ForwarderDeps;
   readonly #peers = new Map<string, PeerConnection>();
+  readonly #flushSoon: () => void;
   #timer: Timer | undefined;
-  #scheduled = false;
 
   constructor(deps: ForwarderDeps) {
     this.#deps = deps;
+    this.#flushSoon = coalesce(deps.timers, () => {
+      for (const peer of this.#peers.values()) this.#flush(peer);
+    });
   }
 
   /** Whether no requests are in flight. */
@@ -138,7 +142,7 @@ export class Forwarder {
       return false;
     }
     frame.data(requests);
-    this.#schedule();
+    this.#flushSoon();
     this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, () => this.#expireRequests());
     return true;
   }
@@ -183,15 +187,6 @@ export class Forwarder {
     this.#peers.set(member.id, peer);
     peer.link.start();
     return peer;
-  }
-
-  #schedule(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
-    this.#deps.timers.soon(() => {
-      this.#scheduled = false;
-      for (const peer of this.#peers.values()) this.#flush(peer);
-    });
   }
 
   #flush(peer: PeerConnection): void {

@@ -4,6 +4,7 @@
  * until the replies before it have been written.
  */
 import type { Socket } from 'node:net';
+import { coalesce, microtasks } from '../../base/coalesce.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -46,7 +47,7 @@ export class ReplyQueue {
   #output: ReplyWriter | undefined;
   #nextToReserve = 0;
   #nextToWrite = 0;
-  #isFlushScheduled = false;
+  readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
 
   constructor(socket: Socket, counters: ThreadCounters, onBuffered: (bytes: number) => void) {
     this.#socket = socket;
@@ -120,12 +121,7 @@ export class ReplyQueue {
 
   /** Replies that are added before the current task ends share one write. */
   flushSoon(): void {
-    if (this.#isFlushScheduled || this.#output === undefined) return;
-    this.#isFlushScheduled = true;
-    queueMicrotask(() => {
-      this.#isFlushScheduled = false;
-      this.flush();
-    });
+    if (this.#output !== undefined) this.#scheduleFlush();
   }
 
   flush(): void {

@@ -9,6 +9,7 @@
  * then collects in the parser up to a limit, beyond which the socket is no longer read.
  */
 import type { Socket } from 'node:net';
+import { coalesce } from '../../base/coalesce.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
@@ -70,7 +71,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   #holds = 0;
   #commands = 0;
   #isProcessing = false;
-  #isScheduled = false;
+  /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
+  readonly #processSoon: () => void;
   /** The last pass stopped for another reason than a lack of input. */
   #isStalled = false;
   #isPaused = false;
@@ -88,6 +90,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.socket = socket;
     this.#thread = thread;
     this.#connection = connection;
+    this.#processSoon = coalesce(thread.timers, () => this.#continue());
     this.openedMs = thread.clock.monotonicMs();
     this.#parser = new CommandParser({
       maxCommandBytes: thread.limits.maxFrameBytes,
@@ -359,17 +362,11 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
   }
 
-  /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
-  #processSoon(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    this.#thread.timers.soon(() => {
-      this.#isScheduled = false;
-      // Replies overtake each other all the time then, so this cannot wait for `check`.
-      if (this.#isForwarding) this.#resumeIfAllSent();
-      this.session.resumeIfWritable();
-      this.#process();
-    });
+  #continue(): void {
+    // Replies overtake each other all the time then, so this cannot wait for `check`.
+    if (this.#isForwarding) this.#resumeIfAllSent();
+    this.session.resumeIfWritable();
+    this.#process();
   }
 
   /** The reply that the early ones wait for may belong to a request that the pause holds back. */

@@ -4,6 +4,7 @@
  * does not read reaches the limit of calls in flight, and then its socket is no longer read.
  */
 import type { Socket } from 'node:net';
+import { coalesce, microtasks } from '../../base/coalesce.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import { CallHandler, MAX_UNAUTHENTICATED_FRAME_BYTES } from './callHandler.js';
@@ -39,7 +40,8 @@ export class ThriftConnection implements ProtocolConnection {
   #waitingLogin: Message | undefined;
   #isVerifying = false;
   #isClosing = false;
-  #isFlushScheduled = false;
+  /** The replies of one tick share one write. */
+  readonly #scheduleFlush = coalesce(microtasks, () => this.#flush());
   #requestBytes = 0;
   #replyBytes = 0;
   /** The checks since the last whole frame, and since the socket last took all of its output. */
@@ -162,16 +164,6 @@ export class ThriftConnection implements ProtocolConnection {
   #startCallsSoon(): void {
     if (this.#splitter.hasInput || this.#waitingLogin !== undefined)
       this.#host.timers.soon(() => this.#startCalls());
-  }
-
-  /** The replies of one tick share one write. */
-  #scheduleFlush(): void {
-    if (this.#isFlushScheduled) return;
-    this.#isFlushScheduled = true;
-    queueMicrotask(() => {
-      this.#isFlushScheduled = false;
-      this.#flush();
-    });
   }
 
   #flush(): void {
