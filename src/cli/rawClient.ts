@@ -6,7 +6,7 @@ import { parseAddress } from '../client/address.js';
 import { nodeSockets } from '../client/nodeSocket.js';
 import { levelNumber, resolveOptions } from '../client/options.js';
 import { Router } from '../client/routing/router.js';
-import { type ReadResult, SingleCall } from '../client/singleCall.js';
+import { type ReadResult, submitRequest } from '../client/singleCall.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import type { Request } from '../protocol/request.js';
 import { pingRequest } from '../protocol/requestBuilders.js';
@@ -40,14 +40,9 @@ export class RawClient {
 
   /** The request must be idempotent, because it is sent again after a lost connection. */
   send<T>(request: Request, read: ReadResult<T>, level: ConsistencyLevel = 'one'): Promise<T> {
-    const timeoutMs = this.#timeoutMs;
     const policy = { level: levelNumber(level), idempotent: true };
     const nowMs = systemClock.monotonicMs();
-    const deadlineMs = nowMs + timeoutMs;
-    return new Promise((resolve, reject) => {
-      const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
-      this.#router.submit(call, nowMs);
-    });
+    return submitRequest(this.#router, request, read, policy, nowMs, this.#timeoutMs);
   }
 
   close(): Promise<void> {

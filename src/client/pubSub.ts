@@ -29,7 +29,7 @@ import type { ExpectedIdentity } from './nodeIdentity.js';
 import { type CallOptions, MAX_TIMER_MS, type Settings } from './options.js';
 import type { Router } from './routing/router.js';
 import type { Runtime } from './runtime.js';
-import { type ReadResult, SingleCall } from './singleCall.js';
+import { type ReadResult, submitRequest } from './singleCall.js';
 
 /** Receives a message and the name of its channel. A returned promise is not awaited. */
 export type MessageListener<T> = (message: T, channel: string) => unknown;
@@ -132,11 +132,7 @@ export class PubSubConnection implements ConnectionObserver {
   submit<T>(request: Request, read: ReadResult<T>, timeoutMs: number): Promise<T> {
     const policy = { level: LEVEL_ONE, idempotent: request.opcode !== OP_PUBLISH };
     const nowMs = this.#runtime.clock.monotonicMs();
-    return new Promise((resolve, reject) => {
-      const deadlineMs = nowMs + timeoutMs;
-      const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
-      this.#dispatcher.submit(call, nowMs);
-    });
+    return submitRequest(this.#dispatcher, request, read, policy, nowMs, timeoutMs);
   }
 
   async subscribe(

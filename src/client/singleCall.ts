@@ -100,3 +100,19 @@ export class SingleCall<T> implements Call {
     return true;
   }
 }
+
+/** Submits one request, which fails unless it has a response `timeoutMs` after `nowMs`. */
+export function submitRequest<T>(
+  target: { submit(call: Call, nowMs: number): void },
+  request: Request,
+  read: ReadResult<T>,
+  policy: CallPolicy,
+  nowMs: number,
+  timeoutMs: number,
+): Promise<T> {
+  const deadlineMs = nowMs + timeoutMs;
+  return new Promise((resolve, reject) => {
+    const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
+    target.submit(call, nowMs);
+  });
+}

@@ -33,7 +33,7 @@ import type { ClientEvent } from '../events.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
 import type { Runtime } from '../runtime.js';
-import { SingleCall } from '../singleCall.js';
+import { submitRequest } from '../singleCall.js';
 
 /** The methods must not throw. They are never called during `watch`, nor after its end. */
 export interface ChangeListener {
@@ -201,14 +201,11 @@ export class NodeChangeStream {
   }
 
   #submit(opcode: number, { flags, key }: Filter): Promise<void> {
-    const { timeoutMs } = this.#settings;
+    const dispatcher = this.#dispatcher;
+    if (dispatcher === undefined) return Promise.reject(new DisconnectedError('not connected'));
     const nowMs = this.#runtime.clock.monotonicMs();
     const request = { id: 0, opcode, flags, key };
-    return new Promise((resolve, reject) => {
-      const endMs = nowMs + timeoutMs;
-      const call = new SingleCall(request, readOk, endMs, timeoutMs, POLICY, resolve, reject);
-      this.#dispatcher?.submit(call, nowMs);
-    });
+    return submitRequest(dispatcher, request, readOk, POLICY, nowMs, this.#settings.timeoutMs);
   }
 
   async #register(filter: Filter): Promise<void> {
