@@ -1,7 +1,6 @@
 /** The body of a SCAN response: a sequence of (u16 length, key bytes). */
 import { copyBytes } from './bytes.js';
 import { ProtocolError } from './errors.js';
-import type { FrameWriter } from './frameWriter.js';
 import { readText } from './text.js';
 
 /** Calls `visit` with the start and end offset of each key in a page. */
@@ -33,14 +32,4 @@ export function decodeRawScanPage(bytes: Uint8Array, at = 0, end = bytes.length)
   const keys: Uint8Array[] = [];
   forEachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(copyBytes(bytes, keyAt, keyEnd)));
   return keys;
-}
-
-/** Appends a page of keys. */
-export function encodeScanPage(writer: FrameWriter, keys: readonly (string | Uint8Array)[]): void {
-  for (const key of keys) {
-    const lengthAt = writer.at;
-    writer.u16(0);
-    writer.data(key);
-    writer.view.setUint16(lengthAt, writer.at - lengthAt - 2, true);
-  }
 }

@@ -100,6 +100,7 @@ export interface Request {
   cursor?: bigint;
   limit?: number | bigint;
   expiryMs?: number | bigint;
+  location?: bigint;
   /** Modifier flags. Setting a field's flag here announces the field without encoding it. */
   flags?: number;
   size?: number;
@@ -142,6 +143,7 @@ function fieldsOf(request: Request): [number, bigint][] {
     [FLAG.CURSOR, request.cursor],
     [FLAG.LIMIT, request.limit],
     [FLAG.EXPIRY, request.expiryMs],
+    [FLAG.LOCATION, request.location],
   ];
   return fields.flatMap(([flag, value]) =>
     value === undefined ? [] : [[flag, BigInt.asUintN(64, BigInt(value))] as [number, bigint]],
@@ -175,6 +177,27 @@ export function encodeRequest(request: Request): Uint8Array {
   bytes.set(key, REQUEST_HEADER_BYTES + fields.length * 8);
   bytes.set(value, REQUEST_HEADER_BYTES + fields.length * 8 + key.length);
   return bytes;
+}
+
+/** The internal MERGE that inserts a stub for a value of `length` bytes that stays on disk. */
+export function encodeStub(
+  item: { key: Uint8Array; version: bigint; expiryMs: number; kind: number },
+  { file, offset }: { file: number; offset: number },
+  length: number,
+): Uint8Array {
+  const { key, version, expiryMs, kind } = item;
+  const value = new Uint8Array(4);
+  new DataView(value.buffer).setUint32(0, length, true);
+  return encodeRequest({
+    op: OP.MERGE,
+    flags: FLAG.NO_VALUE,
+    encoding: kind,
+    version,
+    ...(expiryMs !== 0 && { expiryMs }),
+    location: (BigInt(file) << 32n) | BigInt(offset / 8),
+    key,
+    value,
+  });
 }
 
 export function concat(parts: readonly Uint8Array[]): Uint8Array {

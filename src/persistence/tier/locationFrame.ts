@@ -5,7 +5,6 @@
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   FIELD_BYTES,
-  FLAG_EXPIRY,
   FLAG_IF_PRESENT,
   FLAG_LOCATION,
   FLAG_NO_VALUE,
@@ -55,29 +54,14 @@ export class LocationFrame {
     this.#add(FLAG_IF_PRESENT | FLAG_TOMBSTONE, item, location, EMPTY);
   }
 
-  /** Inserts a stub for a value of `length` bytes that stays on disk. */
-  addStub(
-    item: ItemVersion & { expiryMs: number; kind: number },
-    location: BlockLocation,
-    length: number,
-  ): void {
-    const value = new Uint8Array(4);
-    new DataView(value.buffer).setUint32(0, length, true);
-    this.#add(FLAG_NO_VALUE, item, location, value, item.expiryMs, item.kind);
-  }
-
   #add(
     modifiers: number,
     { key, version }: ItemVersion,
     { file, offset }: BlockLocation,
     value: Uint8Array,
-    expiryMs = 0,
-    kind = 0,
   ): void {
-    const expires = expiryMs !== 0;
-    const fieldBytes = (expires ? 3 : 2) * FIELD_BYTES;
-    const size = REQUEST_HEADER_BYTES + fieldBytes + key.length + value.length;
-    const flags = modifiers | FLAG_VERSION | FLAG_LOCATION | (expires ? FLAG_EXPIRY : 0);
+    const size = REQUEST_HEADER_BYTES + 2 * FIELD_BYTES + key.length + value.length;
+    const flags = modifiers | FLAG_VERSION | FLAG_LOCATION;
     const writer = this.#writer;
     writer.reserve(size);
     const { at, view } = writer;
@@ -85,10 +69,9 @@ export class LocationFrame {
     view.setUint32(at + 4, 0, true);
     view.setUint32(at + 8, OP_MERGE, true);
     view.setUint32(at + 12, flags | (key.length << 16), true);
-    view.setUint32(at + 16, kind << 16, true);
+    view.setUint32(at + 16, 0, true);
     writer.at += REQUEST_HEADER_BYTES;
     writer.bigU64(version);
-    if (expires) writer.u64(expiryMs);
     view.setUint32(writer.at, offset / 8, true);
     view.setUint32(writer.at + 4, file, true);
     writer.at += FIELD_BYTES;

@@ -6,7 +6,7 @@ import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
 import { byTier } from '../../support/tier.js';
-import { FLAG, OP, STATUS, textOf } from '../../support/wire.js';
+import { concat, encodeStub, FLAG, OP, STATUS, textOf } from '../../support/wire.js';
 
 const VERSION = 1_700_000_000_000n << 22n;
 const LENGTH = 1000;
@@ -32,13 +32,13 @@ function openTiered(open: Open, memoryBytes = 6 * MIB, policy: Policy = 's3fifo'
 /** Inserts `count` stubs whose values are on disk. */
 function addStubs(rig: Rig, count: number): void {
   for (let from = 0; from < count; from += 500) {
-    const frame = new LocationFrame();
+    const stubs: Uint8Array[] = [];
     for (let n = from; n < Math.min(count, from + 500); n++) {
       const key = Buffer.from(`key:${String(n).padStart(12, '0')}`);
       const item = { key, version: VERSION, expiryMs: 0, kind: 0 };
-      frame.addStub(item, { file: 1, offset: 128 + 8 * n }, LENGTH);
+      stubs.push(encodeStub(item, { file: 1, offset: 128 + 8 * n }, LENGTH));
     }
-    rig.send(frame.bytes());
+    rig.send(concat(stubs));
   }
 }
 

@@ -8,7 +8,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { BACKUP } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness, type RecordingSession } from '../../support/pipelineHarness.js';
-import { FLAG, OP } from '../../support/wire.js';
+import { concat, encodeStub, FLAG, OP } from '../../support/wire.js';
 import { errorOf } from '../persistence/support/faultyDevice.js';
 
 const MIB = 1024 * 1024;
@@ -51,12 +51,11 @@ class TierHarness {
   }
 
   addStubsOfLength(length: number, ...keys: string[]): void {
-    const frame = new LocationFrame();
-    keys.forEach((key, n) => {
+    const stubs = keys.map((key, n) => {
       const item = { key: Buffer.from(key), version: VERSION, expiryMs: this.expiryMs, kind: 1 };
-      frame.addStub(item, { file: 4, offset: 128 + 8 * n }, length);
+      return encodeStub(item, { file: 4, offset: 128 + 8 * n }, length);
     });
-    this.harness.pipeline.submit(this.#node, frame.bytes());
+    this.harness.pipeline.submit(this.#node, concat(stubs));
     this.harness.timers.runUntilIdle();
     expect(this.#node.responses.map(({ status }) => status)).toEqual(keys.map(() => 0));
   }

@@ -6,12 +6,9 @@ import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { encodeResponse } from '../../../src/protocol/response.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
-import {
-  decodeRawScanPage,
-  decodeScanPage,
-  encodeScanPage,
-} from '../../../src/protocol/scanPage.js';
+import { decodeRawScanPage, decodeScanPage } from '../../../src/protocol/scanPage.js';
 import { FIELD_FLAGS } from '../../../src/protocol/wire.js';
+import { encodeScanPage } from '../../support/scanPage.js';
 
 const u64 = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const i64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });

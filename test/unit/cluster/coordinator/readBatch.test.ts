@@ -1,13 +1,20 @@
 /** Batched reads at `quorum` and `all`, and every way in which they fall back to reads per key. */
 import { describe, expect, test } from 'vitest';
-import { LocationFrame } from '../../../../src/persistence/tier/locationFrame.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
 import { TIER } from '../../../../src/security/principal.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
-import { concat, encodeRequest, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
+import {
+  concat,
+  encodeRequest,
+  encodeStub,
+  FLAG,
+  OP,
+  type Request,
+  STATUS,
+} from '../../../support/wire.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
 import { LinkedPipelines, type NodeOptions } from '../support/linkedPipelines.js';
 
@@ -142,13 +149,12 @@ describe('owners that agree', () => {
       return use(Buffer.from(value));
     };
     const rig = new Rig(undefined, { reader: { read } });
-    const stub = new LocationFrame();
     const item = { key: Buffer.from('cold'), version: OLD, expiryMs: 0, kind: 1 };
-    stub.addStub(item, { file: 4, offset: 128 }, value.length);
+    const stub = encodeStub(item, { file: 4, offset: 128 }, value.length);
     for (const { pipeline } of rig.nodes.values()) {
       const session = new RecordingSession(TIER);
       pipeline.open(session);
-      pipeline.submitLocal(session, stub.bytes());
+      pipeline.submitLocal(session, stub);
     }
     rig.put('abc', 'hot', OLD, 'v');
     expect(rig.read(['cold', 'hot'])).toEqual(['v']);
