@@ -1,7 +1,9 @@
 /** Parses and formats byte sizes such as `64kb` and `1.5gb`. */
 import { InputError } from './errors.js';
 
-const KIB = 1024;
+export const KIB = 1024;
+export const MIB = 1024 * KIB;
+export const GIB = 1024 * MIB;
 
 /** Bytes per unit. `kb`, `mb` and `gb` are powers of 1024 as in Redis; so are `k`, `m` and `g`. */
 const UNITS: Readonly<Record<string, number>> = {
@@ -10,12 +12,12 @@ const UNITS: Readonly<Record<string, number>> = {
   k: KIB,
   kb: KIB,
   kib: KIB,
-  m: KIB ** 2,
-  mb: KIB ** 2,
-  mib: KIB ** 2,
-  g: KIB ** 3,
-  gb: KIB ** 3,
-  gib: KIB ** 3,
+  m: MIB,
+  mb: MIB,
+  mib: MIB,
+  g: GIB,
+  gb: GIB,
+  gib: GIB,
   t: KIB ** 4,
   tb: KIB ** 4,
   tib: KIB ** 4,
@@ -41,8 +43,8 @@ export function parseSize(text: string | number): number {
 
 const STEPS: readonly (readonly [number, string])[] = [
   [KIB ** 4, 'tb'],
-  [KIB ** 3, 'gb'],
-  [KIB ** 2, 'mb'],
+  [GIB, 'gb'],
+  [MIB, 'mb'],
   [KIB, 'kb'],
 ];
 

@@ -5,6 +5,8 @@
  * A missing key is loaded under its lease. A stale value must stay readable while it is refreshed,
  * so that lease is on a companion key, and the new value is written if the version is unchanged.
  */
+
+import { ignore } from '../base/ignore.js';
 import type { Random } from '../base/random.js';
 import type { Key, Meta } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
@@ -48,7 +50,6 @@ const REFRESH_SUFFIX = ':orlop-refresh';
 const MAX_REPLACED = 4;
 /** How long a caller waits for the write of its value, which then continues in the background. */
 const STORE_WAIT_MS = 250;
-const ignore = (): undefined => undefined;
 
 export class CacheAside {
   readonly #deps: CacheAsideDeps;

@@ -5,6 +5,7 @@
  * are no events that must be handled, and none can crash the process.
  */
 import type { Clock } from '../base/clock.js';
+import { ignore } from '../base/ignore.js';
 import type {
   Absent,
   Counter,
@@ -108,7 +109,6 @@ export interface CloseOptions {
 
 const DEFAULT_DRAIN_MS = 5000;
 
-const ignore = (): void => undefined;
 const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
 const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 

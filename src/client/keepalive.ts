@@ -1,5 +1,6 @@
 /** Keepalive pings and stall detection for one connection. */
 import type { Clock } from '../base/clock.js';
+import { ignore } from '../base/ignore.js';
 import type { Timer, Timers } from '../base/timers.js';
 import { DisconnectedError } from '../protocol/errors.js';
 import { pingRequest } from '../protocol/requestBuilders.js';
@@ -11,7 +12,6 @@ import type { Runtime } from './runtime.js';
 import { SingleCall } from './singleCall.js';
 
 const PING_POLICY = { level: 0, idempotent: false };
-const ignore = (): void => undefined;
 
 /** A ping whose result is ignored: any response shows that the connection is alive. */
 export function keepalivePing(nowMs: number, timeoutMs: number): SingleCall<void> {

@@ -7,6 +7,7 @@
  * `node:timers/promises`. None of them replaces the methods on the prototype of `scheduler`.
  */
 import { scheduler } from 'node:timers/promises';
+import { ignore } from '../base/ignore.js';
 import type { Timer, Timers } from '../base/timers.js';
 
 /** Node's typings omit the `ref` option, which `wait` shares with `setTimeout`. */
@@ -16,14 +17,13 @@ interface Scheduler {
 }
 
 const original: Scheduler = Object.getPrototypeOf(scheduler);
-const ignoreAbort = (): void => undefined;
 
 function startTimer(delayMs: number, task: () => void, repeats: boolean): Timer {
   const controller = new AbortController();
   const { signal } = controller;
   let ref = true;
   const arm = (): void => {
-    original.wait.call(scheduler, delayMs, { signal, ref }).then(fire, ignoreAbort);
+    original.wait.call(scheduler, delayMs, { signal, ref }).then(fire, ignore);
   };
   const fire = (): void => {
     if (signal.aborted) return;

@@ -1,4 +1,6 @@
 /** Client options, with their defaults and validation. */
+
+import { KIB, MIB } from '../base/sizes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
@@ -13,8 +15,6 @@ import {
   resolveNearCacheOptions,
 } from './nearCache/options.js';
 
-const KIB = 1024;
-const MIB = 1024 * KIB;
 /** The maximum delay that `setTimeout` supports. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 

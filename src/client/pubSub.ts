@@ -4,6 +4,8 @@
  * the client's messages in order, and a backlog of messages does not delay other calls. When the
  * node fails, the connection moves on to the next URL or member, and subscribes again.
  */
+
+import { ignore } from '../base/ignore.js';
 import type { Timer } from '../base/timers.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { errorOfStatus, InvalidArgumentError } from '../protocol/errors.js';
@@ -77,7 +79,6 @@ const SUBSCRIBE_OPTIONS = optionNames<SubscribeOptions>({
 });
 
 const topicId = (flags: number, name: string): string => `${flags} ${name}`;
-const ignore = (): void => undefined;
 
 function checkName(name: string): string {
   if (typeof name !== 'string' || name === '')

@@ -1,12 +1,11 @@
 /** The settings of the log outputs, and the rules between them. */
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
-import { formatSizeExactly } from '../base/sizes.js';
+import { formatSizeExactly, MIB } from '../base/sizes.js';
 import { isLoopback } from './bindAddress.js';
 import type { LogOutputsConfig, LokiConfig, SyslogConfig } from './config.js';
 import { booleanField, integerField, type Setting, sizeField, textField } from './fields.js';
 
-const MIB = 1024 * 1024;
 const SYSLOG_PORT = 514;
 const LOKI_PUSH_PATH = '/loki/api/v1/push';
 

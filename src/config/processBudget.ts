@@ -8,12 +8,9 @@
  * response to being full. docs/guides/scaling.md lists them.
  */
 import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes } from '../base/frameLimit.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, GIB, MIB } from '../base/sizes.js';
 import { feedBytes, laneBytes, type ProcessBudget } from './config.js';
 import type { Machine } from './machine.js';
-
-const MIB = 1024 * 1024;
-const GIB = 1024 * MIB;
 
 /** Node itself and the main thread's heap, with the buffers of gossip, repair and migration. */
 const MAIN_THREAD_BYTES = 64 * MIB;

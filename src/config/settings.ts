@@ -4,7 +4,7 @@
  * key `max-value`.
  */
 import { formatDurationExactly } from '../base/durations.js';
-import { formatSizeExactly } from '../base/sizes.js';
+import { formatSizeExactly, GIB, MIB } from '../base/sizes.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
@@ -30,8 +30,6 @@ import { remoteSettings } from './remoteSettings.js';
 import { securitySettings } from './securitySettings.js';
 import { tlsSettings } from './tlsSettings.js';
 
-const MIB = 1024 * 1024;
-const GIB = 1024 * MIB;
 const HOUR_MS = 3_600_000;
 
 type Optional = string | undefined;

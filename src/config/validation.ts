@@ -2,13 +2,12 @@
 import { InputError } from '../base/errors.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import { parseHostPort } from '../base/hosts.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, MIB } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
 import { ARENAS_MAX, laneBytes, PORT_PROTOCOLS } from './config.js';
 import { toJwtConfig } from './securitySettings.js';
 import type { Values } from './settings.js';
 
-const MIB = 1024 * 1024;
 const PAGE_BYTES = 65_536;
 /**
  * The largest WebAssembly memory minus its last page, which stays unused so pointers never wrap.

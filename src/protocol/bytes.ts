@@ -42,7 +42,7 @@ export function isBuffer(value: unknown): boolean {
 }
 
 /** A `Buffer` on the memory of `bytes`; in a browser, `bytes` itself. */
-export function asBuffer(bytes: Uint8Array): Uint8Array {
+export function asBufferInNode(bytes: Uint8Array): Uint8Array {
   if (NodeBuffer === undefined || NodeBuffer.isBuffer(bytes)) return bytes;
   return NodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

@@ -3,7 +3,7 @@
  * `docs/internals/protocol.md` specifies them. Values must pass `toPackable` before `pack`.
  */
 import { addExtension, Packr } from 'msgpackr';
-import { asBuffer, copyBytes, isShared } from './bytes.js';
+import { asBufferInNode, copyBytes, isShared } from './bytes.js';
 import { readText, textBytes } from './text.js';
 
 const EXTENSION_JSON = 0x4a;
@@ -88,7 +88,7 @@ export function pack(packable: unknown): Uint8Array {
 export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
   const source = isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end);
   // msgpackr gives nested bytes the class of its source.
-  return packr.unpack(asBuffer(source));
+  return packr.unpack(asBufferInNode(source));
 }
 
 /**

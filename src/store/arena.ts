@@ -4,7 +4,7 @@
  */
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, MIB } from '../base/sizes.js';
 import type { Policy } from '../config/config.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
@@ -31,7 +31,6 @@ const POLICY_CODES: Readonly<Record<Policy, number>> = {
 };
 
 const MAX_ITEMS_MAX = 2 ** 31 - 1;
-const MIB = 1024 * 1024;
 
 /** Length of the secret key of the hash function. */
 export const HASH_KEY_BYTES = 16;

@@ -4,12 +4,9 @@
  */
 import { InputError } from '../base/errors.js';
 import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes as maxFrameBytesFor } from '../base/frameLimit.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, KIB, MIB } from '../base/sizes.js';
 import { SLOTS } from '../base/slot.js';
 import { PAGE_BYTES, PAGES_MAX } from './wasm.js';
-
-const KIB = 1024;
-const MIB = KIB * KIB;
 
 /** Larger values would leave no space for anything else in the largest arena. */
 export const MAX_VALUE_BYTES_MAX = 1024 * MIB;

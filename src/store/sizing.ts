@@ -4,11 +4,9 @@
  * spread evenly over them, and as few as possible because each costs one core call per tick.
  */
 import { InputError } from '../base/errors.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, MIB } from '../base/sizes.js';
 import { ARENAS_MAX } from '../config/config.js';
 import { type GeometryOptions, maxStoreBytes } from './geometry.js';
-
-const MIB = 1024 * 1024;
 
 /** Sizes for the whole store. `arenas` of 0 or undefined selects the minimum. */
 export interface SizingOptions extends GeometryOptions {

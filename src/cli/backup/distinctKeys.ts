@@ -6,6 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import { tmpdir } from 'node:os';
+import { asBuffer } from '../../base/asBuffer.js';
 import { InputError, messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { KEY_BYTES } from '../../config/keys.js';
@@ -78,7 +79,7 @@ export class DistinctKeys {
 
   /** Copies the key. Throws `InputError` if a temporary file cannot be written. */
   add(key: Uint8Array): void {
-    const text = Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
+    const text = asBuffer(key).toString('latin1');
     if (this.#inMemory.has(text)) return;
     if (this.#bytes < this.#maxBytes) {
       this.#inMemory.add(text);

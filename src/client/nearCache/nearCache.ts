@@ -7,6 +7,7 @@
  * is put in before the read. An invalidation removes it, and the response is then not stored.
  */
 import type { Clock } from '../../base/clock.js';
+import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { CHANGE_CLEAR } from '../../protocol/changes.js';
 import type { Codec } from '../../protocol/codec.js';
@@ -72,7 +73,6 @@ const MAX_LAG_MS = 2000;
 const WATCH_RETRY_MS = 10_000;
 /** A larger `getMany` bypasses the near cache: a call per key could fill the call queue. */
 const MAX_BATCH_KEYS = 1000;
-const ignore = (): void => undefined;
 
 const isLive = (stream: Entry['stream'], nowMs: number): boolean =>
   nowMs < stream.syncedAtMs + MAX_LAG_MS;

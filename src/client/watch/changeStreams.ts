@@ -1,4 +1,6 @@
 /** A client's change streams, one for each node that the router knows. None connects until used. */
+
+import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
@@ -56,7 +58,6 @@ export class ChangeStreams {
   watchKey(key: Key, wake: () => void): () => void {
     const router = this.#router;
     const stream = this.streamOf(router.single ?? router.pick(key, 'write', []));
-    const ignore = (): void => undefined;
     const notify = (): void => wake();
     const listener = { onReady: notify, onChange: notify, onReset: notify, onError: ignore };
     return stream?.watch({ key }, listener) ?? ignore;

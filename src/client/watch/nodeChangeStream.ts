@@ -4,6 +4,8 @@
  *
  *   connected ─▶ WATCH for each filter ─▶ CHANGES from the last position ─▶ SYNC_CHANGES, repeated
  */
+
+import { ignore } from '../../base/ignore.js';
 import type { Timer } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { binaryName, CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../protocol/changes.js';
@@ -70,7 +72,6 @@ const IDLE_MS = 30_000;
 const NEVER = Number.NEGATIVE_INFINITY;
 /** A reconnect sends every filter again, so a failed request is not queued for it. */
 const POLICY = { level: LEVEL_ONE, idempotent: false };
-const ignore = (): void => undefined;
 
 export class NodeChangeStream {
   /**

@@ -3,6 +3,8 @@
  * `client.watch`: merges the change streams of all nodes. Every owner of a key reports its changes,
  * so none is lost with one node, and the copies are recognized by key and version.
  */
+
+import { ignore } from '../../base/ignore.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
@@ -65,7 +67,6 @@ const RECENT_BYTES = 8 * 1024 * 1024;
 /** The router finds new nodes only while it is used. The timer also keeps the process alive. */
 const PING_MS = 1000;
 const DONE: Result = { done: true, value: undefined };
-const ignore = (): void => undefined;
 
 const sizeOf = (event: WatchEvent): number =>
   OVERHEAD_BYTES + ('key' in event ? event.key.length : 0);

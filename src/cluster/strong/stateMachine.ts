@@ -6,6 +6,9 @@
  * request in the wire format, or by nothing if it only advances the time. Keys expire only while a
  * command is applied.
  */
+
+import { asBuffer } from '../../base/asBuffer.js';
+import { firstVersionAt } from '../../base/versionTime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -73,15 +76,11 @@ const ITEM_HEADER_BYTES = 23;
 const MAX_RETURNED_BYTES = 4 * 1024 * 1024;
 const MAX_COUNTER_BYTES = 20;
 const COUNTER = /^(0|-?[1-9]\d{0,18})$/;
-/** A version is a Unix millisecond and this many bits, as in the cache. */
-const VERSION_COUNTER_BITS = 22n;
 const NEVER = Number.POSITIVE_INFINITY;
 const NO_BODY: Uint8Array = new Uint8Array(0);
 const NOT_FOUND: Outcome = { status: STATUS.NOT_FOUND };
 const TOO_LARGE: Outcome = { status: STATUS.TOO_LARGE };
 
-const asBuffer = (bytes: Uint8Array): Buffer =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 const bytesOf = (item: Item | undefined): number =>
   item === undefined ? 0 : ITEM_OVERHEAD_BYTES + item.key.length + item.value.length;
 const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
@@ -151,7 +150,7 @@ export class StateMachine {
 
   /** Starts from a snapshot made by `serialize`, or from an empty one. */
   constructor(generation: number, snapshot: Uint8Array) {
-    this.#versionBase = BigInt(generation) << VERSION_COUNTER_BITS;
+    this.#versionBase = firstVersionAt(generation);
     if (snapshot.length === 0) return;
     const bytes = asBuffer(snapshot);
     this.#timeMs = bytes.readDoubleLE(0);

@@ -28,6 +28,7 @@
  * each boot (`GossipKeyring`).
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
+import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import {
@@ -180,7 +181,7 @@ export class EncryptedChannel implements Channel {
   }
 
   #receive(endpoint: string, bytes: Uint8Array): void {
-    const datagram = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    const datagram = asBuffer(bytes);
     this.stats.received++;
     this.stats.receivedBytes += datagram.length;
     const type = packetTypeOf(datagram, this.#cluster);

@@ -1,4 +1,6 @@
 /** The gossip channel used when the cluster has no keys. */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import {
   type BodyHandler,
   type Channel,
@@ -48,7 +50,7 @@ export class PlainChannel implements Channel {
   }
 
   #receive(endpoint: string, bytes: Uint8Array): void {
-    const datagram = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    const datagram = asBuffer(bytes);
     this.stats.received++;
     this.stats.receivedBytes += datagram.length;
     if (packetTypeOf(datagram, this.#cluster) !== PACKET_TYPES.plain) {

@@ -5,13 +5,13 @@
 import { write } from 'node:fs';
 import { Socket } from 'node:net';
 import { promisify } from 'node:util';
+import { ignore } from '../../base/ignore.js';
 import type { Sink } from './logOutput.js';
 
 type Format = (line: string) => string;
 
 const STDOUT = 1;
 const writeAsync = promisify(write);
-const ignore = (): void => {};
 
 /** Writes text if `asText` is set, and otherwise JSON. */
 export async function openStdoutSink(asText: boolean, isTerminal: boolean): Promise<Sink> {

@@ -10,6 +10,8 @@
  *       1       2        3         4
  *     valid │ valid │ invalid │ valid, synced through 3 │        damaged
  */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import { ALIGN_BYTES, BLOCK_HEADER_BYTES, BLOCK_MAGIC, type BlockHeader } from './block.js';
 import type { FileScan } from './fileScan.js';
 
@@ -80,7 +82,7 @@ function nextCandidate(scan: FileScan, offset: number): number {
   while (from + BLOCK_HEADER_BYTES <= scan.fileBytes) {
     const window = scan.window(from);
     if (window.length < BLOCK_HEADER_BYTES) break;
-    const chunk = Buffer.from(window.buffer, window.byteOffset, window.length);
+    const chunk = asBuffer(window);
     for (let hit = chunk.indexOf(MAGIC); hit >= 0; hit = chunk.indexOf(MAGIC, hit + 1)) {
       if ((hit - MAGIC_AT) % ALIGN_BYTES === 0 && hit >= MAGIC_AT) return from + hit - MAGIC_AT;
     }

@@ -10,6 +10,7 @@
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import { seededRandom, systemRandom } from '../../base/random.js';
+import { MIB } from '../../base/sizes.js';
 import type { Timers } from '../../base/timers.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -58,7 +59,6 @@ export interface CallQueue {
 /** `again`: repeat at once. `stalled`: repeat later. `disk`: fetch values first. */
 type Outcome = number | 'again' | 'stalled' | 'disk';
 
-const MIB = 1024 * 1024;
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
 const SLICE_MS = 1;
 const SLICE_BYTES = MIB;

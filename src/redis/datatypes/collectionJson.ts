@@ -1,5 +1,6 @@
 /** Collections as JSON, for the HTTP API and the command line. */
 import { isUtf8 } from 'node:buffer';
+import { asBuffer } from '../../base/asBuffer.js';
 import type {
   CollectionPage,
   CollectionType,
@@ -7,7 +8,7 @@ import type {
   JsonElement,
 } from '../../protocol/collections.js';
 import { formatDouble } from '../../protocol/resp/replyWriter.js';
-import { asBuffer, Cursor } from './packed.js';
+import { Cursor } from './packed.js';
 import { EntryCursor } from './sortedSetEntries.js';
 
 function jsonBytes(cursor: Cursor): JsonBytes {

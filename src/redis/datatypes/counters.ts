@@ -1,4 +1,6 @@
 /** The commands on strings that hold a number. */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { ENCODING_UTF8 } from '../../protocol/wire.js';
 import {
@@ -22,7 +24,6 @@ import {
   negate,
   parseLongDouble,
 } from './longDouble.js';
-import { asBuffer } from './packed.js';
 import { type Arguments, commandsOfGroup } from './redisCommand.js';
 import { readString } from './strings.js';
 

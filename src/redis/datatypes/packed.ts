@@ -5,6 +5,8 @@
  *
  * A merged backup can store any bytes under a collection's type, so every read checks its bounds.
  */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import type { Item, Keyspace } from './keyspace.js';
 
@@ -19,11 +21,6 @@ const SHORT_BYTES = 48;
 
 /** A collection without elements. It is never stored. */
 export const EMPTY_PACKED: Buffer = Buffer.alloc(HEADER_BYTES);
-
-/** A view of the same memory. */
-export function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-}
 
 /** The number of elements, in constant time. */
 export function countOf(packed: Buffer): number {

@@ -1,11 +1,11 @@
 /** The commands on strings, except counters. A plain item of any encoding reads as its bytes. */
 import { createRequire } from 'node:module';
+import { asBuffer } from '../../base/asBuffer.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { ENCODING_RAW, TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseInt64, parseInteger } from './arguments.js';
 import { isTimeOption, parseExpiry, type TimeArgument, type TimeOption } from './expiry.js';
 import type { Item, Keyspace } from './keyspace.js';
-import { asBuffer } from './packed.js';
 import {
   ALL_KEYS,
   type Arguments,

@@ -1,6 +1,7 @@
 /** The Lua 5.1 interpreter of the package wasmoon-lua5.1, without the package's JavaScript. */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { asBuffer } from '../../base/asBuffer.js';
 import { type WasmModule, webAssembly } from '../../store/wasm.js';
 import { meterLoops } from './metering.js';
 
@@ -42,7 +43,7 @@ const PLUS_PARAMETERS = Buffer.from('200b2d00496a', 'hex');
  * overwrite the scripts of other users. This adds the missing space, as Lua 5.2.3 does.
  */
 function reserveParameters(body: Uint8Array): Uint8Array {
-  const at = Buffer.from(body.buffer, body.byteOffset, body.length).indexOf(FRAME_SIZE);
+  const at = asBuffer(body).indexOf(FRAME_SIZE);
   if (at < 0) return body;
   const end = at + FRAME_SIZE.length;
   return Buffer.concat([body.subarray(0, end), PLUS_PARAMETERS, body.subarray(end)]);

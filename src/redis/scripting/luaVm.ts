@@ -3,6 +3,8 @@
  * socket or environment. A JavaScript exception passes through every `pcall` and leaves the
  * instance in an undefined state, so its owner must then discard it.
  */
+
+import { MIB } from '../../base/sizes.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { CallAborted } from '../datatypes/keyspace.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
@@ -20,7 +22,6 @@ export const TYPE_NAMES = 'nil boolean userdata number string table function use
 export const REGISTRY = -10_000;
 export const GLOBALS = -10_002;
 
-const MIB = 1024 * 1024;
 export const MAX_MEMORY_BYTES = 64 * MIB;
 /**
  * Replaces the module's 64 KiB, which Lua's limit of 200 nested C calls would overflow unnoticed.

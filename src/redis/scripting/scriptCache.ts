@@ -2,8 +2,8 @@
  * The sources of scripts by their SHA-1, for EVALSHA. The main thread has the node's cache, and
  * every other thread keeps copies of the scripts that its clients use. Sources are Latin-1.
  */
+import { MIB } from '../../base/sizes.js';
 
-const MIB = 1024 * 1024;
 /** The memory of an entry besides its source. */
 const ENTRY_OVERHEAD_BYTES = 256;
 

@@ -4,6 +4,7 @@
  */
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import { status as Code, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
+import { ignore } from '../../base/ignore.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
@@ -42,10 +43,6 @@ const CALL_BYTES = 8 * 1024;
 const MAX_UNSENT_BYTES = 1024 * 1024;
 
 const OK = { code: Code.OK, details: '' };
-
-function ignore(): void {
-  // The memory of a unary response is released when its stream closes.
-}
 
 export const CONNECTION_FULL = new StatusError(
   STATUS.BUSY,
@@ -235,6 +232,7 @@ export class GrpcCall {
   /** Ends a unary call. The library would wait for the message to be written first. */
   sendResponse(message: Buffer): void {
     this.onSending(message.length);
+    // The memory of a unary response is released when its stream closes.
     this.libraryCall?.sendMessage(message, ignore);
     this.libraryCall?.sendStatus(OK);
   }

@@ -17,6 +17,7 @@ import {
   type ServerMethodDefinition,
 } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
+import { ignore } from '../../base/ignore.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
@@ -67,10 +68,6 @@ type Dispatch = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => voi
 function http2ServerOf(server: Server): Http2Server {
   const { http2Servers } = server as unknown as { http2Servers: Map<Http2Server, unknown> };
   return [...http2Servers.keys()][0] as Http2Server;
-}
-
-function ignore(): void {
-  // A stream that fails also closes.
 }
 
 class GrpcServer extends ConnectionSet implements RpcServer {
@@ -162,6 +159,7 @@ class GrpcServer extends ConnectionSet implements RpcServer {
     stream: ServerHttp2Stream,
     headers: IncomingHttpHeaders,
   ): void {
+    // A stream that fails also closes.
     stream.on('error', ignore);
     if (stream.destroyed) return;
     const { limits, clock } = this.#host;
