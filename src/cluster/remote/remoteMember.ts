@@ -5,32 +5,24 @@
  */
 import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
-import type { Runtime } from '../../base/runtime.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_RESYNC, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
-import type { ClockMonitor } from '../replication/clockMonitor.js';
-import { HintDispatcher } from '../replication/hints/hintDispatcher.js';
-import type { HintStore } from '../replication/hints/hintedHandoff.js';
+import { MemberStream, type MemberStreamDeps } from '../replication/memberStream.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
-import { Sender } from '../replication/sender.js';
-import type { PeerCredentials } from '../transport/peerCredentials.js';
-import type { Link, LinkFactory } from '../transport/peerLink.js';
+import type { LinkFactory } from '../transport/peerLink.js';
 import type { TopologyWatch } from './topologyWatch.js';
 
-export interface RemoteMemberDeps extends Runtime {
+export interface RemoteMemberDeps extends MemberStreamDeps {
   /** The name of the remote cluster. */
   readonly name: string;
   readonly log: Logger;
-  readonly credentials: PeerCredentials;
   readonly makeLink: LinkFactory;
   /** The client name of the link. */
   readonly linkName: string;
   readonly limits: OutboxLimits;
-  readonly hintStore: HintStore;
-  readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;
   readonly topologyWatch: Pick<TopologyWatch, 'onUp' | 'onDown' | 'onResponse' | 'onKeyRejected'>;
   readonly resyncRequest: () => Uint8Array;
   readonly onConnectionChange: (id: string, isUp: boolean) => void;
@@ -39,16 +31,10 @@ export interface RemoteMemberDeps extends Runtime {
 
 /** Queued writes become hints this often while the member is down, because only hints expire. */
 const HINT_INTERVAL_MS = 60_000;
-/** Reconnect if the member acknowledges nothing for this long, even if the link looks healthy. */
 const ACK_TIMEOUT_MS = 30_000;
 
-export class RemoteMember {
-  /** The entry in the latest remote topology, with the address that this node connects to. */
-  member: Member;
+export class RemoteMember extends MemberStream {
   readonly #deps: RemoteMemberDeps;
-  readonly #sender: Sender;
-  readonly #dispatcher: HintDispatcher;
-  readonly #link: Link;
   #send: ((frame: Uint8Array) => void) | undefined;
   /** Settles the RESYNC request in flight. */
   #onResyncResponse: ((isAcked: boolean) => void) | undefined;
@@ -56,77 +42,53 @@ export class RemoteMember {
   #hasDiscarded = false;
   /** The time of the oldest write that was discarded and not yet reported, monotonic. */
   #behindSinceMs: number | undefined;
-  #lastResponseMs: number;
   #lastHintedMs: number;
   #isOutageLogged = false;
-  #isStopped = false;
 
   /** `behindSinceMs` is the monotonic time of the oldest write that was queued for no member. */
   constructor(deps: RemoteMemberDeps, member: Member, behindSinceMs: number | undefined) {
-    const { clock, hintStore, limits } = deps;
-    this.#deps = deps;
-    this.member = member;
-    this.#behindSinceMs = behindSinceMs;
-    this.#lastResponseMs = clock.monotonicMs();
-    this.#lastHintedMs = this.#lastResponseMs;
-    this.#sender = new Sender({
-      limits,
-      onDropped: (frames) => this.#onDropped(frames),
-      onFutureTimestamp: (frame, minFutureVersion) => {
-        hintStore.addFrames(member.id, [frame], clock.monotonicMs(), minFutureVersion);
-        this.#dispatcher.defer(minFutureVersion, clock.monotonicMs());
+    const { makeLink, limits, onRejected } = deps;
+    super(deps, member, {
+      ackTimeoutMs: ACK_TIMEOUT_MS,
+      hintWindowBytes: limits.window,
+      makeLink,
+      link: {
+        name: deps.linkName,
+        expected: () => this.member,
+        onKeyRejected: () => deps.topologyWatch.onKeyRejected(this),
       },
-      onRejected: deps.onRejected,
+      sender: { limits, onRejected },
     });
-    this.#dispatcher = new HintDispatcher({
-      id: member.id,
-      hints: hintStore.hints,
-      sender: this.#sender,
-      windowBytes: limits.window,
-      clocks: deps.clocks,
-      requestRepair: (callback) => this.#requestResync(callback),
-    });
+    this.#deps = deps;
+    this.#behindSinceMs = behindSinceMs;
+    this.#lastHintedMs = deps.clock.monotonicMs();
     // The writes that this node made before it knew of the member were not queued for it.
-    hintStore.hints.markNeedsRepair(member.id);
-    this.#link = this.#makeLink();
-    this.#link.start();
+    deps.hintStore.hints.markNeedsRepair(member.id);
+    this.start();
   }
 
-  #makeLink(): Link {
-    const { name: remote, log, makeLink, topologyWatch, onConnectionChange } = this.#deps;
-    const { credentials, timers, random, linkName } = this.#deps;
-    const { id, host, port } = this.member;
-    return makeLink({
-      host,
-      port,
-      name: linkName,
-      credentials,
-      timers,
-      random,
-      expected: () => this.member,
-      onKeyRejected: () => topologyWatch.onKeyRejected(this),
-      onUp: (send, _run, maxFrameBytes) => {
-        log.info({ remote, peer: id }, 'connected to a node of a remote cluster');
-        this.#send = send;
-        this.#isOutageLogged = false;
-        topologyWatch.onUp(this, send);
-        // The member may have restarted, and lost the hints that it had applied.
-        this.#dispatcher.abandonBatch();
-        this.#sender.connect(send, maxFrameBytes);
-        onConnectionChange(id, true);
-      },
-      onDown: () => {
-        if (this.#isStopped) return;
-        this.#logOutage();
-        if (this.#send === undefined) return;
-        this.#send = undefined;
-        this.#sender.disconnect();
-        this.#settleResync(false);
-        onConnectionChange(id, false);
-        topologyWatch.onDown(this);
-      },
-      onResponses: (responses) => this.#onResponses(responses),
-    });
+  protected onUp(send: (frame: Uint8Array) => void, _run: unknown, maxFrameBytes?: number): void {
+    const { name: remote, log, topologyWatch, onConnectionChange } = this.#deps;
+    const { id } = this.member;
+    log.info({ remote, peer: id }, 'connected to a node of a remote cluster');
+    this.#send = send;
+    this.#isOutageLogged = false;
+    topologyWatch.onUp(this, send);
+    // The member may have restarted, and lost the hints that it had applied.
+    this.hintDispatcher.abandonBatch();
+    this.sender.connect(send, maxFrameBytes);
+    onConnectionChange(id, true);
+  }
+
+  protected onDown(): void {
+    if (this.isStopped) return;
+    this.#logOutage();
+    if (this.#send === undefined) return;
+    this.#send = undefined;
+    this.sender.disconnect();
+    this.#settleResync(false);
+    this.#deps.onConnectionChange(this.member.id, false);
+    this.#deps.topologyWatch.onDown(this);
   }
 
   #logOutage(): void {
@@ -139,14 +101,12 @@ export class RemoteMember {
     log.warn(fields, `${problem} to a node of a remote cluster; retrying`);
   }
 
-  #onResponses(responses: ResponseReader): void {
-    const nowMs = this.#deps.clock.monotonicMs();
-    this.#lastResponseMs = nowMs;
-    while (!this.#isStopped && responses.next()) {
+  protected onResponses(responses: ResponseReader, nowMs: number): void {
+    while (!this.isStopped && responses.next()) {
       const { id, opcode, status } = responses;
       if (opcode === OP_WATCH_TOPOLOGY) this.#deps.topologyWatch.onResponse(this, responses);
       else if (opcode === OP_RESYNC) this.#settleResync(status === STATUS.OK);
-      else this.#sender.onResponse(id, status, nowMs, responses.version());
+      else this.sender.onResponse(id, status, nowMs, responses.version());
     }
   }
 
@@ -165,25 +125,24 @@ export class RemoteMember {
 
   /** Unacknowledged writes, including hints, but not those that are left to a resync. */
   get lagRecords(): number {
-    return this.#sender.lag + this.#deps.hintStore.hints.countFor(this.member.id);
+    return this.sender.lag + this.#deps.hintStore.hints.countFor(this.member.id);
   }
 
   /** The age of the oldest write that the member has neither applied nor been asked to fetch. */
   lagMs(nowMs: number): number {
     const hintAgeMs = this.#deps.hintStore.hints.ageMs(this.member.id, nowMs);
     const behindMs = nowMs - (this.#behindSinceMs ?? nowMs);
-    return Math.max(this.#sender.lagMs(nowMs), hintAgeMs, behindMs);
+    return Math.max(this.sender.lagMs(nowMs), hintAgeMs, behindMs);
   }
 
   /** Queues a local write. `nowMs` is Unix time. */
   put(record: FeedRecord, nowMs: number): void {
-    if (this.isConnected || !this.#needsResync) this.#sender.put(record, nowMs);
+    if (this.isConnected || !this.#needsResync) this.sender.put(record, nowMs);
     else this.#onDiscarded();
   }
 
-  #onDropped(frames: readonly Uint8Array[]): void {
+  protected onDropped(frames: readonly Uint8Array[]): void {
     const { clock, hintStore } = this.#deps;
-    this.#dispatcher.abandonBatch();
     if (this.#needsResync) this.#onDiscarded();
     else hintStore.addFrames(this.member.id, frames, clock.monotonicMs());
   }
@@ -195,7 +154,7 @@ export class RemoteMember {
     this.#behindSinceMs = nowMs - this.lagMs(nowMs);
   }
 
-  #requestResync(callback: (isAcked: boolean) => void): void {
+  protected requestRepair(callback: (isAcked: boolean) => void): void {
     if (this.#onResyncResponse !== undefined) {
       callback(false);
       return;
@@ -216,23 +175,21 @@ export class RemoteMember {
 
   /** Sends the queued writes and hints. `nowMs` is monotonic. */
   tick(nowMs: number): void {
-    const sender = this.#sender;
+    const { sender } = this;
     sender.flush();
     sender.tick(nowMs);
-    this.#dispatcher.tick(nowMs);
+    this.hintDispatcher.tick(nowMs);
     if (this.isConnected) this.#lastHintedMs = nowMs;
     else if (nowMs - this.#lastHintedMs > HINT_INTERVAL_MS) {
       this.#lastHintedMs = nowMs;
       sender.dropAll();
     }
-    if (sender.idle || !this.isConnected) this.#lastResponseMs = nowMs;
-    else if (nowMs - this.#lastResponseMs > ACK_TIMEOUT_MS) this.#link.drop();
+    this.dropLinkIfUnresponsive(nowMs);
   }
 
   /** Closes the link, and discards what has not been delivered. */
-  stop(): void {
-    this.#isStopped = true;
-    this.#link.stop();
+  override stop(): void {
+    super.stop();
     this.#deps.hintStore.hints.discardFor(this.member.id);
   }
 }

@@ -1,23 +1,14 @@
-/**
- * Per-peer replication state: the link, the sender and the hint dispatcher, and the wiring between
- * them.
- */
-import type { Clock } from '../../base/clock.js';
+/** The replication stream to a member of this cluster, and its row in `ReplicationProgress`. */
 import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { PeerCredentials } from '../transport/peerCredentials.js';
-import { createWebSocketLink, type Link, type LinkFactory } from '../transport/peerLink.js';
+import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import type { ClockMonitor } from './clockMonitor.js';
-import { HintDispatcher } from './hints/hintDispatcher.js';
-import type { HintStore } from './hints/hintedHandoff.js';
+import { MemberStream, type MemberStreamDeps } from './memberStream.js';
 import type { OutboxLimits } from './outbox.js';
 import type { ReplicationFailover } from './replicationFailover.js';
 import type { ReplicationProgress } from './replicationProgress.js';
-import { Sender } from './sender.js';
 
 /** Starts anti-entropy repair in either direction. */
 export interface RepairTrigger {
@@ -27,21 +18,15 @@ export interface RepairTrigger {
   requestRepair(id: string, callback: (acked: boolean) => void): void;
 }
 
-export interface PeerStateDeps {
+export interface PeerStateDeps extends MemberStreamDeps {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
-  /** This node's credentials. */
-  readonly credentials: PeerCredentials;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly log: Logger;
   /** The lowest topology version in use by any thread of this node. */
   readonly topologyVersion: () => number;
   /** Defaults to WebSocket links. */
   readonly makeLink?: LinkFactory;
   readonly limits?: OutboxLimits;
-  readonly hintStore: HintStore;
   readonly clocks: ClockMonitor;
   readonly failover: ReplicationFailover;
   readonly repairs: RepairTrigger;
@@ -72,102 +57,62 @@ export function dividedOutboxLimits(totalBytes: number, countSenders: () => numb
 
 /** With a data directory, writes queued for a peer that is down this long become hints. */
 const HINT_AFTER_MS = 1_000;
-/** Reconnect if a peer acknowledges nothing for this long, even if the link looks healthy. */
 const ACK_TIMEOUT_MS = 10_000;
 
-/** The replication stream to one other member. */
-export class PeerState {
-  /** The peer's entry in the latest topology. */
-  member: Member;
+export class PeerState extends MemberStream {
   /** The peer's row in `ReplicationProgress`. */
   readonly row: number;
-  readonly sender: Sender;
-  readonly hintDispatcher: HintDispatcher;
   readonly #deps: PeerStateDeps;
-  readonly #link: Link;
-  /** When the peer last responded or had nothing outstanding. */
-  #lastResponseMs: number;
   /** When the link was last seen up. */
   #lastUpMs: number;
-  #stopped = false;
 
   constructor(deps: PeerStateDeps, member: Member, row: number) {
-    const { clock, hintStore, clocks, repairs } = deps;
+    const { view, progress, log, failover, topologyVersion, limits = LIMITS } = deps;
+    const { id } = member;
+    super(deps, member, {
+      ackTimeoutMs: ACK_TIMEOUT_MS,
+      hintWindowBytes: LIMITS.window,
+      makeLink: deps.makeLink ?? createWebSocketLink,
+      link: {
+        name: `peer ${view.self}`,
+        expected: () => view.memberOf(id),
+        onWrongPeer: ({ node, boot }) => {
+          log.warn({ peer: id, found: node, boot }, 'unexpected node at the address of a peer');
+        },
+        onKeyRejected: () => log.warn({ peer: id }, "peer rejected this node's cluster key"),
+      },
+      sender: {
+        limits,
+        fence: (frame, number) => failover.fence(frame, number),
+        topologyVersion,
+        onOutdatedTopology: () => progress.markDropped(row),
+        onRejected: (status) => {
+          progress.markDropped(row);
+          log.warn({ peer: id, status }, 'peer permanently rejected a replicated write');
+        },
+      },
+    });
     this.#deps = deps;
-    this.member = member;
     this.row = row;
-    this.#lastResponseMs = clock.monotonicMs();
-    this.#lastUpMs = this.#lastResponseMs;
-    this.sender = this.#makeSender();
-    this.#link = this.#makeLink();
-    this.hintDispatcher = new HintDispatcher({
-      id: member.id,
-      hints: hintStore.hints,
-      sender: this.sender,
-      windowBytes: LIMITS.window,
-      clocks,
-      requestRepair: (callback) => repairs.requestRepair(member.id, callback),
-    });
+    this.#lastUpMs = deps.clock.monotonicMs();
   }
 
-  #makeSender(): Sender {
-    const { progress, log, failover, topologyVersion, limits = LIMITS } = this.#deps;
-    const { row } = this;
-    return new Sender({
-      limits,
-      onDropped: (frames) => this.#storeHints(frames),
-      onFutureTimestamp: (frame, minFutureVersion) =>
-        this.#deferFutureWrites(frame, minFutureVersion),
-      fence: (frame, number) => failover.fence(frame, number),
-      topologyVersion,
-      onOutdatedTopology: () => progress.markDropped(row),
-      onRejected: (status) => {
-        progress.markDropped(row);
-        log.warn({ peer: this.member.id, status }, 'peer permanently rejected a replicated write');
-      },
-    });
-  }
-
-  #makeLink(): Link {
-    const {
-      progress,
-      credentials,
-      timers,
-      random,
-      view,
-      log,
-      makeLink = createWebSocketLink,
-    } = this.#deps;
-    const { id, host, port } = this.member;
-    return makeLink({
-      host,
-      port,
-      name: `peer ${view.self}`,
-      credentials,
-      timers,
-      random,
-      expected: () => view.memberOf(id),
-      onWrongPeer: ({ node, boot }) => {
-        log.warn({ peer: id, found: node, boot }, 'unexpected node at the address of a peer');
-      },
-      onKeyRejected: () => log.warn({ peer: id }, "peer rejected this node's cluster key"),
-      onUp: (send, run, maxFrameBytes) => {
-        log.info({ peer: id }, 'connected to a peer');
-        this.#onPeerRunId(run);
-        this.sender.connect(send, maxFrameBytes);
-        progress.setConnected(this.row, true);
-        // Either side may have missed writes or lost its data.
-        this.#deps.repairs.schedule(id);
-        this.#deps.clocks.poll(this.member);
-        // Hints may be waiting for this peer.
-        progress.wakeIfAsleep();
-      },
-      onDown: () => {
-        this.sender.disconnect();
-        progress.setConnected(this.row, false);
-      },
-      onResponses: (responses) => this.#onResponses(responses),
-    });
+  protected onUp(
+    send: (frame: Uint8Array) => void,
+    run: string | undefined,
+    maxFrameBytes?: number,
+  ): void {
+    const { progress, log, repairs, clocks } = this.#deps;
+    const { id } = this.member;
+    log.info({ peer: id }, 'connected to a peer');
+    this.#onPeerRunId(run);
+    this.sender.connect(send, maxFrameBytes);
+    progress.setConnected(this.row, true);
+    // Either side may have missed writes or lost its data.
+    repairs.schedule(id);
+    clocks.poll(this.member);
+    // Hints may be waiting for this peer.
+    progress.wakeIfAsleep();
   }
 
   #onPeerRunId(run: string | undefined): void {
@@ -178,10 +123,12 @@ export class PeerState {
     progress.setPeerRunId(this.row, run);
   }
 
-  #onResponses(responses: ResponseReader): void {
-    if (this.#stopped) return;
-    const nowMs = this.#deps.clock.monotonicMs();
-    this.#lastResponseMs = nowMs;
+  protected onDown(): void {
+    this.sender.disconnect();
+    this.#deps.progress.setConnected(this.row, false);
+  }
+
+  protected onResponses(responses: ResponseReader, nowMs: number): void {
     this.#deps.progress.batchAcks(() => {
       while (responses.next()) {
         this.sender.onResponse(responses.id, responses.status, nowMs, responses.version());
@@ -189,46 +136,29 @@ export class PeerState {
     });
   }
 
-  /** Stores writes that the peer rejected as future timestamps as hints, to retry later. */
-  #deferFutureWrites(frame: Uint8Array, minFutureVersion: bigint): void {
-    const { clock, progress, hintStore } = this.#deps;
-    const nowMs = clock.monotonicMs();
-    progress.markDropped(this.row);
-    hintStore.addFrames(this.member.id, [frame], nowMs, minFutureVersion);
-    this.hintDispatcher.defer(minFutureVersion, nowMs);
+  protected override deferFutureWrites(frame: Uint8Array, minFutureVersion: bigint): void {
+    this.#deps.progress.markDropped(this.row);
+    super.deferFutureWrites(frame, minFutureVersion);
   }
 
-  /** Stores writes dropped from the stream as hints. */
-  #storeHints(frames: readonly Uint8Array[]): void {
+  protected onDropped(frames: readonly Uint8Array[]): void {
     const { clock, progress, hintStore, failover } = this.#deps;
     const { id } = this.member;
-    this.hintDispatcher.abandonBatch();
     progress.markDropped(this.row);
     hintStore.addFrames(id, frames, clock.monotonicMs());
     failover.onWritesDropped(id);
   }
 
-  get up(): boolean {
-    return this.#link.up;
-  }
-
-  start(): void {
-    this.#link.start();
+  protected requestRepair(callback: (isAcked: boolean) => void): void {
+    this.#deps.repairs.requestRepair(this.member.id, callback);
   }
 
   /** Handles a peer that has been down or unresponsive for too long. */
   checkTimeouts(nowMs: number): void {
-    const { sender, up } = this;
-    if (up) this.#lastUpMs = nowMs;
+    if (this.up) this.#lastUpMs = nowMs;
     // Move queued writes to the hint file so that they survive a restart.
     else if (this.#deps.hintStore.isPersistent && nowMs - this.#lastUpMs > HINT_AFTER_MS)
-      sender.dropAll();
-    if (sender.idle || !up) this.#lastResponseMs = nowMs;
-    else if (nowMs - this.#lastResponseMs > ACK_TIMEOUT_MS) this.#link.drop();
-  }
-
-  stop(): void {
-    this.#stopped = true;
-    this.#link.stop();
+      this.sender.dropAll();
+    this.dropLinkIfUnresponsive(nowMs);
   }
 }
