@@ -1,4 +1,14 @@
-/** JSON for decoded values, which may contain types that JSON lacks. */
+/** Reads untrusted JSON, and writes decoded values, which may contain types that JSON lacks. */
+
+/** Returns undefined if the source is not JSON, or if its bytes are not UTF-8. */
+export function tryParseJson(source: string | Uint8Array): unknown {
+  try {
+    if (typeof source === 'string') return JSON.parse(source);
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(source));
+  } catch {
+    return undefined;
+  }
+}
 
 function base64Of(buffer: ArrayBufferLike, at = 0, length = buffer.byteLength): string {
   return Buffer.from(buffer, at, length).toString('base64');

@@ -4,6 +4,7 @@ import { request as httpRequest, type IncomingMessage, type RequestOptions } fro
 import { request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { InputError, messageOf } from '../base/errors.js';
+import { tryParseJson } from '../base/json.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { toConnectionOptions } from '../client/nodeTls.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
@@ -204,12 +205,8 @@ export async function fetchFromNode(
     chunks.push(chunk);
   }
   const text = Buffer.concat(chunks).toString();
-  try {
-    const body: unknown = JSON.parse(text);
-    if (typeof body === 'object' && body !== null) return body as Record<string, unknown>;
-  } catch {
-    // Reported below, like JSON that is not an object.
-  }
+  const body = tryParseJson(text);
+  if (typeof body === 'object' && body !== null) return body as Record<string, unknown>;
   throw new InputError(
     `the server is not an orlop node: it responded with ${JSON.stringify(text.slice(0, 80))}`,
   );
