@@ -12,7 +12,7 @@
 import type { Random } from '../../base/random.js';
 import { type DataKeys, type FileCipher, KEY_ID_BYTES, TAG_BYTES } from '../disk/encryption.js';
 import { checksum } from './checksum.js';
-import { SALT_BYTES } from './fileHeader.js';
+import { SALT_BYTES, viewOf } from './fileHeader.js';
 
 const FORMAT = 2;
 const SALT_AT = 8;
@@ -21,9 +21,6 @@ const CHECKSUM_AT = KEY_ID_AT + KEY_ID_BYTES;
 const BLOCK_HEADER_BYTES = 8;
 
 export const BLOCK_FILE_HEADER_BYTES = CHECKSUM_AT + 4;
-
-const viewOf = (bytes: Uint8Array): DataView =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 /** The header of a new file, and the cipher for its blocks if it is encrypted. */
 export interface NewBlockFile {

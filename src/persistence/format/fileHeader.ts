@@ -46,7 +46,7 @@ export interface FileHeader {
   readonly createdMs: number;
 }
 
-const viewOf = (bytes: Uint8Array): DataView =>
+export const viewOf = (bytes: Uint8Array): DataView =>
   new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 export function encodeFileHeader(header: FileHeader): Uint8Array<ArrayBuffer> {
