@@ -1,4 +1,5 @@
 /** The cursor of `GET /v1/keys`. It holds all state of a scan, so any node can continue it. */
+import { tryParseJson } from '../../base/json.js';
 
 export interface KeyCursor {
   /** The topology version under which the scan started; 0 on a standalone node. */
@@ -21,17 +22,10 @@ export function encodeCursor({ version, skipped, node, run, position }: KeyCurso
   );
 }
 
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(Buffer.from(text, 'base64url').toString());
-  } catch {
-    return undefined;
-  }
-}
-
 /** Returns undefined if the text is not a cursor. */
 export function decodeCursor(text: string): KeyCursor | undefined {
-  const fields = text.length <= MAX_CURSOR_LENGTH ? parseJson(text) : undefined;
+  if (text.length > MAX_CURSOR_LENGTH) return undefined;
+  const fields = tryParseJson(Buffer.from(text, 'base64url').toString());
   if (!Array.isArray(fields)) return undefined;
   const [version, ...texts] = fields;
   if (!Number.isSafeInteger(version) || texts.some((it) => typeof it !== 'string'))

@@ -2,6 +2,8 @@
  * Administrative RPC between nodes: JSON over `Rpc`, for status queries and operator commands.
  * Calls are small and infrequent; cached values never travel this way.
  */
+
+import { tryParseJson } from '../../base/json.js';
 import { RPC_TOPICS, type Rpc } from './rpc.js';
 
 /** Method names. These strings are sent on the wire. */
@@ -31,15 +33,6 @@ function encode(value: unknown): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));
 }
 
-/** Parses untrusted JSON; undefined if it is malformed. */
-function decode(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch {
-    return undefined;
-  }
-}
-
 function isCall(value: unknown): value is Call {
   return typeof value === 'object' && value !== null && 'name' in value && 'question' in value;
 }
@@ -52,7 +45,7 @@ export class AdminRpc {
   constructor(rpc: Rpc) {
     this.#rpc = rpc;
     rpc.serve(RPC_TOPICS.admin, (from, body, reply) => {
-      const call = decode(body);
+      const call = tryParseJson(body);
       const handler = isCall(call) ? this.#handlers.get(call.name) : undefined;
       if (!isCall(call) || handler === undefined) return;
       const result = handler(from, call.question);
@@ -72,7 +65,7 @@ export class AdminRpc {
     const body = encode({ name, question: args });
     return new Promise((resolve) => {
       this.#rpc.request(to, RPC_TOPICS.admin, body, TIMEOUT_MS, (response) => {
-        resolve(response === undefined ? undefined : decode(response));
+        resolve(response === undefined ? undefined : tryParseJson(response));
       });
     });
   }

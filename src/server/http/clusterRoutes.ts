@@ -5,6 +5,7 @@
  */
 
 import type { ClusterRequest } from '../../admin/messages.js';
+import { tryParseJson } from '../../base/json.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
@@ -27,13 +28,10 @@ export interface ClusterRoutesDeps {
 }
 
 /** Returns undefined if the body is not valid UTF-8 JSON. An empty body is valid. */
-function parseJson(body: Uint8Array): { readonly value: unknown } | undefined {
+function parseBody(body: Uint8Array): { readonly value: unknown } | undefined {
   if (body.length === 0) return { value: undefined };
-  try {
-    return { value: JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body)) };
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(body);
+  return value === undefined ? undefined : { value };
 }
 
 export class ClusterRoutes {
@@ -71,7 +69,7 @@ export class ClusterRoutes {
     }
     readAuthorizedBody(exchange, this.#deps.access, principal, BODY_MAX_BYTES, (received) => {
       if ('status' in received) return this.#deps.reply(exchange, received);
-      const body = received.bytes && parseJson(received.bytes);
+      const body = received.bytes && parseBody(received.bytes);
       if (body === undefined) this.#reject(exchange, 'the body is not valid JSON or is too large');
       else {
         this.#deps.forward(exchange, {

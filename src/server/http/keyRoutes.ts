@@ -50,7 +50,7 @@ import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { META_PATH, metaReply } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
-import { parseCondition, type Rejection } from './preconditions.js';
+import { badRequest, parseCondition, type Rejection } from './preconditions.js';
 import {
   CONDITION_NOT_FOUND,
   codeReply,
@@ -430,8 +430,6 @@ const TOO_LARGE: Rejection = {
 
 const NO_KEY = new Uint8Array(0);
 const NO_VALUE: StoredValue = { value: new Uint8Array(0), encoding: 0 };
-
-const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
 
 function jsonLimitBytes(path: string, { maxFrameBytes }: Limits): number {
   if (path === TXN_PATH) return Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);

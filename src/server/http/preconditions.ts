@@ -19,7 +19,7 @@ export interface Rejection {
   readonly message: string;
 }
 
-const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
+export const badRequest = (message: string): Rejection => ({ status: 'BAD_REQUEST', message });
 
 function ifMatch(header: string): Condition | Rejection {
   const etags = parseEtags(header);
