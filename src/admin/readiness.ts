@@ -1,12 +1,69 @@
-/** Reasons why a cluster node is not ready to serve or to accept a restore, for operators. */
-import { isReceiving, RECEIVING_REASON } from '../cluster/replication/completeness.js';
+/** Reasons why a node is not ready to serve or to accept a restore, for operators. */
+import {
+  isReceiving,
+  NO_MAJORITY_REASON,
+  RECEIVING_REASON,
+} from '../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
+import { FAILED, type WalState } from '../persistence/wal/walState.js';
+import { DRAINING, SERVING, type SharedState } from '../pipeline/counters.js';
+import { STATUS, statusOf } from '../protocol/status.js';
 import type { ClusterView } from '../topology/view.js';
 
-export const RAFT_CATCHING_UP_REASON = 'this node does not vote in all its Raft groups yet';
+export interface NotReadyReason {
+  readonly code:
+    | 'SHUTTING_DOWN'
+    | 'STARTING'
+    | 'DISK_FAILED'
+    | 'CLOCK_SKEW'
+    | 'NO_MAJORITY'
+    | 'RECOVERING';
+  readonly message: string;
+}
+
+/** Every thread has its own view of these. */
+export interface ReadinessSources {
+  readonly sharedState: Pick<SharedState, 'state' | 'waitReason' | 'isRaftCatchingUp'>;
+  readonly cluster: ClusterView;
+  /** Absent on a standalone node. */
+  readonly progress?: ReplicationProgress | undefined;
+  /** The data log, if persistence is on. */
+  readonly log: { readonly walState: Pick<WalState, 'status'> } | undefined;
+}
+
+/** The message of `STARTING` unless the node can say what it waits for. */
+export const STARTING_MESSAGE = 'the node is not ready yet';
+const RAFT_CATCHING_UP_REASON = 'this node does not vote in all its Raft groups yet';
+
+/**
+ * Why this node should get no traffic; undefined if it is ready. `/readyz`, gRPC health, Consul and
+ * systemd only translate this. A caller may exclude the one condition that it tolerates.
+ */
+export function notReadyReason(
+  { sharedState, cluster, progress, log }: ReadinessSources,
+  excluded?: 'NO_MAJORITY',
+): NotReadyReason | undefined {
+  const { state } = sharedState;
+  if (state === DRAINING) return statusReason('SHUTTING_DOWN');
+  if (state !== SERVING) {
+    const waitReason = cluster.topology === undefined ? sharedState.waitReason : '';
+    return { code: 'STARTING', message: waitReason || STARTING_MESSAGE };
+  }
+  if (log?.walState.status === FAILED) return statusReason('DISK_FAILED');
+  if (progress?.isSkewExceeded) return { code: 'CLOCK_SKEW', message: clockSkewMessage(progress) };
+  if (cluster.isInMinority && excluded !== 'NO_MAJORITY')
+    return { code: 'NO_MAJORITY', message: NO_MAJORITY_REASON };
+  const raftReason = sharedState.isRaftCatchingUp ? RAFT_CATCHING_UP_REASON : undefined;
+  const message = recoveryReason(progress, cluster) ?? raftReason;
+  return message === undefined ? undefined : { code: 'RECOVERING', message };
+}
+
+function statusReason(code: 'SHUTTING_DOWN' | 'DISK_FAILED'): NotReadyReason {
+  return { code, message: statusOf(STATUS[code])?.message ?? code };
+}
 
 /** Describes a clock skew above the limit. */
-export function clockSkewMessage({ skewMs, maxSkewMs }: ReplicationProgress): string {
+function clockSkewMessage({ skewMs, maxSkewMs }: ReplicationProgress): string {
   const direction = skewMs > 0 ? 'ahead of' : 'behind';
   const offset = `${Math.abs(skewMs)} ms ${direction} the median of its peers`;
   return `the clock is ${offset}, which exceeds max-skew (${maxSkewMs} ms); writes are rejected`;

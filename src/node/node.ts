@@ -9,7 +9,7 @@
 import type { Logger } from 'pino';
 import { ClusterAdmin } from '../admin/admin.js';
 import { fetchRemoteContacts } from '../admin/nodeStats.js';
-import { recoveryReason } from '../admin/readiness.js';
+import { type NotReadyReason, notReadyReason } from '../admin/readiness.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
@@ -58,7 +58,7 @@ import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import type { RecentLogs } from './recentLogs.js';
-import type { NodeStatus, ServiceNotifier } from './serviceNotifier.js';
+import { nodeStatusOf, type ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
 
@@ -160,7 +160,7 @@ async function loadAndListen(
     await node.destroy();
     throw error;
   }
-  notifier?.ready(() => node.status);
+  notifier?.ready(() => nodeStatusOf(node.notReadyReason));
   return node;
 }
 
@@ -276,14 +276,13 @@ class RunningNode implements Node {
     return this.#cluster?.gossipPort ?? 0;
   }
 
-  get status(): NodeStatus {
-    const { state } = this.#sharedState;
-    if (state === DRAINING) return 'draining';
-    const waitReason = this.#view.topology === undefined ? this.#sharedState.waitReason : '';
-    if (waitReason !== '') return `waiting for the cluster: ${waitReason}`;
-    if (state !== SERVING || this.#view.isInMinority) return 'waiting for the cluster';
-    const reason = recoveryReason(this.#clusterState?.progress, this.#view);
-    return reason === undefined && !this.#sharedState.isRaftCatchingUp ? 'serving' : 'recovering';
+  get notReadyReason(): NotReadyReason | undefined {
+    return notReadyReason({
+      sharedState: this.#sharedState,
+      cluster: this.#view,
+      progress: this.#clusterState?.progress,
+      log: this.#dataLog,
+    });
   }
 
   #createThread(): ServerThread {
@@ -456,7 +455,7 @@ class RunningNode implements Node {
       hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
       recoveryGate: replicator.repairs.recoveryGate,
       isRaftVoter: () => this.#strong.groups.isVoter,
-      isReady: () => this.status === 'serving',
+      isReady: () => this.notReadyReason === undefined,
     });
   }
 

@@ -7,19 +7,35 @@
  */
 import { execFile } from 'node:child_process';
 import { getSystemErrorName, promisify } from 'node:util';
+import { type NotReadyReason, STARTING_MESSAGE } from '../admin/readiness.js';
 import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
 import type { Timer, Timers } from '../base/timers.js';
 import type { Environment } from '../config/layers.js';
 
+const NOT_READY_STATUSES = {
+  STARTING: 'waiting for the cluster',
+  NO_MAJORITY: 'waiting for the cluster',
+  RECOVERING: 'recovering',
+  CLOCK_SKEW: 'clock skew',
+  DISK_FAILED: 'disk failed',
+  SHUTTING_DOWN: 'draining',
+} as const;
+
 export type NodeStatus =
   | 'loading'
-  | 'waiting for the cluster'
-  | `waiting for the cluster: ${string}`
-  | 'recovering'
   | 'serving'
-  | 'draining';
+  | (typeof NOT_READY_STATUSES)[NotReadyReason['code']]
+  | `waiting for the cluster: ${string}`;
+
+export function nodeStatusOf(reason: NotReadyReason | undefined): NodeStatus {
+  if (reason === undefined) return 'serving';
+  const { code, message } = reason;
+  return code === 'STARTING' && message !== STARTING_MESSAGE
+    ? `${NOT_READY_STATUSES[code]}: ${message}`
+    : NOT_READY_STATUSES[code];
+}
 
 /** Sends one datagram of `NAME=value` assignments. */
 export type SendNotification = (assignments: readonly string[]) => Promise<void>;

@@ -6,24 +6,17 @@
  */
 
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
-import {
-  clockSkewMessage,
-  RAFT_CATCHING_UP_REASON,
-  recoveryReason,
-} from '../../admin/readiness.js';
+import { notReadyReason } from '../../admin/readiness.js';
 import type { RespRequest } from '../../admin/resp/messages.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
-import { NO_MAJORITY_REASON } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
-import { FAILED } from '../../persistence/wal/walState.js';
 import {
   COUNTER,
   DRAINING,
   increment,
-  SERVING,
   type SharedState,
   type ThreadCounters,
 } from '../../pipeline/counters.js';
@@ -50,7 +43,7 @@ import {
 import type { HttpExchange, Reply } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
-import { errorReply, jsonReply, methodNotAllowed, statusReply, statusText } from './replies.js';
+import { errorReply, jsonReply, methodNotAllowed, statusReply } from './replies.js';
 
 /** A request that only the main thread can handle; I/O threads forward it there. */
 export type AdminRequest =
@@ -227,29 +220,18 @@ export class HttpRouter {
 
   /** As `/readyz` reports it. */
   get isReady(): boolean {
-    return this.#checkReadiness({ query: '' }) === undefined;
+    return notReadyReason(this.#deps) === undefined;
   }
 
   /** Returns the 503 reply that says why the node is not ready, or undefined if it is ready. */
-  #checkReadiness({ query }: Pick<HttpExchange, 'query'>): Reply | undefined {
-    const { sharedState, log, progress, cluster } = this.#deps;
-    const excluded = new URLSearchParams(query).get('exclude');
-    if (excluded !== null && excluded !== 'NO_MAJORITY')
+  #checkReadiness({ query }: HttpExchange): Reply | undefined {
+    const excluded = new URLSearchParams(query).get('exclude') ?? undefined;
+    if (excluded !== undefined && excluded !== 'NO_MAJORITY')
       return statusReply('BAD_REQUEST', 'exclude must be NO_MAJORITY');
-    if (sharedState.state === DRAINING) return statusReply('SHUTTING_DOWN');
-    if (sharedState.state !== SERVING) {
-      const waitReason = cluster.topology === undefined ? sharedState.waitReason : '';
-      return errorReply(503, 'STARTING', waitReason || 'the node is not ready yet');
-    }
-    if (log?.walState.status === FAILED) {
-      return errorReply(503, 'DISK_FAILED', statusText('DISK_FAILED'));
-    }
-    if (progress?.isSkewExceeded) return errorReply(503, 'CLOCK_SKEW', clockSkewMessage(progress));
-    if (cluster.isInMinority && excluded === null)
-      return errorReply(503, 'NO_MAJORITY', NO_MAJORITY_REASON);
-    const raftReason = sharedState.isRaftCatchingUp ? RAFT_CATCHING_UP_REASON : undefined;
-    const reason = recoveryReason(progress, cluster) ?? raftReason;
-    return reason === undefined ? undefined : errorReply(503, 'RECOVERING', reason);
+    const reason = notReadyReason(this.#deps, excluded);
+    // As the reply to any other request, with its `Retry-After`.
+    if (reason?.code === 'SHUTTING_DOWN') return statusReply(reason.code);
+    return reason && errorReply(503, reason.code, reason.message);
   }
 
   #metricsOrStats(exchange: HttpExchange, name: 'metrics' | 'stats'): void {

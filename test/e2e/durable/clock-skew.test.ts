@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, expect, it, onTestFinished } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
 import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
+import { openNotifySocket } from '../support/notifySocket.js';
 import type { TestServer } from '../support/server.js';
 
 const LIMIT = { timeout: 60_000, interval: 50 };
@@ -39,7 +40,9 @@ async function readiness({ httpUrl }: TestServer): Promise<string> {
 
 it('a node with clock skew applies no writes until its clock is corrected', async () => {
   expect(skewProblem()).toBeUndefined();
-  const skewedEnvironment = skew.environment(2);
+  const systemd = await openNotifySocket();
+  const skewedEnvironment = { ...skew.environment(2), NOTIFY_SOCKET: systemd.path };
+  const status = () => systemd.received.findLast((line) => line.startsWith('STATUS='));
   const ports = await freePorts(3);
   const [a, b, c] = (await Promise.all(
     ['a', 'b', 'c'].map((name, n) =>
@@ -64,6 +67,7 @@ it('a node with clock skew applies no writes until its clock is corrected', asyn
   }
   skew.set(2, AHEAD_MS);
   await expect.poll(() => readiness(c), LIMIT).toMatch(/^503 .*CLOCK_SKEW.* ms ahead of/);
+  await expect.poll(status, LIMIT).toBe('STATUS=clock skew');
   for (const server of [a, b]) expect(await readiness(server)).toMatch(/^200/);
   expect(await (await fetch(`${a.httpUrl}/cache/cluster/status`)).text()).toMatch(
     /c rejects writes: its clock is off/,
@@ -78,6 +82,7 @@ it('a node with clock skew applies no writes until its clock is corrected', asyn
   expect(new Set(statuses)).toEqual(new Set([204]));
   skew.set(2, 0);
   await expect.poll(() => readiness(c), LIMIT).toMatch(/^200/);
+  await expect.poll(status, LIMIT).toBe('STATUS=serving');
   expect((await put(c, 'again')).status).toBe(204);
 });
 

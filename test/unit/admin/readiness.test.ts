@@ -1,6 +1,13 @@
 import { expect, test } from 'vitest';
-import { mergeRejectionReason, recoveryReason } from '../../../src/admin/readiness.js';
+import {
+  mergeRejectionReason,
+  notReadyReason,
+  recoveryReason,
+} from '../../../src/admin/readiness.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
+import { nodeStatusOf } from '../../../src/node/serviceNotifier.js';
+import { FAILED, RUNNING, type WalStatus } from '../../../src/persistence/wal/walState.js';
+import { DRAINING, SERVING, SharedState } from '../../../src/pipeline/counters.js';
 import { applyChange } from '../../../src/topology/change.js';
 import type { Strategy, Topology } from '../../../src/topology/topology.js';
 import { ClusterView } from '../../../src/topology/view.js';
@@ -13,6 +20,34 @@ function viewOf(strategy: Strategy, demoted = false): ClusterView {
   view.setTopology({ ...firstTopology(members), strategy });
   return view;
 }
+
+test('the most serious reason for not being ready is reported, also to systemd', () => {
+  const sharedState = SharedState.create(1);
+  const progress = ReplicationProgress.create(1, undefined, 500);
+  const walState = { status: RUNNING as WalStatus };
+  const sources = { sharedState, cluster: viewOf('multi-master'), progress, log: { walState } };
+  const report = (given = sources): unknown[] => {
+    const reason = notReadyReason(given);
+    return [reason?.code, nodeStatusOf(reason)];
+  };
+  expect(report()).toEqual(['STARTING', 'waiting for the cluster']);
+  sharedState.waitReason = 'no seeds';
+  const alone = { ...sources, cluster: new ClusterView() };
+  expect(report(alone)).toEqual(['STARTING', 'waiting for the cluster: no seeds']);
+  sharedState.state = SERVING;
+  expect(report()).toEqual([undefined, 'serving']);
+  sharedState.isRaftCatchingUp = true;
+  expect(report()).toEqual(['RECOVERING', 'recovering']);
+  sources.cluster.setDown(['b', 'c']);
+  expect(report()).toEqual(['NO_MAJORITY', 'waiting for the cluster']);
+  expect(notReadyReason(sources, 'NO_MAJORITY')?.code).toBe('RECOVERING');
+  progress.setSkew(501);
+  expect(report()).toEqual(['CLOCK_SKEW', 'clock skew']);
+  walState.status = FAILED;
+  expect(report()).toEqual(['DISK_FAILED', 'disk failed']);
+  sharedState.state = DRAINING;
+  expect(report()).toEqual(['SHUTTING_DOWN', 'draining']);
+});
 
 test('merges are rejected if they would not reach the other nodes', () => {
   const progress = ReplicationProgress.create(1, undefined, 500);
