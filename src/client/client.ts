@@ -552,7 +552,7 @@ export class Client<V = unknown> {
     return new Watcher({ ...deps, ping: () => this.ping() }, prefix, options);
   }
 
-  /** Deletes all keys of the cache. */
+  /** Deletes all keys. Fails with `OUTCOME_UNKNOWN` unless all live nodes confirm. */
   clear(options?: CallOptions): Promise<void> {
     return this.#write(() => clearRequest(options), readOk, options);
   }

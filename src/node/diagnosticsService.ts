@@ -92,7 +92,6 @@ export class DiagnosticsService {
       clock: systemClock,
       startedMs: this.#startedMs,
       scan: (await this.load()).keyList,
-      send: (request, callback) => thread.pipeline.callLocal(request, callback),
       incompleteReason: () => incompleteReason(progress?.replicaState, view),
       replication: progress && forwarder && { progress, forwarder },
       rpc: () => this.#cluster?.rpc,

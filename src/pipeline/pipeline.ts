@@ -179,8 +179,12 @@ export class Pipeline {
    * Like `callLocal`, for a frame whose requests keep their ids. The caller must call the returned
    * function once it has all responses, or wants no more of them.
    */
-  callLocalFrame(frame: Uint8Array, callback: FrameCallback): () => void {
-    const session = new FrameCall(LOCAL_REPLICA, callback);
+  callLocalFrame(
+    frame: Uint8Array,
+    callback: FrameCallback,
+    principal: Principal = LOCAL_REPLICA,
+  ): () => void {
+    const session = new FrameCall(principal, callback);
     this.open(session);
     this.submitLocal(session, frame);
     return () => this.close(session);

@@ -307,11 +307,6 @@ export function isRoutedWrite(opcode: number): boolean {
   return isRouted(opcode) && isWrite(opcode);
 }
 
-/** Whether it is a write that applies to a node as a whole or is replicated from another node. */
-export function isUnroutedWrite(opcode: number): boolean {
-  return !isRouted(opcode) && isWrite(opcode);
-}
-
 /** Whether the outcome depends on the stored item, so that a single owner has to execute it. */
 export function isReadModifyWrite(opcode: number, flags: number): boolean {
   if (BY_OPCODE[opcode]?.access === 'read-modify-write') return true;

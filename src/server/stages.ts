@@ -16,6 +16,7 @@ import { WatchService } from '../services/watch/watchService.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
+  readonly store: PipelineDeps['store'] & CoordinatorDeps['store'];
   readonly view: ClusterView;
   /** Without it, requests for the strong keyspace get BAD_NAMESPACE. */
   readonly connectStrong?: ConnectStrong | undefined;
@@ -83,6 +84,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         view,
         clock,
         timers,
+        store: deps.store,
         acks,
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),
@@ -91,7 +93,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
           lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b)),
         deliver: (session, responses) => pipeline.respond(session, responses),
         callLocal: (request, callback) => pipeline.callLocal(request, callback),
-        callLocalFrame: (frame, callback) => pipeline.callLocalFrame(frame, callback),
+        callLocalFrame: pipeline.callLocalFrame.bind(pipeline),
       }),
   );
   pipeline.use((next) => ({

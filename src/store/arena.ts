@@ -176,7 +176,7 @@ export class Arena {
     return BigInt.asUintN(64, this.#core.functions.highestVersion());
   }
 
-  /** Makes later clears cover `version`, which exists elsewhere. Call from one thread only. */
+  /** Makes later clears cover `version`, which exists elsewhere. */
   observeVersion(version: bigint): void {
     this.#raise(this.constant('H_OBSERVED_VERSION') / 8, version);
   }
@@ -192,9 +192,9 @@ export class Arena {
   }
 
   #raise(word: number, version: bigint): void {
-    if (Atomics.load(this.#counters, word) < version) {
-      Atomics.store(this.#counters, word, version);
-    }
+    const counters = this.#counters;
+    for (let old = Atomics.load(counters, word); old < version; old = Atomics.load(counters, word))
+      Atomics.compareExchange(counters, word, old, version);
   }
 
   /**

@@ -7,6 +7,7 @@ import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { ADAPTERS } from './conformance/adapters.js';
+import { portOf } from './conformance/secureCluster.js';
 import { orlop } from './support/cli.js';
 import { keyOf, POLL, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
@@ -200,10 +201,7 @@ it('is refused by protocols that do not check tags', async () => {
 it.each(ADAPTERS.slice(1))('is refused, listed and invalidated over $name', async (adapter) => {
   const key = `over:${adapter.name}`;
   await client.set(key, 'secret', { tags: [key] });
-  const server = cluster.at(2);
-  const port = { main: server.port, grpc: server.grpcPort, thrift: server.thriftPort }[
-    adapter.port
-  ];
+  const port = portOf(cluster.at(2), adapter);
   const protocol = await adapter.connect({ host: '127.0.0.1', port });
   const get = { kind: 'get', key } as const;
   const outcomes = [await protocol.call(get), ...(await protocol.batch([get]))];

@@ -45,8 +45,8 @@ it.each(['restarted', 'been replaced'])('it drops them after the others have %s'
 it('a clear whose node crashed before replicating it reaches the others', () => {
   const cluster = startWithKey();
   cluster.cut('a', ['b', 'c']);
-  cluster.send('a', OP_CLEAR, '');
-  cluster.world.run(SECOND_MS);
+  expect(cluster.call('a', { opcode: OP_CLEAR }).status).toBe(STATUS.OUTCOME_UNKNOWN);
+  expect(cluster.nodesWith('cleared')).toEqual(['b', 'c']);
   cluster.start('a');
   cluster.world.network.heal();
   cluster.world.run(10 * SECOND_MS);

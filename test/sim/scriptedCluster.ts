@@ -6,7 +6,7 @@ import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_SET } from '../../src/protocol/wire.js';
 import { applyChange, type Change } from '../../src/topology/change.js';
-import type { Topology } from '../../src/topology/topology.js';
+import type { Strategy, Topology } from '../../src/topology/topology.js';
 import { DataNode } from './dataNode.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';
@@ -68,6 +68,15 @@ export class ScriptedCluster {
   limitSkew(maxSkewMs: number): void {
     this.#maxSkewMs = maxSkewMs;
     for (const id of this.nodes.keys()) this.start(id);
+  }
+
+  /** Restarts all nodes with another replication strategy. */
+  useStrategy(strategy: Strategy): void {
+    this.#topology = { ...this.#topology, strategy };
+    for (const id of this.nodes.keys()) {
+      this.start(id);
+      this.node(id).view.confirm(this.#topology.version);
+    }
   }
 
   /** Partitions a node from `others`. */

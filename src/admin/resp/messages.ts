@@ -32,8 +32,6 @@ export interface AckResult {
 
 export interface RespRequests {
   readonly scan: [ScanRequest, ScanResult];
-  /** Follows a CLEAR on this node, and ends when every live member is empty. */
-  readonly spreadClear: [null, null];
   readonly acks: [null, AckResult];
 }
 

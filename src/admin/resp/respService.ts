@@ -3,11 +3,7 @@ import type { Clock } from '../../base/clock.js';
 import { type GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
 import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
-import type { SendRequest } from '../../pipeline/scan.js';
-import { requestFrame } from '../../protocol/request.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
-import { FIRST_ERROR } from '../../protocol/status.js';
-import { FLAG_VERSION, OP_CLEAR } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { membersOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
@@ -22,9 +18,8 @@ export interface RespServiceDeps {
   readonly clock: Clock;
   /** On the monotonic clock. */
   readonly startedMs: number;
-  readonly store: Pick<Store, 'runId' | 'arenas' | 'highestVersion' | 'clearVersion'>;
+  readonly store: Pick<Store, 'runId' | 'arenas'>;
   readonly scan: ClusterScan;
-  readonly send: SendRequest;
   readonly incompleteReason: () => string | undefined;
   /** Absent on a standalone node. */
   readonly replication: Omit<CatchUpDeps, 'view' | 'clock'> | undefined;
@@ -32,11 +27,8 @@ export interface RespServiceDeps {
   readonly gossipMembers: () => readonly GossipMember[];
 }
 
-/** Versions are in decimal. */
 interface PeerCalls {
   readonly describe: [null, ScanSource | null];
-  readonly highestVersion: [null, string];
-  readonly clear: [string, boolean];
   /** Its argument names the members whose writes so far the node must have. */
   readonly catchUp: [readonly string[], { isCaughtUp: boolean; uptimeMs: number }];
 }
@@ -68,9 +60,7 @@ export class RespService {
   async handle(request: RespRequest): Promise<AdminResponse> {
     try {
       if (request.topic === 'scan') return jsonResponse(200, await this.#scan.page(request.args));
-      if (request.topic === 'acks') return jsonResponse(200, await this.#acks());
-      await this.#spreadClear();
-      return jsonResponse(200, {});
+      return jsonResponse(200, await this.#acks());
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;
       return jsonResponse(503, { error: error.message });
@@ -82,20 +72,6 @@ export class RespService {
     const { name, args } = call as { name: keyof PeerCalls; args: never };
     if (!Object.hasOwn(this.#handlers, name)) throw new Error('unknown call');
     return this.#handlers[name](args);
-  }
-
-  /**
-   * A clear removes the versions up to its own, and a node whose clock is ahead has higher ones. So
-   * all members clear up to the highest version of any.
-   */
-  async #spreadClear(): Promise<void> {
-    const ids = this.#liveMembers;
-    const versions = await Promise.all(ids.map((id) => this.#call(id, 'highestVersion', null)));
-    const highest = versions.map((text) => BigInt(text ?? 0)).reduce((a, b) => (a > b ? a : b));
-    const cleared = await Promise.all(ids.map((id) => this.#call(id, 'clear', String(highest))));
-    const failed = ids.filter((_, at) => versions[at] === undefined || cleared[at] !== true);
-    if (failed.length > 0)
-      throw new ReplyError(`ERR the flush has begun, but is not confirmed by ${failed.join(', ')}`);
   }
 
   /** Any node may have executed the client's writes, so an owner must have the writes of all. */
@@ -120,21 +96,6 @@ export class RespService {
       const { store, incompleteReason } = this.#deps;
       if (incompleteReason() !== undefined) return null;
       return { id: this.#self, run: store.runId, arenas: store.arenas.length };
-    },
-    highestVersion: async () => {
-      const { store, replication } = this.#deps;
-      const { highestVersion, clearVersion } = store;
-      // A version from a wrong clock would make every node reject the writes that follow.
-      const isUsable = !replication?.progress.isSkewExceeded && highestVersion > clearVersion;
-      return String(isUsable ? highestVersion : clearVersion);
-    },
-    clear: (version) => {
-      const request = { id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, version: BigInt(version) };
-      return new Promise((resolve) =>
-        this.#deps.send(requestFrame(request), (response) =>
-          resolve(response !== undefined && response.status < FIRST_ERROR),
-        ),
-      );
     },
     catchUp: async (ids) => {
       const { view, clock, replication, startedMs } = this.#deps;

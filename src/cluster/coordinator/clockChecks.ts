@@ -8,18 +8,20 @@ import type { RequestReader } from '../../protocol/requestReader.js';
 import { type Response, responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CLEAR, OP_CLOCK, RESPONSE_VERSION } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
 import { clockResponse, firstVersionAfter, isFutureWrite } from '../replication/clockMonitor.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 
 export interface ClockChecksDeps {
   readonly clock: Clock;
   readonly progress: ReplicationProgress;
+  readonly store: Pick<Store, 'highestVersion'>;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
 }
 
 /** Returns true if it has responded to the request. */
 export function applyClockChecks(
-  { clock, progress, deliver }: ClockChecksDeps,
+  { clock, progress, store, deliver }: ClockChecksDeps,
   session: Session,
   { id, opcode, at }: RequestReader,
   frame: Uint8Array,
@@ -32,7 +34,7 @@ export function applyClockChecks(
     return reject(STATUS.UNAVAILABLE);
   if (opcode === OP_CLOCK) {
     if (!session.isPeer) return reject(STATUS.FORBIDDEN);
-    deliver(session, clockResponse(id, clock.nowMs(), progress));
+    deliver(session, clockResponse(id, clock.nowMs(), progress, store.highestVersion));
     return true;
   }
   if (!session.isPeer) return false;

@@ -10,6 +10,7 @@
  *              ├─ local ─▶ executor
  *              ├─ behind requests that wait: a scan or clear, or any request if memory is short
  *              │     ─▶ hold the rest of the session
+ *              ├─ a client's clear ─▶ `coordinatedClear.ts`, and hold the rest of the session
  *              └─ any other request for a key ─▶ `dispatcher.ts`
  *
  * A peer's request is never forwarded again: the peer has already chosen this node, and two nodes
@@ -18,6 +19,7 @@
  */
 
 import { FrameQueue } from '../../pipeline/frameQueue.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import type { Stage } from '../../pipeline/stage.js';
 import { isRouted } from '../../protocol/commands.js';
@@ -36,7 +38,8 @@ import {
 } from '../../protocol/wire.js';
 import { membersOf } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
-import { applyClockChecks } from './clockChecks.js';
+import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
+import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { FenceCheck, isFenced } from './fenceCheck.js';
@@ -47,6 +50,8 @@ import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'onSessionIdle'>,
     Pick<ReadYourWritesDeps, 'clearVersion'> {
+  readonly store: ClockChecksDeps['store'] & CoordinatedClearDeps['store'];
+  readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** Samples client requests for load-based range splitting. */
   readonly sampler?: RequestSampler | undefined;
 }
@@ -56,6 +61,7 @@ export class Coordinator implements Stage {
   readonly readYourWrites: ReadYourWrites;
   readonly #fenceCheck: FenceCheck;
   readonly #dispatcher: Dispatcher;
+  readonly #clears: CoordinatedClear;
   /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
   readonly #unsubscribe: () => void;
@@ -74,6 +80,11 @@ export class Coordinator implements Stage {
       ...deps,
       readYourWrites: this.readYourWrites,
       onSessionIdle: (session) => this.#unblock(session),
+    });
+    this.#clears = new CoordinatedClear({
+      ...deps,
+      holdsKeys: (session) => this.#dispatcher.holdsKeys(session),
+      onFinished: (session) => this.#unblock(session),
     });
     this.#fenceCheck = new FenceCheck(deps);
     this.#unsubscribe = deps.view.onTopology(() => this.#applyTopology());
@@ -108,7 +119,7 @@ export class Coordinator implements Stage {
     if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may learn of the cluster before this thread does.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
-    if (isAlone && this.#dispatcher.idle) return frame;
+    if (isAlone && this.#dispatcher.idle && this.#clears.idle) return frame;
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
     const { tokenState } = session;
     if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, frame))
@@ -122,6 +133,8 @@ export class Coordinator implements Stage {
   }
 
   #routeFrame(session: Session, frame: Uint8Array): Uint8Array | undefined {
+    if (this.#clears.isRunning(session) && !session.isReroutingEarlierFrames)
+      return this.#block(session, frame);
     if (this.#dispatcher.holdsKeys(session)) {
       return this.#blocked.has(session) && !session.isReroutingEarlierFrames
         ? this.#block(session, frame)
@@ -150,6 +163,10 @@ export class Coordinator implements Stage {
           ? this.#routeKeyed(session, copier, reader, nowMs, local.length > 0)
           : this.#routeOther(session, frame, reader, fenced);
       if (isLocal) local.push(frame.subarray(at, end));
+      else if (opcode === OP_CLEAR && this.#clears.isRunning(session)) {
+        if (end < frame.length) this.#block(session, frame.subarray(end));
+        break;
+      }
     }
     // The core reports a malformed remainder.
     if (reader.malformed) local.push(frame.subarray(reader.at));
@@ -168,6 +185,11 @@ export class Coordinator implements Stage {
       return false;
     }
     if (applyClockChecks(this.#deps, session, reader, frame)) return false;
+    // A clear that is routed again behind later requests arrived while this node was alone.
+    if (reader.opcode === OP_CLEAR && !session.isPeer && !session.isReroutingEarlierFrames) {
+      this.#clears.start(session, reader, frame);
+      return false;
+    }
     return fenced || this.#fenceCheck.allowUnfenced(session, reader);
   }
 
@@ -226,7 +248,7 @@ export class Coordinator implements Stage {
 
   /** True when no request waits for another node. */
   get idle(): boolean {
-    return this.#deps.forwarder.idle && this.#dispatcher.idle;
+    return this.#deps.forwarder.idle && this.#dispatcher.idle && this.#clears.idle;
   }
 
   stop(): void {

@@ -79,8 +79,8 @@ export function isLocalFrame(
       if (!isBlind(frame, at, opcode) && (!isPeer || progress.replicaState.isCatchingUp))
         return false;
     } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK) return false;
-    else if (isPeer && isFutureWrite(frame, at, limitMs)) return false;
-    if (isSkewExceeded && (isRoutedWrite(opcode) || opcode === OP_CLEAR)) return false;
+    else if (isPeer ? isFutureWrite(frame, at, limitMs) : opcode === OP_CLEAR) return false;
+    if (isSkewExceeded && isRoutedWrite(opcode)) return false;
     const size = u32At(frame, at + SIZE_AT);
     if (size < REQUEST_HEADER_BYTES) return true;
     at += size;
@@ -125,8 +125,8 @@ function isLocalWithPrimaries(
   for (let at = 0; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
     const isWrite = isRoutedWrite(opcode);
-    if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK) return false;
-    if (isSkewExceeded && (isWrite || opcode === OP_CLEAR)) return false;
+    if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK || opcode === OP_CLEAR) return false;
+    if (isSkewExceeded && isWrite) return false;
     // The response to a chain write has to be held.
     if (isWrite && isChain) return false;
     if (isRouted(opcode) && !canServeAlone(view, frame, at)) return false;

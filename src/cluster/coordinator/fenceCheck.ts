@@ -3,7 +3,7 @@
  *
  * Primary-replica and chain: the fence carries the sender's epoch. A receiver with a higher epoch
  * rejects the writes, because the sender may have been demoted without knowing it. Writes from a
- * demoted sender and unfenced writes are rejected too. Nothing is applied, and the sender retries
+ * demoted sender and unfenced merges are rejected too. Nothing is applied, and the sender retries
  * once it has the newer topology.
  *
  * Multi-master: the fence carries the topology version under which the writes were made. A receiver
@@ -13,11 +13,10 @@
  */
 
 import type { Session } from '../../pipeline/session.js';
-import { isUnroutedWrite } from '../../protocol/commands.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_FENCE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
+import { OP_FENCE, OP_MERGE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import type { Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { decodeFence, type EpochFence } from '../replication/epochFence.js';
@@ -91,10 +90,12 @@ export class FenceCheck {
     }
   }
 
-  /** Whether an unfenced request may be executed. If not, it is rejected here. */
+  /**
+   * Whether an unfenced request may be executed. If not, it is rejected here. An unfenced clear is
+   * a client's, which a node may coordinate whatever its role (`coordinatedClear.ts`).
+   */
   allowUnfenced(session: Session, { id, opcode }: RequestReader): boolean {
-    const isReplicatedWrite = isUnroutedWrite(opcode);
-    if (!session.isPeer || !isReplicatedWrite || !this.#deps.view.hasPrimaries) return true;
+    if (!session.isPeer || opcode !== OP_MERGE || !this.#deps.view.hasPrimaries) return true;
     this.#deps.deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
     return false;
   }

@@ -12,11 +12,10 @@
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import { isReadModifyWrite } from '../../protocol/commands.js';
-import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { OP_CLOCK } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
+import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import type { KeyRequest } from './keyRequest.js';
 import { syncKey } from './keySync.js';
@@ -36,7 +35,6 @@ export interface ForwardingDeps extends ReplicaAccess {
 const HEDGE_MS = 250;
 /** The longest time for which a response waits for step 4. */
 const FETCH_RESULT_MS = 250;
-const CLOCK_REQUEST = requestFrame({ id: 0, opcode: OP_CLOCK });
 
 export class Forwarding {
   readonly #deps: ForwardingDeps;

@@ -10,7 +10,7 @@ import { hashKey, type OrderedRequest } from './keyOrder.js';
 import type { OwnerSet } from './ownerSets.js';
 
 /** Applies to requests without a deadline. */
-const DEFAULT_TIMEOUT_MS = 5000;
+export const DEFAULT_TIMEOUT_MS = 5000;
 
 /** Node serves buffers up to this size from its pool. */
 const PIECE_BYTES = 4095;

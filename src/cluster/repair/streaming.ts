@@ -14,9 +14,7 @@
  */
 import { versionTimeMs } from '../../base/versionTime.js';
 import { type SendRequest, scanPages, selectEntries } from '../../pipeline/scan.js';
-import { requestFrame } from '../../protocol/request.js';
-import { FLAG_VERSION, OP_CLEAR } from '../../protocol/wire.js';
-import { isMerged } from '../replication/replicaRequests.js';
+import { isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
 import type { StreamPage, StreamRequest } from './operations.js';
 import { type Applied, RecordFetcher, type RecordFetcherDeps } from './recordFetcher.js';
 import { compareVersions } from './versionComparison.js';
@@ -113,10 +111,6 @@ export function mapConcurrently<T, R>(
 
 export type ClearResult = Pick<FetchResult, 'failed' | 'deferredUntilMs'>;
 
-function clearRequest(version: bigint): Uint8Array {
-  return requestFrame({ id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, version });
-}
-
 /**
  * Fetches the peer's latest CLEAR version and applies it locally. Never throws.
  *
@@ -132,6 +126,6 @@ export function applyMissedClear(deps: StreamDeps, done: (result: ClearResult) =
     if (version === undefined) finish(true);
     else if (version === 0n) finish(false);
     else if (dueMs > nowMs()) finish(false, dueMs);
-    else sendLocal(clearRequest(version), (response) => finish(!isMerged(response)));
+    else sendLocal(replicatedClearRequest(version), (response) => finish(!isMerged(response)));
   });
 }

@@ -42,7 +42,7 @@ import { SkewEstimator } from './skewEstimator.js';
 export interface ClockMonitorDeps {
   readonly clock: Clock;
   readonly progress: ReplicationProgress;
-  readonly store: Pick<Store, 'highestVersion' | 'observeVersion'>;
+  readonly store: Pick<Store, 'observeVersion'>;
   readonly log: Logger;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
@@ -55,6 +55,8 @@ export interface ClockMonitorDeps {
   /** Called when versions become acceptable that repair may have skipped. */
   readonly onLimitRaised: () => void;
 }
+
+export const CLOCK_REQUEST = requestFrame({ id: 0, opcode: OP_CLOCK });
 
 const POLL_INTERVAL_MS = 1_000;
 /** The interval while writes are being rejected, since their sender's clock may be right again. */
@@ -77,7 +79,6 @@ export class ClockMonitor {
 
   constructor(deps: ClockMonitorDeps) {
     this.#deps = deps;
-    deps.progress.setHighestVersion(deps.store.highestVersion);
   }
 
   /** The lowest version that peers would reject as a future timestamp. */
@@ -105,7 +106,6 @@ export class ClockMonitor {
     const monotonicMs = this.#deps.clock.monotonicMs();
     this.#checkSkew(monotonicMs);
     this.#checkRejections(monotonicMs);
-    this.#deps.progress.setHighestVersion(this.#deps.store.highestVersion);
     if (monotonicMs < this.#nextPollMs) return;
     this.#nextPollMs = monotonicMs + POLL_INTERVAL_MS;
     this.#lastPollMs = monotonicMs;
@@ -165,9 +165,8 @@ export class ClockMonitor {
   /** Requests a peer's time and replica state. */
   poll(member: Member): void {
     const { clock, forwarder } = this.#deps;
-    const request = requestFrame({ id: 0, opcode: OP_CLOCK });
     const sentMs = clock.monotonicMs();
-    forwarder()?.request(member, request, sentMs + POLL_TIMEOUT_MS, (response) => {
+    forwarder()?.request(member, CLOCK_REQUEST, sentMs + POLL_TIMEOUT_MS, (response) => {
       const peerMs = response?.status === STATUS.OK ? response.version() : undefined;
       if (peerMs === undefined) return;
       this.#recordPeerState(member.id, Number(response?.cursor() ?? 0n));
@@ -184,9 +183,10 @@ export function clockResponse(
   id: number,
   nowMs: number,
   progress: ReplicationProgress,
+  highestVersion: bigint,
 ): Uint8Array {
   const body = new Uint8Array(FIELD_BYTES);
-  new DataView(body.buffer).setBigUint64(0, progress.highestVersion, true);
+  new DataView(body.buffer).setBigUint64(0, highestVersion, true);
   const version = BigInt(Math.floor(nowMs));
   return responseMessage({
     id,

@@ -15,6 +15,7 @@ import {
   FLAG_VERSION,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
+  OP_CLEAR,
   OP_DELETE,
   OP_GET,
   OP_MERGE,
@@ -114,6 +115,11 @@ export function mergeRequest(key: Uint8Array, replica: ReplicaResponse, nowMs: n
 /** Whether the target of a merge now has that version or a newer one. */
 export function isMerged(response: ResponseReader | undefined): boolean {
   return response?.status === STATUS.OK || response?.status === STATUS.EXISTS;
+}
+
+/** Builds the CLEAR that removes everything up to `version`, and is not replicated further. */
+export function replicatedClearRequest(version: bigint): Uint8Array {
+  return requestFrame({ id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, version });
 }
 
 /** Builds the DELETE that drops one version of a key locally without leaving a tombstone. */

@@ -6,8 +6,7 @@
  *           16 run id u64 | 24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
- *           64 highest local version u64 | 72 time of the peers' highest version u64, ms
- *           80 resync requests i32 | 128 rows
+ *           64 time of the peers' highest version u64, ms | 72 resync requests i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 128 position u32 per feed
@@ -45,11 +44,10 @@ const REPLICA_STATE_END = 13;
 const ROW_SEQUENCE = 13;
 const CLUSTER_TIME_OFFSET = 14;
 const LATE_WRITES = 15;
-const RESYNC_REQUESTS = 20;
+const RESYNC_REQUESTS = 18;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
-const HIGHEST_VERSION_AT = 64;
-const PEER_VERSION_MS_AT = 72;
+const PEER_VERSION_MS_AT = 64;
 const HEADER_BYTES = 128;
 const ROW_HEADER_BYTES = 128;
 const GENERATION = 1;
@@ -134,15 +132,6 @@ export class ReplicationProgress {
   raisePeerVersionTime(timeMs: number): void {
     if (timeMs > Atomics.load(this.#longs, PEER_VERSION_MS_AT / 8))
       Atomics.store(this.#longs, PEER_VERSION_MS_AT / 8, BigInt(timeMs));
-  }
-
-  /** The store's highest version, as last published by the main thread. */
-  get highestVersion(): bigint {
-    return Atomics.load(this.#longs, HIGHEST_VERSION_AT / 8);
-  }
-
-  setHighestVersion(version: bigint): void {
-    Atomics.store(this.#longs, HIGHEST_VERSION_AT / 8, version);
   }
 
   /** How far this node's clock is ahead of the cluster median; negative if behind. */

@@ -58,6 +58,8 @@ export interface ProtocolClient {
   batch(calls: readonly Call[], consistency?: Consistency): Promise<Outcome[]>;
   /** Every key of the cluster with the prefix, in any order, read in pages of `pageSize`. */
   scan(prefix: string, pageSize: number): Promise<{ status: StatusName; keys: string[] }>;
+  /** Absent if the protocol has no such call. */
+  clear?(): Promise<StatusName>;
   close(): Promise<void>;
 }
 
@@ -65,7 +67,7 @@ export interface ProtocolAdapter {
   /** For test titles, such as `Thrift (compact)`. */
   readonly name: string;
   /** Which of a node's ports it uses. */
-  readonly port: 'main' | 'grpc' | 'thrift';
+  readonly port: 'main' | 'grpc' | 'thrift' | 'resp';
   /** May connect lazily. A refused login is the status of every later call, not a rejection. */
   connect(target: Target): Promise<ProtocolClient>;
 }

@@ -4,7 +4,7 @@ import { restAdapter } from './restAdapter.js';
 import { thriftBinaryAdapter, thriftCompactAdapter } from './thriftAdapter.js';
 import { webSocketAdapter } from './webSocketAdapter.js';
 
-/** WebSocket comes first: the suite uses it as the reference. */
+/** The protocols with versions and encodings. WebSocket comes first, as the reference. */
 export const ADAPTERS: readonly ProtocolAdapter[] = [
   webSocketAdapter,
   restAdapter,

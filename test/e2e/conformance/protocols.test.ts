@@ -3,8 +3,16 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { TypedValue } from '../../../src/protocol/typedValue.js';
 import { keyOf, POLL, untilLogged } from '../support/security.js';
 import type { TestServer } from '../support/server.js';
-import type { Call, Outcome, ProtocolAdapter, ProtocolClient, Target } from './adapter.js';
+import type {
+  Call,
+  Consistency,
+  Outcome,
+  ProtocolAdapter,
+  ProtocolClient,
+  Target,
+} from './adapter.js';
 import { ADAPTERS } from './adapters.js';
+import { respAdapter } from './respAdapter.js';
 import { MAX_VALUE_BYTES, PASSWORD, SecureCluster } from './secureCluster.js';
 
 const text = (data: string): TypedValue => ({ encoding: 'text', data: Buffer.from(data) });
@@ -34,6 +42,7 @@ const VALUES: readonly TypedValue[] = [
   { encoding: 'custom', typeName: 'cbor', data: Uint8Array.of(0xff, 0) },
 ];
 
+const WITH_RESP = [...ADAPTERS, respAdapter];
 const cluster = new SecureCluster();
 const clients: ProtocolClient[] = [];
 
@@ -41,7 +50,7 @@ const clients: ProtocolClient[] = [];
 async function open(
   adapter: ProtocolAdapter,
   login: string | Partial<Target> = 'app',
-  node = ADAPTERS.indexOf(adapter),
+  node = WITH_RESP.indexOf(adapter),
 ): Promise<ProtocolClient> {
   const given = typeof login === 'string' ? { credentials: { token: keyOf(login) } } : login;
   const client = await adapter.connect({ ...cluster.target(adapter, node), ...given });
@@ -74,7 +83,10 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-describe.each(ADAPTERS)('$name', (adapter) => {
+describe.each(WITH_RESP)('$name', (adapter) => {
+  /** RESP has no versions, encodings or initial counts, and Redis' rules for invalid requests. */
+  const isResp = adapter === respAdapter;
+  const exceptResp = (title: string, test: () => Promise<void>) => isResp || it(title, test);
   const own = (name: string): string => `${adapter.name}/${name}`;
   let client: ProtocolClient;
   const call = (one: Call): Promise<Outcome> => client.call(one, 'all');
@@ -94,7 +106,7 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     expect((await client.call(remove(key), level)).status).toBe('NOT_FOUND');
   });
 
-  it('applies conditions, with versions above 2^53', async () => {
+  exceptResp('applies conditions, with versions above 2^53', async () => {
     const key = own('conditions');
     expect(await status({ ...set(key), ifPresent: true })).toBe('NOT_FOUND');
     const { version = 0n } = await call({ ...set(key), ifAbsent: true });
@@ -109,6 +121,17 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     const { version: next = 0n } = await call({ ...set(key), ifVersion: version });
     expect(next).toBeGreaterThan(version);
     expect(await status({ ...remove(key), ifVersion: next })).toBe('OK');
+  });
+
+  it('writes only if absent or present, and counts', async () => {
+    const key = own('plain');
+    expect(await status({ ...set(key), ifPresent: true })).toBe('NOT_FOUND');
+    expect(await status({ ...set(key, text(`${2n ** 63n - 3n}`)), ifAbsent: true })).toBe('OK');
+    expect(await status({ ...set(key), ifAbsent: true })).toBe('EXISTS');
+    expect((await call({ kind: 'increment', key, delta: 2n })).counter).toBe(2n ** 63n - 1n);
+    expect(await status({ kind: 'increment', key })).toBe('OVERFLOW');
+    expect(await status({ ...set(key), ifPresent: true })).toBe('OK');
+    expect(await status({ kind: 'increment', key })).toBe('NOT_A_NUMBER');
   });
 
   it('sets, keeps, changes and removes a TTL', async () => {
@@ -132,7 +155,7 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     expect(await status({ kind: 'touch', key, ttlMs: hourMs })).toBe('NOT_FOUND');
   });
 
-  it('counts exactly over the signed 64-bit range', async () => {
+  exceptResp('counts exactly over the signed 64-bit range', async () => {
     const key = own('counter');
     const increment = { kind: 'increment', key } as const;
     const max = 2n ** 63n - 1n;
@@ -180,7 +203,7 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     expect((await call(get(key))).value?.data.length).toBe(MAX_VALUE_BYTES);
   });
 
-  it('refuses invalid requests', async () => {
+  exceptResp('refuses invalid requests', async () => {
     expect(await status(set(''))).toBe('BAD_REQUEST');
     expect(await status({ ...set(own('bad')), ttlMs: 1000, keepTtl: true })).toBe('BAD_REQUEST');
   });
@@ -195,7 +218,7 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     expect([scanned.status, scanned.keys.sort()]).toEqual(['OK', keys.sort()]);
   });
 
-  it('writes every encoding so that each protocol reads it', async () => {
+  exceptResp('writes every encoding so that each protocol reads it', async () => {
     const keys = VALUES.map((_, n) => own(`value:${n}`));
     const written: Outcome[] = [];
     for (const [n, key] of keys.entries()) written.push(await call(set(key, VALUES[n])));
@@ -251,7 +274,8 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     for (const kind of ['delete', 'touch', 'increment'] as const)
       expect(await statusOf(shop, { kind, key: 'product:1' }), kind).toBe('FORBIDDEN');
     expect((await shop.scan('', 1000)).keys.sort()).toEqual(['cart:1', 'product:1']);
-    expect((await shop.scan('secret:', 1000)).status).toBe('FORBIDDEN');
+    const secrets = await shop.scan('secret:', 1000);
+    expect(secrets).toEqual({ status: isResp ? 'OK' : 'FORBIDDEN', keys: [] });
   });
 
   it("applies the firewall's size and rate limits", async () => {
@@ -259,6 +283,36 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     const slow = await open(adapter, 'slow');
     const outcomes = await slow.batch(range(500).map(() => get('settled:0')));
     expect(statuses(outcomes)).toContain('RATE_LIMITED');
+  });
+});
+
+/** After the tests above, which read keys that were written at the start. */
+describe('a clear', () => {
+  const keys = range(32).map((n) => `cleared:${n}`);
+  const adapters = WITH_RESP.filter(({ port }) => port === 'main' || port === 'resp');
+
+  it.each(adapters)('over $name has emptied every node when it returns', async (adapter) => {
+    const nodes = await Promise.all(
+      range(3).map((node) => open(ADAPTERS[0] as ProtocolAdapter, 'app', node)),
+    );
+    const onEveryNode = async (build: (key: string) => Call, level?: Consistency) => {
+      const batches = nodes.map((node) =>
+        node.batch(
+          keys.map((key) => build(key)),
+          level,
+        ),
+      );
+      return [...new Set(statuses((await Promise.all(batches)).flat()))];
+    };
+    const [writer, root] = [await open(adapter, 'app'), await open(adapter, 'root')];
+    expect(await onEveryNode(set, 'all')).toEqual(['OK']);
+    expect(await writer.clear?.()).toBe('FORBIDDEN');
+    expect(await onEveryNode(get)).toEqual(['OK']);
+    expect(await onEveryNode(set)).toEqual(['OK']);
+    expect(await root.clear?.()).toBe('OK');
+    expect(await onEveryNode(get)).toEqual(['NOT_FOUND']);
+    await writer.batch(keys.map((key) => set(key)));
+    expect(await onEveryNode(get, 'all')).toEqual(['OK']);
   });
 });
 

@@ -163,6 +163,10 @@ class RestClient implements ProtocolClient {
     return { status: 'OK', keys };
   }
 
+  async clear(): Promise<StatusName> {
+    return (await this.#post('/v1/clear', {}, 'one')).status;
+  }
+
   async close(): Promise<void> {
     this.#agent.destroy();
   }

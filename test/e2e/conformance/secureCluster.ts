@@ -64,6 +64,7 @@ export class SecureCluster {
     const gossipPorts = await freePorts(3);
     const flags = [
       ...RPC_PORT_FLAGS,
+      ...['--resp-port', '0'],
       ...writeCertificate(folder.path, 'server', await makeCertificate({ issuer })),
       ...['--tls-ca', folder.write('ca.pem', issuer.cert), '--tls-client-auth', 'optional'],
       ...['--users-file', this.writeUsers(), '--firewall-file', this.writeFirewall()],

@@ -124,6 +124,12 @@ class WebSocketClient implements ProtocolClient {
     }
   }
 
+  async clear(): Promise<StatusName> {
+    if (this.#login !== 'OK') return this.#login;
+    const responses = await this.#send([{ id: this.#nextId++, opcode: wire.OP_CLEAR }]);
+    return outcomeOf(responses[0] as DecodedResponse).status;
+  }
+
   async close(): Promise<void> {
     this.#socket.terminate();
   }

@@ -42,10 +42,11 @@ function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number):
   const clock = { nowMs, monotonicMs: nowMs };
   const progress = ReplicationProgress.create(1, undefined, MAX_SKEW_MS);
   const deliver = (_: Session, response: Uint8Array): void => void responses.push(response);
+  const store = { highestVersion: 0n };
   const session = new RecordingSession(PEER);
   const reader = new RequestReader(frame);
   while (reader.next()) {
-    if (applyClockChecks({ clock, progress, deliver }, session, reader, frame)) continue;
+    if (applyClockChecks({ clock, progress, store, deliver }, session, reader, frame)) continue;
     responses.push(responseMessage({ id: reader.id, opcode: reader.opcode, status: STATUS.OK }));
   }
   return responses;

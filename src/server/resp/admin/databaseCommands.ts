@@ -133,7 +133,6 @@ async function flush(client: RespClient, args: Arguments): Promise<Reply> {
   if (args.length > 1 && !hasValidMode) throw new ReplyError(SYNTAX_ERROR);
   const { status } = await client.request({ opcode: OP_CLEAR });
   if (status !== STATUS.OK) throw statusError(status);
-  if (client.host.hasPeers) await askCluster(client, 'spreadClear', null);
   return OK;
 }
 

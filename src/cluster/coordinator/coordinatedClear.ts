@@ -1,0 +1,170 @@
+/**
+ * Runs a client's CLEAR on every live member. A clear removes the versions up to its own, and a
+ * node whose clock is ahead issues higher ones than this node knows. So it takes three steps:
+ *
+ * 1. Ask the members for their highest versions, which cover every acknowledged write.
+ * 2. Execute the request here, above those versions. It enters the data log and replication like
+ *    any write, which is how it reaches a member that is down.
+ * 3. Send that version to the members, and wait for them. Until a member has it, a slow clock could
+ *    give a later write a lower version, and the clear would remove that write on arrival.
+ *
+ * If a live member fails either step, the others still clear, and the response is OUTCOME_UNKNOWN.
+ */
+import { versionTimeMs } from '../../base/versionTime.js';
+import type { FrameCallback } from '../../pipeline/localClient.js';
+import { MemoryReservation } from '../../pipeline/memoryBudget.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { Session } from '../../pipeline/session.js';
+import { copyBytes } from '../../protocol/bytes.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_CLEAR, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
+import { type Member, membersOf } from '../../topology/topology.js';
+import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
+import { isMerged, replicatedClearRequest, versionIn } from '../replication/replicaRequests.js';
+import type { DispatcherDeps } from './dispatcher.js';
+import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
+import type { ReplicaAccess } from './quorumRead.js';
+
+export interface CoordinatedClearDeps
+  extends ReplicaAccess,
+    Pick<DispatcherDeps, 'maxWaitingBytes' | 'whenExecuted' | 'deliver'> {
+  readonly store: Pick<Store, 'clearVersion' | 'observeVersion'>;
+  readonly callLocalFrame: Pipeline['callLocalFrame'];
+  /** Whether some of a session's requests for keys wait for other nodes. */
+  readonly holdsKeys: (session: Session) => boolean;
+  /** The session's clear has been responded to. */
+  readonly onFinished: (session: Session) => void;
+}
+
+interface Clear {
+  readonly session: Session;
+  readonly id: number;
+  readonly request: Uint8Array;
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
+  /** Every live member has completed every step so far. */
+  isConfirmed: boolean;
+}
+
+type Confirm = (isConfirmed: boolean) => void;
+
+export class CoordinatedClear {
+  readonly #deps: CoordinatedClearDeps;
+  readonly #running = new Map<Session, MemoryReservation>();
+
+  constructor(deps: CoordinatedClearDeps) {
+    this.#deps = deps;
+  }
+
+  get idle(): boolean {
+    return this.#running.size === 0;
+  }
+
+  /** While this is true, the caller must hold the session's later requests. */
+  isRunning(session: Session): boolean {
+    return this.#running.size > 0 && this.#running.has(session);
+  }
+
+  /** Takes the reader's current request. */
+  start(session: Session, reader: RequestReader, frame: Uint8Array): void {
+    const { clock, maxWaitingBytes, whenExecuted, holdsKeys } = this.#deps;
+    const request = copyBytes(frame, reader.at, reader.end);
+    const deadlineMs = clock.monotonicMs() + (reader.deadlineMs || DEFAULT_TIMEOUT_MS);
+    const clear = { session, id: reader.id, request, deadlineMs, isConfirmed: true };
+    const reservation = MemoryReservation.open(session, request, maxWaitingBytes);
+    if (reservation === undefined) {
+      this.#respond(clear, STATUS.BUSY);
+      return;
+    }
+    this.#running.set(session, reservation);
+    whenExecuted(session, deadlineMs, () => {
+      if (clock.monotonicMs() >= deadlineMs) this.#finish(clear, STATUS.TIMEOUT);
+      // A topology change has sent earlier requests to other nodes; see `Pipeline.reroute`.
+      else if (holdsKeys(session)) this.#finish(clear, STATUS.UNAVAILABLE);
+      else this.#collectVersions(clear);
+    });
+  }
+
+  /** Step 1. It gets half of the time, so that a silent member leaves some for the others. */
+  #collectVersions(clear: Clear): void {
+    const { forwarder, clock, progress, store } = this.#deps;
+    const deadlineMs = (clock.monotonicMs() + clear.deadlineMs) / 2;
+    const ask = (member: Member, confirm: Confirm): void =>
+      forwarder.request(member, CLOCK_REQUEST, deadlineMs, (response) => {
+        const version = response?.status === STATUS.OK ? versionIn(response.body()) : undefined;
+        const nowMs = clock.nowMs();
+        // Two clocks within the limit can be twice the limit apart. A version beyond that is from
+        // a wrong clock, and would make every node reject the writes that follow.
+        const limitMs = nowMs + progress.maxVersionLeadMs(nowMs) + progress.maxSkewMs;
+        if (version !== undefined && versionTimeMs(version) <= limitMs)
+          store.observeVersion(version);
+        confirm(version !== undefined);
+      });
+    this.#askLiveMembers(clear, ask, () => this.#execute(clear));
+  }
+
+  /** Steps 2 and 3. The core validates the request, and checks the client's permissions. */
+  #execute(clear: Clear): void {
+    const { callLocalFrame, store } = this.#deps;
+    const onResponse: FrameCallback = (response) => {
+      const status = response[RESPONSE_STATUS_AT] as number;
+      endCall();
+      if (status !== STATUS.OK) {
+        this.#finish(clear, status);
+        return;
+      }
+      const version = store.clearVersion;
+      this.#askLiveMembers(
+        clear,
+        (member, confirm) => this.#send(member, version, clear.deadlineMs, confirm),
+        () => this.#finish(clear, clear.isConfirmed ? STATUS.OK : STATUS.OUTCOME_UNKNOWN),
+      );
+    };
+    const endCall = callLocalFrame(clear.request, onResponse, clear.session.principal);
+  }
+
+  /** If the version is too far ahead of the member's clock, tries again once it no longer is. */
+  #send(member: Member, version: bigint, deadlineMs: number, confirm: Confirm): void {
+    const { forwarder, clock, timers } = this.#deps;
+    forwarder.request(member, replicatedClearRequest(version), deadlineMs, (response) => {
+      const limit = response?.status === STATUS.FUTURE_TIMESTAMP ? response.version() : undefined;
+      const delayMs = limit === undefined ? 0 : versionTimeMs(version) - versionTimeMs(limit) + 1;
+      if (delayMs > 0 && clock.monotonicMs() + delayMs < deadlineMs)
+        timers.after(delayMs, () => this.#send(member, version, deadlineMs, confirm));
+      else confirm(isMerged(response));
+    });
+  }
+
+  #askLiveMembers(
+    clear: Clear,
+    ask: (member: Member, confirm: Confirm) => void,
+    done: () => void,
+  ): void {
+    const { view } = this.#deps;
+    const peers = membersOf(view.topology).filter(({ id }) => id !== view.self && view.isAlive(id));
+    let awaited = peers.length;
+    if (awaited === 0) done();
+    for (const member of peers) {
+      ask(member, (isConfirmed) => {
+        clear.isConfirmed &&= isConfirmed;
+        if (--awaited === 0) done();
+      });
+    }
+  }
+
+  #finish(clear: Clear, status: number): void {
+    const { session } = clear;
+    this.#running.get(session)?.close();
+    // Still running during the response, which may make the session submit its next request.
+    this.#respond(clear, status);
+    this.#running.delete(session);
+    this.#deps.onFinished(session);
+  }
+
+  #respond({ session, id }: Clear, status: number): void {
+    this.#deps.deliver(session, responseMessage({ id, opcode: OP_CLEAR, status }));
+  }
+}

@@ -1,0 +1,113 @@
+/** A clear removes the writes before it and keeps those after it, although the clocks differ. */
+import { describe, expect, test } from 'vitest';
+import { STATUS } from '../../src/protocol/status.js';
+import {
+  LEVEL_ALL,
+  LEVEL_ONE,
+  LEVEL_QUORUM,
+  OP_CLEAR,
+  OP_GET,
+  OP_SET,
+} from '../../src/protocol/wire.js';
+import type { Strategy } from '../../src/topology/topology.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+
+const CLEAR = { opcode: OP_CLEAR };
+const set = (key: string, level = LEVEL_ONE) => ({ opcode: OP_SET, key, value: 'v', level });
+
+/** Four nodes with three copies of each key. By default, the clock of `a` is ahead. */
+function start(strategy: Strategy = 'multi-master', skews: Record<string, number> = { a: 400 }) {
+  const cluster = new ScriptedCluster('a', 'b', 'c', 'd');
+  for (const [id, skewMs] of Object.entries(skews)) cluster.world.host(id).skewMs = skewMs;
+  cluster.limitSkew(500);
+  cluster.useStrategy(strategy);
+  cluster.world.run(5 * SECOND_MS);
+  // Node d never sees the versions of the first key, and node a those of the second.
+  const keys = [cluster.keyWithOwners('a', 'b', 'c'), cluster.keyWithOwners('b', 'c', 'd')];
+  const [fast = '', slow = ''] = keys;
+  return { cluster, fast, slow };
+}
+
+describe.each(['multi-master', 'primary-replica', 'chain'] as const)('under %s', (strategy) => {
+  const { cluster, fast, slow } = start(strategy);
+  const levels = [LEVEL_ONE, LEVEL_QUORUM, LEVEL_ALL];
+
+  test.each(levels)('no node has an acknowledged write at level %i after a clear', (level) => {
+    expect(cluster.call('a', set(fast, level)).status).toBe(STATUS.OK);
+    expect(cluster.call('d', { ...CLEAR, level }).status).toBe(STATUS.OK);
+    expect(cluster.nodesWith(fast)).toEqual([]);
+    cluster.world.run(SECOND_MS);
+    expect(cluster.nodesWith(fast)).toEqual([]);
+  });
+
+  test('a write on a slower clock survives the clear that was acknowledged before it', () => {
+    cluster.call('a', CLEAR);
+    cluster.call('b', set(slow));
+    cluster.world.run(SECOND_MS);
+    expect(cluster.nodesWith(slow)).toEqual(['b', 'c', 'd']);
+  });
+
+  test.each(['a', 'd'])('the requests of a frame on %s stay in order around a clear', (id) => {
+    for (const level of levels) {
+      for (const [before, after] of [
+        [fast, slow],
+        [slow, fast],
+      ] as const) {
+        const read = { opcode: OP_GET, key: before };
+        const frame = [CLEAR, set(before, level), CLEAR, read, set(after, level)];
+        const statuses = cluster.callAll(id, frame).map(({ status }) => status);
+        expect(statuses).toEqual([STATUS.OK, STATUS.OK, STATUS.OK, STATUS.NOT_FOUND, STATUS.OK]);
+        cluster.world.run(SECOND_MS);
+        expect([cluster.nodesWith(before).length, cluster.nodesWith(after).length]).toEqual([0, 3]);
+      }
+    }
+  });
+});
+
+test('a write in a later frame waits for the clear', () => {
+  const { cluster, slow } = start();
+  const results = [cluster.send('d', OP_CLEAR, ''), cluster.send('d', OP_SET, slow)];
+  cluster.world.run(SECOND_MS);
+  expect(results).toEqual([{ status: STATUS.OK }, { status: STATUS.OK }]);
+  expect(cluster.nodesWith(slow)).toEqual(['b', 'c', 'd']);
+});
+
+test('a clear waits for a clock that is too far behind the fastest to accept its version', () => {
+  const { cluster, fast } = start('multi-master', { a: 400, c: -400 });
+  cluster.call('b', set(fast, LEVEL_ALL));
+  cluster.call('a', set(fast));
+  expect(cluster.call('d', CLEAR).status).toBe(STATUS.OK);
+  expect(cluster.nodesWith(fast)).toEqual([]);
+});
+
+test('a clear does not adopt the versions of a wrong clock', () => {
+  const { cluster, fast, slow } = start();
+  cluster.world.host('a').skewMs = 3600 * SECOND_MS;
+  cluster.start('a');
+  cluster.send('a', OP_SET, fast);
+  cluster.world.run(5 * SECOND_MS);
+  expect(cluster.call('a', CLEAR).status).toBe(STATUS.UNAVAILABLE);
+  expect(cluster.call('d', CLEAR).status).toBe(STATUS.OK);
+  expect(cluster.call('d', set(slow, LEVEL_ALL)).status).toBe(STATUS.OK);
+});
+
+test('a silent member makes the outcome unknown until it is known to be down', () => {
+  const { cluster, fast } = start();
+  cluster.call('a', set(fast, LEVEL_ALL));
+  cluster.cut('c', ['a', 'b', 'd']);
+  expect(cluster.call('d', { ...CLEAR, deadlineMs: 300 }).status).toBe(STATUS.OUTCOME_UNKNOWN);
+  expect(cluster.nodesWith(fast)).toEqual(['c']);
+  cluster.node('d').view.setDown(['c']);
+  expect(cluster.call('d', CLEAR).status).toBe(STATUS.OK);
+  cluster.node('d').view.setDown([]);
+  cluster.world.network.heal();
+  cluster.world.run(10 * SECOND_MS);
+  expect(cluster.nodesWith(fast)).toEqual([]);
+});
+
+test('an invalid clear reaches no node', () => {
+  const { cluster, fast } = start();
+  cluster.call('a', set(fast, LEVEL_ALL));
+  expect(cluster.call('d', { ...CLEAR, key: 'k' }).status).toBe(STATUS.BAD_REQUEST);
+  expect(cluster.nodesWith(fast)).toEqual(['a', 'b', 'c']);
+});
