@@ -1,18 +1,13 @@
-/** Reads items of any type. Unlike `Client`, it leaves their values encoded. */
-import type { ReadResult } from '../client/singleCall.js';
 import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
-import { errorOfStatus, WrongTypeError } from '../protocol/errors.js';
-import { getRequest } from '../protocol/requestBuilders.js';
+import { errorOfStatus } from '../protocol/errors.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
-import { FLAG_NO_VALUE, FLAG_WITH_EXPIRY, FLAG_WITH_META, TYPE_MASK } from '../protocol/wire.js';
+import { AnyTypeRead } from '../protocol/storedItems.js';
+import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../protocol/wire.js';
 import type { ConnectionOptions } from './connectionFlags.js';
 import { RawClient } from './rawClient.js';
-
-/** A key may change its type between two reads. */
-const MAX_TYPED_READS = 8;
 
 export interface Item {
   readonly key: Uint8Array;
@@ -50,23 +45,12 @@ export class ItemReader extends RawClient {
     return items;
   }
 
-  /** A read names the item type that it expects, and most items are plain values. */
   async #get(key: Uint8Array): Promise<Item | undefined> {
-    let type = 0;
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.#getAs(key, type, FLAG_WITH_META | FLAG_WITH_EXPIRY);
-      } catch (error) {
-        if (!(error instanceof WrongTypeError) || attempt === MAX_TYPED_READS) throw error;
-      }
-      const withoutValue = await this.#getAs(key, 0, FLAG_NO_VALUE);
-      if (withoutValue === undefined) return undefined;
-      type = withoutValue.fields.encoding & TYPE_MASK;
+    const read = new AnyTypeRead(key, FLAG_WITH_META | FLAG_WITH_EXPIRY);
+    const accept = (response: ResponseReader) => read.accept(response) && readItem(key, response);
+    for (;;) {
+      const result = await this.send(read.request, accept, this.#level);
+      if (result !== false) return result;
     }
-  }
-
-  #getAs(key: Uint8Array, encoding: number, flags: number): Promise<Item | undefined> {
-    const read: ReadResult<Item | undefined> = (response) => readItem(key, response);
-    return this.send({ ...getRequest(key, true, undefined), flags, encoding }, read, this.#level);
   }
 }

@@ -1,11 +1,12 @@
 /** Writes an imported value and its TTL in one atomic request. */
-import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
 import { CommandError, errorOfStatus } from '../../protocol/errors.js';
 import { setRequest } from '../../protocol/requestBuilders.js';
 import { encodeCall } from '../../protocol/resp/call.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readApplied, readOk } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
+import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
 import { PackedValue } from '../../protocol/value.js';
 import { OP_CALL } from '../../protocol/wire.js';
@@ -56,8 +57,6 @@ export function writeStoredItemIfAbsent(
       readApplied,
     );
   }
-  const text = (word: string | number): Buffer => Buffer.from(String(word));
-  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), value];
-  const call = encodeCall({ version: 2, commands: [command], watched: [{ key, version: 0n }] });
-  return client.send({ id: 0, opcode: OP_CALL, key, value: call }, readCallApplied);
+  const request = restoreCollectionRequest({ key, value, encoding, expiryMs }, true);
+  return client.send(request, readCallApplied);
 }

@@ -28,20 +28,19 @@ import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
-import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { encodeCall } from '../../protocol/resp/call.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import {
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_TTL,
   FLAG_VERSION,
   NAMESPACE_STRONG,
-  OP_CALL,
   OP_JOIN_SIBLINGS,
   OP_MERGE,
   OP_SET,
@@ -388,30 +387,16 @@ function outcomeOf({ status, bytes, bodyAt, bodyEnd }: ResponseReader): number {
   return isErrorReply ? STATUS.BAD_REQUEST : status;
 }
 
-function collectionRequest(id: number, record: RecordCursor): Request {
-  const text = (word: string | number): Buffer => Buffer.from(String(word));
-  const { encoding, expiryMs } = record;
-  const key = record.key();
-  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), record.value()];
-  const value = encodeCall({ version: 2, commands: [command], watched: [] });
-  return { id, opcode: OP_CALL, key, value };
-}
-
 function cacheRequest(id: number, record: RecordCursor, merge: boolean): Request {
   const { expiryMs, encoding } = record;
-  if (!merge && collectionTypeOf(encoding) !== undefined) return collectionRequest(id, record);
+  const key = record.key();
+  const value = record.value();
+  if (!merge && collectionTypeOf(encoding) !== undefined)
+    return { ...restoreCollectionRequest({ key, value, encoding, expiryMs }, false), id };
   const flags = (expiryMs === 0 ? 0 : FLAG_EXPIRY) | (merge ? FLAG_VERSION : 0);
   const isJoin = !merge && encoding === TYPE_SIBLINGS;
   const opcode = merge ? OP_MERGE : isJoin ? OP_JOIN_SIBLINGS : OP_SET;
-  const fields = {
-    id,
-    opcode,
-    flags,
-    encoding: isJoin ? 0 : encoding,
-    expiryMs,
-    key: record.key(),
-    value: record.value(),
-  };
+  const fields = { id, opcode, flags, encoding: isJoin ? 0 : encoding, expiryMs, key, value };
   return merge ? { ...fields, version: record.version() } : fields;
 }
 

@@ -20,6 +20,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { encodeSiblingWrite } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
+import { AnyTypeRead } from '../../protocol/storedItems.js';
 import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
 import {
   ENCODING_MASK,
@@ -37,7 +38,6 @@ import {
   OP_PUT_SIBLING,
   OP_SET,
   OP_TOUCH,
-  TYPE_MASK,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
@@ -86,9 +86,6 @@ const KEEP_BYTES = 64 * 1024;
 const BODY_BUDGET_FRAMES = 8;
 /** A JSON body of this size is admitted beyond the budget: a socket's headers may be as large. */
 const SMALL_BODY_BYTES = 16 * 1024;
-
-/** A key may change its type between two reads. */
-const MAX_TYPED_READS = 4;
 
 const NOT_A_VALUE =
   'the key holds another type of item: /v1/meta/{key} names it, ' +
@@ -263,23 +260,15 @@ export class KeyRoutes {
     else this.#getAnyType(call, (response) => collectionReply(response, page));
   }
 
-  /** A GET must name the type of the item, which a GET without the value tells. */
   #getAnyType(call: KeyRequest, translate: (response: ResponseReader) => Reply): void {
-    const { timers } = this.#deps;
-    const get = { id: 0, opcode: OP_GET, key: call.key };
-    const read = (encoding: number, attempts: number): void =>
-      this.#execute(call, { ...get, flags: FLAG_WITH_META, encoding }, (response) => {
-        if (response.status !== STATUS.WRONG_TYPE || attempts === 1) return translate(response);
-        timers.soon(() => findType(attempts - 1));
+    const read = new AnyTypeRead(call.key, FLAG_WITH_META);
+    const send = (): void =>
+      this.#execute(call, read.request, (response) => {
+        if (read.accept(response)) return translate(response);
+        this.#deps.timers.soon(send);
         return undefined;
       });
-    const findType = (attempts: number): void =>
-      this.#execute(call, { ...get, flags: FLAG_NO_VALUE }, ({ status, encoding }) => {
-        if (status !== STATUS.OK) return codeReply(status);
-        timers.soon(() => read(encoding & TYPE_MASK, attempts));
-        return undefined;
-      });
-    read(0, MAX_TYPED_READS);
+    send();
   }
 
   #siblings(call: KeyRequest): void {

@@ -1,0 +1,64 @@
+/** The requests that read and write an item as it is stored, whatever its type. */
+import { RESTORE_COLLECTION } from './collections.js';
+import type { Request } from './request.js';
+import { encodeCall } from './resp/call.js';
+import type { ResponseReader } from './responseReader.js';
+import { STATUS } from './status.js';
+import { FLAG_NO_VALUE, OP_CALL, OP_GET, TYPE_MASK } from './wire.js';
+
+/** A key may change its type between two reads. */
+const MAX_TYPED_READS = 8;
+const ENCODER = new TextEncoder();
+
+/**
+ * Reads an item of unknown type. A GET must name the type, which a GET without the value tells.
+ * Most items are plain values, so the first request assumes one.
+ */
+export class AnyTypeRead {
+  readonly #key: Uint8Array;
+  readonly #flags: number;
+  /** Undefined while it has to be found. */
+  #type: number | undefined = 0;
+  #typedReads = 0;
+
+  constructor(key: Uint8Array, flags: number) {
+    this.#key = key;
+    this.#flags = flags;
+  }
+
+  /** The request to send next. */
+  get request(): Request {
+    const flags = this.#type === undefined ? FLAG_NO_VALUE : this.#flags;
+    return { id: 0, opcode: OP_GET, key: this.#key, flags, encoding: this.#type ?? 0 };
+  }
+
+  /** Takes the response to `request`. Returns true if it is the result: the item, or a failure. */
+  accept({ status, encoding }: ResponseReader): boolean {
+    if (this.#type === undefined) {
+      this.#type = encoding & TYPE_MASK;
+      return status !== STATUS.OK;
+    }
+    this.#type = undefined;
+    return status !== STATUS.WRONG_TYPE || ++this.#typedReads === MAX_TYPED_READS;
+  }
+}
+
+export interface StoredCollection {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly encoding: number;
+  /** Unix time in ms; 0 for none. */
+  readonly expiryMs: number;
+}
+
+/** Builds the CALL that stores a collection. `ifAbsent` makes an existing key VERSION_MISMATCH. */
+export function restoreCollectionRequest(
+  { key, value, encoding, expiryMs }: StoredCollection,
+  ifAbsent: boolean,
+): Request {
+  const text = (word: string | number): Uint8Array => ENCODER.encode(String(word));
+  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), value];
+  const watched = ifAbsent ? [{ key, version: 0n }] : [];
+  const call = encodeCall({ version: 2, commands: [command], watched });
+  return { id: 0, opcode: OP_CALL, key, value: call };
+}
