@@ -1,8 +1,10 @@
 /** The service `Cache`. */
+
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import { badRequest, StatusError, statusError } from '../ports/protocolServer.js';
+import { badRequest } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {
@@ -80,7 +82,7 @@ async function* scan(request: ScanRequest, call: GrpcCall): AsyncGenerator<objec
   do {
     const refusal = await new Promise((resolve) => call.login(resolve));
     if (refusal !== undefined) throw refusal;
-    if (host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+    if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
     const page = await host.scanPage(call.principal, { prefix, limit, cursor });
     cursor = page.cursor ?? undefined;
     const keys = page.keys.map(({ key, key_base64 }) =>

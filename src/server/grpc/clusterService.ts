@@ -1,8 +1,9 @@
 /** The service `Cluster`, which translates to and from the documents of the admin API. */
 import type { ClusterRequest } from '../../admin/messages.js';
+import { StatusError } from '../../protocol/errors.js';
 import { readProblem } from '../../protocol/problem.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
-import { badRequest, StatusError } from '../ports/protocolServer.js';
+import { badRequest } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { RefusedChange } from './grpcStatus.js';
 import { type Long, toNumber } from './schema.js';

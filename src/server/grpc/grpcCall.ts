@@ -5,17 +5,13 @@
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import { status as Code, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { ignore } from '../../base/ignore.js';
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import {
-  type RpcConnection,
-  type RpcHost,
-  StatusError,
-  statusError,
-} from '../ports/protocolServer.js';
+import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import { grpcStatusOf, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
 
@@ -183,7 +179,7 @@ export class GrpcCall {
     const finish = (result: Principal | Refusal): void => {
       if (this.isClosed) return;
       if (!(result instanceof Refusal)) this.principal = result;
-      callback(result instanceof Refusal ? statusError(STATUS[result.status]) : undefined);
+      callback(result instanceof Refusal ? new StatusError(STATUS[result.status]) : undefined);
     };
     const result = this.owner.login(this.options.token);
     if (result instanceof Promise) void result.then(finish);

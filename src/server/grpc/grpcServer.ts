@@ -18,15 +18,15 @@ import {
 } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
 import { ignore } from '../../base/ignore.js';
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
-import {
-  type RpcConnection,
-  type RpcHost,
-  type RpcServer,
-  type RpcServerFactory,
-  statusError,
+import type {
+  RpcConnection,
+  RpcHost,
+  RpcServer,
+  RpcServerFactory,
 } from '../ports/protocolServer.js';
 import { addCacheService } from './cacheService.js';
 import { addClusterService } from './clusterService.js';
@@ -120,7 +120,7 @@ class GrpcServer extends ConnectionSet implements RpcServer {
     const call = this.#dispatching as GrpcCall;
     call.libraryCall = next;
     if (path.startsWith('/grpc.'))
-      call.onShutdown = () => next.sendStatus(call.failure(statusError(STATUS.SHUTTING_DOWN)));
+      call.onShutdown = () => next.sendStatus(call.failure(new StatusError(STATUS.SHUTTING_DOWN)));
     // Other calls are not wrapped, which would only cost time.
     return requestStream ? new FlowControl(next, call) : (next as ServerInterceptingCall);
   }
@@ -204,7 +204,7 @@ class GrpcServer extends ConnectionSet implements RpcServer {
     };
     const remainingMs = call.remainingMs();
     if (remainingMs !== undefined && remainingMs <= 0) {
-      call.abort(statusError(STATUS.TIMEOUT));
+      call.abort(new StatusError(STATUS.TIMEOUT));
       return;
     }
     if (remainingMs !== undefined) headers['grpc-timeout'] = `${Math.ceil(remainingMs)}m`;

@@ -1,8 +1,7 @@
 /** The gRPC status of a failed call. */
 import { status as Code, Metadata, type StatusObject } from '@grpc/grpc-js';
-import { InvalidArgumentError } from '../../protocol/errors.js';
+import { InvalidArgumentError, StatusError } from '../../protocol/errors.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
-import { StatusError } from '../ports/protocolServer.js';
 
 /** The cluster rejected a change. Only the admin API has this status. */
 export class RefusedChange extends StatusError {

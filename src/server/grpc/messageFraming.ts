@@ -3,8 +3,9 @@
  *
  *   compressed u8 | length u32, big-endian | message
  */
+
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
-import { StatusError } from '../ports/protocolServer.js';
 
 const HEADER_BYTES = 5;
 /** An estimate of the objects that hold a received chunk or a message, however short it is. */

@@ -1,8 +1,8 @@
 /** `Cache.Pipeline`. `FlowControl` limits the operations that are in progress. */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import type { OperationResult } from '../operations/operations.js';
-import { type StatusError, statusError } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {
@@ -35,7 +35,7 @@ export class PipelineStream {
   start(): void {
     this.#stream.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#stream.on('end', () => this.#end(undefined));
-    this.#call.onShutdown = () => this.#end(statusError(STATUS.SHUTTING_DOWN));
+    this.#call.onShutdown = () => this.#end(new StatusError(STATUS.SHUTTING_DOWN));
   }
 
   #receive(bytes: Buffer): void {
@@ -49,7 +49,7 @@ export class PipelineStream {
       isWaiting = false;
       try {
         if (refusal !== undefined) throw refusal;
-        if (this.#call.owner.host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+        if (this.#call.owner.host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
         this.#run(decode(this.#types.request, bytes));
       } catch (error) {
         this.#call.inFlight--;

@@ -5,9 +5,9 @@
  */
 import protobuf from 'protobufjs';
 import { packageFile } from '../../base/packageRoot.js';
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
-import { StatusError } from '../ports/protocolServer.js';
 
 export const PROTO_FILES = ['cache', 'strong', 'cluster'].map((name) => `orlop/v1/${name}.proto`);
 

@@ -8,8 +8,8 @@ import type {
   sendUnaryData,
 } from '@grpc/grpc-js';
 import type protobuf from 'protobufjs';
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
-import { StatusError, statusError } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import { decode, encode } from './schema.js';
@@ -67,7 +67,7 @@ export class ServiceBuilder {
       call.login((refusal) => {
         try {
           if (refusal !== undefined) throw refusal;
-          if (host.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+          if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
           const request = decode<Request>(types.request, unary.request);
           handler(request, call, reply)?.catch((error) => reply(toStatusError(error)));
         } catch (error) {

@@ -1,4 +1,6 @@
 /** The service `Strong`. `protocol/transaction.ts` describes the request of a transaction. */
+
+import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { STATUS } from '../../protocol/status.js';
@@ -18,7 +20,7 @@ import {
   OP_TXN,
 } from '../../protocol/wire.js';
 import { requestOf, resultOf } from '../operations/operations.js';
-import { badRequest, statusError } from '../ports/protocolServer.js';
+import { badRequest } from '../ports/protocolServer.js';
 import { addKeyMethods } from './cacheService.js';
 import type { GrpcCall } from './grpcCall.js';
 import {
@@ -81,7 +83,7 @@ function transactionFrame({ compare, on_success, on_failure }: TransactRequest):
     ...on_failure.map((step) => stepRequest(step, SECTION.onFailure)),
   ];
   const value = frameOf(steps);
-  if (value.length > MAX_STRONG_REQUEST_BYTES) throw statusError(STATUS.TOO_LARGE);
+  if (value.length > MAX_STRONG_REQUEST_BYTES) throw new StatusError(STATUS.TOO_LARGE);
   const key = steps[0]?.key ?? '';
   return frameOf([{ id: 0, opcode: OP_TXN, namespace: NAMESPACE_STRONG, key, value }]);
 }
@@ -89,7 +91,7 @@ function transactionFrame({ compare, on_success, on_failure }: TransactRequest):
 function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {
   const { pipeline } = call.owner.host;
   call.onClose = pipeline.call(call.principal, transactionFrame(request), (response) => {
-    if (response.status !== STATUS.OK) return reply(statusError(response.status));
+    if (response.status !== STATUS.OK) return reply(new StatusError(response.status));
     const [succeeded, nested] = nestedResponses(response);
     const results = (succeeded ? request.on_success : request.on_failure).map((step) => {
       nested.next();

@@ -5,7 +5,8 @@
  */
 import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
-import { STATUS, statusOf } from '../../protocol/status.js';
+import { StatusError } from '../../protocol/errors.js';
+import { STATUS } from '../../protocol/status.js';
 import type { Principal } from '../../security/principal.js';
 import type { ServerThread } from '../serverThread.js';
 import type { ClientConnection } from './clientConnection.js';
@@ -13,22 +14,6 @@ import type { ClientConnection } from './clientConnection.js';
 export type RpcProtocol = 'grpc' | 'thrift';
 
 export type RpcConnection = ClientConnection;
-
-/** An error status with a message for the client. */
-export class StatusError extends Error {
-  /** A `STATUS` code. */
-  readonly status: number;
-
-  constructor(status: number, message: string) {
-    super(message);
-    this.status = status;
-  }
-}
-
-/** An error with the standard message of its status. */
-export function statusError(status: number): StatusError {
-  return new StatusError(status, statusOf(status)?.message ?? '');
-}
 
 export function badRequest(message: string): StatusError {
   return new StatusError(STATUS.BAD_REQUEST, message);

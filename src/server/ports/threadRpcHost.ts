@@ -3,6 +3,7 @@ import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
 import { messageOf } from '../../base/errors.js';
 import { COUNTER, type CounterName, increment } from '../../pipeline/counters.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
+import { StatusError } from '../../protocol/errors.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
 import type { Problem } from '../../protocol/problem.js';
 import { STATUS, STATUSES, type StatusName } from '../../protocol/status.js';
@@ -12,13 +13,7 @@ import type { Principal } from '../../security/principal.js';
 import { parseKeyList } from '../http/diagnosticRoutes.js';
 import type { AdminRequest } from '../http/router.js';
 import type { ServerThread } from '../serverThread.js';
-import {
-  type RpcHost,
-  type RpcProtocol,
-  type ScanPageRequest,
-  StatusError,
-  statusError,
-} from './protocolServer.js';
+import type { RpcHost, RpcProtocol, ScanPageRequest } from './protocolServer.js';
 
 function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
   return new Map(STATUSES.map(({ code, name }) => [code, COUNTER[`calls_${protocol}_${name}`]]));
@@ -123,10 +118,10 @@ export class ThreadRpcHost implements RpcHost {
   /** Returns the operation's route. Throws `StatusError` if the operation is refused. */
   #authorize(principal: Principal, name: string): HttpRoute {
     const route = HTTP_ROUTES.find((candidate) => candidate.name === name);
-    if (route === undefined) throw statusError(STATUS.UNSUPPORTED);
+    if (route === undefined) throw new StatusError(STATUS.UNSUPPORTED);
     const rule = principal instanceof ClientPrincipal ? principal.authorize(route) : undefined;
-    if (rule !== undefined) throw statusError(STATUS[STATUS_BY_RULE[rule]]);
-    if (this.isDraining) throw statusError(STATUS.SHUTTING_DOWN);
+    if (rule !== undefined) throw new StatusError(STATUS[STATUS_BY_RULE[rule]]);
+    if (this.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
     return route;
   }
 

@@ -1,5 +1,6 @@
 /** The commands of the handshake and of the connection's state. */
 
+import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
 import {
   map,
@@ -13,7 +14,6 @@ import { STATUS } from '../../protocol/status.js';
 import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
 import { checkDatabase } from '../../redis/datatypes/keys.js';
 import { type Arguments, arityError } from '../../redis/datatypes/redisCommand.js';
-import { statusError } from '../ports/protocolServer.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { userNameOf } from './errorReplies.js';
@@ -42,7 +42,7 @@ async function authenticate(client: ConnectionState, user: string, secret: strin
   const isToken = (namesNoUser && secret !== '') || (jwt !== undefined && JWT.test(secret));
   const refusal = await client.logIn(isToken ? secret : passwordToken(user, secret));
   if (refusal?.status === 'UNAUTHENTICATED') throw new ReplyError(WRONG_PASSWORD);
-  if (refusal !== undefined) throw statusError(STATUS[refusal.status]);
+  if (refusal !== undefined) throw new StatusError(STATUS[refusal.status]);
 }
 
 async function auth(client: ConnectionState, args: Arguments): Promise<Reply> {

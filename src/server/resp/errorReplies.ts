@@ -1,11 +1,11 @@
 /** The error replies for statuses and for refused commands. */
 import { messageOf } from '../../base/errors.js';
+import { StatusError } from '../../protocol/errors.js';
 import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { NOT_AN_INTEGER } from '../../redis/datatypes/arguments.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import { StatusError } from '../ports/protocolServer.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";

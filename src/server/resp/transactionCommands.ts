@@ -2,6 +2,8 @@
  * MULTI, EXEC and WATCH. The queued commands on keys travel as one CALL. Queued server commands run
  * after it, on this thread, and their replies are put in their places.
  */
+
+import { StatusError } from '../../protocol/errors.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import {
   error,
@@ -16,7 +18,6 @@ import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
 import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
-import { statusError } from '../ports/protocolServer.js';
 import {
   type ConnectionCommand,
   type ConnectionState,
@@ -74,7 +75,7 @@ function call(
     client.session.addCall(key, { version: client.version, commands, watched }, (response) => {
       if (response?.status === STATUS.OK) resolve(Buffer.from(response.body().buffer));
       else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
-      else reject(statusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
+      else reject(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
     });
     client.submit();
   });
@@ -147,7 +148,7 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
     keys.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
   );
   const failed = responses.find((response) => response.status >= FIRST_ERROR);
-  if (failed !== undefined) throw statusError(failed.status);
+  if (failed !== undefined) throw new StatusError(failed.status);
   for (const [at, key] of keys.entries())
     watched.set(key.toString('latin1'), { key, version: responses[at]?.version() ?? 0n });
 }

@@ -1,10 +1,11 @@
 /** Executes the calls of one Thrift connection, and keeps its login. */
 import { messageOf } from '../../base/errors.js';
+import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import type { OperationSession } from '../operations/operationSession.js';
-import { type RpcConnection, type RpcHost, StatusError } from '../ports/protocolServer.js';
+import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import { type Call, readCall } from './calls.js';
 import { APPLICATION_ERROR } from './library.js';
 import type { MessageReader } from './messageReader.js';

@@ -4,12 +4,13 @@
  * and `replies.ts` true to the IDL by using generated clients.
  */
 import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
+import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
 import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation } from '../operations/operations.js';
-import { badRequest, type ScanPageRequest, StatusError } from '../ports/protocolServer.js';
+import { badRequest, type ScanPageRequest } from '../ports/protocolServer.js';
 import type { MessageReader } from './messageReader.js';
 
 type Kind = Operation['kind'];

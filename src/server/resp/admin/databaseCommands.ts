@@ -1,6 +1,7 @@
 /** The commands on all keys of the cluster. */
 import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
 import { sleep } from '../../../base/timers.js';
+import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
 import { OP_CLEAR, TYPE_MASK } from '../../../protocol/wire.js';
@@ -10,7 +11,6 @@ import { typeName } from '../../../redis/datatypes/keys.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { viewOf } from '../../../security/roles.js';
 import { membersOf } from '../../../topology/topology.js';
-import { statusError } from '../../ports/protocolServer.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { askCluster, readableKeys } from './mainThreadRequests.js';
 import { SlotRouting } from './slotRouting.js';
@@ -132,7 +132,7 @@ async function flush(client: RespClient, args: Arguments): Promise<Reply> {
   const hasValidMode = args.length === 2 && ['SYNC', 'ASYNC'].includes(keyword(args[1]));
   if (args.length > 1 && !hasValidMode) throw new ReplyError(SYNTAX_ERROR);
   const { status } = await client.request({ opcode: OP_CLEAR });
-  if (status !== STATUS.OK) throw statusError(status);
+  if (status !== STATUS.OK) throw new StatusError(status);
   return OK;
 }
 
