@@ -29,9 +29,9 @@ import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import { type Change, ChangeError } from '../topology/change.js';
 import { MAX_SPLIT_BYTES, type Member, memberOf } from '../topology/topology.js';
-import type { AdminResponse, ClusterRequest } from './messages.js';
-import { errorResponse, jsonResponse } from './messages.js';
 import { fetchNodeStats, type NodeStats } from './nodeStats.js';
+import type { AdminResponse, ClusterRequest } from './operations.js';
+import { errorResponse, jsonResponse } from './operations.js';
 import {
   NodeChangeRequest,
   RebalanceRequest,

@@ -1,6 +1,6 @@
 /** Combines the nodes' reports on the remote clusters for the cluster status. */
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import { REMOTE_STATES, type StatusRemote } from '../protocol/clusterStatus.js';
+import { REMOTE_STATES, type StatusRemote } from '../protocol/clusterDocuments.js';
 
 const MS_PER_S = 1000;
 

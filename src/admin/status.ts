@@ -4,7 +4,7 @@
  */
 
 import type { SplittingDocument } from '../cluster/rebalance/rangeSplitter.js';
-import type { StatusNode, StatusRemote } from '../protocol/clusterStatus.js';
+import type { StatusNode, StatusRemote } from '../protocol/clusterDocuments.js';
 import {
   countDegradedPartitions,
   type DegradedPartitions,

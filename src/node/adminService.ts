@@ -1,9 +1,9 @@
 /** Handles admin requests on the main thread: metrics, stats, diagnostics and the cluster API. */
 
 import type { ClusterAdmin } from '../admin/admin.js';
-import type { AdminResponse } from '../admin/messages.js';
-import { errorResponse, jsonResponse } from '../admin/messages.js';
 import { collectClusterMetrics, type NodeStats, shardReportOf } from '../admin/nodeStats.js';
+import type { AdminResponse } from '../admin/operations.js';
+import { errorResponse, jsonResponse } from '../admin/operations.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';

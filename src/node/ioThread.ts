@@ -8,7 +8,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
-import type { AdminResponse } from '../admin/messages.js';
+import type { AdminResponse } from '../admin/operations.js';
 import { systemClock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';

@@ -9,7 +9,7 @@
 
 import { Worker } from 'node:worker_threads';
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
-import type { AdminResponse } from '../admin/messages.js';
+import type { AdminResponse } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';

@@ -1,7 +1,7 @@
 /** Messages between the main thread and the I/O threads. */
 
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
-import type { AdminResponse } from '../admin/messages.js';
+import type { AdminResponse } from '../admin/operations.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
 import type { FsyncPolicy, PortProtocol } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';

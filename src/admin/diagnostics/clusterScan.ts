@@ -11,7 +11,7 @@ import type { KeyPage } from '../../protocol/diagnostics.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { KeyScope, viewOf } from '../../security/roles.js';
 import type { ClusterView } from '../../topology/view.js';
-import { type AdminResponse, errorResponse, jsonResponse } from '../messages.js';
+import { type AdminResponse, errorResponse, jsonResponse } from '../operations.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import { keysOfTypes, scanLocally } from './localScan.js';
 import { type KeyListRequest, STANDALONE } from './messages.js';

@@ -4,7 +4,7 @@ import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
 import type { ByNode } from '../../protocol/diagnostics.js';
 import { KeyScope } from '../../security/roles.js';
 import { membersOf } from '../../topology/topology.js';
-import { type AdminResponse, jsonResponse } from '../messages.js';
+import { type AdminResponse, jsonResponse } from '../operations.js';
 import {
   ClusterScan,
   type ClusterScanDeps,

@@ -9,7 +9,7 @@ import { membersOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ClusterScan } from '../diagnostics/clusterScan.js';
 import { STANDALONE } from '../diagnostics/messages.js';
-import { type AdminResponse, jsonResponse } from '../messages.js';
+import { type AdminResponse, jsonResponse } from '../operations.js';
 import type { AckResult, RespRequest } from './messages.js';
 import { NumericScan, type ScanSource } from './numericScan.js';
 

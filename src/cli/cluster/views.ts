@@ -8,7 +8,7 @@ import { endpointOf } from '../../base/hosts.js';
 import { formatSize } from '../../base/sizes.js';
 import { SLOTS } from '../../base/slot.js';
 import { sleep, systemTimers } from '../../base/timers.js';
-import type { StatusRemote } from '../../protocol/clusterStatus.js';
+import type { StatusRemote } from '../../protocol/clusterDocuments.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';

@@ -1,4 +1,4 @@
-import { type Shard, STATUS_PATH, type Status, type StatusNode } from '../api/clusterTypes.js';
+import { type Shard, STATUS_PATH, type Status, type StatusNode } from '../api/clusterPaths.js';
 import { useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration } from '../format.js';
 import { Health } from '../ui/health.tsx';

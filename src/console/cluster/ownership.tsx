@@ -1,6 +1,6 @@
 /** Which node owns which partitions, and the progress of a migration. */
 import { useEffect } from 'react';
-import { type Members, NODES_PATH, type Partitioning, type Range } from '../api/clusterTypes.js';
+import { type Members, NODES_PATH, type Partitioning, type Range } from '../api/clusterPaths.js';
 import { type Resource, useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatRate, plural, printable } from '../format.js';
 import { decodeText, parseHex } from '../keys/encoding.js';

@@ -1,4 +1,4 @@
-import type { Remote } from '../api/clusterTypes.js';
+import type { Remote } from '../api/clusterPaths.js';
 import { formatCount, formatDuration, formatMilliseconds } from '../format.js';
 import { Badge, Card, type Tone } from '../ui/layout.tsx';
 import { type Column, Table } from '../ui/table.tsx';

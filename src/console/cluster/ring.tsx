@@ -1,6 +1,6 @@
 /** Partition ownership as concentric rings: the first owner outside, further copies inside. */
 import { useMemo, useState } from 'react';
-import type { Partitioning } from '../api/clusterTypes.js';
+import type { Partitioning } from '../api/clusterPaths.js';
 import { formatCount, formatPercent } from '../format.js';
 import { colorVariable, Swatch } from '../ui/layout.tsx';
 

@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'react';
 import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
-import { STATUS_PATH, type Status } from '../api/clusterTypes.js';
+import { STATUS_PATH, type Status } from '../api/clusterPaths.js';
 import { requestJson } from '../api/http.js';
 import { type Loader, useJson, useResource } from '../api/resource.js';
 import {

@@ -1,4 +1,4 @@
-import type { Status } from '../api/clusterTypes.js';
+import type { Status } from '../api/clusterPaths.js';
 import { isConnected } from '../api/http.js';
 import { useStore } from '../store.js';
 import { Icon } from './icon.tsx';

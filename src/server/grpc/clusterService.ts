@@ -1,5 +1,5 @@
 /** The service `Cluster`, which translates to and from the documents of the admin API. */
-import type { ClusterRequest } from '../../admin/messages.js';
+import type { ClusterRequest } from '../../admin/operations.js';
 import { StatusError } from '../../protocol/errors.js';
 import { readProblem } from '../../protocol/problem.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';

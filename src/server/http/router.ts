@@ -5,7 +5,7 @@
  * authentication, the others reject cross-site browser requests instead (see `origin.ts`).
  */
 
-import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
+import type { AdminResponse, ClusterRequest } from '../../admin/operations.js';
 import { notReadyReason } from '../../admin/readiness.js';
 import type { RespRequest } from '../../admin/resp/messages.js';
 import type { Clock } from '../../base/clock.js';

@@ -3,7 +3,7 @@
  * RESP). The thread accepts sockets and applies TLS, the firewall and the connection limits. The
  * server decodes messages and translates them to requests for the pipeline.
  */
-import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
+import type { AdminResponse, ClusterRequest } from '../../admin/operations.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';

@@ -1,5 +1,5 @@
 /** The `RpcHost` of a `ServerThread`, under the same rules as the HTTP routes. */
-import type { AdminResponse, ClusterRequest } from '../../admin/messages.js';
+import type { AdminResponse, ClusterRequest } from '../../admin/operations.js';
 import { messageOf } from '../../base/errors.js';
 import { COUNTER, type CounterName, increment } from '../../pipeline/counters.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
+import type { StatusRemote } from '../../../src/protocol/clusterDocuments.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_RESYNC } from '../../../src/protocol/wire.js';
 import { byTier } from '../../support/tier.js';

@@ -3,7 +3,7 @@
  * schemas; a test validates real responses against them.
  */
 import { z } from 'zod';
-import { REMOTE_STATES } from '../../../protocol/clusterStatus.js';
+import { REMOTE_STATES } from '../../../protocol/clusterDocuments.js';
 import { COLLECTION_TYPES } from '../../../protocol/collections.js';
 import { VALUE_ENCODINGS } from '../../../protocol/typedValue.js';
 

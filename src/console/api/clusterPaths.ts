@@ -3,7 +3,7 @@ import type {
   StatusRemote as Remote,
   StatusShard as Shard,
   StatusNode,
-} from '../../protocol/clusterStatus.js';
+} from '../../protocol/clusterDocuments.js';
 
 export type { Remote, Shard, StatusNode };
 

@@ -4,7 +4,7 @@
  * cross-origin without a CORS preflight.
  */
 
-import type { ClusterRequest } from '../../admin/messages.js';
+import type { ClusterRequest } from '../../admin/operations.js';
 import { tryParseJson } from '../../base/json.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import type { AccessControl } from '../../security/accessControl.js';
