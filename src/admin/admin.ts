@@ -40,7 +40,7 @@ import {
 } from './requestSchemas.js';
 import {
   nodesDocument,
-  partitioningDocument,
+  ownershipOf,
   type ReplicaSource,
   replicationDocument,
 } from './responseBodies.js';
@@ -118,7 +118,7 @@ export class ClusterAdmin {
       return jsonResponse(200, replicationDocument({ topology, placement, peers, nowMs }));
     }
     const [migration, rebalance] = [rebalancer.clusterProgress(), this.#settings.document];
-    const document = partitioningDocument(topology, placement, reports);
+    const document = ownershipOf(topology, placement, reports);
     const split = reports && { splitting: splitter.documentOf(reports) };
     return jsonResponse(200, { ...document, ...split, migration, rebalance });
   }

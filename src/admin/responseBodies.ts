@@ -10,13 +10,22 @@ import type { Cleanup, CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
 import type { RepairScheduler, RepairStats } from '../cluster/repair/antiEntropy.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
+import type {
+  MembersDocument,
+  OwnerRun,
+  PartitioningDocument,
+  PeerDocument,
+  RangeDocument,
+  ReplicationDocument,
+  TopologySummary,
+} from '../protocol/clusterDocuments.js';
 import { ownersOf, type Placement } from '../topology/placement.js';
 import type { Topology } from '../topology/topology.js';
 import { distributionOf } from './status.js';
 
 const MS_PER_S = 1000;
 
-function topologySummary({ cluster, version, target, previous }: Topology): object {
+function topologySummary({ cluster, version, target, previous }: Topology): TopologySummary {
   const members = target.members.map(({ id, weight }) => ({ id, weight }));
   return {
     cluster,
@@ -28,7 +37,7 @@ function topologySummary({ cluster, version, target, previous }: Topology): obje
 }
 
 /** The body of `GET /cache/cluster/nodes`: the members as this node sees them. */
-export function nodesDocument({ gossip, cluster, view }: ClusterNode): object {
+export function nodesDocument({ gossip, cluster, view }: ClusterNode): MembersDocument {
   const nowMs = systemClock.monotonicMs();
   const nodes = gossip.members().map((member: GossipMember) => ({
     id: member.id,
@@ -49,14 +58,6 @@ export function nodesDocument({ gossip, cluster, view }: ClusterNode): object {
   return { cluster, self: gossip.self.id, nodes, seeds: gossip.seeds(), topology };
 }
 
-/** Consecutive partitions with the same owners; `to` is inclusive. */
-export interface OwnerRun {
-  readonly from: number;
-  readonly to: number;
-  /** Member ids in preference order. */
-  readonly owners: readonly string[];
-}
-
 /** Run-length encodes partition ownership. */
 export function ownerRunsOf(placement: Placement): OwnerRun[] {
   const runs: { from: number; to: number; owners: string[] }[] = [];
@@ -69,28 +70,23 @@ export function ownerRunsOf(placement: Placement): OwnerRun[] {
   return runs;
 }
 
-/** The ranges with their estimated loads. Split points are binary, so they are shown in hex. */
-function rangesOf(
-  { partitioner, target }: Topology,
-  reports: readonly RangeReport[] | undefined,
-): object {
-  if (partitioner === 'hash') return {};
+/** Split points are binary, so they are shown in hex. */
+function rangesOf({ target }: Topology, reports: readonly RangeReport[] = []): RangeDocument[] {
   const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
   // Ranges are split but never merged, so an equal count means the same ranges.
-  const known = reports?.length === target.ranges.length ? reports : [];
-  const ranges = target.ranges.map(({ id, from }, at) => {
+  const known = reports.length === target.ranges.length ? reports : [];
+  return target.ranges.map(({ id, from }, at) => {
     const { bytes, requestsPerSecond } = known[at] ?? {};
     return { id, from: hex(from), bytes, requests_per_second: requestsPerSecond };
   });
-  return { ranges };
 }
 
-/** The body of `GET /cache/partitioning`. */
-export function partitioningDocument(
+/** The part of `GET /cache/partitioning` that says who owns what. */
+export function ownershipOf(
   topology: Topology,
   placement: Placement,
   reports?: readonly RangeReport[],
-): object {
+): Omit<PartitioningDocument, 'splitting' | 'migration' | 'rebalance'> {
   const { version, epoch, partitioner } = topology;
   return {
     algorithm: partitioner === 'hash' ? 'consistent-hashing' : 'range',
@@ -100,13 +96,13 @@ export function partitioningDocument(
     partitions: placement.partitions,
     copies: placement.copies,
     distribution: distributionOf(placement),
-    ...rangesOf(topology, reports),
+    ...(partitioner !== 'hash' && { ranges: rangesOf(topology, reports) }),
     owners: ownerRunsOf(placement),
   };
 }
 
 /** Replication lag, hints and last repair of each peer. */
-function peersOf(peers: ReplicaSource, nowMs: number): object[] {
+function peersOf(peers: ReplicaSource, nowMs: number): PeerDocument[] {
   return peers.lags().map(({ id, connected, records, ageMs, hints, hintBytes }) => {
     const last = peers.repairs.lastRepairOf(id);
     return {
@@ -124,12 +120,16 @@ function peersOf(peers: ReplicaSource, nowMs: number): object[] {
   });
 }
 
-function repairTotals(stats: RepairStats): object {
+function repairTotals(stats: RepairStats): ReplicationDocument['repairs'] {
   const { runs, equal, slots, keys, items, itemBytes, digestBytes } = stats;
   return { runs, equal, slots, keys, items, item_bytes: itemBytes, digest_bytes: digestBytes };
 }
 
-function cleanupTotals({ dropped, handedOver, kept }: CleanupStats): object {
+function cleanupTotals({
+  dropped,
+  handedOver,
+  kept,
+}: CleanupStats): ReplicationDocument['cleanup'] {
   return { dropped, handed_over: handedOver, kept };
 }
 
@@ -144,12 +144,12 @@ export interface ReplicaSource {
 export interface ReplicationSources {
   readonly topology: Topology;
   readonly placement: Placement;
-  readonly peers: ReplicaSource | undefined;
+  readonly peers: ReplicaSource;
   readonly nowMs: number;
 }
 
 /** The body of `GET /cache/replication`. */
-export function replicationDocument(sources: ReplicationSources): object {
+export function replicationDocument(sources: ReplicationSources): ReplicationDocument {
   const { topology, placement, peers, nowMs } = sources;
   const { strategy, target, epoch } = topology;
   const { copies } = placement;
@@ -161,11 +161,9 @@ export function replicationDocument(sources: ReplicationSources): object {
     epoch,
     demoted,
     consistency: 'one',
-    ...(peers && {
-      recovering: peers.repairs.isRecovering,
-      peers: peersOf(peers, nowMs),
-      repairs: repairTotals(peers.repairs.stats),
-      cleanup: cleanupTotals(peers.cleanup.stats),
-    }),
+    recovering: peers.repairs.isRecovering,
+    peers: peersOf(peers, nowMs),
+    repairs: repairTotals(peers.repairs.stats),
+    cleanup: cleanupTotals(peers.cleanup.stats),
   };
 }

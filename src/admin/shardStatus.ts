@@ -18,8 +18,6 @@ export interface ShardView {
   readonly state: 'available' | 'electing' | 'stalled' | 'no majority';
 }
 
-export type { StatusShard };
-
 /** Several election timeouts, so that a split vote on a busy machine is not reported. */
 const STALLED_MS = 10_000;
 

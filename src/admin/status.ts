@@ -3,8 +3,11 @@
  * issues. A pure function of its inputs.
  */
 
-import type { SplittingDocument } from '../cluster/rebalance/rangeSplitter.js';
-import type { StatusNode, StatusRemote } from '../protocol/clusterDocuments.js';
+import type {
+  SplittingDocument,
+  StatusDocument,
+  StatusNode,
+} from '../protocol/clusterDocuments.js';
 import {
   countDegradedPartitions,
   type DegradedPartitions,
@@ -20,7 +23,7 @@ import {
 } from '../topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
 import { statusRemotesOf } from './remoteStatus.js';
-import { type ShardView, type StatusShard, shardIssues, statusShardOf } from './shardStatus.js';
+import { type ShardView, shardIssues, statusShardOf } from './shardStatus.js';
 
 /** A node as gossip sees it. */
 export interface MemberView {
@@ -55,35 +58,6 @@ export interface StatusSources {
   readonly lagMs: number;
   /** How far a node may exceed its fair share, in percent. */
   readonly thresholdPercent: number;
-}
-
-export type { StatusNode };
-
-export interface StatusDocument {
-  readonly cluster_name: string;
-  readonly nodes: readonly StatusNode[];
-  readonly partitioning: {
-    readonly algorithm: string;
-    /** Each node's percentage of all partition replicas, by id. */
-    readonly distribution: Readonly<Record<string, number>>;
-    /** Present under range partitioning. */
-    readonly splitting?: SplittingDocument;
-  };
-  readonly replication: {
-    /** The configured replication factor. */
-    readonly factor: number;
-    /** The effective number of replicas, limited by the number of owners. */
-    readonly copies: number;
-    /** The replication strategy; see docs/guides/cluster.md. */
-    readonly strategy: string;
-    readonly consistency: string;
-    readonly sync_status: string;
-  };
-  /** The shards of the strong keyspace. */
-  readonly shards: readonly StatusShard[];
-  /** Absent without remote clusters. Their state does not affect `health`. */
-  readonly remotes?: readonly StatusRemote[];
-  readonly health: { readonly overall: string; readonly issues: readonly string[] };
 }
 
 /** Replication lag above which the status is `lagging`. */

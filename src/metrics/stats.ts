@@ -34,7 +34,10 @@ function logSection({ fsync, state, stats }: LogSnapshot) {
   };
 }
 
-export type StatsDocument = ReturnType<typeof statsDocument>;
+export type StatsDocument = ReturnType<typeof statsDocument> & {
+  /** Why the node may lack keys. */
+  readonly incomplete?: string | undefined;
+};
 
 /** Reads all sources once and builds the document. */
 export function statsDocument(sources: MetricSources) {

@@ -29,7 +29,7 @@ export interface JsonKey {
 /** `GET /v1/keys?prefix=P&limit=N&cursor=C`: one page of the keys of the whole cluster. */
 export interface KeyPage {
   /** May be empty before the scan is complete. Keys repeat if the cluster changes meanwhile. */
-  readonly keys: readonly JsonKey[];
+  readonly keys: readonly Omit<JsonKey, 'key_truncated'>[];
   /** Opaque; null after the last page. */
   readonly cursor: string | null;
 }

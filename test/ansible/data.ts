@@ -1,8 +1,8 @@
 /** An application of the cluster: writes at `quorum`, and remembers what was acknowledged. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import type { StatusDocument } from '../../src/admin/status.js';
 import { type Client, connect } from '../../src/client/index.js';
+import type { StatusDocument } from '../../src/protocol/clusterDocuments.js';
 import { OrlopError } from '../../src/protocol/errors.js';
 import { addressOf, type Host } from './hosts.js';
 import { clientTls, request } from './https.js';

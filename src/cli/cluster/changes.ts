@@ -2,20 +2,21 @@
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
+import type { MembersDocument } from '../../protocol/clusterDocuments.js';
 import { MAX_WEIGHT } from '../../topology/topology.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromNode, type NodeRequest, pickReachableNode } from '../nodeHttp.js';
 import { parseCount } from '../numbers.js';
-import { type MembersResponse, NODES_PATH } from './views.js';
+import { NODES_PATH } from './views.js';
 
 /** Upper bound of the rebalance threshold, in percent. */
 const MAX_THRESHOLD = 1000;
 
 /** The member list of the node that will receive the change, without failover. */
-async function fetchMembers(flags: ConnectionFlags, shell: Shell): Promise<MembersResponse> {
-  return (await fetchFromNode(NODES_PATH, flags, shell)) as unknown as MembersResponse;
+async function fetchMembers(flags: ConnectionFlags, shell: Shell): Promise<MembersDocument> {
+  return (await fetchFromNode(NODES_PATH, flags, shell)) as unknown as MembersDocument;
 }
 
 /** Sends a change to one reachable node. It is never retried elsewhere: it could apply twice. */

@@ -1,14 +1,17 @@
 /** The read-only `orlop cluster` subcommands. */
 
 import progress from 'cli-progress';
-import type { StatusShard } from '../../admin/shardStatus.js';
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { endpointOf } from '../../base/hosts.js';
 import { formatSize } from '../../base/sizes.js';
 import { SLOTS } from '../../base/slot.js';
 import { sleep, systemTimers } from '../../base/timers.js';
-import type { StatusRemote } from '../../protocol/clusterDocuments.js';
+import type {
+  MembersDocument,
+  PartitioningDocument,
+  StatusDocument,
+} from '../../protocol/clusterDocuments.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
@@ -31,70 +34,6 @@ function progressBar(done: number, total: number, bytes: number): string {
   return `${bar} ${Math.floor(100 * share)} % | ${done} of ${total} | ${formatSize(bytes)}`;
 }
 
-interface MemberInfo {
-  readonly id: string;
-  readonly state: string;
-  readonly host: string;
-  readonly port: number;
-  readonly zone: string;
-  readonly weight: number;
-  readonly state_age_ms: number;
-  readonly version: string;
-}
-
-/** The member list as seen by one node. */
-export interface MembersResponse {
-  readonly self: string;
-  readonly nodes: readonly MemberInfo[];
-}
-
-interface Status {
-  readonly cluster_name: string;
-  readonly nodes: readonly {
-    readonly id: string;
-    readonly host: string;
-    readonly port: number;
-    readonly client_address?: string;
-    readonly status: string;
-    readonly role: string;
-    readonly memory_usage: number | null;
-    readonly keys: number | null;
-    readonly uptime: number | null;
-  }[];
-  readonly partitioning: {
-    readonly algorithm: string;
-    readonly distribution: Readonly<Record<string, number>>;
-    readonly splitting?: {
-      readonly ranges: number;
-      readonly largest_bytes: number;
-      readonly hottest_requests_per_second: number;
-    };
-  };
-  readonly replication: {
-    readonly factor: number;
-    readonly copies: number;
-    readonly strategy: string;
-    readonly sync_status: string;
-  };
-  readonly shards: readonly StatusShard[];
-  readonly remotes?: readonly StatusRemote[];
-  readonly health: { readonly overall: string; readonly issues: readonly string[] };
-}
-
-interface Partitioning {
-  readonly topology_version: number;
-  readonly partitions: number;
-  readonly copies: number;
-  readonly distribution: Readonly<Record<string, number>>;
-  readonly owners: readonly { from: number; to: number; owners: readonly string[] }[];
-  readonly migration?: {
-    readonly total: number;
-    readonly done: number;
-    readonly stuck: number;
-    readonly bytes: number;
-  };
-}
-
 export const NODES_PATH = '/cache/cluster/nodes';
 /** Refresh interval of `watch`. */
 const WATCH_MS = 1_000;
@@ -108,19 +47,19 @@ async function fetchDocument<T>(path: string, flags: ConnectionFlags, shell: She
 const formatOptional = <T>(value: T | null, show: (value: T) => string): string =>
   value === null ? '-' : show(value);
 
-function summaryText({ partitioning, replication }: Status): string {
+function summaryText({ partitioning, replication }: StatusDocument): string {
   const { factor, copies, strategy, sync_status: sync } = replication;
   const copiesText = copies === factor ? copies : `${copies} of ${factor}`;
   return `${partitioning.algorithm}, ${strategy}, ${copiesText} copies, ${sync}`;
 }
 
-function rangesText({ splitting }: Status['partitioning']): string[] {
+function rangesText({ splitting }: StatusDocument['partitioning']): string[] {
   if (splitting === undefined) return [];
   const { ranges, largest_bytes: bytes, hottest_requests_per_second: requests } = splitting;
   return [`${ranges} ranges, largest ${formatSize(bytes)}, hottest ${requests} requests/s`];
 }
 
-function shardsText({ shards }: Status): string[] {
+function shardsText({ shards }: StatusDocument): string[] {
   const rows = shards.map((shard) => [
     String(shard.shard),
     shard.leader ?? '-',
@@ -134,7 +73,7 @@ function shardsText({ shards }: Status): string[] {
   return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
 }
 
-function remotesText({ remotes = [] }: Status): string[] {
+function remotesText({ remotes = [] }: StatusDocument): string[] {
   const rows = remotes.map((remote) => [
     remote.name,
     remote.state,
@@ -146,7 +85,7 @@ function remotesText({ remotes = [] }: Status): string[] {
   return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
 }
 
-function statusText(status: Status): string {
+function statusText(status: StatusDocument): string {
   const { nodes, partitioning, health } = status;
   const rows = nodes.map((node) => [
     node.id,
@@ -173,13 +112,13 @@ function statusText(status: Status): string {
 
 /** `orlop cluster status` */
 export async function showStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const status = await fetchDocument<Status>('/cache/cluster/status', flags, shell);
+  const status = await fetchDocument<StatusDocument>('/cache/cluster/status', flags, shell);
   print(shell, flags.json ? jsonText(status) : statusText(status));
 }
 
 /** `orlop cluster nodes` */
 export async function showNodes(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const members = await fetchDocument<MembersResponse>(NODES_PATH, flags, shell);
+  const members = await fetchDocument<MembersDocument>(NODES_PATH, flags, shell);
   if (flags.json) {
     print(shell, jsonText(members));
     return;
@@ -205,7 +144,7 @@ export async function showSlots(
   flags: ConnectionFlags,
   shell: Shell,
 ): Promise<void> {
-  const document = await fetchDocument<Partitioning>('/cache/partitioning', flags, shell);
+  const document = await fetchDocument<PartitioningDocument>('/cache/partitioning', flags, shell);
   if (slot !== undefined) {
     const owners = ownersOfSlot(document, slot);
     print(shell, flags.json ? jsonText({ slot: Number(slot), owners }) : owners.join(' '));
@@ -221,12 +160,15 @@ export async function showSlots(
   print(shell, formatTable([['node', 'owned', 'share'], ...rows]));
 }
 
-function countOwned(id: string, { owners }: Partitioning): number {
+function countOwned(id: string, { owners }: PartitioningDocument): number {
   const ranges = owners.filter((range) => range.owners.includes(id));
   return ranges.reduce((sum, { from, to }) => sum + to - from + 1, 0);
 }
 
-function ownersOfSlot({ owners, partitions }: Partitioning, slot: string): readonly string[] {
+function ownersOfSlot(
+  { owners, partitions }: PartitioningDocument,
+  slot: string,
+): readonly string[] {
   const number = /^\d{1,5}$/.test(slot) ? Number(slot) : SLOTS;
   if (number >= partitions) throw new InputError(`"${slot}" is not 0 to ${partitions - 1}`);
   return owners.find(({ from, to }) => from <= number && number <= to)?.owners ?? [];
@@ -236,10 +178,14 @@ function ownersOfSlot({ owners, partitions }: Partitioning, slot: string): reado
 export async function watchStatus(flags: ConnectionFlags, shell: Shell): Promise<void> {
   const clear = shell.stdout.isTTY === true ? CLEAR_SCREEN : '';
   for (;;) {
-    const status = await fetchDocument<Status>('/cache/cluster/status', flags, shell);
+    const status = await fetchDocument<StatusDocument>('/cache/cluster/status', flags, shell);
     if (flags.json) print(shell, jsonText(status));
     else {
-      const { migration } = await fetchDocument<Partitioning>('/cache/partitioning', flags, shell);
+      const { migration } = await fetchDocument<PartitioningDocument>(
+        '/cache/partitioning',
+        flags,
+        shell,
+      );
       const bar =
         migration === undefined
           ? ''

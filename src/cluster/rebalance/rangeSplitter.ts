@@ -6,6 +6,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { Timer, Timers } from '../../base/timers.js';
+import type { SplittingDocument } from '../../protocol/clusterDocuments.js';
 import type { Change } from '../../topology/change.js';
 import { compareKeys, type Topology } from '../../topology/topology.js';
 import { encodeTopology } from '../../topology/topologyCodec.js';
@@ -36,16 +37,6 @@ export interface RangeSplitterDeps {
 export interface SplitStats {
   readonly size: number;
   readonly load: number;
-}
-
-/** The range summary in the admin API. */
-export interface SplittingDocument {
-  readonly limits: { readonly bytes: number; readonly requests_per_second: number };
-  readonly ranges: number;
-  readonly largest_bytes: number;
-  readonly hottest_requests_per_second: number;
-  /** Splits made by this node since it started. */
-  readonly splits: SplitStats;
 }
 
 const TICK_MS = 3_000;

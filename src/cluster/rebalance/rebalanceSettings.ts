@@ -4,6 +4,7 @@
  * configured values.
  */
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
+import type { RebalanceDocument } from '../../protocol/clusterDocuments.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
@@ -61,7 +62,7 @@ export class RebalanceSettings {
   }
 
   /** The settings as the admin API shows them. */
-  get document(): object {
+  get document(): RebalanceDocument {
     const { bytesPerSecond: rate } = this.#deps.rebalancer;
     return { rate, threshold: this.#thresholdPercent };
   }

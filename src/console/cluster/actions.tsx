@@ -2,7 +2,8 @@
 import { useContext } from 'react';
 import { systemClock } from '../../base/clock.js';
 import { systemTimers } from '../../base/timers.js';
-import { NODES_PATH, type StatusNode } from '../api/clusterPaths.js';
+import type { StatusNode } from '../../protocol/clusterDocuments.js';
+import { NODES_PATH } from '../api/clusterPaths.js';
 import { postJson, request, requestJson } from '../api/http.js';
 import { UserContext, useDenial } from '../api/permissions.js';
 import { formatBytes, formatCount, plural } from '../format.js';

@@ -1,4 +1,5 @@
-import { type Shard, STATUS_PATH, type Status, type StatusNode } from '../api/clusterPaths.js';
+import type { StatusDocument, StatusNode, StatusShard } from '../../protocol/clusterDocuments.js';
+import { STATUS_PATH } from '../api/clusterPaths.js';
 import { useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration } from '../format.js';
 import { Health } from '../ui/health.tsx';
@@ -43,7 +44,7 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   { title: 'Actions', kind: 'actions', cell: (node) => <NodeActions node={node} /> },
 ];
 
-const SHARD_COLUMNS: readonly Column<Shard>[] = [
+const SHARD_COLUMNS: readonly Column<StatusShard>[] = [
   { title: 'Shard', cell: ({ shard }) => shard },
   { title: 'Leader', cell: ({ leader }) => leader ?? <Badge tone="bad">none</Badge> },
   {
@@ -56,7 +57,7 @@ const SHARD_COLUMNS: readonly Column<Shard>[] = [
   { title: 'Size', kind: 'number', cell: ({ bytes }) => formatBytes(bytes) },
 ];
 
-function ClusterView({ status }: { status: Status }) {
+function ClusterView({ status }: { status: StatusDocument }) {
   const partitioning = usePartitioning();
   const { data } = partitioning;
   const { copies, strategy } = status.replication;
@@ -98,7 +99,7 @@ function ClusterView({ status }: { status: Status }) {
 }
 
 function Cluster() {
-  const status = useJson<Status>(STATUS_PATH, POLL_MS);
+  const status = useJson<StatusDocument>(STATUS_PATH, POLL_MS);
   return <Loaded resource={status}>{(data) => <ClusterView status={data} />}</Loaded>;
 }
 

@@ -1,6 +1,11 @@
 /** Which node owns which partitions, and the progress of a migration. */
 import { useEffect } from 'react';
-import { type Members, NODES_PATH, type Partitioning, type Range } from '../api/clusterPaths.js';
+import type {
+  MembersDocument,
+  PartitioningDocument,
+  RangeDocument,
+} from '../../protocol/clusterDocuments.js';
+import { NODES_PATH } from '../api/clusterPaths.js';
 import { type Resource, useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatRate, plural, printable } from '../format.js';
 import { decodeText, parseHex } from '../keys/encoding.js';
@@ -12,10 +17,10 @@ const POLL_MS = 2000;
 const IDLE_POLL_MS = 30_000;
 
 /** The body is large, so it is polled often only during a migration. */
-export function usePartitioning(): Resource<Partitioning> {
-  const topology = useJson<Members>(NODES_PATH, POLL_MS).data?.topology;
+export function usePartitioning(): Resource<PartitioningDocument> {
+  const topology = useJson<MembersDocument>(NODES_PATH, POLL_MS).data?.topology;
   const intervalMs = topology?.migrating ? POLL_MS : IDLE_POLL_MS;
-  const partitioning = useJson<Partitioning>('/cache/partitioning', intervalMs);
+  const partitioning = useJson<PartitioningDocument>('/cache/partitioning', intervalMs);
   const { reload, data } = partitioning;
   const newer = data && topology && topology.version > data.topology_version && topology.version;
   useEffect(() => {
@@ -24,7 +29,7 @@ export function usePartitioning(): Resource<Partitioning> {
   return partitioning;
 }
 
-export function MigrationCard({ partitioning }: { partitioning: Partitioning }) {
+export function MigrationCard({ partitioning }: { partitioning: PartitioningDocument }) {
   const { done = 0, total = 0, stuck = 0, bytes = 0, items = 0 } = partitioning.migration ?? {};
   const facts = {
     Partitions: `${formatCount(done)} of ${formatCount(total)}`,
@@ -43,9 +48,9 @@ export function MigrationCard({ partitioning }: { partitioning: Partitioning }) 
   );
 }
 
-type OwnedRange = Range & { readonly owners: readonly string[] };
+type OwnedRange = RangeDocument & { readonly owners: readonly string[] };
 
-function firstKeyOf({ from }: Range): string {
+function firstKeyOf({ from }: RangeDocument): string {
   if (from === '') return '(start)';
   return printable(decodeText(parseHex(from)) ?? `0x${from}`);
 }
@@ -57,7 +62,7 @@ const RANGE_COLUMNS: readonly Column<OwnedRange>[] = [
   { title: 'Requests', kind: 'number', cell: (range) => formatRate(range.requests_per_second) },
 ];
 
-export function RangesCard({ partitioning }: { partitioning: Partitioning }) {
+export function RangesCard({ partitioning }: { partitioning: PartitioningDocument }) {
   const rows = (partitioning.ranges ?? []).map((range, index) => {
     const run = partitioning.owners.find(({ to }) => index <= to);
     return { ...range, owners: run?.owners ?? [] };

@@ -1,15 +1,15 @@
-import type { Remote } from '../api/clusterPaths.js';
+import type { StatusRemote } from '../../protocol/clusterDocuments.js';
 import { formatCount, formatDuration, formatMilliseconds } from '../format.js';
 import { Badge, Card, type Tone } from '../ui/layout.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 
-const TONES: Readonly<Partial<Record<Remote['state'], Tone>>> = {
+const TONES: Readonly<Partial<Record<StatusRemote['state'], Tone>>> = {
   replicating: 'good',
   resyncing: 'info',
   degraded: 'warn',
 };
 
-const COLUMNS: readonly Column<Remote>[] = [
+const COLUMNS: readonly Column<StatusRemote>[] = [
   { title: 'Cluster', kind: 'name', cell: ({ name }) => <strong>{name}</strong> },
   {
     title: 'State',
@@ -29,7 +29,7 @@ const COLUMNS: readonly Column<Remote>[] = [
   },
 ];
 
-export function RemotesCard({ remotes }: { remotes: readonly Remote[] }) {
+export function RemotesCard({ remotes }: { remotes: readonly StatusRemote[] }) {
   return (
     <Card title="Remote clusters" subtitle="Writes made here are replicated to them.">
       <Table label="remote clusters" columns={COLUMNS} rows={remotes} idOf={({ name }) => name} />

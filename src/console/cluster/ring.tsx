@@ -1,6 +1,6 @@
 /** Partition ownership as concentric rings: the first owner outside, further copies inside. */
 import { useMemo, useState } from 'react';
-import type { Partitioning } from '../api/clusterPaths.js';
+import type { PartitioningDocument } from '../../protocol/clusterDocuments.js';
 import { formatCount, formatPercent } from '../format.js';
 import { colorVariable, Swatch } from '../ui/layout.tsx';
 
@@ -23,7 +23,7 @@ function arc(radius: number, from: number, to: number): string {
 }
 
 /** One path for each node and ring, because there can be thousands of runs. */
-function pathsOf({ owners: runs, partitions }: Partitioning) {
+function pathsOf({ owners: runs, partitions }: PartitioningDocument) {
   return RINGS.flatMap(([radius, width], copy) => {
     const byNode = new Map<string, string>();
     let start = 0;
@@ -39,7 +39,7 @@ function pathsOf({ owners: runs, partitions }: Partitioning) {
 }
 
 interface RingProps {
-  readonly partitioning: Partitioning;
+  readonly partitioning: PartitioningDocument;
   /** All node ids, in the order that gives them their colors. */
   readonly ids: readonly string[];
 }

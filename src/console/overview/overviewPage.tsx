@@ -1,6 +1,7 @@
 import { useMemo, useState } from 'react';
+import type { StatusDocument } from '../../protocol/clusterDocuments.js';
 import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
-import { STATUS_PATH, type Status } from '../api/clusterPaths.js';
+import { STATUS_PATH } from '../api/clusterPaths.js';
 import { requestJson } from '../api/http.js';
 import { type Loader, useJson, useResource } from '../api/resource.js';
 import {
@@ -32,7 +33,11 @@ const loadHistory: Loader<History> = async (signal, previous) => {
   return mergeHistory(previous, hasGap ? await fetchSince() : update);
 };
 
-function Summary(props: { status: Status | undefined; node: string; latest: Point | undefined }) {
+function Summary(props: {
+  status: StatusDocument | undefined;
+  node: string;
+  latest: Point | undefined;
+}) {
   const members = props.status?.nodes.filter(({ role }) => role !== 'none');
   const selected = members?.filter(({ id }) => props.node === '' || id === props.node);
   const keys = selected?.reduce((sum, node) => sum + (node.keys ?? 0), 0);
@@ -54,7 +59,7 @@ function Summary(props: { status: Status | undefined; node: string; latest: Poin
 }
 
 function Overview() {
-  const status = useJson<Status>(STATUS_PATH, POLL_MS);
+  const status = useJson<StatusDocument>(STATUS_PATH, POLL_MS);
   const history = useResource(loadHistory, POLL_MS);
   const [node, setNode] = useState('');
   const [span, setSpan] = useState<keyof typeof WINDOWS>('15 min');

@@ -1,4 +1,4 @@
-import type { Status } from '../api/clusterPaths.js';
+import type { StatusDocument } from '../../protocol/clusterDocuments.js';
 import { isConnected } from '../api/http.js';
 import { useStore } from '../store.js';
 import { Icon } from './icon.tsx';
@@ -13,7 +13,7 @@ const STATES: Readonly<Record<string, readonly [Tone, summary: string]>> = {
 
 const STALE = ['neutral', 'Its present state is unknown.'] as const;
 
-export function Health({ health: { overall, issues } }: { health: Status['health'] }) {
+export function Health({ health: { overall, issues } }: { health: StatusDocument['health'] }) {
   const isCurrent = useStore(isConnected);
   const [tone, summary] = (isCurrent ? STATES[overall] : STALE) ?? ['warn', ''];
   return (

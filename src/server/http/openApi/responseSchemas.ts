@@ -1,6 +1,7 @@
 /**
  * The JSON bodies of responses, under their names in `/openapi.json`. The server does not run these
- * schemas; a test validates real responses against them.
+ * schemas. `responseSchemas.test-d.ts` compares them with the types of the documents, and another
+ * test validates real responses against them.
  */
 import { z } from 'zod';
 import { REMOTE_STATES } from '../../../protocol/clusterDocuments.js';
@@ -21,13 +22,18 @@ const ENCODED = {
   type_name: typeName,
 };
 
+type Words<Text> = Text extends `${infer First} ${infer Rest}`
+  ? First | Words<Rest>
+  : Text & string;
+
 /** Fields of one type, given as names separated by spaces. */
-function fields(type: z.ZodType, names: string): Record<string, z.ZodType> {
-  return Object.fromEntries(names.split(' ').map((name) => [name, type]));
+function fields<Type extends z.ZodType, Names extends string>(type: Type, names: Names) {
+  const entries = names.split(' ').map((name) => [name, type]);
+  return Object.fromEntries(entries) as Record<Words<Names>, Type>;
 }
 
-const counts = (names: string) => z.object(fields(int, names));
-const listOf = (shape: z.ZodRawShape) => z.array(z.object(shape));
+const counts = <Names extends string>(names: Names) => z.object(fields(int, names));
+const listOf = <Shape extends z.ZodRawShape>(shape: Shape) => z.array(z.object(shape));
 
 export const Problem = z
   .object({
@@ -164,7 +170,7 @@ export const Stats = z.object({
   incomplete: string.optional().describe('Why the node may lack keys.'),
 });
 
-function byNode(shape: z.ZodRawShape) {
+function byNode<Shape extends z.ZodRawShape>(shape: Shape) {
   return z.object({
     now_ms: number,
     nodes: listOf({ node: string, ...shape }),

@@ -1,0 +1,65 @@
+/**
+ * Does not compile if a response schema and the type of its document differ. The responses
+ * that are written as text, such as those of batches, have no type to compare with.
+ */
+import type { z } from 'zod';
+import type { BackupSourceDocument } from '../../../../src/admin/backupSource.js';
+import type { StatsDocument } from '../../../../src/metrics/stats.js';
+import type * as cluster from '../../../../src/protocol/clusterDocuments.js';
+import type {
+  ByNode,
+  Diagnostics,
+  KeyMeta,
+  KeyPage,
+  WhoAmI,
+} from '../../../../src/protocol/diagnostics.js';
+import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
+import type * as responses from '../../../../src/server/http/openApi/responseSchemas.js';
+
+/** The types, by the names of their schemas. */
+interface Documents {
+  KeyPage: KeyPage;
+  KeyMeta: KeyMeta;
+  WhoAmI: WhoAmI;
+  /** The schema leaves the names of the commands open. */
+  Stats: Omit<StatsDocument, 'operations'> & {
+    operations: Record<string, StatsDocument['operations']['get']>;
+  };
+  History: ByNode<Diagnostics['history']>;
+  HotKeys: ByNode<Diagnostics['hotkeys']>;
+  BigKeys: ByNode<Diagnostics['bigkeys']>;
+  SlowLog: ByNode<Diagnostics['slowlog']>;
+  Clients: ByNode<Diagnostics['clients']>;
+  Logs: ByNode<Diagnostics['logs']>;
+  Settings: ByNode<Diagnostics['config']>;
+  BackupSource: BackupSourceDocument;
+  RestoreSummary: RestoreSummary;
+  ClusterStatus: cluster.StatusDocument;
+  Members: cluster.MembersDocument;
+  Partitioning: cluster.PartitioningDocument;
+  Replication: cluster.ReplicationDocument;
+  CommittedChange: cluster.CommittedChange;
+  PendingChange: cluster.PendingChange;
+  RebalanceResponse: cluster.RebalanceResponse;
+}
+
+type Schemas = { [Name in keyof Documents]: z.output<(typeof responses)[Name]> };
+
+/**
+ * Makes every field required, with `undefined` among the values of an optional one. Otherwise an
+ * optional field that only one side has would go unnoticed. `Widened` is added to each plain value.
+ */
+type Complete<T, Widened = never> = T extends readonly (infer Item)[]
+  ? Complete<Item, Widened>[]
+  : T extends object
+    ? { [Key in keyof Required<T>]: Complete<T[Key], Widened> }
+    : T | Widened;
+
+type Assignable<From extends To, To> = From;
+
+export type SchemaCheck = [
+  // Every document is valid, and its type has every field of the schema.
+  Assignable<Complete<Documents>, Complete<Schemas>>,
+  // The schema has every field of the type. It may allow any string where the type lists some.
+  Assignable<Complete<Schemas>, Complete<Documents, string>>,
+];
