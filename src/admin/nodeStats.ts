@@ -1,13 +1,7 @@
-/** Collects statistics and metrics from the other nodes for cluster-wide views. */
+/** The summary of itself that a node gives to its peers. */
 
-import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import type { Contact } from '../cluster/remote/remoteContacts.js';
 import type { ShardStatus } from '../cluster/strong/raftGroups.js';
-import type { AdminRpc } from '../cluster/transport/adminRpc.js';
-import { aggregate, parseFamilies } from '../metrics/aggregation.js';
-import type { Family } from '../metrics/family.js';
-import { membersOf } from '../topology/topology.js';
 import { isRemoteReport } from './remoteStatus.js';
 
 /** A node's knowledge of one shard of the strong keyspace. */
@@ -53,8 +47,8 @@ function isShardReport(value: unknown): value is ShardReport {
   );
 }
 
-/** Returns undefined if the response is missing or malformed. */
-function parseNodeStats(response: unknown): NodeStats | undefined {
+/** Returns undefined if the response is malformed. */
+export function parseNodeStats(response: unknown): NodeStats | undefined {
   const stats = (response ?? {}) as Partial<NodeStats>;
   const { keys, memoryBytes, uptimeMs, cluster, topologyVersion, recovering, clockIssue } = stats;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
@@ -73,45 +67,4 @@ function parseNodeStats(response: unknown): NodeStats | undefined {
     ...(typeof clockIssue === 'string' && { clockIssue }),
     ...(Array.isArray(remotes) && { remotes: remotes.filter(isRemoteReport) }),
   };
-}
-
-/** Fetches statistics by node id, omitting nodes that do not respond in time. */
-export async function fetchNodeStats(
-  rpc: AdminRpc,
-  ids: readonly string[],
-): Promise<Map<string, NodeStats>> {
-  const responses = await Promise.all(ids.map((id) => rpc.call(id, 'figures', null)));
-  const entries = ids.map((id, at) => [id, parseNodeStats(responses[at])] as const);
-  return new Map(entries.filter((entry): entry is [string, NodeStats] => entry[1] !== undefined));
-}
-
-/** The live peers' last contacts with a remote cluster; undefined unless all of them responded. */
-export async function fetchRemoteContacts(
-  node: Pick<ClusterNode, 'rpc' | 'view'> | undefined,
-  remote: string,
-): Promise<Contact[] | undefined> {
-  if (node === undefined) return undefined;
-  const { rpc, view } = node;
-  const members = membersOf(view.topology).map(({ id }) => id);
-  const ids = members.filter((id) => id !== view.self && view.isAlive(id));
-  const stats = await fetchNodeStats(rpc, ids);
-  if (stats.size < ids.length) return undefined;
-  const reports = [...stats.values()].flatMap(({ remotes = [] }) => remotes);
-  return reports.flatMap(({ name, contact }) => (name === remote && contact ? [contact] : []));
-}
-
-/** Aggregates this node's metrics with those of all other members. */
-export async function collectClusterMetrics(
-  own: readonly Family[],
-  node: ClusterNode | undefined,
-): Promise<readonly Family[]> {
-  if (node === undefined) return own;
-  const { rpc, gossip, view } = node;
-  const seen = gossip.members().filter(({ state }) => state !== 'left');
-  const ids = new Set([...membersOf(view.topology), ...seen].map(({ id }) => id));
-  ids.delete(gossip.self.id);
-  const others = [...ids].sort().map(async (id) => {
-    return { id, families: parseFamilies(await rpc.call(id, 'metrics', null)) };
-  });
-  return aggregate([{ id: gossip.self.id, families: own }, ...(await Promise.all(others))]);
 }

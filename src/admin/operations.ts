@@ -1,33 +1,89 @@
-/** Requests and responses of the admin API, independent of the server that carries them. */
-import { PROBLEM_MEDIA_TYPE, problemOf } from '../protocol/problem.js';
+/**
+ * The operations that only the main thread can run. The server of any protocol, on any thread,
+ * calls them with values, and translates the result or the `StatusError` for its client.
+ */
+import type { z } from 'zod';
+import type { MetricsPage } from '../metrics/prometheus.js';
+import type { StatsDocument } from '../metrics/stats.js';
+import type {
+  CommittedChange,
+  MembersDocument,
+  PartitioningDocument,
+  PendingChange,
+  RebalanceResponse,
+  ReplicationDocument,
+  StatusDocument,
+} from '../protocol/clusterDocuments.js';
+import type { ByNode, Diagnostics, KeyPage } from '../protocol/diagnostics.js';
+import { StatusError } from '../protocol/errors.js';
+import { STATUS } from '../protocol/status.js';
+import type { ScriptRequest } from '../redis/scripting/scriptCache.js';
+import type { DiagnosticRequest, KeyListRequest } from './diagnostics/messages.js';
+import type * as requests from './requestSchemas.js';
+import type { AckResult, ScanRequest, ScanResult } from './resp/messages.js';
 
-/** A request to one of the cluster admin endpoints. */
-export interface ClusterRequest {
-  /** `GET`, `POST` or `DELETE`. */
-  readonly method: string;
-  /** The last segment of the route's path, such as `status` or `recover`. */
-  readonly resource: string;
-  /** The node id from the path, if it has one. */
-  readonly node: string | undefined;
-  /** The parsed JSON body, if any. */
-  readonly body: unknown;
+/** A change that is not done yet continues in the cluster. */
+export type ChangeResult<Done = CommittedChange> =
+  | { readonly isDone: true; readonly document: Done }
+  | { readonly isDone: false; readonly document: PendingChange };
+
+/** The arguments of a change are a client's, and the main thread validates them. */
+interface ClusterChanges {
+  changeNode: { args: z.input<typeof requests.NodeChangeRequest>; result: ChangeResult };
+  removeNode: { args: { readonly id: string }; result: ChangeResult };
+  rebalance: {
+    args: z.input<typeof requests.RebalanceRequest>;
+    result: ChangeResult<RebalanceResponse>;
+  };
+  recover: { args: z.input<typeof requests.RecoverRequest>; result: ChangeResult };
+  resetShard: { args: z.input<typeof requests.ResetShardRequest>; result: ChangeResult };
+  splitRange: { args: z.input<typeof requests.SplitRequest>; result: ChangeResult };
 }
 
-/** A rendered response. */
-export interface AdminResponse {
-  readonly contentType: string;
-  readonly body: string;
-  /** The HTTP status; 200 if absent. */
-  readonly status?: number;
+/** An operation that is served by one HTTP route has the id of that route as its name. */
+interface AdminOperations extends ClusterChanges {
+  getStatus: { args: null; result: StatusDocument };
+  listNodes: { args: null; result: MembersDocument };
+  getPartitioning: { args: null; result: PartitioningDocument };
+  getReplication: { args: null; result: ReplicationDocument };
+  getMetrics: { args: { readonly scope: 'node' | 'cluster' }; result: MetricsPage };
+  getStats: { args: null; result: StatsDocument };
+  scanKeys: { args: KeyListRequest; result: KeyPage };
+  diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
+  scripts: { args: ScriptRequest; result: string | undefined };
+  respScan: { args: ScanRequest; result: ScanResult };
+  respAcks: { args: null; result: AckResult };
 }
 
-/** A response with a JSON body that ends in a newline. */
-export function jsonResponse(status: number, document: object): AdminResponse {
-  return { status, contentType: 'application/json', body: `${JSON.stringify(document)}\n` };
+export type AdminOperation = keyof AdminOperations;
+export type ClusterChange = keyof ClusterChanges;
+export type AdminArgs<Name extends AdminOperation> = AdminOperations[Name]['args'];
+export type AdminResult<Name extends AdminOperation> = AdminOperations[Name]['result'];
+
+/** Rejects only with `StatusError`. May take several seconds if other nodes are involved. */
+export type AdminHandler = <Name extends AdminOperation>(
+  name: Name,
+  args: AdminArgs<Name>,
+) => Promise<AdminResult<Name>>;
+
+/** The cluster rejected a change. Only the admin API has this code. */
+export class RefusedChange extends StatusError {
+  override readonly code = 'REFUSED';
+
+  constructor(message: string) {
+    super(STATUS.BAD_REQUEST, message);
+  }
 }
 
-/** A response with problem details. */
-export function errorResponse(status: number, code: string, detail: string): AdminResponse {
-  const response = jsonResponse(status, problemOf(status, code, detail));
-  return { ...response, contentType: PROBLEM_MEDIA_TYPE };
+/** A call from an I/O thread. */
+export interface AdminRequest {
+  readonly name: AdminOperation;
+  readonly args: AdminArgs<AdminOperation>;
+}
+
+/** An error as it crosses to an I/O thread, where it would lose its class and its fields. */
+export type AdminFailure = Pick<StatusError, 'status' | 'code' | 'message'>;
+
+export function errorOfFailure({ status, code, message }: AdminFailure): StatusError {
+  return code === 'REFUSED' ? new RefusedChange(message) : new StatusError(status, message);
 }

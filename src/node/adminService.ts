@@ -1,22 +1,37 @@
-/** Handles admin requests on the main thread: metrics, stats, diagnostics and the cluster API. */
+/** Runs the admin operations on the main thread. */
 
 import type { ClusterAdmin } from '../admin/admin.js';
-import { collectClusterMetrics, type NodeStats, shardReportOf } from '../admin/nodeStats.js';
-import type { AdminResponse } from '../admin/operations.js';
-import { errorResponse, jsonResponse } from '../admin/operations.js';
+import { type NodeStats, shardReportOf } from '../admin/nodeStats.js';
+import {
+  type AdminArgs,
+  type AdminOperation,
+  type AdminResult,
+  RefusedChange,
+} from '../admin/operations.js';
+import { peerRpcOf } from '../admin/peerMethods.js';
+import { collectClusterMetrics } from '../admin/peerStats.js';
+import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
-import { statsDocument } from '../metrics/stats.js';
+import { type StatsDocument, statsDocument } from '../metrics/stats.js';
+import { StatusError } from '../protocol/errors.js';
+import { STATUS } from '../protocol/status.js';
 import { NodeScripts } from '../redis/scripting/scriptCache.js';
-import type { AdminRequest } from '../server/http/router.js';
+import { ChangeError } from '../topology/change.js';
 import type { DiagnosticsService } from './diagnosticsService.js';
 
 interface NodeSources extends MetricSources {
   readonly cluster?: ClusterNode | undefined;
 }
+
+type Operations = {
+  readonly [Name in AdminOperation]: (
+    args: AdminArgs<Name>,
+  ) => AdminResult<Name> | Promise<AdminResult<Name>>;
+};
 
 export class AdminService {
   readonly #scripts = new NodeScripts();
@@ -40,34 +55,52 @@ export class AdminService {
     this.#sources = { ...this.#sources, cluster };
     this.#admin = admin;
     this.#diagnostics.attachCluster(cluster);
+    peerRpcOf(cluster).serve('metrics', this.localMetrics);
   }
 
-  async handle(adminRequest: AdminRequest): Promise<AdminResponse> {
-    if (adminRequest.name === 'metrics') {
-      const node = adminRequest.scope && this.#sources.cluster;
+  /** Rejects only with `StatusError`. */
+  async handle<Name extends AdminOperation>(
+    name: Name,
+    args: AdminArgs<Name>,
+  ): Promise<AdminResult<Name>> {
+    try {
+      return await this.#operations[name](args);
+    } catch (error) {
+      if (error instanceof StatusError) throw error;
+      if (error instanceof ChangeError) throw new RefusedChange(error.message);
+      throw new StatusError(STATUS.INTERNAL, messageOf(error));
+    }
+  }
+
+  readonly #operations: Operations = {
+    getStatus: () => this.#clusterAdmin.status(),
+    listNodes: () => this.#clusterAdmin.nodes(),
+    getPartitioning: () => this.#clusterAdmin.partitioning(),
+    getReplication: () => this.#clusterAdmin.replication(),
+    changeNode: (request) => this.#clusterAdmin.changeNode(request),
+    removeNode: ({ id }) => this.#clusterAdmin.removeNode(id),
+    rebalance: (request) => this.#clusterAdmin.rebalance(request),
+    recover: (request) => this.#clusterAdmin.recover(request),
+    resetShard: (request) => this.#clusterAdmin.resetShards(request),
+    splitRange: (request) => this.#clusterAdmin.splitRange(request),
+    getMetrics: async ({ scope }) => {
+      const node = scope === 'cluster' ? this.#sources.cluster : undefined;
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
-    }
-    if (adminRequest.name === 'stats') return jsonResponse(200, this.#stats());
-    if (adminRequest.name === 'scripts') {
-      const body = this.#scripts.handle(adminRequest.request);
-      return {
-        status: body === undefined ? 204 : 200,
-        contentType: 'text/plain',
-        body: body ?? '',
-      };
-    }
-    if (adminRequest.name === 'diagnostics')
-      return (await this.#diagnostics.load()).collect(adminRequest.request);
-    if (adminRequest.name === 'keyList')
-      return (await this.#diagnostics.load()).keyList.page(adminRequest.request);
-    if (adminRequest.name === 'resp')
-      return (await this.#diagnostics.loadResp()).handle(adminRequest.request);
-    if (this.#admin !== undefined) return this.#admin.handle(adminRequest.request);
-    const message = 'this node is standalone and not part of a cluster';
-    return errorResponse(503, 'UNAVAILABLE', message);
+    },
+    getStats: () => this.#stats(),
+    scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
+    diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
+    scripts: (request) => this.#scripts.handle(request),
+    respScan: async (request) => (await this.#diagnostics.loadResp()).scan.page(request),
+    respAcks: async () => (await this.#diagnostics.loadResp()).acks(),
+  };
+
+  get #clusterAdmin(): ClusterAdmin {
+    if (this.#admin !== undefined) return this.#admin;
+    throw new StatusError(STATUS.UNAVAILABLE, 'this node is standalone and not part of a cluster');
   }
 
-  #stats(): object {
+  #stats(): StatsDocument {
     const { cluster, clocks } = this.#sources;
     const incomplete = cluster && incompleteReason(clocks?.replicaState, cluster.view);
     return { ...statsDocument(this.#sources), incomplete };

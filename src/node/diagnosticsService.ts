@@ -2,6 +2,7 @@
 import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
 import { History } from '../admin/diagnostics/history.js';
 import type { InspectThreads } from '../admin/diagnostics/messages.js';
+import { type PeerRpc, peerRpcOf } from '../admin/peerMethods.js';
 import type { RespService } from '../admin/resp/respService.js';
 import { systemClock } from '../base/clock.js';
 import { systemTimers } from '../base/timers.js';
@@ -31,6 +32,7 @@ export class DiagnosticsService {
   readonly #history: History;
   readonly #startedMs = systemClock.monotonicMs();
   #cluster: ClusterNode | undefined;
+  #rpc: PeerRpc | undefined;
   #loadingResp: Promise<RespService> | undefined;
   #loading: Promise<NodeDiagnostics> | undefined;
 
@@ -47,9 +49,12 @@ export class DiagnosticsService {
 
   attachCluster(cluster: ClusterNode): void {
     this.#cluster = cluster;
-    const { rpc } = cluster;
-    rpc.serve('resp', async (_, args) => (await this.loadResp()).serve(args));
-    rpc.serve('diagnostics', async (_, args) => (await this.load()).serve(args));
+    const rpc = peerRpcOf(cluster);
+    this.#rpc = rpc;
+    rpc.serve('report', async ({ topic, sinceMs }) => (await this.load()).report(topic, sinceMs));
+    rpc.serve('keyPage', async (request) => (await this.load()).keyList.nodePage(request));
+    rpc.serve('scanSource', async () => (await this.loadResp()).scanSource());
+    rpc.serve('catchUp', async (ids) => (await this.loadResp()).catchUp(ids));
   }
 
   load(): Promise<NodeDiagnostics> {
@@ -72,7 +77,7 @@ export class DiagnosticsService {
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
       inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
       incompleteReason: () => incompleteReason(progress?.replicaState, view),
-      rpc: () => this.#cluster?.rpc,
+      rpc: () => this.#rpc,
     });
   }
 
@@ -94,7 +99,7 @@ export class DiagnosticsService {
       scan: (await this.load()).keyList,
       incompleteReason: () => incompleteReason(progress?.replicaState, view),
       replication: progress && forwarder && { progress, forwarder },
-      rpc: () => this.#cluster?.rpc,
+      rpc: () => this.#rpc,
       gossipMembers: () => this.#cluster?.gossip.members() ?? [],
     });
   }

@@ -8,7 +8,12 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
-import type { AdminResponse } from '../admin/operations.js';
+import {
+  type AdminArgs,
+  type AdminOperation,
+  type AdminResult,
+  errorOfFailure,
+} from '../admin/operations.js';
 import { systemClock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
@@ -17,7 +22,6 @@ import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { WalState } from '../persistence/wal/walState.js';
 import { SharedState } from '../pipeline/counters.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
-import type { AdminRequest } from '../server/http/router.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
 import type { ThreadListener } from '../server/listeners/listener.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
@@ -34,7 +38,7 @@ import type { ThreadPorts, ThreadPortsFactory } from './threadPorts.js';
 const HANDOVER_GRACE_MS = 20;
 
 interface PendingRequest {
-  readonly resolve: (response: AdminResponse) => void;
+  readonly resolve: (result: AdminResult<AdminOperation>) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -66,7 +70,7 @@ export class IoThread {
       clock: systemClock,
       timers: systemTimers,
       random: systemRandom,
-      handleAdmin: (request) => this.#forwardAdmin(request),
+      handleAdmin: (name, args) => this.#forwardAdmin(name, args),
       writeAudit: (event) => this.#post({ kind: 'audit', event }),
       connectStrong: (deliver) => {
         this.#deliverStrong = deliver;
@@ -114,21 +118,23 @@ export class IoThread {
     this.#port.postMessage(message);
   }
 
-  #forwardAdmin(request: AdminRequest): Promise<AdminResponse> {
+  #forwardAdmin<Name extends AdminOperation>(
+    name: Name,
+    args: AdminArgs<Name>,
+  ): Promise<AdminResult<Name>> {
     const id = this.#nextRequestId++;
     return new Promise((resolve, reject) => {
       this.#pending.set(id, { resolve, reject });
-      this.#post({ kind: 'adminRequest', id, request });
+      this.#post({ kind: 'adminRequest', id, request: { name, args } });
     });
   }
 
   #receive(message: ToIoThread): void {
     if (message.kind === 'strong') this.#deliverStrong?.(message.bytes);
     else if (message.kind === 'pubsub') this.#deliverPubSub?.(message.message);
-    else if (message.kind === 'adminResponse')
-      this.#takePending(message.id)?.resolve(message.response);
+    else if (message.kind === 'adminResult') this.#takePending(message.id)?.resolve(message.result);
     else if (message.kind === 'adminError')
-      this.#takePending(message.id)?.reject(new Error(message.reason));
+      this.#takePending(message.id)?.reject(errorOfFailure(message.failure));
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
     else if (message.kind === 'inspect')
       this.#post({ kind: 'report', id: message.id, report: this.#thread.inspect(message.topic) });

@@ -8,7 +8,7 @@
 
 import type { Logger } from 'pino';
 import { ClusterAdmin } from '../admin/admin.js';
-import { fetchRemoteContacts } from '../admin/nodeStats.js';
+import { fetchRemoteContacts } from '../admin/peerStats.js';
 import { type NotReadyReason, notReadyReason } from '../admin/readiness.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
@@ -299,7 +299,7 @@ class RunningNode implements Node {
       timers: this.#timers,
       random: systemRandom,
       clusterState: this.#clusterState,
-      handleAdmin: (request) => this.#adminService.handle(request),
+      handleAdmin: (name, args) => this.#adminService.handle(name, args),
       connectStrong: this.#strong.connect,
       connectBroker: this.#broker.connect,
       changeRing: this.#changeRing.buffer,
@@ -422,7 +422,6 @@ class RunningNode implements Node {
       stats: this.#adminService.nodeStats,
     });
     this.#adminService.attachCluster(cluster, admin);
-    cluster.rpc.serve('metrics', this.#adminService.localMetrics);
     void cluster.decommission.done.then(() => this.#onDecommissioned());
   }
 
@@ -544,7 +543,7 @@ class RunningNode implements Node {
       sharedState: this.#sharedState,
       limits: this.#thread.limits,
       security: this.#security,
-      handleAdmin: (request) => this.#adminService.handle(request),
+      handleAdmin: (name, args) => this.#adminService.handle(name, args),
       connectStrong: this.#strong.connect,
       broker: this.#broker,
       changeRing: this.#changeRing.buffer,

@@ -9,7 +9,7 @@
 
 import { Worker } from 'node:worker_threads';
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
-import type { AdminResponse } from '../admin/operations.js';
+import type { AdminFailure, AdminHandler, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -21,7 +21,6 @@ import { COUNTER, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
-import type { AdminHandler, AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
@@ -182,7 +181,7 @@ export class Supervisor {
     else if (message.kind === 'ready') this.#onReady(thread, message.target, message.portTargets);
     else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')
-      void this.#handleAdmin(thread, message.id, message.request);
+      this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
     else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
     else if (message.kind === 'report') this.#inspections.get(message.id)?.(message.report);
@@ -235,13 +234,12 @@ export class Supervisor {
     this.#deps.listener.attach(target);
   }
 
-  async #handleAdmin(thread: Thread, id: number, request: AdminRequest): Promise<void> {
-    try {
-      const response: AdminResponse = await this.#deps.handleAdmin(request);
-      this.#post(thread, { kind: 'adminResponse', id, response });
-    } catch (error) {
-      this.#post(thread, { kind: 'adminError', id, reason: messageOf(error) });
-    }
+  #handleAdmin(thread: Thread, id: number, { name, args }: AdminRequest): void {
+    this.#deps.handleAdmin(name, args).then(
+      (result) => this.#post(thread, { kind: 'adminResult', id, result }),
+      ({ status, code, message }: AdminFailure) =>
+        this.#post(thread, { kind: 'adminError', id, failure: { status, code, message } }),
+    );
   }
 
   #post(thread: Thread, message: ToIoThread): void {

@@ -1,7 +1,12 @@
 /** Messages between the main thread and the I/O threads. */
 
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
-import type { AdminResponse } from '../admin/operations.js';
+import type {
+  AdminFailure,
+  AdminOperation,
+  AdminRequest,
+  AdminResult,
+} from '../admin/operations.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
 import type { FsyncPolicy, PortProtocol } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
@@ -10,7 +15,6 @@ import type { SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
-import type { AdminRequest } from '../server/http/router.js';
 import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { BrokerMessage } from '../services/pubsub/broker.js';
@@ -81,8 +85,12 @@ export type FromIoThread =
 
 /** From the main thread to an I/O thread. */
 export type ToIoThread =
-  | { readonly kind: 'adminResponse'; readonly id: number; readonly response: AdminResponse }
-  | { readonly kind: 'adminError'; readonly id: number; readonly reason: string }
+  | {
+      readonly kind: 'adminResult';
+      readonly id: number;
+      readonly result: AdminResult<AdminOperation>;
+    }
+  | { readonly kind: 'adminError'; readonly id: number; readonly failure: AdminFailure }
   /** Responses from the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'pubsub'; readonly message: BrokerMessage }

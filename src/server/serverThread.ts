@@ -4,6 +4,7 @@
  */
 
 import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
+import type { AdminHandler } from '../admin/operations.js';
 import type { Clock } from '../base/clock.js';
 import { type Random, seededRandom } from '../base/random.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
@@ -48,7 +49,7 @@ import type { ClusterView } from '../topology/view.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
 import type { ExchangeHost, HttpExchange, Reply, RequestHead } from './http/exchange.js';
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
-import { type AdminHandler, HttpRouter } from './http/router.js';
+import { HttpRouter } from './http/router.js';
 import { buildPipeline } from './stages.js';
 import { listClients } from './websocket/clientList.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';

@@ -287,9 +287,9 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
     await socket.close();
   });
 
-  it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, handler }) => {
+  it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, access }) => {
     const needs = ROUTE_NEEDS[`${method} ${path}`] ?? 'node';
-    const isKeyed = handler === 'keys' || path === '/v1/keys';
+    const isKeyed = access === 'keys' || path === '/v1/keys';
     // The writes of all roles together leave too many siblings.
     const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
     const query = method === 'DELETE' ? '?context=' : '';

@@ -131,7 +131,9 @@ describe('/openapi.json', () => {
       ]),
     );
     expect(operations.map(([label]) => label).sort()).toEqual(routes);
-    expect(TAGS.flatMap(({ endpoints }) => Object.keys(endpoints)).sort()).toEqual(routes);
+    expect(TAGS.flatMap(({ endpoints }) => Object.keys(endpoints)).sort()).toEqual(
+      HTTP_ROUTES.map(({ id }) => id).sort(),
+    );
     expect(new Set(operations.map(([, id]) => id)).size).toBe(routes.length);
   });
 

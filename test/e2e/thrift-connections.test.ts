@@ -42,7 +42,8 @@ const host: Partial<RpcHost> = {
   guard: (work) => work(),
   countCall: () => finishedCalls++,
   scanPage: () => new Promise((resolve) => scans.push(resolve)),
-  administer: () => Promise.reject(new Error('Thrift has no such call')),
+  clusterStatus: () => Promise.reject(new Error('Thrift has no such call')),
+  changeCluster: () => Promise.reject(new Error('Thrift has no such call')),
 };
 const server = createRpcServer(host as RpcHost);
 const listener = createServer().listen(0, '127.0.0.1');

@@ -8,17 +8,18 @@
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
+import { StatusError } from '../../protocol/errors.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
+import { STATUS } from '../../protocol/status.js';
 import { KeyScope, viewOf } from '../../security/roles.js';
 import type { ClusterView } from '../../topology/view.js';
-import { type AdminResponse, errorResponse, jsonResponse } from '../operations.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import { keysOfTypes, scanLocally } from './localScan.js';
 import { type KeyListRequest, STANDALONE } from './messages.js';
 
 /** SCAN requests for one page of one node. The core bounds the work of each. */
 const MAX_SCANS = 32;
-/** Pages of nodes for one HTTP request. */
+/** Pages of nodes for one page of the cluster. */
 const MAX_NODE_PAGES = 4;
 /** The keys of a node's page. The longest key fits, and in base64 they fit an RPC response. */
 const MAX_PAGE_BYTES = 96 * 1024;
@@ -52,11 +53,12 @@ export interface ClusterScanDeps {
   readonly call: (id: string, request: NodePageRequest) => Promise<NodePage | undefined>;
 }
 
-const BAD_CURSOR = errorResponse(400, 'BAD_REQUEST', 'cursor must be one from an earlier page');
+const badCursor = (): StatusError =>
+  new StatusError(STATUS.BAD_REQUEST, 'cursor must be one from an earlier page');
 
-function unavailable(reason: string): AdminResponse {
-  const message = `the list of keys cannot be complete: ${reason}`;
-  return errorResponse(503, 'UNAVAILABLE', message);
+/** The error of a scan that would miss keys. */
+export function incompleteScan(reason: string): StatusError {
+  return new StatusError(STATUS.UNAVAILABLE, `the list of keys cannot be complete: ${reason}`);
 }
 
 export class ClusterScan {
@@ -74,20 +76,20 @@ export class ClusterScan {
     return this.#deps.view.topology?.version ?? 0;
   }
 
-  /** Responds with a `KeyPage`, 400 for a bad cursor, or 503 if keys would be missing. */
-  async page(request: KeyListRequest): Promise<AdminResponse> {
+  /** Rejects with `StatusError` for a bad cursor, or if keys would be missing. */
+  async page(request: KeyListRequest): Promise<KeyPage> {
     const { prefix, limit } = request;
     const given = request.cursor === undefined ? undefined : decodeCursor(request.cursor);
-    if (given === undefined && request.cursor !== undefined) return BAD_CURSOR;
+    if (given === undefined && request.cursor !== undefined) throw badCursor();
     let cursor: KeyCursor | undefined = given?.version === this.#version ? given : this.#start([]);
     const keys: Buffer[] = [];
     for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && keys.length < limit; n++) {
-      const refusal = this.#check(cursor);
-      if (refusal !== undefined) return refusal;
+      this.#check(cursor);
       const page = await this.fetch({ ...cursor, prefix, limit: limit - keys.length });
       if (page === undefined || 'refusal' in page) {
-        if (page?.refusal === 'cursor') return BAD_CURSOR;
-        if (page?.refusal === 'topology') return unavailable('the topology is changing; try again');
+        if (page?.refusal === 'cursor') throw badCursor();
+        if (page?.refusal === 'topology')
+          throw incompleteScan('the topology is changing; try again');
         cursor = this.#start([...cursor.skipped, cursor.node]);
         keys.length = 0;
         continue;
@@ -97,11 +99,10 @@ export class ClusterScan {
       cursor = position === '0' ? this.#nextNode(cursor) : { ...cursor, run, position };
     }
     const scope = new KeyScope(request.readable);
-    const body: KeyPage = {
+    return {
       keys: keys.filter((key) => scope.includes(viewOf(key), 0, key.length)).map(jsonKeyOf),
       cursor: cursor === undefined ? null : encodeCursor(cursor),
     };
-    return jsonResponse(200, body);
   }
 
   /** The members that hold keys and are not skipped, in the order in which they are scanned. */
@@ -136,11 +137,11 @@ export class ClusterScan {
     return undefined;
   }
 
-  #check({ skipped, node }: KeyCursor): AdminResponse | undefined {
+  #check({ skipped, node }: KeyCursor): void {
     const gap = this.gapOf(skipped);
-    if (gap !== undefined) return unavailable(gap);
+    if (gap !== undefined) throw incompleteScan(gap);
     // This also keeps a forged cursor from naming an address for the RPC.
-    return this.owners(skipped).includes(node) ? undefined : BAD_CURSOR;
+    if (!this.owners(skipped).includes(node)) throw badCursor();
   }
 
   /** The page of the member that the request names; undefined if it does not respond. */

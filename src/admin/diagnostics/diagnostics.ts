@@ -1,16 +1,10 @@
 /** Serves the diagnostic routes on the main thread, and this node's part of them to its peers. */
 
-import type { AdminRpc } from '../../cluster/transport/adminRpc.js';
-import type { ByNode } from '../../protocol/diagnostics.js';
+import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
 import { KeyScope } from '../../security/roles.js';
 import { membersOf } from '../../topology/topology.js';
-import { type AdminResponse, jsonResponse } from '../operations.js';
-import {
-  ClusterScan,
-  type ClusterScanDeps,
-  type NodePage,
-  type NodePageRequest,
-} from './clusterScan.js';
+import type { PeerRpc } from '../peerMethods.js';
+import { ClusterScan, type ClusterScanDeps } from './clusterScan.js';
 import { type DiagnosticRequest, STANDALONE } from './messages.js';
 import {
   createNodeReporter,
@@ -23,12 +17,8 @@ import { present } from './reportResponses.js';
 
 export interface DiagnosticsDeps extends NodeReporterDeps, Omit<ClusterScanDeps, 'call'> {
   /** Undefined while the node is standalone. */
-  readonly rpc: () => Pick<AdminRpc, 'call'> | undefined;
+  readonly rpc: () => Pick<PeerRpc, 'call' | 'callAll'> | undefined;
 }
-
-type PeerRequest =
-  | { readonly topic: Topic; readonly sinceMs: number }
-  | ({ readonly topic: 'keys' } & NodePageRequest);
 
 export class NodeDiagnostics {
   readonly keyList: ClusterScan;
@@ -40,43 +30,37 @@ export class NodeDiagnostics {
     this.#reporter = createNodeReporter(deps);
     this.keyList = new ClusterScan({
       ...deps,
-      call: (id, request) => this.#call<NodePage>(id, { ...request, topic: 'keys' }),
+      call: async (id, request) => deps.rpc()?.call(id, 'keyPage', request),
     });
   }
 
-  /** Responds with a `ByNode`. Members that are known to be down are not waited for. */
-  async collect({ topic, scope, sinceMs, readable }: DiagnosticRequest): Promise<AdminResponse> {
-    const { view, clock } = this.#deps;
+  /** Members that are known to be down are not waited for. */
+  async collect(request: DiagnosticRequest): Promise<ByNode<Diagnostics[Topic]>> {
+    const { topic, scope, sinceMs, readable } = request;
+    const { view, clock, rpc } = this.#deps;
     const self = view.self || STANDALONE;
     const members = scope === 'node' ? [] : membersOf(view.topology).map(({ id }) => id);
     const ids = [...new Set([self, ...members])].sort();
-    const reportOf = async (id: string): Promise<NodeReports[Topic] | undefined> => {
-      if (id === self) return this.#reporter[topic](sinceMs);
-      return view.isAlive(id) ? this.#call(id, { topic, sinceMs }) : undefined;
-    };
-    const reports = await Promise.all(ids.map(reportOf));
+    const peers = ids.filter((id) => id !== self && view.isAlive(id));
+    const [own, others] = await Promise.all([
+      this.report(topic, sinceMs),
+      rpc()?.callAll(peers, 'report', { topic, sinceMs }),
+    ]);
+    const reports = new Map(others).set(self, own);
     const keys = new KeyScope(readable);
-    const body: ByNode<object> = {
+    return {
       now_ms: clock.nowMs(),
-      nodes: ids.flatMap((node, at) => {
-        const report = reports[at];
+      nodes: ids.flatMap((node) => {
+        const report = reports.get(node);
         return report === undefined ? [] : [{ node, ...present(topic, report, keys) }];
       }),
-      unreachable: ids.filter((_, at) => reports[at] === undefined),
+      unreachable: ids.filter((id) => !reports.has(id)),
     };
-    return jsonResponse(200, body);
   }
 
-  /** Handles the RPC of a peer, which filters the keys for its client. Rejects if malformed. */
-  async serve(args: unknown): Promise<unknown> {
-    const request = args as PeerRequest;
-    if (request.topic === 'keys') return this.keyList.nodePage(request);
-    if (!Object.hasOwn(this.#reporter, request.topic)) throw new Error('unknown diagnostic');
-    return this.#reporter[request.topic](request.sinceMs);
-  }
-
-  async #call<Result>(id: string, request: PeerRequest): Promise<Result | undefined> {
-    const result = await this.#deps.rpc()?.call(id, 'diagnostics', request);
-    return typeof result === 'object' && result !== null ? (result as Result) : undefined;
+  /** This node's part. A peer that asks for it filters the keys for its client. */
+  async report(topic: Topic, sinceMs: number): Promise<NodeReports[Topic]> {
+    if (!Object.hasOwn(this.#reporter, topic)) throw new Error('unknown diagnostic');
+    return this.#reporter[topic](sinceMs);
   }
 }

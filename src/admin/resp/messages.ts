@@ -30,11 +30,8 @@ export interface AckResult {
   readonly stableMs: number;
 }
 
-export interface RespRequests {
-  readonly scan: [ScanRequest, ScanResult];
-  readonly acks: [null, AckResult];
+/** One node's part of an `AckResult`. */
+export interface CatchUpReport {
+  readonly isCaughtUp: boolean;
+  readonly uptimeMs: number;
 }
-
-export type RespRequest = {
-  [Topic in keyof RespRequests]: { readonly topic: Topic; readonly args: RespRequests[Topic][0] };
-}[keyof RespRequests];

@@ -14,9 +14,10 @@
  */
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
-import { ReplyError } from '../../protocol/resp/reply.js';
+import { StatusError } from '../../protocol/errors.js';
+import { STATUS } from '../../protocol/status.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { ClusterScan } from '../diagnostics/clusterScan.js';
+import { type ClusterScan, incompleteScan } from '../diagnostics/clusterScan.js';
 import type { ScanRequest, ScanResult } from './messages.js';
 
 /** A member whose keys are complete. */
@@ -77,7 +78,7 @@ export class NumericScan {
     this.#deps = deps;
   }
 
-  /** Throws `ReplyError` for a bad cursor, or if keys would be missing. */
+  /** Throws `StatusError` for a bad cursor, or if keys would be missing. */
   async page(request: ScanRequest): Promise<ScanResult> {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const plan = await this.#currentPlan();
@@ -85,10 +86,9 @@ export class NumericScan {
       const result = gap === undefined ? await this.#pageUnder(plan, request) : undefined;
       if (result !== undefined) return result;
       this.#plan = undefined;
-      if (gap !== undefined && attempt > 0)
-        throw new ReplyError(`CLUSTERDOWN the list of keys cannot be complete: ${gap}`);
+      if (gap !== undefined && attempt > 0) throw incompleteScan(gap);
     }
-    throw new ReplyError('TRYAGAIN the cluster is changing');
+    throw new StatusError(STATUS.BUSY, 'the cluster is changing');
   }
 
   /** Undefined if the plan is out of date. */
@@ -109,7 +109,8 @@ export class NumericScan {
     const { id: node, run } = source;
     const page = await this.#deps.scan.fetch({ ...filter, version, skipped, node, run, position });
     if (page === undefined) return undefined;
-    if ('refusal' in page && page.refusal === 'cursor') throw new ReplyError('ERR invalid cursor');
+    if ('refusal' in page && page.refusal === 'cursor')
+      throw new StatusError(STATUS.BAD_REQUEST, 'invalid cursor');
     if ('refusal' in page || page.run !== run) return undefined;
     const isLast = page.position === '0';
     const next = start + (isLast ? cursorsOf([source]) : fromStoreCursor(BigInt(page.position)));

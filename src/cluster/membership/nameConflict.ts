@@ -36,7 +36,7 @@ export function watchNameConflicts({
   const compare = async (conflictingNode: MemberRecord): Promise<void> => {
     queried = conflictingNode.bootId;
     const address = endpointOfMember(conflictingNode);
-    const otherUptimeMs = await adminRpc.call(`@${address}`, 'age', conflictingNode.bootId);
+    const otherUptimeMs = await adminRpc.call(`@${address}`, 'uptime', conflictingNode.bootId);
     if (typeof otherUptimeMs !== 'number') queried = undefined;
     else if (otherUptimeMs > uptimeMs()) {
       onFatal(
@@ -46,7 +46,7 @@ export function watchNameConflicts({
       );
     } else log.error({ address }, "another process is using this node's name");
   };
-  adminRpc.serve('age', (_, bootId) => (bootId === gossip.self.bootId ? uptimeMs() : null));
+  adminRpc.serve('uptime', (bootId) => (bootId === gossip.self.bootId ? uptimeMs() : undefined));
   gossip.onChange(({ id }) => {
     const { conflictingNode } = gossip;
     if (conflictingNode?.id === id && conflictingNode.bootId !== queried)

@@ -41,7 +41,7 @@ export class JoinService {
 
   constructor(deps: JoinServiceDeps) {
     this.#deps = deps;
-    deps.rpc.serve('join', (_, request) => ({ refusal: this.#onJoinRequest(request) }));
+    deps.rpc.serve('join', (request) => ({ refusal: this.#onJoinRequest(request) }));
   }
 
   /**
@@ -61,7 +61,7 @@ export class JoinService {
     ]);
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
     const response = await rpc.call(`@${plain}`, 'join', { hosts, cluster: this.#cluster });
-    const { refusal } = (response ?? {}) as { refusal?: unknown };
+    const { refusal } = response ?? {};
     // Otherwise any node started at that address later would be drawn into this cluster's gossip.
     if (refusal !== '') discovery.remove(plain);
     return typeof refusal === 'string' ? refusal : undefined;

@@ -18,7 +18,7 @@ import { chooseSplit, type RangeReport, type Split, type SplitLimits } from './s
 
 export interface RangeSplitterDeps {
   readonly view: ClusterView;
-  readonly rpc: Pick<AdminRpc, 'call' | 'serve'>;
+  readonly rpc: Pick<AdminRpc, 'callAll' | 'serve'>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Logger;
@@ -91,7 +91,7 @@ export class RangeSplitter {
     this.#proposals = new PendingProposals({ view, timers, propose });
     deps.rpc.serve('ranges', () => {
       const { loads } = deps.reporter;
-      return loads === undefined ? null : encodeLoads(loads);
+      return loads && encodeLoads(loads);
     });
   }
 
@@ -113,9 +113,10 @@ export class RangeSplitter {
     const { view, rpc, reporter } = this.#deps;
     const { topology } = view;
     if (topology?.partitioner !== 'range') return undefined;
-    const others = topology.target.members.filter(({ id }) => id !== view.self && view.isAlive(id));
-    const responses = await Promise.all(others.map(({ id }) => rpc.call(id, 'ranges', null)));
-    const all = [reporter.loads, ...responses.map(parseLoads)].filter(
+    const ids = topology.target.members.map(({ id }) => id);
+    const others = ids.filter((id) => id !== view.self && view.isAlive(id));
+    const responses = await rpc.callAll(others, 'ranges', null);
+    const all = [reporter.loads, ...[...responses.values()].map(parseLoads)].filter(
       (loads) => loads !== undefined,
     );
     const fresh = all.filter(({ version }) => version === topology.version);

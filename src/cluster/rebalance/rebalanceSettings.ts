@@ -49,7 +49,7 @@ export class RebalanceSettings {
   constructor(deps: RebalanceSettingsDeps, thresholdPercent: number) {
     this.#deps = deps;
     this.#thresholdPercent = thresholdPercent;
-    deps.rpc.serve('pace', (_, request) => {
+    deps.rpc.serve('setRebalance', (request) => {
       const update = parseSettingsUpdate(request);
       if (update !== undefined) this.#apply(update);
       return update !== undefined;
@@ -79,13 +79,10 @@ export class RebalanceSettings {
     this.#apply(update);
     const { gossip, rpc } = this.#deps;
     const others = gossip.members().filter(({ id }) => id !== gossip.self.id);
-    const confirmed = await Promise.all(
-      others.filter(isPresent).map(async ({ id }) => {
-        return (await rpc.call(id, 'pace', update)) === true ? id : '';
-      }),
-    );
+    const present = others.filter(isPresent).map(({ id }) => id);
+    const confirmed = await rpc.callAll(present, 'setRebalance', update);
     const unconfirmed = others.filter(
-      ({ id, state }) => state !== 'left' && !confirmed.includes(id),
+      ({ id, state }) => state !== 'left' && confirmed.get(id) !== true,
     );
     return unconfirmed.map(({ id }) => id).sort();
   }

@@ -6,27 +6,40 @@
 import { tryParseJson } from '../../base/json.js';
 import { RPC_TOPICS, type Rpc } from './rpc.js';
 
-/** Method names. These strings are sent on the wire. */
-export type AdminMethod =
-  | 'age'
-  | 'diagnostics'
-  | 'figures'
-  | 'metrics'
-  | 'moves'
-  | 'pace'
-  | 'join'
-  | 'leave'
-  | 'ranges'
-  | 'resp';
+/** What a node says to a request for a change; empty if it agrees. */
+interface Consent {
+  readonly refusal: string;
+}
 
-/** Handles one method; `from` is the caller's node id. A rejected promise is sent as null. */
-export type AdminHandler = (from: string, args: unknown) => unknown;
+/**
+ * The methods of the cluster's own services; `admin/peerMethods.ts` has those of the layer above.
+ * The names are sent on the wire. The types say what a correct peer sends, and nothing here checks
+ * them, so whoever receives a value validates what it relies on.
+ */
+export interface ClusterMethods {
+  join: { args: { readonly hosts: readonly string[]; readonly cluster: string }; result: Consent };
+  leave: { args: null; result: Consent };
+  /** The output of `encodeLoads`. */
+  ranges: { args: null; result: object };
+  /** The result says whether the settings were valid. */
+  setRebalance: {
+    args: Partial<Record<'rate' | 'threshold', number | undefined>>;
+    result: boolean;
+  };
+  /** In milliseconds, if the process has the given boot id. */
+  uptime: { args: string; result: number };
+}
+
+type MethodTable<Methods> = Record<keyof Methods, { args: unknown; result: unknown }>;
+
+/** Undefined, and a rejected promise, are sent as null. */
+type Handler<Args, Result> = (args: Args) => Result | undefined | Promise<Result | undefined>;
 
 const TIMEOUT_MS = 2_000;
 
 interface Call {
   readonly name: string;
-  readonly question: unknown;
+  readonly args: unknown;
 }
 
 function encode(value: unknown): Uint8Array {
@@ -34,21 +47,21 @@ function encode(value: unknown): Uint8Array {
 }
 
 function isCall(value: unknown): value is Call {
-  return typeof value === 'object' && value !== null && 'name' in value && 'question' in value;
+  return typeof value === 'object' && value !== null && 'name' in value && 'args' in value;
 }
 
 /** Client and server for administrative calls. */
-export class AdminRpc {
+export class AdminRpc<Methods extends MethodTable<Methods> = ClusterMethods> {
   readonly #rpc: Rpc;
-  readonly #handlers = new Map<string, AdminHandler>();
+  readonly #handlers = new Map<string, Handler<unknown, unknown>>();
 
   constructor(rpc: Rpc) {
     this.#rpc = rpc;
-    rpc.serve(RPC_TOPICS.admin, (from, body, reply) => {
+    rpc.serve(RPC_TOPICS.admin, (_, body, reply) => {
       const call = tryParseJson(body);
       const handler = isCall(call) ? this.#handlers.get(call.name) : undefined;
       if (!isCall(call) || handler === undefined) return;
-      const result = handler(from, call.question);
+      const result = handler(call.args);
       const send = (value: unknown): void => reply(encode(value ?? null));
       if (result instanceof Promise) void result.then(send, () => send(null));
       else send(result);
@@ -56,17 +69,34 @@ export class AdminRpc {
   }
 
   /** Registers the handler of a method. */
-  serve(name: AdminMethod, handler: AdminHandler): void {
+  serve<Name extends keyof Methods & string>(
+    name: Name,
+    handler: Handler<Methods[Name]['args'], Methods[Name]['result']>,
+  ): void {
     this.#handlers.set(name, handler);
   }
 
-  /** Calls the node `to`, an id or an address. Resolves to undefined on timeout. */
-  call(to: string, name: AdminMethod, args: unknown): Promise<unknown> {
-    const body = encode({ name, question: args });
+  /** Calls the node `to`, an id or an address. Resolves to undefined on timeout, or for null. */
+  call<Name extends keyof Methods & string>(
+    to: string,
+    name: Name,
+    args: Methods[Name]['args'],
+  ): Promise<Methods[Name]['result'] | undefined> {
+    const body = encode({ name, args });
     return new Promise((resolve) => {
       this.#rpc.request(to, RPC_TOPICS.admin, body, TIMEOUT_MS, (response) => {
-        resolve(response === undefined ? undefined : tryParseJson(response));
+        resolve((response && tryParseJson(response)) ?? undefined);
       });
     });
+  }
+
+  /** Calls the nodes at once. Resolves to the results by id, in order, of those that have one. */
+  async callAll<Name extends keyof Methods & string>(
+    ids: readonly string[],
+    name: Name,
+    args: Methods[Name]['args'],
+  ): Promise<Map<string, Methods[Name]['result']>> {
+    const calls = ids.map(async (id) => [id, await this.call(id, name, args)] as const);
+    return new Map((await Promise.all(calls)).filter(([, result]) => result !== undefined));
   }
 }

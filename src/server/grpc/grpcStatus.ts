@@ -1,14 +1,8 @@
 /** The gRPC status of a failed call. */
 import { status as Code, Metadata, type StatusObject } from '@grpc/grpc-js';
+import { RefusedChange } from '../../admin/operations.js';
 import { InvalidArgumentError, StatusError } from '../../protocol/errors.js';
-import { STATUS, statusName, statusOf } from '../../protocol/status.js';
-
-/** The cluster rejected a change. Only the admin API has this status. */
-export class RefusedChange extends StatusError {
-  constructor(message: string) {
-    super(STATUS.BAD_REQUEST, message);
-  }
-}
+import { STATUS, statusOf } from '../../protocol/status.js';
 
 export function toStatusError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
@@ -24,7 +18,7 @@ export function grpcStatusOf(error: StatusError): StatusObject {
   const isRefused = error instanceof RefusedChange;
   const name = isRefused ? 'FAILED_PRECONDITION' : (statusOf(error.status)?.grpc ?? 'UNKNOWN');
   const metadata = new Metadata();
-  metadata.set('orlop-status', isRefused ? 'REFUSED' : statusName(error.status));
+  metadata.set('orlop-status', error.code);
   // This also replaces unpaired surrogates, for which `encodeURI` throws.
   const details = Buffer.from(error.message).toString('utf8', 0, MAX_MESSAGE_BYTES);
   return { code: Code[name as keyof typeof Code], details, metadata };

@@ -1,30 +1,49 @@
 /**
- * Routes for `/cache/cluster/…`, `/cache/partitioning` and `/cache/replication`. The main thread
- * handles the requests. A POST must have a JSON content type, which a browser cannot send
- * cross-origin without a CORS preflight.
+ * The routes of the admin operations, which the main thread runs: the cluster admin API, metrics,
+ * statistics, diagnostics and the list of keys. Here their results and errors become replies.
  */
-
-import type { ClusterRequest } from '../../admin/operations.js';
+import type { DiagnosticRequest } from '../../admin/diagnostics/messages.js';
+import {
+  type AdminArgs,
+  type AdminHandler,
+  type AdminOperation,
+  type ChangeResult,
+  type ClusterChange,
+  RefusedChange,
+} from '../../admin/operations.js';
+import { messageOf } from '../../base/errors.js';
 import { tryParseJson } from '../../base/json.js';
-import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import { StatusError } from '../../protocol/errors.js';
+import { statusOf } from '../../protocol/status.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import { readAuthorizedBody } from './authorizedBody.js';
-import type { HttpExchange, Reply } from './exchange.js';
+import { parseDiagnosticRequest, parseKeyList, parseScope } from './diagnosticRoutes.js';
+import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
-import { statusReply } from './replies.js';
-
-const NODE_PATH = '/cache/cluster/nodes/';
+import { errorReply, jsonReply, statusReply } from './replies.js';
 
 const BODY_MAX_BYTES = 16 * 1024;
 const JSON_TYPE = /^application\/json\b/i;
 
-export interface ClusterRoutesDeps {
+export interface AdminRoutesDeps {
   readonly access: AccessControl | undefined;
+  readonly handleAdmin: AdminHandler;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
-  /** Passes the request to the main thread and replies with its response. */
-  readonly forward: (exchange: HttpExchange, request: ClusterRequest) => void;
+}
+
+export function changeStatus({ isDone }: ChangeResult<object>): number {
+  return isDone ? 200 : 202;
+}
+
+export function failureStatus(error: StatusError): number {
+  return error instanceof RefusedChange ? 409 : (statusOf(error.status)?.http ?? 500);
+}
+
+function failureReply(error: unknown): Reply {
+  if (!(error instanceof StatusError)) return statusReply('INTERNAL', messageOf(error));
+  return errorReply(failureStatus(error), error.code, error.message);
 }
 
 /** Returns undefined if the body is not valid UTF-8 JSON. An empty body is valid. */
@@ -34,52 +53,108 @@ function parseBody(body: Uint8Array): { readonly value: unknown } | undefined {
   return value === undefined ? undefined : { value };
 }
 
-export class ClusterRoutes {
-  readonly #deps: ClusterRoutesDeps;
+export class AdminRoutes {
+  readonly #deps: AdminRoutesDeps;
 
-  constructor(deps: ClusterRoutesDeps) {
+  readonly handlers = {
+    getStatus: this.#get('getStatus', () => null),
+    listNodes: this.#get('listNodes', () => null),
+    getPartitioning: this.#get('getPartitioning', () => null),
+    getReplication: this.#get('getReplication', () => null),
+    changeNode: this.#post('changeNode'),
+    removeNode: (exchange, { parameterAt }) => this.#removeNode(exchange, parameterAt),
+    rebalance: this.#post('rebalance'),
+    recover: this.#post('recover'),
+    resetShard: this.#post('resetShard'),
+    splitRange: this.#post('splitRange'),
+    getMetrics: (exchange) => this.#metrics(exchange),
+    getStats: this.#get('getStats', (query) => {
+      parseScope(query, ['node']);
+      return null;
+    }),
+    scanKeys: this.#get('scanKeys', parseKeyList),
+    getHistory: this.#diagnostic('history'),
+    getHotKeys: this.#diagnostic('hotkeys'),
+    getBigKeys: this.#diagnostic('bigkeys'),
+    getSlowLog: this.#diagnostic('slowlog'),
+    getClients: this.#diagnostic('clients'),
+    getLogs: this.#diagnostic('logs'),
+    getSettings: this.#diagnostic('config'),
+  } satisfies Partial<RouteHandlers>;
+
+  constructor(deps: AdminRoutesDeps) {
     this.#deps = deps;
   }
 
-  /** `route` is the request's route, whose last segment names the resource. */
-  handle(exchange: HttpExchange, { method, path }: HttpRoute, principal: Principal): void {
-    const resource = path.slice(path.lastIndexOf('/') + 1);
-    if (method === 'POST') this.#post(exchange, resource, principal);
-    else if (method === 'GET') this.#forward(exchange, method, resource, undefined);
-    else this.#forward(exchange, method, 'nodes', exchange.path.slice(NODE_PATH.length));
+  /** A route whose body is the result of an operation. `parse` may throw `StatusError`. */
+  #get<Name extends AdminOperation>(
+    name: Name,
+    parse: (query: string, principal: Principal) => AdminArgs<Name>,
+  ): RouteHandler {
+    return (exchange, _, principal) =>
+      this.#replyWith(exchange, async () => {
+        const args = parse(exchange.query, principal);
+        return jsonReply(200, await this.#deps.handleAdmin(name, args));
+      });
   }
 
-  #forward(
-    exchange: HttpExchange,
-    method: string,
-    resource: string,
-    encoded: string | undefined,
-  ): void {
-    const bytes = encoded === undefined ? undefined : percentDecode(encoded);
-    const node = bytes && new TextDecoder().decode(bytes);
-    if (encoded !== undefined && node === undefined)
-      this.#reject(exchange, 'the node name is not percent-encoded UTF-8');
-    else this.#deps.forward(exchange, { method, resource, node, body: undefined });
+  #diagnostic(topic: DiagnosticRequest['topic']): RouteHandler {
+    return this.#get('diagnostics', (query, principal) =>
+      parseDiagnosticRequest(topic, query, principal),
+    );
   }
 
-  #post(exchange: HttpExchange, resource: string, principal: Principal): void {
-    if (!JSON_TYPE.test(exchange.headers.contentType)) {
-      this.#reject(exchange, 'content-type must be application/json');
-      return;
-    }
-    readAuthorizedBody(exchange, this.#deps.access, principal, BODY_MAX_BYTES, (received) => {
-      if ('status' in received) return this.#deps.reply(exchange, received);
-      const body = received.bytes && parseBody(received.bytes);
-      if (body === undefined) this.#reject(exchange, 'the body is not valid JSON or is too large');
-      else {
-        this.#deps.forward(exchange, {
-          method: 'POST',
-          resource,
-          node: undefined,
-          body: body.value,
-        });
-      }
+  #metrics(exchange: HttpExchange): void {
+    this.#replyWith(exchange, async () => {
+      const scope = parseScope(exchange.query, ['node', 'cluster'] as const);
+      const { contentType, body } = await this.#deps.handleAdmin('getMetrics', { scope });
+      return { status: 200, headers: [['content-type', contentType]], body };
     });
+  }
+
+  /** A route whose body has the arguments of a change. */
+  #post<Name extends ClusterChange>(name: Name): RouteHandler {
+    return (exchange, route, principal) => {
+      const { access, reply } = this.#deps;
+      // A browser cannot send this content type cross-origin without a CORS preflight.
+      if (!JSON_TYPE.test(exchange.headers.contentType))
+        return this.#reject(exchange, 'content-type must be application/json');
+      readAuthorizedBody({ exchange, route, principal }, access, BODY_MAX_BYTES, (received) => {
+        if ('status' in received) return reply(exchange, received);
+        const body = received.bytes && parseBody(received.bytes);
+        if (body === undefined)
+          this.#reject(exchange, 'the body is not valid JSON or is too large');
+        else this.#change(exchange, name, body.value as AdminArgs<Name>);
+      });
+    };
+  }
+
+  #removeNode(exchange: HttpExchange, idAt: number): void {
+    const id = percentDecode(exchange.path.slice(idAt));
+    if (id === undefined) this.#reject(exchange, 'the node name is not percent-encoded UTF-8');
+    else this.#change(exchange, 'removeNode', { id: new TextDecoder().decode(id) });
+  }
+
+  #change<Name extends ClusterChange>(
+    exchange: HttpExchange,
+    name: Name,
+    args: AdminArgs<Name>,
+  ): void {
+    this.#replyWith(exchange, async () => {
+      const result = await this.#deps.handleAdmin(name, args);
+      return jsonReply(changeStatus(result), result.document);
+    });
+  }
+
+  #replyWith(exchange: HttpExchange, produce: () => Promise<Reply>): void {
+    let isAborted = false;
+    exchange.onAborted(() => {
+      isAborted = true;
+    });
+    const send = (reply: Reply): void => {
+      if (!isAborted) this.#deps.reply(exchange, reply);
+    };
+    produce().then(send, (error) => send(failureReply(error)));
   }
 
   #reject(exchange: HttpExchange, message: string): void {

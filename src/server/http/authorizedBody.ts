@@ -3,13 +3,20 @@
  * its credential has expired or been revoked. A streamed body is covered by
  * `HttpRouter.checkTransfers` instead.
  */
-import { routesAt } from '../../protocol/httpRoutes.js';
+
+import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import { type AccessControl, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { refusalReply } from './authentication.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { statusReply } from './replies.js';
+
+export interface RoutedRequest {
+  readonly exchange: HttpExchange;
+  readonly route: HttpRoute;
+  readonly principal: Principal;
+}
 
 export interface AuthorizedBody {
   /** Undefined if the body exceeds the limit. */
@@ -23,9 +30,8 @@ export interface AuthorizedBody {
  * called if the client disconnects. Must be called before the request handler returns.
  */
 export function readAuthorizedBody(
-  exchange: HttpExchange,
+  { exchange, route, principal }: RoutedRequest,
   access: AccessControl | undefined,
-  principal: Principal,
   limitBytes: number,
   done: (body: AuthorizedBody | Reply) => void,
 ): void {
@@ -33,10 +39,9 @@ export function readAuthorizedBody(
     if (!(principal instanceof ClientPrincipal)) return done({ bytes, principal });
     const current = access?.refresh(principal);
     if (current === undefined) return done(statusReply('UNAUTHENTICATED', 'access has ended'));
-    const route = routesAt(exchange.path).find(({ method }) => method === exchange.method);
-    const rule = route ? current.privileges.checkOperation(route) : 'role';
+    const rule = current.privileges.checkOperation(route);
     if (rule === undefined) return done({ bytes, principal: current });
-    current.recordRefusal(rule, route?.name);
+    current.recordRefusal(rule, route.name);
     done(refusalReply(new Refusal(rule)));
   });
 }

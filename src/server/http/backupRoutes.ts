@@ -15,7 +15,6 @@ import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
@@ -23,7 +22,7 @@ import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
 import type { ReplyStream } from '../backup/streams.js';
 import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
-import type { HttpExchange, Reply } from './exchange.js';
+import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
 import { jsonReply, statusReply } from './replies.js';
 
 const QUERIES = { backup: ['plain', 'keys', 'strong', 'incomplete'], restore: ['merge'] };
@@ -79,17 +78,19 @@ export class BackupRoutes {
   readonly #keys: DataKeys;
   readonly #buffers = new RestoreBuffers();
 
+  readonly handlers = {
+    backUp: (exchange, _, principal) => this.#transfer(exchange, 'backup', principal),
+    restore: (exchange, _, principal) => this.#transfer(exchange, 'restore', principal),
+    getBackupSource: (exchange) => this.#deps.reply(exchange, this.#describeSource()),
+  } satisfies Partial<RouteHandlers>;
+
   constructor(deps: BackupRoutesDeps) {
     this.#deps = deps;
     this.#keys = new DataKeys(deps.log?.secrets ?? []);
   }
 
-  handle(exchange: HttpExchange, { name }: HttpRoute, principal: Principal): void {
+  #transfer(exchange: HttpExchange, name: keyof typeof QUERIES, principal: Principal): void {
     const { query } = exchange;
-    if (name !== 'backup' && name !== 'restore') {
-      this.#deps.reply(exchange, this.#describeSource());
-      return;
-    }
     const options = query === '' ? [] : query.split('&').flatMap(parseFlag);
     const refusal = name === 'backup' ? this.#backupRefusal(options) : undefined;
     if (options.some((option) => !QUERIES[name].includes(option))) {

@@ -5,10 +5,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname } from 'node:path';
 import { packageFile } from '../../base/packageRoot.js';
-import type { HttpExchange, Reply } from './exchange.js';
+import type { Reply, RequestHeaders } from './exchange.js';
 import { errorReply, jsonReply } from './replies.js';
 
-const CONSOLE_PATH = '/console';
 const INDEX = 'index.html';
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
@@ -55,10 +54,15 @@ function readFiles(): ReadonlyMap<string, Uint8Array> | undefined {
   }
 }
 
-/** The reply to a request that matches a `console` route. */
-export function consoleReply({ path, headers }: HttpExchange, requiresLogin: boolean): Reply {
-  if (path === '/') return { status: 302, headers: [['location', CONSOLE_PATH]], body: '' };
-  const name = path.slice(CONSOLE_PATH.length + 1) || INDEX;
+export const CONSOLE_REDIRECT: Reply = {
+  status: 302,
+  headers: [['location', '/console']],
+  body: '',
+};
+
+/** `file` is empty for the page itself. */
+export function consoleReply(file: string, headers: RequestHeaders, requiresLogin: boolean): Reply {
+  const name = file || INDEX;
   // Finding this out by a request without credentials would be audited as a failed login.
   if (name === 'login.json')
     return jsonReply(200, { required: requiresLogin }, [['cache-control', 'no-store']]);

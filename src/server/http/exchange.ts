@@ -1,3 +1,5 @@
+import type { HttpRoute, RouteId } from '../../protocol/httpRoutes.js';
+import type { Principal } from '../../security/principal.js';
 import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
 import type { FlowControl, ReplyStream } from '../backup/streams.js';
 
@@ -78,3 +80,7 @@ export interface HttpExchange extends RequestHead {
    */
   stream(head: Omit<Reply, 'body'>, onDrain: () => void, open: (body: ReplyStream) => void): void;
 }
+
+/** Serves a request that the router has matched to `route`, and has authorized. */
+export type RouteHandler = (exchange: HttpExchange, route: HttpRoute, principal: Principal) => void;
+export type RouteHandlers = Readonly<Record<RouteId, RouteHandler>>;

@@ -7,6 +7,7 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { TokenState } from '../../pipeline/tokenState.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
+import type { RouteId } from '../../protocol/httpRoutes.js';
 import type { Request } from '../../protocol/request.js';
 import { clearRequest } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -33,8 +34,8 @@ export interface JsonCall {
   readonly principal: Principal;
   readonly level: number;
   readonly tokenState: TokenState | undefined;
-  /** Only a counter has its key in the path. */
-  readonly key?: Uint8Array;
+  /** Empty unless the key is in the path, as that of a counter is. */
+  readonly key: Uint8Array;
   readonly body: Uint8Array;
   /** Limits the values in a batch's response. */
   readonly limitBytes: number;
@@ -62,7 +63,7 @@ function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
   pipeline.flush();
 }
 
-function increment({ key = new Uint8Array(), body, execute }: JsonCall): void {
+function increment({ key, body, execute }: JsonCall): void {
   const {
     delta,
     initial,
@@ -100,16 +101,20 @@ function transact({ body, execute }: JsonCall): void {
   );
 }
 
-/** The request must match a POST route of the `keys` handler. */
-export function handleJson(call: JsonCall): void {
-  const { path } = call.exchange;
+const HANDLERS = {
+  batchGet: (call) => batch(call, 'get', BatchGetRequest),
+  batchSet: (call) => batch(call, 'set', BatchSetRequest),
+  batchDelete: (call) => batch(call, 'delete', BatchDeleteRequest),
+  increment,
+  clear,
+  transact,
+} satisfies Partial<Record<RouteId, (call: JsonCall) => void>>;
+
+export type JsonRouteId = keyof typeof HANDLERS;
+
+export function handleJson(id: JsonRouteId, call: JsonCall): void {
   try {
-    if (path === '/v1/batch/get') batch(call, 'get', BatchGetRequest);
-    else if (path === '/v1/batch/set') batch(call, 'set', BatchSetRequest);
-    else if (path === '/v1/batch/delete') batch(call, 'delete', BatchDeleteRequest);
-    else if (path === '/v1/clear') clear(call);
-    else if (path === '/v1/strong/txn') transact(call);
-    else increment(call);
+    HANDLERS[id](call);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
     call.reply(statusReply('BAD_REQUEST', error.message));

@@ -13,8 +13,6 @@ import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
 import { codeReply, jsonReply } from './replies.js';
 
-export const META_PATH = '/v1/meta/';
-
 const TYPE_NAMES: Readonly<Record<number, KeyMeta['type']>> = {
   [TYPE_SIBLINGS]: 'siblings',
   [TYPE_TAGGED]: 'tagged',

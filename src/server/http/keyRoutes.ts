@@ -15,6 +15,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
@@ -43,12 +44,13 @@ import {
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
-import { readAuthorizedBody } from './authorizedBody.js';
+import { type RoutedRequest, readAuthorizedBody } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
-import type { HttpExchange, Reply } from './exchange.js';
-import { META_PATH, metaReply } from './keyMeta.js';
+import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
+import type { JsonRouteId } from './jsonRoutes.js';
+import { metaReply } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
 import { badRequest, parseCondition, type Rejection } from './preconditions.js';
 import {
@@ -59,20 +61,7 @@ import {
   NOT_FOUND,
   statusReply,
 } from './replies.js';
-import { parseContextParameter, SIBLINGS_PATH, siblingsReply } from './siblings.js';
-
-const KEYS_PATH = '/v1/keys/';
-const STRONG_KEYS_PATH = '/v1/strong/keys/';
-const COUNTERS_PATH = '/v1/counters/';
-const COLLECTIONS_PATH = '/v1/collections/';
-const OTHER_KEY_PATHS = [
-  STRONG_KEYS_PATH,
-  SIBLINGS_PATH,
-  META_PATH,
-  COUNTERS_PATH,
-  COLLECTIONS_PATH,
-];
-const TXN_PATH = '/v1/strong/txn';
+import { parseContextParameter, siblingsReply } from './siblings.js';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
@@ -105,16 +94,12 @@ export interface KeyRoutesDeps {
   readonly guard: (work: () => void) => void;
 }
 
-interface Call {
-  readonly exchange: HttpExchange;
-  readonly principal: Principal;
+interface Call extends RoutedRequest {
+  /** Empty if the route has no key in its path. */
+  readonly key: Uint8Array;
   readonly namespace?: number;
   readonly level: number;
   readonly tokenState: TokenState | undefined;
-}
-
-interface KeyRequest extends Call {
-  readonly key: Uint8Array;
 }
 
 /** Strong keys are linearizable, so no level or session could add to their guarantee. */
@@ -127,53 +112,54 @@ export class KeyRoutes {
   readonly #writer = new FrameWriter(KEEP_BYTES);
   #bodyBytes = 0;
 
+  readonly handlers = {
+    getKey: this.#inCache((call) => this.#get(call)),
+    setKey: this.#inCache((call) => this.#put(call)),
+    deleteKey: this.#inCache((call) => this.#delete(call)),
+    touchKey: this.#inCache((call) => this.#touch(call)),
+    getKeyMeta: this.#inCache((call) => this.#meta(call)),
+    getCollection: this.#inCache((call) => this.#collection(call)),
+    increment: this.#inCache((call) => this.#post(call, 'increment', optionsLimitBytes)),
+    batchGet: this.#inCache((call) => this.#post(call, 'batchGet', batchLimitBytes)),
+    batchSet: this.#inCache((call) => this.#post(call, 'batchSet', batchLimitBytes)),
+    batchDelete: this.#inCache((call) => this.#post(call, 'batchDelete', batchLimitBytes)),
+    clear: this.#inCache((call) => this.#post(call, 'clear', optionsLimitBytes)),
+    getSiblings: this.#inCache((call) => this.#getSiblings(call)),
+    putSibling: this.#inCache((call) => this.#writeSibling(call, 'put')),
+    deleteSiblings: this.#inCache((call) => this.#writeSibling(call, 'delete')),
+    getStrongKey: this.#inStrong((call) => this.#get(call)),
+    setStrongKey: this.#inStrong((call) => this.#put(call)),
+    deleteStrongKey: this.#inStrong((call) => this.#delete(call)),
+    transact: this.#inStrong((call) => this.#post(call, 'transact', transactionLimitBytes)),
+  } satisfies Partial<RouteHandlers>;
+
   constructor(deps: KeyRoutesDeps) {
     this.#deps = deps;
   }
 
-  /** The request must match a `keys` route. */
-  handle(exchange: HttpExchange, principal: Principal): void {
-    const { path } = exchange;
-    if (path === TXN_PATH) this.#post({ exchange, principal, ...STRONG });
-    else if (exchange.method === 'POST' && !path.startsWith(COUNTERS_PATH))
-      this.#dispatch(exchange, principal, NO_KEY);
-    else this.#parseKey(exchange, principal);
+  /** The handler of a route of the cache, whose headers may set a level and a session. */
+  #inCache(serve: (call: Call) => void): RouteHandler {
+    return (exchange, route, principal) => {
+      const key = parseKey(exchange, route);
+      const level = parseLevel(exchange);
+      const tokenState = parseToken(exchange);
+      if (typeof key === 'string') this.#reject(exchange, badRequest(key));
+      else if (level === undefined) this.#reject(exchange, BAD_LEVEL);
+      else if (tokenState === null) this.#reject(exchange, BAD_TOKEN);
+      else serve({ exchange, route, principal, key, level, tokenState });
+    };
   }
 
-  #parseKey(exchange: HttpExchange, principal: Principal): void {
-    const { path } = exchange;
-    const isStrong = path.startsWith(STRONG_KEYS_PATH);
-    const prefix = OTHER_KEY_PATHS.find((it) => path.startsWith(it)) ?? KEYS_PATH;
-    const key = percentDecode(path.slice(prefix.length));
-    if (key === undefined)
-      this.#reject(exchange, badRequest('the key is not percent-encoded UTF-8'));
-    else if (key.length === 0) this.#reject(exchange, badRequest('the key is missing'));
-    else if (key.length > MAX_KEY_BYTES) this.#reject(exchange, badRequest('the key is too long'));
-    else if (isStrong) this.#routeMethod({ exchange, principal, key, ...STRONG });
-    else this.#dispatch(exchange, principal, key);
+  /** The handler of a route of the strong keyspace. */
+  #inStrong(serve: (call: Call) => void): RouteHandler {
+    return (exchange, route, principal) => {
+      const key = parseKey(exchange, route);
+      if (typeof key === 'string') this.#reject(exchange, badRequest(key));
+      else serve({ exchange, route, principal, key, ...STRONG });
+    };
   }
 
-  #dispatch(exchange: HttpExchange, principal: Principal, key: Uint8Array): void {
-    const level = parseLevel(exchange);
-    const tokenState = parseToken(exchange);
-    if (level === undefined) this.#reject(exchange, BAD_LEVEL);
-    else if (tokenState === null) this.#reject(exchange, BAD_TOKEN);
-    else this.#routeMethod({ exchange, principal, key, level, tokenState });
-  }
-
-  #routeMethod(call: KeyRequest): void {
-    const { method } = call.exchange;
-    if (call.exchange.path.startsWith(SIBLINGS_PATH)) this.#siblings(call);
-    else if (call.exchange.path.startsWith(META_PATH)) this.#meta(call);
-    else if (call.exchange.path.startsWith(COLLECTIONS_PATH)) this.#collection(call);
-    else if (method === 'PATCH') this.#touch(call);
-    else if (method === 'GET' || method === 'HEAD') this.#get(call);
-    else if (method === 'PUT') this.#put(call);
-    else if (method === 'POST') this.#post(call);
-    else this.#delete(call);
-  }
-
-  #get(call: KeyRequest): void {
+  #get(call: Call): void {
     const { exchange, key } = call;
     const { ifMatch, ifNoneMatch } = exchange.headers;
     for (const header of [ifMatch, ifNoneMatch]) {
@@ -190,7 +176,7 @@ export class KeyRoutes {
     this.#execute(call, request, (response) => readReply(exchange, response));
   }
 
-  #put(call: KeyRequest): void {
+  #put(call: Call): void {
     const { exchange, key } = call;
     const condition = parseCondition('PUT', exchange.headers);
     if ('status' in condition) {
@@ -215,7 +201,7 @@ export class KeyRoutes {
     });
   }
 
-  #delete(call: KeyRequest): void {
+  #delete(call: Call): void {
     const { exchange, key } = call;
     const condition = parseCondition('DELETE', exchange.headers);
     if ('status' in condition) {
@@ -229,7 +215,7 @@ export class KeyRoutes {
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
   }
 
-  #touch(call: KeyRequest): void {
+  #touch(call: Call): void {
     const { exchange, key } = call;
     if (!this.#checkQuery(exchange, ['ttl'])) return;
     const condition = parseCondition('PATCH', exchange.headers);
@@ -247,12 +233,12 @@ export class KeyRoutes {
   }
 
   /** Only a GET with the value tells its size. */
-  #meta(call: KeyRequest): void {
+  #meta(call: Call): void {
     if (!this.#checkQuery(call.exchange, [])) return;
     this.#getAnyType(call, (response) => metaReply(call.key, response, this.#deps.cluster));
   }
 
-  #collection(call: KeyRequest): void {
+  #collection(call: Call): void {
     const { exchange } = call;
     if (!this.#checkQuery(exchange, ['offset', 'limit'])) return;
     const page = parsePageQuery(exchange.query);
@@ -260,7 +246,7 @@ export class KeyRoutes {
     else this.#getAnyType(call, (response) => collectionReply(response, page));
   }
 
-  #getAnyType(call: KeyRequest, translate: (response: ResponseReader) => Reply): void {
+  #getAnyType(call: Call, translate: (response: ResponseReader) => Reply): void {
     const read = new AnyTypeRead(call.key, FLAG_WITH_META);
     const send = (): void =>
       this.#execute(call, read.request, (response) => {
@@ -271,19 +257,23 @@ export class KeyRoutes {
     send();
   }
 
-  #siblings(call: KeyRequest): void {
-    const { exchange, key } = call;
+  #checkNoCondition(exchange: HttpExchange): boolean {
     const { ifMatch, ifNoneMatch } = exchange.headers;
-    if (ifMatch !== '' || ifNoneMatch !== '')
-      this.#reject(exchange, badRequest('siblings have no entity tag; write with their context'));
-    else if (exchange.method === 'PUT' || exchange.method === 'DELETE') this.#putSibling(call);
-    else if (this.#checkQuery(exchange, []))
-      this.#execute(call, { id: 0, opcode: OP_GET, encoding: TYPE_SIBLINGS, key }, siblingsReply);
+    if (ifMatch === '' && ifNoneMatch === '') return true;
+    this.#reject(exchange, badRequest('siblings have no entity tag; write with their context'));
+    return false;
   }
 
-  #putSibling(call: KeyRequest): void {
+  #getSiblings(call: Call): void {
     const { exchange, key } = call;
-    if (!this.#checkQuery(exchange, ['context', 'ttl'])) return;
+    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(exchange, [])) return;
+    this.#execute(call, { id: 0, opcode: OP_GET, encoding: TYPE_SIBLINGS, key }, siblingsReply);
+  }
+
+  #writeSibling(call: Call, action: 'put' | 'delete'): void {
+    const { exchange, key } = call;
+    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(exchange, ['context', 'ttl']))
+      return;
     const context = parseContextParameter(exchange);
     const ttlMs = parseTtl(exchange.query);
     if ('status' in context || typeof ttlMs === 'string') {
@@ -296,12 +286,12 @@ export class KeyRoutes {
       const request = { id: 0, opcode: OP_PUT_SIBLING, key, encoding, value: body, ...expiry };
       this.#execute({ ...call, principal }, request, (response) => writeReply(response, 0));
     };
-    if (exchange.method === 'DELETE') put(call.principal, NO_VALUE, FLAG_NO_VALUE);
+    if (action === 'delete') put(call.principal, NO_VALUE, FLAG_NO_VALUE);
     else this.#collectValue(call, (principal, stored) => put(principal, stored, 0));
   }
 
   /** Reads the body as a value, and passes it on with the client's current permissions. */
-  #collectValue(call: KeyRequest, done: (principal: Principal, value: StoredValue) => void): void {
+  #collectValue(call: Call, done: (principal: Principal, value: StoredValue) => void): void {
     const { exchange } = call;
     this.#collect(call, this.#deps.limits.maxValueBytes, (body, principal) => {
       const stored = storedValueOf(exchange.headers.contentType, body);
@@ -310,7 +300,7 @@ export class KeyRoutes {
     });
   }
 
-  #post(call: Call): void {
+  #post(call: Call, id: JsonRouteId, limitOf: (limits: Limits) => number): void {
     const { exchange, tokenState } = call;
     const { pipeline, limits, guard } = this.#deps;
     // A browser cannot send this content type cross-origin without a CORS preflight.
@@ -319,7 +309,7 @@ export class KeyRoutes {
       return;
     }
     if (!this.#checkQuery(exchange, [])) return;
-    const limitBytes = jsonLimitBytes(exchange.path, limits);
+    const limitBytes = limitOf(limits);
     const reply = (reply: Reply): void => this.#deps.reply(exchange, withToken(reply, tokenState));
     this.#collect(call, limitBytes, (body, principal) => {
       const current = { ...call, principal };
@@ -327,7 +317,7 @@ export class KeyRoutes {
       const jsonCall = { ...current, body, limitBytes, pipeline, limits, execute, reply };
       jsonRoutes ??= import('./jsonRoutes.js');
       jsonRoutes.then(
-        ({ handleJson }) => guard(() => handleJson(jsonCall)),
+        ({ handleJson }) => guard(() => handleJson(id, jsonCall)),
         (error) => reply(statusReply('INTERNAL', messageOf(error))),
       );
     });
@@ -339,7 +329,7 @@ export class KeyRoutes {
     limitBytes: number,
     done: (value: Uint8Array, principal: Principal) => void,
   ): void {
-    const { exchange, principal } = call;
+    const { exchange, route } = call;
     const { limits, access } = this.#deps;
     const { contentLength } = exchange.headers;
     if (!/^\d*$/.test(contentLength)) {
@@ -354,9 +344,8 @@ export class KeyRoutes {
     }
     const reserved = contentLength === '' ? limitBytes : declared;
     // Clients that may only read must not be able to block writes with bodies that they never send.
-    const frames = exchange.path === '/v1/batch/get' ? BODY_BUDGET_FRAMES / 2 : BODY_BUDGET_FRAMES;
-    const isSmall =
-      exchange.method === 'POST' && contentLength !== '' && declared <= SMALL_BODY_BYTES;
+    const frames = route.id === 'batchGet' ? BODY_BUDGET_FRAMES / 2 : BODY_BUDGET_FRAMES;
+    const isSmall = route.method === 'POST' && contentLength !== '' && declared <= SMALL_BODY_BYTES;
     if (!isSmall && this.#bodyBytes + reserved > frames * limits.maxFrameBytes) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;
@@ -368,7 +357,7 @@ export class KeyRoutes {
       held = false;
     };
     exchange.onAborted(release);
-    readAuthorizedBody(exchange, access, principal, limitBytes, (body) => {
+    readAuthorizedBody(call, access, limitBytes, (body) => {
       release();
       if ('status' in body) this.#deps.reply(exchange, body);
       else if (body.bytes === undefined) this.#reject(exchange, TOO_LARGE);
@@ -420,13 +409,26 @@ const TOO_LARGE: Rejection = {
 const NO_KEY = new Uint8Array(0);
 const NO_VALUE: StoredValue = { value: new Uint8Array(0), encoding: 0 };
 
-function jsonLimitBytes(path: string, { maxFrameBytes }: Limits): number {
-  if (path === TXN_PATH) return Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);
-  // Twice a frame leaves room for the largest value in base64.
-  const batchBytes = Math.min(MAX_BATCH_BODY_BYTES, 2 * maxFrameBytes);
-  return path.startsWith('/v1/batch/')
-    ? batchBytes
-    : Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
+function transactionLimitBytes({ maxFrameBytes }: Limits): number {
+  return Math.min(MAX_TXN_BODY_BYTES, maxFrameBytes);
+}
+
+/** Twice a frame leaves room for the largest value in base64. */
+function batchLimitBytes({ maxFrameBytes }: Limits): number {
+  return Math.min(MAX_BATCH_BODY_BYTES, 2 * maxFrameBytes);
+}
+
+function optionsLimitBytes({ maxFrameBytes }: Limits): number {
+  return Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
+}
+
+/** Returns the key in the path, or an error message. */
+function parseKey({ path }: HttpExchange, { parameterAt }: HttpRoute): Uint8Array | string {
+  if (parameterAt < 0) return NO_KEY;
+  const key = percentDecode(path.slice(parameterAt));
+  if (key === undefined) return 'the key is not percent-encoded UTF-8';
+  if (key.length === 0) return 'the key is missing';
+  return key.length > MAX_KEY_BYTES ? 'the key is too long' : key;
 }
 
 const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);

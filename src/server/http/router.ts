@@ -5,9 +5,8 @@
  * authentication, the others reject cross-site browser requests instead (see `origin.ts`).
  */
 
-import type { AdminResponse, ClusterRequest } from '../../admin/operations.js';
+import type { AdminHandler } from '../../admin/operations.js';
 import { notReadyReason } from '../../admin/readiness.js';
-import type { RespRequest } from '../../admin/resp/messages.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
@@ -25,37 +24,20 @@ import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
-import type { ScriptRequest } from '../../redis/scripting/scriptCache.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
+import { AdminRoutes } from './adminRoutes.js';
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
 import { BackupRoutes } from './backupRoutes.js';
-import { ClusterRoutes } from './clusterRoutes.js';
-import { consoleReply } from './consoleFiles.js';
+import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
-import {
-  type DiagnosticAdminRequest,
-  parseDiagnosticRequest,
-  whoAmIReply,
-} from './diagnosticRoutes.js';
-import type { HttpExchange, Reply } from './exchange.js';
+import { whoAmIReply } from './diagnosticRoutes.js';
+import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
 import { errorReply, jsonReply, methodNotAllowed, statusReply } from './replies.js';
-
-/** A request that only the main thread can handle; I/O threads forward it there. */
-export type AdminRequest =
-  | { readonly name: 'metrics'; readonly scope?: 'cluster' | undefined }
-  | { readonly name: 'stats' }
-  | { readonly name: 'scripts'; readonly request: ScriptRequest }
-  | DiagnosticAdminRequest
-  | { readonly name: 'resp'; readonly request: RespRequest }
-  | { readonly name: 'cluster'; readonly request: ClusterRequest };
-
-/** May take several seconds if other nodes are involved. */
-export type AdminHandler = (adminRequest: AdminRequest) => Promise<AdminResponse>;
 
 export interface HttpRouterDeps {
   readonly pipeline: Pipeline;
@@ -80,12 +62,12 @@ export interface HttpRouterDeps {
 }
 
 const PATHS = [...new Set(HTTP_ROUTES.map(({ path }) => path))];
+const HEALTHY = jsonReply(200, { status: 'ok' });
 
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
-  readonly #keyRoutes: KeyRoutes;
+  readonly #handlers: RouteHandlers;
   readonly #backupRoutes: BackupRoutes;
-  readonly #clusterRoutes: ClusterRoutes;
   readonly #corsOrigins: readonly string[];
   readonly #pendingLogins = new PendingLogins();
   /** Writes the audit line of an administrative request, given the status of its reply. */
@@ -95,16 +77,25 @@ export class HttpRouter {
     this.#deps = deps;
     this.#corsOrigins = deps.limits.corsOrigins ?? [];
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
-    this.#keyRoutes = new KeyRoutes({ ...deps, reply });
     this.#backupRoutes = new BackupRoutes({
       ...deps,
       reply,
       count: (exchange, status) => this.#count(exchange, status),
       corsHeaders: (exchange) => corsHeaders(this.#corsOrigins, exchange),
     });
-    const forward = (exchange: HttpExchange, request: ClusterRequest): void =>
-      this.#admin(exchange, { name: 'cluster', request });
-    this.#clusterRoutes = new ClusterRoutes({ access: deps.access, reply, forward });
+    this.#handlers = {
+      ...new KeyRoutes({ ...deps, reply }).handlers,
+      ...new AdminRoutes({ ...deps, reply }).handlers,
+      ...this.#backupRoutes.handlers,
+      getLiveness: (exchange) => reply(exchange, HEALTHY),
+      getReadiness: (exchange) => reply(exchange, this.#checkReadiness(exchange) ?? HEALTHY),
+      whoAmI: (exchange, _, principal) => reply(exchange, whoAmIReply(principal, deps.cluster)),
+      getOpenApi: (exchange) => this.#openApi(exchange),
+      getRoot: (exchange) => reply(exchange, CONSOLE_REDIRECT),
+      getConsole: (exchange) => this.#console(exchange, ''),
+      getConsoleFile: (exchange, { parameterAt }) =>
+        this.#console(exchange, exchange.path.slice(parameterAt)),
+    };
   }
 
   handle(exchange: HttpExchange): void {
@@ -156,7 +147,7 @@ export class HttpRouter {
   #authorize(exchange: HttpExchange, route: HttpRoute, principal: Principal): Reply | undefined {
     if (!(principal instanceof ClientPrincipal)) return undefined;
     // The pipeline checks a key request, but only after memory was reserved for its body.
-    if (route.handler === 'keys' && !principal.privileges.checkOperation(route)) return undefined;
+    if (route.access === 'keys' && !principal.privileges.checkOperation(route)) return undefined;
     const rule = principal.authorize(route);
     if (rule !== undefined) return refusalReply(new Refusal(rule));
     if (route.category === 'admin') this.#auditWhenReplied(exchange, route, principal);
@@ -180,21 +171,14 @@ export class HttpRouter {
   }
 
   #dispatch(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
-    const { handler } = route;
-    if (handler === 'health') this.#health(exchange);
-    else if (handler === 'console') this.#console(exchange);
-    else if (handler === 'openapi') this.#openApi(exchange);
-    else if (handler === 'metrics' || handler === 'stats') this.#metricsOrStats(exchange, handler);
-    else if (this.#deps.sharedState.state === DRAINING)
+    if (this.#deps.sharedState.state === DRAINING && !isServedWhileDraining(route))
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
-    else if (handler === 'keys') this.#keyRoutes.handle(exchange, principal);
-    else if (handler === 'backup') this.#backupRoutes.handle(exchange, route, principal);
-    else if (handler === 'diagnostics') this.#diagnostics(exchange, route, principal);
-    else this.#clusterRoutes.handle(exchange, route, principal);
+    else this.#handlers[route.id](exchange, route, principal);
   }
 
-  #console(exchange: HttpExchange): void {
-    this.#reply(exchange, consoleReply(exchange, this.#deps.access?.requiresCredentials === true));
+  #console(exchange: HttpExchange, file: string): void {
+    const requiresLogin = this.#deps.access?.requiresCredentials === true;
+    this.#reply(exchange, consoleReply(file, exchange.headers, requiresLogin));
   }
 
   #openApi(exchange: HttpExchange): void {
@@ -202,20 +186,6 @@ export class HttpRouter {
       ({ OPENAPI_REPLY }) => this.#deps.guard(() => this.#reply(exchange, OPENAPI_REPLY)),
       (error) => this.#reply(exchange, statusReply('INTERNAL', messageOf(error))),
     );
-  }
-
-  #diagnostics(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
-    const parsed =
-      route.name === 'whoami'
-        ? whoAmIReply(principal, this.#deps.cluster)
-        : parseDiagnosticRequest(route, exchange.query, principal);
-    if ('status' in parsed) this.#reply(exchange, parsed);
-    else this.#admin(exchange, parsed);
-  }
-
-  #health(exchange: HttpExchange): void {
-    const notReady = exchange.path === '/livez' ? undefined : this.#checkReadiness(exchange);
-    this.#reply(exchange, notReady ?? jsonReply(200, { status: 'ok' }));
   }
 
   /** As `/readyz` reports it. */
@@ -234,33 +204,6 @@ export class HttpRouter {
     return reason && errorReply(503, reason.code, reason.message);
   }
 
-  #metricsOrStats(exchange: HttpExchange, name: 'metrics' | 'stats'): void {
-    const scope = new URLSearchParams(exchange.query).get('scope') ?? 'node';
-    if (scope === 'cluster' && name === 'metrics') this.#admin(exchange, { name, scope });
-    else if (scope === 'node') this.#admin(exchange, { name });
-    else
-      this.#reply(
-        exchange,
-        statusReply('BAD_REQUEST', 'scope must be node, or cluster for /metrics'),
-      );
-  }
-
-  #admin(exchange: HttpExchange, adminRequest: AdminRequest): void {
-    let aborted = false;
-    exchange.onAborted(() => {
-      aborted = true;
-    });
-    this.#deps.handleAdmin(adminRequest).then(
-      ({ contentType, body, status = 200 }) => {
-        const headers = [['content-type', contentType]] as const;
-        if (!aborted) this.#reply(exchange, { status, headers, body });
-      },
-      (error) => {
-        if (!aborted) this.#reply(exchange, statusReply('INTERNAL', messageOf(error)));
-      },
-    );
-  }
-
   #reply(exchange: HttpExchange, reply: Reply): void {
     this.#count(exchange, reply.status);
     if (this.#corsOrigins.length === 0) exchange.respond(reply);
@@ -275,6 +218,11 @@ export class HttpRouter {
     const counter = COUNTER.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
     increment(this.#deps.counters, counter);
   }
+}
+
+/** Probes and monitoring go on until the node has stopped. */
+function isServedWhileDraining(route: HttpRoute): boolean {
+  return isPublic(route) || route.id === 'getMetrics' || route.id === 'getStats';
 }
 
 function noRoute(path: string, routes: readonly HttpRoute[]): Reply {

@@ -12,8 +12,6 @@ import type { Rejection } from './preconditions.js';
 import { codeReply, statusText } from './replies.js';
 import { base64Members, documentOf } from './valueJson.js';
 
-export const SIBLINGS_PATH = '/v1/siblings/';
-
 const JSON_TYPE = 'application/json';
 
 /** A DELETE needs a context, because without one it would delete nothing. */

@@ -3,7 +3,10 @@
  * RESP). The thread accepts sockets and applies TLS, the firewall and the connection limits. The
  * server decodes messages and translates them to requests for the pipeline.
  */
-import type { AdminResponse, ClusterRequest } from '../../admin/operations.js';
+
+import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
+import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
+import type { StatusDocument } from '../../protocol/clusterDocuments.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
@@ -17,13 +20,6 @@ export type RpcConnection = ClientConnection;
 
 export function badRequest(message: string): StatusError {
   return new StatusError(STATUS.BAD_REQUEST, message);
-}
-
-export interface ScanPageRequest {
-  readonly prefix: string;
-  /** From 1 to 1000; by default 100. */
-  readonly limit?: number | undefined;
-  readonly cursor?: string | undefined;
 }
 
 /** The part of a thread that a protocol may use. */
@@ -42,11 +38,14 @@ export interface RpcHost extends Readonly<ThreadServices> {
   countCall(protocol: RpcProtocol, status: number): void;
   /** One page of the cluster's keys that the principal may read. Rejects with `StatusError`. */
   scanPage(principal: Principal, request: ScanPageRequest): Promise<KeyPage>;
-  /**
-   * Authorizes, runs and audits the operation of a `cluster` row of `HTTP_ROUTES`, such as
-   * `cluster_status`. Rejects with `StatusError` if it is refused.
-   */
-  administer(principal: Principal, name: string, request: ClusterRequest): Promise<AdminResponse>;
+  /** Rejects with `StatusError`. */
+  clusterStatus(principal: Principal): Promise<StatusDocument>;
+  /** Authorizes, runs and audits a change as its HTTP route does. Rejects with `StatusError`. */
+  changeCluster<Name extends ClusterChange>(
+    principal: Principal,
+    name: Name,
+    args: AdminArgs<Name>,
+  ): Promise<AdminResult<Name>>;
 }
 
 /** One protocol's server on one thread. No input may make it throw. */

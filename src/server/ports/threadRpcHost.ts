@@ -1,31 +1,25 @@
 /** The `RpcHost` of a `ServerThread`, under the same rules as the HTTP routes. */
-import type { AdminResponse, ClusterRequest } from '../../admin/operations.js';
-import { messageOf } from '../../base/errors.js';
+
+import { keyListRequest, type ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
+import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
 import { COUNTER, type CounterName, increment } from '../../pipeline/counters.js';
+import type { StatusDocument } from '../../protocol/clusterDocuments.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
-import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
-import type { Problem } from '../../protocol/problem.js';
-import { STATUS, STATUSES, type StatusName } from '../../protocol/status.js';
+import { ROUTE_BY_ID, type RouteId } from '../../protocol/httpRoutes.js';
+import { STATUS, STATUSES } from '../../protocol/status.js';
 import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import { parseKeyList } from '../http/diagnosticRoutes.js';
-import type { AdminRequest } from '../http/router.js';
+import { changeStatus, failureStatus } from '../http/adminRoutes.js';
 import type { ServerThread } from '../serverThread.js';
-import type { RpcHost, RpcProtocol, ScanPageRequest } from './protocolServer.js';
+import type { RpcHost, RpcProtocol } from './protocolServer.js';
 
 function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
   return new Map(STATUSES.map(({ code, name }) => [code, COUNTER[`calls_${protocol}_${name}`]]));
 }
 
 const CALL_COUNTERS = { grpc: countersOf('grpc'), thrift: countersOf('thrift') };
-
-/** The error in the problem details of an HTTP reply. */
-function errorIn(body: unknown): StatusError {
-  const { code, detail } = JSON.parse(String(body)) as Problem;
-  return new StatusError(STATUS[code as StatusName] ?? STATUS.UNAVAILABLE, detail);
-}
 
 export class ThreadRpcHost implements RpcHost {
   readonly pipeline;
@@ -84,52 +78,43 @@ export class ThreadRpcHost implements RpcHost {
   }
 
   async scanPage(principal: Principal, request: ScanPageRequest): Promise<KeyPage> {
-    this.#authorize(principal, 'scan');
-    const { prefix, limit, cursor = '' } = request;
-    const query = new URLSearchParams({ prefix, cursor });
-    if (limit !== undefined) query.set('limit', String(limit));
-    const parsed = parseKeyList(query, principal);
-    if ('status' in parsed) throw errorIn(parsed.body);
-    const { status = 200, body } = await this.#forward(parsed);
-    if (status !== 200) throw errorIn(body);
-    return JSON.parse(body) as KeyPage;
+    this.#authorize(principal, 'scanKeys');
+    return this.#thread.handleAdmin('scanKeys', keyListRequest(request, principal));
   }
 
-  async administer(
+  async clusterStatus(principal: Principal): Promise<StatusDocument> {
+    this.#authorize(principal, 'getStatus');
+    return this.#thread.handleAdmin('getStatus', null);
+  }
+
+  async changeCluster<Name extends ClusterChange>(
     principal: Principal,
-    name: string,
-    request: ClusterRequest,
-  ): Promise<AdminResponse> {
-    const { category } = this.#authorize(principal, name);
-    let status = 500;
-    try {
-      const response = await this.#forward({ name: 'cluster', request });
-      status = response.status ?? 200;
-      return response;
-    } finally {
-      if (category === 'admin' && principal instanceof ClientPrincipal) {
-        const outcome = status < 400 ? 'succeeded' : 'failed';
-        const path = request.node === undefined ? undefined : `nodes/${request.node}`;
-        principal.record({ event: 'admin', outcome, action: name, status, ...(path && { path }) });
-      }
+    name: Name,
+    args: AdminArgs<Name>,
+  ): Promise<AdminResult<Name>> {
+    this.#authorize(principal, name);
+    const result = this.#thread.handleAdmin(name, args);
+    // The audit log has the HTTP status of a change, whichever protocol asked for it.
+    const status = await result.then(changeStatus, failureStatus);
+    if (principal instanceof ClientPrincipal) {
+      const outcome = status < 400 ? 'succeeded' : 'failed';
+      const path = 'id' in args && { path: `nodes/${args.id}` };
+      principal.record({
+        event: 'admin',
+        outcome,
+        action: ROUTE_BY_ID[name].name,
+        status,
+        ...path,
+      });
     }
+    return result;
   }
 
-  /** Returns the operation's route. Throws `StatusError` if the operation is refused. */
-  #authorize(principal: Principal, name: string): HttpRoute {
-    const route = HTTP_ROUTES.find((candidate) => candidate.name === name);
-    if (route === undefined) throw new StatusError(STATUS.UNSUPPORTED);
-    const rule = principal instanceof ClientPrincipal ? principal.authorize(route) : undefined;
+  /** Throws `StatusError` if a request for the route would be refused. */
+  #authorize(principal: Principal, id: RouteId): void {
+    const rule =
+      principal instanceof ClientPrincipal ? principal.authorize(ROUTE_BY_ID[id]) : undefined;
     if (rule !== undefined) throw new StatusError(STATUS[STATUS_BY_RULE[rule]]);
     if (this.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
-    return route;
-  }
-
-  async #forward(request: AdminRequest): Promise<AdminResponse> {
-    try {
-      return await this.#thread.handleAdmin(request);
-    } catch (error) {
-      throw new StatusError(STATUS.INTERNAL, messageOf(error));
-    }
   }
 }

@@ -1,5 +1,4 @@
 /** The subcommands of CLIENT. */
-import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
 import {
   OK,
   type Reply,
@@ -11,6 +10,7 @@ import {
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
 import type { Arguments } from '../../redis/datatypes/redisCommand.js';
+import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 
 const CLIENT_TYPES = ['NORMAL', 'PUBSUB', 'MASTER', 'REPLICA', 'SLAVE'];
@@ -53,12 +53,10 @@ function parseFilter(args: Arguments): (line: string) => boolean {
 }
 
 /** The connections of other threads are known only through the node's diagnostics. */
-async function list({ host }: ConnectionState, args: Arguments): Promise<Reply> {
+async function list(client: ConnectionState, args: Arguments): Promise<Reply> {
   const matches = parseFilter(args);
-  const request = { topic: 'clients', scope: 'node', sinceMs: 0, readable: [] } as const;
-  const { body } = await host.thread.handleAdmin({ name: 'diagnostics', request });
-  const { nodes } = JSON.parse(body) as ByNode<Diagnostics['clients']>;
-  const lines = nodes.flatMap((node) => node.clients.flatMap(({ resp }) => resp ?? []));
+  const { clients } = await fetchDiagnostic(client, 'clients');
+  const lines = clients.flatMap(({ resp }) => resp ?? []);
   return verbatim(
     lines
       .filter(matches)

@@ -27,10 +27,7 @@ const scriptsByHost = new WeakMap<RespHost, ThreadScripts>();
 function scriptsOf({ host }: RespClient): ThreadScripts {
   let scripts = scriptsByHost.get(host);
   if (scripts === undefined) {
-    const ask = async (request: ScriptRequest): Promise<string | undefined> => {
-      const response = await host.thread.handleAdmin({ name: 'scripts', request });
-      return response.status === 200 ? response.body : undefined;
-    };
+    const ask = (request: ScriptRequest) => host.thread.handleAdmin('scripts', request);
     scripts = new ThreadScripts({ ask, flushes: host.thread.sharedState });
     scriptsByHost.set(host, scripts);
   }

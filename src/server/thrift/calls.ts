@@ -3,6 +3,8 @@
  * trust the sizes of lists, and build several more objects for each key. The tests keep this file
  * and `replies.ts` true to the IDL by using generated clients.
  */
+
+import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
@@ -10,7 +12,7 @@ import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import type { Operation } from '../operations/operations.js';
-import { badRequest, type ScanPageRequest } from '../ports/protocolServer.js';
+import { badRequest } from '../ports/protocolServer.js';
 import type { MessageReader } from './messageReader.js';
 
 type Kind = Operation['kind'];

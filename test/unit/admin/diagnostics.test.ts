@@ -47,7 +47,7 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
   const diagnostics = new NodeDiagnostics(deps);
   const collect = async (topic: DiagnosticRequest['topic']) => {
     const request = { topic, scope: 'cluster', sinceMs: 0, readable: [''] } as const;
-    return JSON.parse((await diagnostics.collect(request)).body);
+    return JSON.parse(JSON.stringify(await diagnostics.collect(request)));
   };
   return { ...harness, run, deps, diagnostics, collect };
 }
@@ -90,13 +90,13 @@ test('big keys are the live ones, are not counted as reads, and are cached', asy
 });
 
 test('a member that is down is not asked, and one that is silent is reported', async () => {
-  const call = vi.fn(async (_id: string) => undefined);
-  const { view, collect } = createNode({ rpc: () => ({ call }) });
+  const callAll = vi.fn(async (_ids: readonly string[]) => new Map());
+  const { view, collect } = createNode({ rpc: () => ({ call: vi.fn(), callAll }) });
   view.identify('a');
   view.setTopology(firstTopology(['a', 'b', 'c'].map((id) => member(id))));
   view.setDown(['b']);
   expect(await collect('logs')).toMatchObject({ nodes: [{ node: 'a' }], unreachable: ['b', 'c'] });
-  expect(call.mock.calls.map(([id]) => id)).toEqual(['c']);
+  expect(callAll.mock.calls.flatMap(([ids]) => ids)).toEqual(['c']);
 });
 
 test('a report fits an RPC response, and hides credentials in URLs', async () => {
@@ -105,7 +105,7 @@ test('a report fits an RPC response, and hides credentials in URLs', async () =>
     logLines: () => Array(500).fill(line),
     settings: [{ name: 'url', value: 'https://me:p@ss@host/path?token=t', origin: 'flag' }],
   });
-  const { length } = JSON.stringify(await diagnostics.serve({ topic: 'logs', sinceMs: 0 }));
+  const { length } = JSON.stringify(await diagnostics.report('logs', 0));
   expect([length > 10_000, length < RPC_BODY_MAX]).toEqual([true, true]);
   const [{ value }] = (await collect('config')).nodes[0].settings;
   expect(value).toBe('https://********@host/path?********');
@@ -114,11 +114,11 @@ test('a report fits an RPC response, and hides credentials in URLs', async () =>
 test('a key list starts again after a restart, and is refused if keys may be missing', async () => {
   const { run, deps, diagnostics } = createNode();
   run(frameOf(set(0, 'a', ''), set(1, 'b', '')));
-  const page = async ({ keyList }: NodeDiagnostics, cursor?: string) =>
-    JSON.parse((await keyList.page({ prefix: '', limit: 1, cursor, readable: [''] })).body);
+  const page = ({ keyList }: NodeDiagnostics, cursor?: string | null) =>
+    keyList.page({ prefix: '', limit: 1, cursor: cursor ?? undefined, readable: [''] });
   const { keys, cursor } = await page(diagnostics);
   expect((await page(diagnostics, cursor)).keys).not.toEqual(keys);
   expect((await page(new NodeDiagnostics({ ...deps, runId: 'next' }), cursor)).keys).toEqual(keys);
   const recovering = new NodeDiagnostics({ ...deps, incompleteReason: () => 'it is recovering' });
-  expect((await page(recovering)).detail).toMatch(/cannot be complete: it is recovering/);
+  await expect(page(recovering)).rejects.toThrow(/cannot be complete: it is recovering/);
 });

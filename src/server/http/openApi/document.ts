@@ -14,7 +14,7 @@ import { PROBLEM_MEDIA_TYPE } from '../../../protocol/problem.js';
 import { textBytes } from '../../../protocol/text.js';
 import { jsonTextReply } from '../replies.js';
 import * as requests from '../requestSchemas.js';
-import { type Body, type Outcome, RESPONSE_HEADERS, TAGS } from './endpoints.js';
+import { type Body, ENDPOINTS, type Outcome, RESPONSE_HEADERS, TAGS } from './endpoints.js';
 import * as responses from './responseSchemas.js';
 
 const DESCRIPTION =
@@ -79,11 +79,9 @@ function pathParameters(path: string): Parameter[] {
 }
 
 function operationOf(route: HttpRoute): ApiOperation {
-  const label = `${route.method} ${route.path}`;
-  const tag = TAGS.find(({ endpoints }) => label in endpoints);
-  const endpoint = tag?.endpoints[label];
-  if (tag === undefined || endpoint === undefined) throw new Error(`${label} is not described`);
-  const { id, summary, description, parameters = [], body } = endpoint;
+  const { id } = route;
+  const endpoint = ENDPOINTS[id];
+  const { summary, description, parameters = [], body } = endpoint;
   const permission = route.category && `Needs the \`${route.category}\` permission.`;
   const hasSession = parameters.some(({ name }) => name === 'orlop-session');
   const outcomes = Object.entries(endpoint.responses).map(([status, outcome]) => [
@@ -93,7 +91,7 @@ function operationOf(route: HttpRoute): ApiOperation {
   const fallback = isPublic(route) ? 'Needs no credentials.' : 'Needs no permission.';
   return {
     operationId: id,
-    tags: [tag.name],
+    tags: TAGS.filter(({ endpoints }) => id in endpoints).map(({ name }) => name),
     summary,
     description: [permission ?? fallback, description].filter(Boolean).join(' '),
     ...(isPublic(route) && { security: [] }),

@@ -1,10 +1,12 @@
 /** The description of each row of `HTTP_ROUTES` in `/openapi.json`. */
+
+import { MAX_PAGE_KEYS } from '../../../admin/diagnostics/keyListRequest.js';
 import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
+import type { RouteId } from '../../../protocol/httpRoutes.js';
 import type { Parameter } from '../../../protocol/openApi.js';
 import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
 import { DEFAULT_PAGE_ELEMENTS, MAX_PAGE_ELEMENTS } from '../collections.js';
-import { MAX_PAGE_KEYS } from '../diagnosticRoutes.js';
 import type * as requests from '../requestSchemas.js';
 import type * as responses from './responseSchemas.js';
 
@@ -17,7 +19,6 @@ export type Outcome = readonly [description: string, body?: Body | undefined, ..
 type Header = keyof typeof RESPONSE_HEADERS;
 
 export interface Endpoint {
-  readonly id: string;
   readonly summary: string;
   readonly description?: string;
   /** Without those in the path. */
@@ -26,6 +27,8 @@ export interface Endpoint {
   /** By status. From 400 up, the body is a problem. */
   readonly responses: Readonly<Record<number, Outcome>>;
 }
+
+type Endpoints = Readonly<Record<RouteId, Endpoint>>;
 
 export const RESPONSE_HEADERS = {
   etag: 'The version in quotes.',
@@ -76,12 +79,11 @@ const NO_SPACE: Outcome = ['There is no space for the value.'];
 const WRITTEN: Outcome = ['Written.', undefined, 'etag', 'orlop-ttl-ms'];
 
 /** The routes that the cache and the strong keyspace have in common. */
-function keyEndpoints(path: string, name: string, noun: string, common: readonly Parameter[]) {
+function keyEndpoints(noun: string, common: readonly Parameter[]) {
   const ifChanged = header('if-none-match', 'Versions in quotes, or `*`, that get a 304.');
   const ttl = query('ttl', `${TTL}; \`keep\` keeps the expiry. Without it, no expiry.`);
   return {
-    [`GET ${path}`]: {
-      id: `get${name}`,
+    get: {
       summary: `Read a ${noun}`,
       description: 'The content type tells the encoding of the value.',
       parameters: [IF_MATCH, ifChanged, ...common],
@@ -93,8 +95,7 @@ function keyEndpoints(path: string, name: string, noun: string, common: readonly
         412: CONDITION_FAILED,
       },
     },
-    [`PUT ${path}`]: {
-      id: `set${name}`,
+    set: {
       summary: `Write a ${noun}`,
       description:
         'The body is stored byte for byte. Its content type selects the encoding. ' +
@@ -103,8 +104,7 @@ function keyEndpoints(path: string, name: string, noun: string, common: readonly
       body: VALUE,
       responses: { 204: WRITTEN, 412: CONDITION_FAILED, 413: TOO_LARGE, 507: NO_SPACE },
     },
-    [`DELETE ${path}`]: {
-      id: `delete${name}`,
+    delete: {
       summary: `Delete a ${noun}`,
       parameters: [IF_MATCH, ...common],
       responses: { 204: ['Deleted.'], 404: MISSING, 412: CONDITION_FAILED },
@@ -112,13 +112,12 @@ function keyEndpoints(path: string, name: string, noun: string, common: readonly
   } satisfies Record<string, Endpoint>;
 }
 
-function read(id: string, summary: string, body: Body, ...parameters: Parameter[]): Endpoint {
-  return { id, summary, parameters, responses: { 200: ['Success.', body] } };
+function read(summary: string, body: Body, ...parameters: Parameter[]): Endpoint {
+  return { summary, parameters, responses: { 200: ['Success.', body] } };
 }
 
-function batch(id: string, summary: string, body: Body): Endpoint {
+function batch(summary: string, body: Body): Endpoint {
   return {
-    id,
     summary,
     description: 'A batch is not atomic. Each item has its own result, also if it fails.',
     parameters: CLUSTER_HEADERS,
@@ -127,9 +126,8 @@ function batch(id: string, summary: string, body: Body): Endpoint {
   };
 }
 
-function change(id: string, summary: string, body?: Body, result: Body = 'CommittedChange') {
+function change(summary: string, body?: Body, result: Body = 'CommittedChange') {
   return {
-    id,
     summary,
     ...(body && { body }),
     responses: {
@@ -140,10 +138,14 @@ function change(id: string, summary: string, body?: Body, result: Body = 'Commit
   } satisfies Endpoint;
 }
 
-const KEYS: Record<string, Endpoint> = {
-  ...keyEndpoints('/v1/keys/{key}', 'Key', 'key', CLUSTER_HEADERS),
-  'PATCH /v1/keys/{key}': {
-    id: 'touchKey',
+const KEY = keyEndpoints('key', CLUSTER_HEADERS);
+const STRONG_KEY = keyEndpoints('strong key', []);
+
+const KEYS = {
+  getKey: KEY.get,
+  setKey: KEY.set,
+  deleteKey: KEY.delete,
+  touchKey: {
     summary: 'Change the TTL of a key',
     parameters: [
       { ...query('ttl', `${TTL}, or \`never\`.`), required: true },
@@ -152,14 +154,12 @@ const KEYS: Record<string, Endpoint> = {
     ],
     responses: { 204: WRITTEN, 404: MISSING, 412: CONDITION_FAILED },
   },
-  'GET /v1/meta/{key}': {
-    id: 'getKeyMeta',
+  getKeyMeta: {
     summary: 'Describe a key without its value',
     parameters: CLUSTER_HEADERS,
     responses: { 200: ['Success.', 'KeyMeta'], 404: MISSING },
   },
-  'GET /v1/collections/{key}': {
-    id: 'getCollection',
+  getCollection: {
     summary: 'List the elements of a hash, list, set or sorted set',
     parameters: [
       query('offset', 'The position of the first element.', { type: 'integer', minimum: 0 }),
@@ -177,8 +177,7 @@ const KEYS: Record<string, Endpoint> = {
       409: ['The key holds no collection.'],
     },
   },
-  'GET /v1/keys': read(
-    'scanKeys',
+  scanKeys: read(
     'List one page of the keys of the whole cluster',
     'KeyPage',
     query('prefix', 'Only keys that start with it.'),
@@ -190,8 +189,7 @@ const KEYS: Record<string, Endpoint> = {
     }),
     query('cursor', 'From the previous page. Any node accepts it.'),
   ),
-  'POST /v1/counters/{key}': {
-    id: 'increment',
+  increment: {
     summary: 'Add to a counter',
     description: 'A counter is a text value. Needs the `read` permission too.',
     parameters: CLUSTER_HEADERS,
@@ -202,47 +200,44 @@ const KEYS: Record<string, Endpoint> = {
       409: ['The value is not an integer, or the sum would overflow.'],
     },
   },
-  'POST /v1/batch/get': batch('batchGet', 'Read several keys', 'BatchGetRequest'),
-  'POST /v1/batch/set': batch('batchSet', 'Write several keys', 'BatchSetRequest'),
-  'POST /v1/batch/delete': batch('batchDelete', 'Delete several keys', 'BatchDeleteRequest'),
-  'POST /v1/clear': {
-    id: 'clear',
+  batchGet: batch('Read several keys', 'BatchGetRequest'),
+  batchSet: batch('Write several keys', 'BatchSetRequest'),
+  batchDelete: batch('Delete several keys', 'BatchDeleteRequest'),
+  clear: {
     summary: 'Delete all keys of the cache, on all nodes',
     description: 'Strong keys stay.',
     parameters: CLUSTER_HEADERS,
     body: 'ClearRequest',
     responses: { 204: ['Cleared.'] },
   },
-};
+} satisfies Partial<Endpoints>;
 
 const NOT_SIBLINGS: Outcome = ['The key has a plain value, or would have too many siblings.'];
 
-const SIBLINGS: Record<string, Endpoint> = {
-  'GET /v1/siblings/{key}': {
-    id: 'getSiblings',
+const SIBLINGS = {
+  getSiblings: {
     summary: 'Read the concurrent values of a key',
     parameters: CLUSTER_HEADERS,
     responses: { 200: ['The siblings; none if the key is absent.', 'Siblings'], 409: NOT_SIBLINGS },
   },
-  'PUT /v1/siblings/{key}': {
-    id: 'putSibling',
+  putSibling: {
     summary: 'Add a sibling, or replace those of a context',
     parameters: [CONTEXT, query('ttl', `${TTL}.`), ...CLUSTER_HEADERS],
     body: VALUE,
     responses: { 204: ['Written.'], 409: NOT_SIBLINGS, 413: TOO_LARGE, 507: NO_SPACE },
   },
-  'DELETE /v1/siblings/{key}': {
-    id: 'deleteSiblings',
+  deleteSiblings: {
     summary: 'Delete the siblings of a context',
     parameters: [{ ...CONTEXT, required: true }, ...CLUSTER_HEADERS],
     responses: { 204: ['Deleted.'], 409: NOT_SIBLINGS },
   },
-};
+} satisfies Partial<Endpoints>;
 
-const STRONG: Record<string, Endpoint> = {
-  ...keyEndpoints('/v1/strong/keys/{key}', 'StrongKey', 'strong key', []),
-  'POST /v1/strong/txn': {
-    id: 'transact',
+const STRONG = {
+  getStrongKey: STRONG_KEY.get,
+  setStrongKey: STRONG_KEY.set,
+  deleteStrongKey: STRONG_KEY.delete,
+  transact: {
     summary: 'Run a transaction',
     description: 'Runs `on_success` if all of `compare` hold, otherwise `on_failure`, atomically.',
     body: 'TransactionRequest',
@@ -251,34 +246,32 @@ const STRONG: Record<string, Endpoint> = {
       504: ['The transaction may or may not take effect.'],
     },
   },
-};
+} satisfies Partial<Endpoints>;
 
-const MONITORING: Record<string, Endpoint> = {
-  'GET /livez': read('getLiveness', 'Check that the process responds', 'Health'),
-  'GET /readyz': {
-    id: 'getReadiness',
+const MONITORING = {
+  getLiveness: read('Check that the process responds', 'Health'),
+  getReadiness: {
     summary: 'Check that the node can serve',
     parameters: [query('exclude', 'A check to skip.', { enum: ['NO_MAJORITY'] })],
     responses: { 200: ['Ready.', 'Health'], 503: ['Not ready; the code says why.'] },
   },
-  'GET /metrics': read('getMetrics', 'Get the Prometheus metrics', ['text/plain'], {
+  getMetrics: read('Get the Prometheus metrics', ['text/plain'], {
     ...SCOPE,
     schema: { ...SCOPE.schema, default: 'node' },
   }),
-  'GET /v1/stats': read('getStats', 'Get the statistics of this node', 'Stats'),
-  'GET /v1/whoami': read('whoAmI', 'Get the user and permissions of the client', 'WhoAmI'),
-  'GET /v1/diagnostics/history': read('getHistory', 'Get recent load', 'History', SCOPE, SINCE),
-  'GET /v1/diagnostics/hotkeys': read('getHotKeys', 'List the most used keys', 'HotKeys', SCOPE),
-  'GET /v1/diagnostics/bigkeys': read('getBigKeys', 'List the largest keys', 'BigKeys', SCOPE),
-  'GET /v1/diagnostics/slowlog': read('getSlowLog', 'List slow requests', 'SlowLog', SCOPE),
-  'GET /v1/diagnostics/clients': read('getClients', 'List connections', 'Clients', SCOPE),
-  'GET /v1/diagnostics/logs': read('getLogs', 'List recent log lines', 'Logs', SCOPE, SINCE),
-  'GET /v1/diagnostics/config': read('getSettings', 'List the settings', 'Settings', SCOPE),
-};
+  getStats: read('Get the statistics of this node', 'Stats'),
+  whoAmI: read('Get the user and permissions of the client', 'WhoAmI'),
+  getHistory: read('Get recent load', 'History', SCOPE, SINCE),
+  getHotKeys: read('List the most used keys', 'HotKeys', SCOPE),
+  getBigKeys: read('List the largest keys', 'BigKeys', SCOPE),
+  getSlowLog: read('List slow requests', 'SlowLog', SCOPE),
+  getClients: read('List connections', 'Clients', SCOPE),
+  getLogs: read('List recent log lines', 'Logs', SCOPE, SINCE),
+  getSettings: read('List the settings', 'Settings', SCOPE),
+} satisfies Partial<Endpoints>;
 
-const BACKUPS: Record<string, Endpoint> = {
-  'POST /cache/backup': {
-    id: 'backUp',
+const BACKUPS = {
+  backUp: {
     summary: 'Stream a backup of this node',
     description: 'If the node aborts, the connection is broken and the backup has no footer.',
     parameters: [
@@ -289,65 +282,57 @@ const BACKUPS: Record<string, Endpoint> = {
     ],
     responses: { 200: ['The backup.', BACKUP, 'orlop-missing-shards'] },
   },
-  'GET /cache/backup/source': read(
-    'getBackupSource',
-    'Check whether a cluster backup may rely on this node',
-    'BackupSource',
-  ),
-  'POST /cache/restore': {
-    id: 'restore',
+  getBackupSource: read('Check whether a cluster backup may rely on this node', 'BackupSource'),
+  restore: {
     summary: 'Restore a backup',
     parameters: [flag('merge', 'Keeps the versions of the items, so that newer values stay.')],
     body: BACKUP,
     responses: { 200: ['All items were processed.', 'RestoreSummary'] },
   },
-};
+} satisfies Partial<Endpoints>;
 
-const CLUSTER: Record<string, Endpoint> = {
-  'GET /cache/cluster/status': read('getStatus', 'Get the status and health', 'ClusterStatus'),
-  'GET /cache/cluster/nodes': read(
-    'listNodes',
-    'List the members as this node sees them',
-    'Members',
-  ),
-  'POST /cache/cluster/nodes': change(
-    'changeNode',
-    'Add, reweight or replace a member',
-    'NodeChangeRequest',
-  ),
-  'DELETE /cache/cluster/nodes/{id}': change(
-    'removeNode',
-    'Decommission a live member, or remove one that is down',
-  ),
-  'POST /cache/cluster/rebalance': {
-    ...change('rebalance', 'Rebalance the cluster', 'RebalanceRequest', 'RebalanceResponse'),
+const CLUSTER = {
+  getStatus: read('Get the status and health', 'ClusterStatus'),
+  listNodes: read('List the members as this node sees them', 'Members'),
+  changeNode: change('Add, reweight or replace a member', 'NodeChangeRequest'),
+  removeNode: change('Decommission a live member, or remove one that is down'),
+  rebalance: {
+    ...change('Rebalance the cluster', 'RebalanceRequest', 'RebalanceResponse'),
     description: 'With an empty object, resets each owner to the weight it was started with.',
   },
-  'POST /cache/cluster/recover': {
-    ...change('recover', 'Continue with a surviving minority', 'RecoverRequest'),
+  recover: {
+    ...change('Continue with a surviving minority', 'RecoverRequest'),
     description: 'Loses data if the removed members are still running.',
   },
-  'POST /cache/cluster/reset-shard': {
-    ...change('resetShard', 'Reset strong shards without a majority', 'ResetShardRequest'),
+  resetShard: {
+    ...change('Reset strong shards without a majority', 'ResetShardRequest'),
     description: 'Deletes all keys and locks of these shards.',
   },
-  'GET /cache/partitioning': read('getPartitioning', 'Get the partition owners', 'Partitioning'),
-  'POST /cache/partitioning': change('splitRange', 'Split a range', 'SplitRequest'),
-  'GET /cache/replication': read('getReplication', 'Get lag, hints and repairs', 'Replication'),
-};
+  getPartitioning: read('Get the partition owners', 'Partitioning'),
+  splitRange: change('Split a range', 'SplitRequest'),
+  getReplication: read('Get lag, hints and repairs', 'Replication'),
+} satisfies Partial<Endpoints>;
 
-const FILES: Record<string, Endpoint> = {
-  'GET /openapi.json': read('getOpenApi', 'Get this document', ['application/json']),
-  'GET /': {
-    id: 'getRoot',
+const FILES = {
+  getOpenApi: read('Get this document', ['application/json']),
+  getRoot: {
     summary: 'Go to the web console',
     responses: { 302: ['A redirect.', undefined, 'location'] },
   },
-  'GET /console': read('getConsole', 'Get the web console', ['text/html']),
-  'GET /console/{file}': read('getConsoleFile', 'Get a file of the web console', ['*/*']),
+  getConsole: read('Get the web console', ['text/html']),
+  getConsoleFile: read('Get a file of the web console', ['*/*']),
+} satisfies Partial<Endpoints>;
+
+export const ENDPOINTS: Endpoints = {
+  ...KEYS,
+  ...SIBLINGS,
+  ...STRONG,
+  ...CLUSTER,
+  ...BACKUPS,
+  ...MONITORING,
+  ...FILES,
 };
 
-/** Each tag's endpoints are keyed by method and path. */
 export const TAGS = [
   { name: 'Keys', description: 'Values and counters in the cache.', endpoints: KEYS },
   { name: 'Siblings', description: 'Keys that keep concurrent writes.', endpoints: SIBLINGS },

@@ -12,7 +12,7 @@ import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { viewOf } from '../../../security/roles.js';
 import { membersOf } from '../../../topology/topology.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
-import { askCluster, readableKeys } from './mainThreadRequests.js';
+import { readableKeys } from './mainThreadRequests.js';
 import { SlotRouting } from './slotRouting.js';
 
 const DEFAULT_COUNT = 10;
@@ -58,7 +58,7 @@ async function scanPage(client: RespClient, cursor: number, filter: Filter): Pro
   if (!scope.hasKeysUnder(Buffer.from(prefix)))
     return { keys: [], count: 0, cursor: 0, isRestarted: false };
   const request = { ...rest, cursor, prefix, members: membersFor(client) };
-  const page = await askCluster(client, 'scan', request);
+  const page = await client.host.thread.handleAdmin('respScan', request);
   const keys = page.keys
     .map((key) => Buffer.from(key, 'base64'))
     .filter((key) => scope.includes(viewOf(key), 0, key.length))
@@ -160,7 +160,7 @@ async function wait(client: RespClient, args: Arguments): Promise<Reply> {
   let replicas = 0;
   while (isWaiting()) {
     let hasResponse = false;
-    const asked = askCluster(client, 'acks', null).finally(() => {
+    const asked = client.host.thread.handleAdmin('respAcks', null).finally(() => {
       hasResponse = true;
     });
     while (!hasResponse && isWaiting()) await Promise.race([asked, sleep(timers, WAIT_POLL_MS)]);

@@ -6,7 +6,6 @@ import { keyword } from '../../../redis/datatypes/arguments.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { ClientPrincipal } from '../../../security/clientPrincipal.js';
 import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
-import { askMainThread } from './mainThreadRequests.js';
 
 type Sections = Record<string, Record<string, string | number>>;
 
@@ -110,7 +109,7 @@ export async function info(client: RespClient, args: Arguments): Promise<Reply> 
   const hasAll = names.length === 0 || names.some((name) => ALL_SECTIONS.includes(name));
   const basic = basicSections(client);
   const figures = maySeeStats(client)
-    ? statsSections(client, await askMainThread<StatsDocument>(client, { name: 'stats' }))
+    ? statsSections(client, await client.host.thread.handleAdmin('getStats', null))
     : {};
   const texts = SECTIONS.filter((name) => hasAll || names.includes(name.toUpperCase()))
     .filter((name) => name in basic || name in figures)

@@ -1,5 +1,4 @@
 /** The commands that report on the node. */
-import type { StatsDocument } from '../../../metrics/stats.js';
 import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
 import { map, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
 import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
@@ -7,13 +6,13 @@ import { matchesGlob } from '../../../redis/datatypes/glob.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { info, MAXMEMORY_POLICY } from './info.js';
-import { askMainThread, fetchDiagnostic } from './mainThreadRequests.js';
+import { fetchDiagnostic } from './mainThreadRequests.js';
 
 const DEFAULT_SLOWLOG_COUNT = 10;
 
 /** The Redis parameters that have a counterpart, with its value. */
 async function parametersOf(client: RespClient): Promise<Record<string, string | number>> {
-  const { settings, log } = await askMainThread<StatsDocument>(client, { name: 'stats' });
+  const { settings, log } = await client.host.thread.handleAdmin('getStats', null);
   const { maxConnections, slowlogThresholdMs = Number.POSITIVE_INFINITY } =
     client.host.thread.limits;
   return {

@@ -5,7 +5,6 @@ import {
   isTooLargeToSplit,
   RangeSplitter,
 } from '../../../../src/cluster/rebalance/rangeSplitter.js';
-import type { AdminHandler, AdminMethod } from '../../../../src/cluster/transport/adminRpc.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Strategy, Topology } from '../../../../src/topology/topology.js';
 import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
@@ -53,10 +52,10 @@ function rig({ bytes = 0, requests = 0, replicas = 1, strategy = 'multi-master' 
     })),
   });
   const rpc = {
-    serve: (_: AdminMethod, __: AdminHandler): void => {},
-    call: (_: string, __: AdminMethod): Promise<unknown> => {
-      state.polls++;
-      return Promise.resolve(JSON.parse(JSON.stringify(encodeLoads(loads(1)))));
+    serve: (): void => {},
+    callAll: async (ids: readonly string[]) => {
+      state.polls += ids.length;
+      return new Map(ids.map((id) => [id, JSON.parse(JSON.stringify(encodeLoads(loads(1))))]));
     },
   };
   const propose = (change: Change): void => {

@@ -67,7 +67,8 @@ function createRouter() {
 }
 
 const ROUTES = HTTP_ROUTES.filter(
-  ({ method, handler }) => method === 'PUT' || (method === 'POST' && handler !== 'backup'),
+  ({ id, method }) =>
+    method === 'PUT' || (method === 'POST' && id !== 'backUp' && id !== 'restore'),
 );
 
 describe.each(ROUTES)('$method $path with a delayed body', (route) => {

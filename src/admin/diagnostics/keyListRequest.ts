@@ -1,0 +1,41 @@
+/** Checks a client's request for a page of keys, whichever protocol it came by. */
+import { StatusError } from '../../protocol/errors.js';
+import { STATUS } from '../../protocol/status.js';
+import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import type { Principal } from '../../security/principal.js';
+import type { KeyListRequest } from './messages.js';
+
+export const MAX_PAGE_KEYS = 1000;
+const MAX_PREFIX_BYTES = 4096;
+
+export interface ScanPageRequest {
+  readonly prefix: string;
+  /** From 1 to 1000; by default 100. */
+  readonly limit?: number | undefined;
+  /** Empty or absent for the first page. */
+  readonly cursor?: string | undefined;
+}
+
+export function readablePrefixes(principal: Principal): readonly string[] {
+  return principal instanceof ClientPrincipal ? principal.privileges.readable.prefixes : [''];
+}
+
+/** Throws `StatusError` if the request is invalid, or the principal may read none of its keys. */
+export function keyListRequest(request: ScanPageRequest, principal: Principal): KeyListRequest {
+  const { prefix, limit = DEFAULT_SCAN_LIMIT, cursor } = request;
+  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_KEYS)
+    throw new StatusError(
+      STATUS.BAD_REQUEST,
+      `limit must be an integer from 1 to ${MAX_PAGE_KEYS}`,
+    );
+  const bytes = Buffer.from(prefix);
+  if (bytes.length > MAX_PREFIX_BYTES)
+    throw new StatusError(STATUS.BAD_REQUEST, `prefix must be at most ${MAX_PREFIX_BYTES} bytes`);
+  // As with SCAN, the cursor would reveal whether any key has the prefix.
+  if (principal instanceof ClientPrincipal && !principal.privileges.readable.hasKeysUnder(bytes)) {
+    principal.recordRefusal('role', 'scan');
+    throw new StatusError(STATUS.FORBIDDEN);
+  }
+  return { prefix, limit, cursor: cursor || undefined, readable: readablePrefixes(principal) };
+}

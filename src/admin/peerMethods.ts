@@ -1,0 +1,25 @@
+/** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
+import type { AdminRpc } from '../cluster/transport/adminRpc.js';
+import type { Family } from '../metrics/family.js';
+import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
+import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
+import type { NodeStats } from './nodeStats.js';
+import type { CatchUpReport } from './resp/messages.js';
+import type { ScanSource } from './resp/numericScan.js';
+
+interface PeerMethods {
+  stats: { args: null; result: NodeStats };
+  metrics: { args: null; result: readonly Family[] };
+  report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
+  keyPage: { args: NodePageRequest; result: NodePage };
+  scanSource: { args: null; result: ScanSource };
+  /** Its argument names the members whose writes so far the node must have. */
+  catchUp: { args: readonly string[]; result: CatchUpReport };
+}
+
+export type PeerRpc = AdminRpc<PeerMethods>;
+
+/** A node has one RPC for both tables; the cluster's layer cannot name the types of this one. */
+export function peerRpcOf({ rpc }: { readonly rpc: AdminRpc }): PeerRpc {
+  return rpc as unknown as PeerRpc;
+}
