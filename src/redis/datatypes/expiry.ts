@@ -2,7 +2,7 @@
 import { type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, INT64_MAX, INT64_MIN, keyword, parseInt64 } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
-import { type Arguments, type KeyspaceCommand, ONE_KEY } from './redisCommand.js';
+import { type Arguments, commandsOfGroup, type KeyspaceCommand } from './redisCommand.js';
 
 /** Seconds or milliseconds, from now or from the Unix epoch. */
 export type TimeOption = 'EX' | 'PX' | 'EXAT' | 'PXAT';
@@ -57,6 +57,8 @@ function parseConditions(args: Arguments): Set<string> {
   return conditions;
 }
 
+const { read, write } = commandsOfGroup('generic');
+
 function expireCommand(name: string, option: TimeOption, summary: string): KeyspaceCommand {
   const run = (keyspace: Keyspace, args: Arguments): Reply => {
     const conditions = parseConditions(args);
@@ -71,7 +73,7 @@ function expireCommand(name: string, option: TimeOption, summary: string): Keysp
     keyspace.set(key, { kind: item.kind, value: item.value, expiryMs });
     return 1;
   };
-  return { name, arity: -3, group: 'generic', category: 'write', keys: ONE_KEY, summary, run };
+  return write(name, -3, run, summary);
 }
 
 function ttlCommand(name: string, option: TimeOption, summary: string): KeyspaceCommand {
@@ -82,7 +84,7 @@ function ttlCommand(name: string, option: TimeOption, summary: string): Keyspace
     const ms = isRelative(option) ? item.expiryMs - keyspace.nowMs : item.expiryMs;
     return isSeconds(option) ? Math.round(ms / 1000) : ms;
   };
-  return { name, arity: 2, group: 'generic', category: 'read', keys: ONE_KEY, summary, run };
+  return read(name, 2, run, summary);
 }
 
 function persist(keyspace: Keyspace, args: Arguments): Reply {
@@ -102,13 +104,5 @@ export const EXPIRY_COMMANDS: readonly KeyspaceCommand[] = [
   ttlCommand('pttl', 'PX', "Returns a key's time to live in milliseconds."),
   ttlCommand('expiretime', 'EXAT', "Returns a key's expiry in Unix seconds."),
   ttlCommand('pexpiretime', 'PXAT', "Returns a key's expiry in Unix milliseconds."),
-  {
-    name: 'persist',
-    arity: 2,
-    group: 'generic',
-    category: 'write',
-    keys: ONE_KEY,
-    summary: "Removes a key's expiry.",
-    run: persist,
-  },
+  write('persist', 2, persist, "Removes a key's expiry."),
 ];

@@ -20,7 +20,7 @@ import {
   unpack,
   writeCollection,
 } from './packed.js';
-import { type Arguments, type KeyspaceCommand, ONE_KEY, TWO_KEYS } from './redisCommand.js';
+import { type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
 
 function readSet(keyspace: Keyspace, args: Arguments, at = 1): Collection {
   return readCollection(keyspace, argument(args, at), TYPE_SET);
@@ -51,6 +51,10 @@ function remove(keyspace: Keyspace, args: Arguments, members: readonly Buffer[])
   const rest = withoutMembers(new Cursor(stored.value), members);
   if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
   return countOf(stored.value) - countOf(rest);
+}
+
+function srem(keyspace: Keyspace, args: Arguments): Reply {
+  return remove(keyspace, args, args.slice(2));
 }
 
 function smove(keyspace: Keyspace, args: Arguments): Reply {
@@ -94,6 +98,18 @@ function srandmember(keyspace: Keyspace, args: Arguments): Reply {
   return sample(keyspace, unpack(readSet(keyspace, args).value), count, byteLength);
 }
 
+function scard(keyspace: Keyspace, args: Arguments): Reply {
+  return countOf(readSet(keyspace, args).value);
+}
+
+function smembers(keyspace: Keyspace, args: Arguments): Reply {
+  return set(unpack(readSet(keyspace, args).value));
+}
+
+function sismember(keyspace: Keyspace, args: Arguments): Reply {
+  return smismember(keyspace, args)[0] as number;
+}
+
 function smismember(keyspace: Keyspace, args: Arguments): number[] {
   const cursor = new Cursor(readSet(keyspace, args).value);
   return lookUp(cursor, args.slice(2), () => 1).map((found) => found ?? 0);
@@ -106,61 +122,17 @@ function sscan(keyspace: Keyspace, args: Arguments): Reply {
   return scanReply(members.length === 0 ? [] : members.filter(parseScanFilter(args)));
 }
 
-const READ = { group: 'set', category: 'read', keys: ONE_KEY } as const;
-const WRITE = { ...READ, category: 'write' } as const;
+const { read, write } = commandsOfGroup('set');
 
-export const SET_COMMANDS: readonly KeyspaceCommand[] = [
-  { ...WRITE, name: 'sadd', arity: -3, summary: 'Adds members to a set.', run: sadd },
-  {
-    ...WRITE,
-    name: 'srem',
-    arity: -3,
-    summary: 'Removes members from a set.',
-    run: (keyspace, args) => remove(keyspace, args, args.slice(2)),
-  },
-  {
-    ...WRITE,
-    name: 'smove',
-    arity: 4,
-    keys: TWO_KEYS,
-    summary: 'Moves a member from one set to another.',
-    run: smove,
-  },
-  { ...WRITE, name: 'spop', arity: -2, summary: 'Removes and returns random members.', run: spop },
-  { ...READ, name: 'srandmember', arity: -2, summary: 'Returns random members.', run: srandmember },
-  {
-    ...READ,
-    name: 'scard',
-    arity: 2,
-    summary: 'Returns the number of members.',
-    run: (keyspace, args) => countOf(readSet(keyspace, args).value),
-  },
-  {
-    ...READ,
-    name: 'smembers',
-    arity: 2,
-    summary: 'Returns all members.',
-    run: (keyspace, args) => set(unpack(readSet(keyspace, args).value)),
-  },
-  {
-    ...READ,
-    name: 'sismember',
-    arity: 3,
-    summary: 'Tells whether a set has a member.',
-    run: (keyspace, args) => smismember(keyspace, args)[0] as number,
-  },
-  {
-    ...READ,
-    name: 'smismember',
-    arity: -3,
-    summary: 'Tells which of several members a set has.',
-    run: smismember,
-  },
-  {
-    ...READ,
-    name: 'sscan',
-    arity: -3,
-    summary: 'Returns all matching members in one page.',
-    run: sscan,
-  },
+export const SET_COMMANDS = [
+  write('sadd', -3, sadd, 'Adds members to a set.'),
+  write('srem', -3, srem, 'Removes members from a set.'),
+  write('smove', 4, smove, 'Moves a member from one set to another.', TWO_KEYS),
+  write('spop', -2, spop, 'Removes and returns random members.'),
+  read('srandmember', -2, srandmember, 'Returns random members.'),
+  read('scard', 2, scard, 'Returns the number of members.'),
+  read('smembers', 2, smembers, 'Returns all members.'),
+  read('sismember', 3, sismember, 'Tells whether a set has a member.'),
+  read('smismember', -3, smismember, 'Tells which of several members a set has.'),
+  read('sscan', -3, sscan, 'Returns all matching members in one page.'),
 ];

@@ -4,7 +4,7 @@ import { TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, indexRange, keyword, parseInteger, toDouble } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
 import { Cursor, countOf, readCollection, splice, writeCollection } from './packed.js';
-import { type Arguments, type KeyspaceCommand, ONE_KEY, TWO_KEYS } from './redisCommand.js';
+import { type Arguments, commandsOfGroup, type KeyspaceCommand, TWO_KEYS } from './redisCommand.js';
 import { EntryCursor, entriesReply, packEntries, unpackEntries } from './sortedSetEntries.js';
 
 type RangeKind = 'rank' | 'score' | 'lex';
@@ -147,7 +147,7 @@ export function removeRanks(packed: Buffer, from: number, to: number): Buffer {
   return splice(packed, start, cursor.seek(to).offset, to - from);
 }
 
-const READ = { group: 'sorted-set', category: 'read', keys: ONE_KEY } as const;
+const { read, write } = commandsOfGroup('sorted-set');
 
 function rangeCommand(name: string, form: Form, summary: string): KeyspaceCommand {
   const run = (keyspace: Keyspace, args: Arguments): Reply => {
@@ -155,7 +155,7 @@ function rangeCommand(name: string, form: Form, summary: string): KeyspaceComman
     const entries = select(keyspace, args, 1, query);
     return entriesReply(query.isReversed ? entries.reverse() : entries, query.withScores);
   };
-  return { ...READ, name, arity: -4, summary, run };
+  return read(name, -4, run, summary);
 }
 
 function countCommand(name: string, kind: RangeKind, summary: string): KeyspaceCommand {
@@ -164,7 +164,7 @@ function countCommand(name: string, kind: RangeKind, summary: string): KeyspaceC
     const [from, to] = range(readCollection(keyspace, argument(args, 1), TYPE_SORTED_SET).value);
     return to - from;
   };
-  return { ...READ, name, arity: 4, summary, run };
+  return read(name, 4, run, summary);
 }
 
 function removeCommand(name: string, kind: RangeKind, summary: string): KeyspaceCommand {
@@ -176,7 +176,7 @@ function removeCommand(name: string, kind: RangeKind, summary: string): Keyspace
     if (to > from) writeCollection(keyspace, key, stored, removeRanks(stored.value, from, to));
     return to - from;
   };
-  return { ...READ, category: 'write', name, arity: 4, summary, run };
+  return write(name, 4, run, summary);
 }
 
 export const SORTED_SET_RANGE_COMMANDS: readonly KeyspaceCommand[] = [
@@ -206,15 +206,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly KeyspaceCommand[] = [
     { kind: 'lex', isReversed: true },
     'Returns the members in a lexicographical range, last first.',
   ),
-  {
-    name: 'zrangestore',
-    arity: -5,
-    group: 'sorted-set',
-    category: 'write',
-    keys: TWO_KEYS,
-    summary: 'Stores a range of a sorted set under another key.',
-    run: store,
-  },
+  write('zrangestore', -5, store, 'Stores a range of a sorted set under another key.', TWO_KEYS),
   countCommand('zcount', 'score', 'Counts the members in a range of scores.'),
   countCommand('zlexcount', 'lex', 'Counts the members in a lexicographical range.'),
   removeCommand('zremrangebyrank', 'rank', 'Removes the members in a range of ranks.'),

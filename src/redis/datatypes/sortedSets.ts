@@ -20,7 +20,12 @@ import {
 } from './elements.js';
 import type { Keyspace } from './keyspace.js';
 import { type Collection, countOf, readCollection, writeCollection } from './packed.js';
-import { type Arguments, arityError, type KeyspaceCommand, ONE_KEY } from './redisCommand.js';
+import {
+  type Arguments,
+  arityError,
+  commandsOfGroup,
+  type KeyspaceCommand,
+} from './redisCommand.js';
 import {
   type Entry,
   EntryCursor,
@@ -173,82 +178,33 @@ function zscan(keyspace: Keyspace, args: Arguments): Reply {
   );
 }
 
-const READ = { group: 'sorted-set', category: 'read', keys: ONE_KEY } as const;
-const WRITE = { ...READ, category: 'write' } as const;
+type Run = KeyspaceCommand['run'];
 
-export const SORTED_SET_COMMANDS: readonly KeyspaceCommand[] = [
-  {
-    ...WRITE,
-    name: 'zadd',
-    arity: -4,
-    summary: 'Adds members to a sorted set, or changes their scores.',
-    run: (keyspace, args) => add(keyspace, args, new Set()),
-  },
-  {
-    ...WRITE,
-    name: 'zincrby',
-    arity: 4,
-    summary: "Adds to a member's score.",
-    run: (keyspace, args) => add(keyspace, args, new Set(['INCR'])),
-  },
-  { ...WRITE, name: 'zrem', arity: -3, summary: 'Removes members from a sorted set.', run: zrem },
-  {
-    ...READ,
-    name: 'zcard',
-    arity: 2,
-    summary: 'Returns the number of members.',
-    run: (keyspace, args) => countOf(readSortedSet(keyspace, args).value),
-  },
-  {
-    ...READ,
-    name: 'zscore',
-    arity: 3,
-    summary: "Returns a member's score.",
-    run: (keyspace, args) => zmscore(keyspace, args)[0] ?? null,
-  },
-  { ...READ, name: 'zmscore', arity: -3, summary: 'Returns the scores of members.', run: zmscore },
-  {
-    ...READ,
-    name: 'zrank',
-    arity: -3,
-    summary: "Returns a member's position, counted from the lowest score.",
-    run: (keyspace, args) => rank(keyspace, args, false),
-  },
-  {
-    ...READ,
-    name: 'zrevrank',
-    arity: -3,
-    summary: "Returns a member's position, counted from the highest score.",
-    run: (keyspace, args) => rank(keyspace, args, true),
-  },
-  {
-    ...WRITE,
-    name: 'zpopmin',
-    arity: -2,
-    summary: 'Removes and returns the members with the lowest scores.',
-    run: (keyspace, args) => pop(keyspace, args, false),
-  },
-  {
-    ...WRITE,
-    name: 'zpopmax',
-    arity: -2,
-    summary: 'Removes and returns the members with the highest scores.',
-    run: (keyspace, args) => pop(keyspace, args, true),
-  },
-  {
-    ...WRITE,
-    name: 'zmpop',
-    arity: -4,
-    keys: { countAt: 1 },
-    summary: 'Pops members from the first of several sorted sets that exists.',
-    run: zmpop,
-  },
-  { ...READ, name: 'zrandmember', arity: -2, summary: 'Returns random members.', run: zrandmember },
-  {
-    ...READ,
-    name: 'zscan',
-    arity: -3,
-    summary: 'Returns all matching members and their scores in one page.',
-    run: zscan,
-  },
+const zadd: Run = (keyspace, args) => add(keyspace, args, new Set());
+const zincrby: Run = (keyspace, args) => add(keyspace, args, new Set(['INCR']));
+const zcard: Run = (keyspace, args) => countOf(readSortedSet(keyspace, args).value);
+const zscore: Run = (keyspace, args) => zmscore(keyspace, args)[0] ?? null;
+const zrank: Run = (keyspace, args) => rank(keyspace, args, false);
+const zrevrank: Run = (keyspace, args) => rank(keyspace, args, true);
+const zpopmin: Run = (keyspace, args) => pop(keyspace, args, false);
+const zpopmax: Run = (keyspace, args) => pop(keyspace, args, true);
+
+const { read, write } = commandsOfGroup('sorted-set');
+
+export const SORTED_SET_COMMANDS = [
+  write('zadd', -4, zadd, 'Adds members to a sorted set, or changes their scores.'),
+  write('zincrby', 4, zincrby, "Adds to a member's score."),
+  write('zrem', -3, zrem, 'Removes members from a sorted set.'),
+  read('zcard', 2, zcard, 'Returns the number of members.'),
+  read('zscore', 3, zscore, "Returns a member's score."),
+  read('zmscore', -3, zmscore, 'Returns the scores of members.'),
+  read('zrank', -3, zrank, "Returns a member's position, counted from the lowest score."),
+  read('zrevrank', -3, zrevrank, "Returns a member's position, counted from the highest score."),
+  write('zpopmin', -2, zpopmin, 'Removes and returns the members with the lowest scores.'),
+  write('zpopmax', -2, zpopmax, 'Removes and returns the members with the highest scores.'),
+  write('zmpop', -4, zmpop, 'Pops members from the first of several sorted sets that exists.', {
+    countAt: 1,
+  }),
+  read('zrandmember', -2, zrandmember, 'Returns random members.'),
+  read('zscan', -3, zscan, 'Returns all matching members and their scores in one page.'),
 ];
