@@ -5,6 +5,7 @@ import type { ClientLimits, Firewall } from './firewall.js';
 import type { IpAddress } from './ipAddresses.js';
 import type { Principal } from './principal.js';
 import type { Operation, Privileges } from './privileges.js';
+import { KeyScope } from './roles.js';
 
 /** A client that the firewall has admitted, before or after its login. */
 export interface Caller {
@@ -103,4 +104,11 @@ export class ClientPrincipal implements Principal {
     const { identity, caller } = this;
     this.#deps.audit.record({ ...event, user: identity.user, address: caller.address.toString() });
   }
+}
+
+const ALL_KEYS = new KeyScope(['']);
+
+/** Only a client's roles restrict the keys that it may read. */
+export function readableKeys(principal: Principal | undefined): KeyScope {
+  return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
 }

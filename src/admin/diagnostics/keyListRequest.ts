@@ -2,7 +2,7 @@
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { KeyListRequest } from './messages.js';
 
@@ -15,10 +15,6 @@ export interface ScanPageRequest {
   readonly limit?: number | undefined;
   /** Empty or absent for the first page. */
   readonly cursor?: string | undefined;
-}
-
-export function readablePrefixes(principal: Principal): readonly string[] {
-  return principal instanceof ClientPrincipal ? principal.privileges.readable.prefixes : [''];
 }
 
 /** Throws `StatusError` if the request is invalid, or the principal may read none of its keys. */
@@ -37,5 +33,5 @@ export function keyListRequest(request: ScanPageRequest, principal: Principal): 
     principal.recordRefusal('role', 'scan');
     throw new StatusError(STATUS.FORBIDDEN);
   }
-  return { prefix, limit, cursor: cursor || undefined, readable: readablePrefixes(principal) };
+  return { prefix, limit, cursor: cursor || undefined, readable: readableKeys(principal).prefixes };
 }

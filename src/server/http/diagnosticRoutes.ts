@@ -1,5 +1,5 @@
 /** The queries of `/v1/keys`, `/v1/diagnostics/…` and `/metrics`, and the body of `/v1/whoami`. */
-import { keyListRequest, readablePrefixes } from '../../admin/diagnostics/keyListRequest.js';
+import { keyListRequest } from '../../admin/diagnostics/keyListRequest.js';
 import {
   type DiagnosticRequest,
   type KeyListRequest,
@@ -10,7 +10,7 @@ import type { WhoAmI } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { HTTP_ROUTES } from '../../protocol/httpRoutes.js';
 import { STATUS } from '../../protocol/status.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
@@ -59,7 +59,7 @@ export function parseDiagnosticRequest(
   if (scope !== 'node' && scope !== 'cluster') throw badRequest('scope must be node or cluster');
   const since = query.get('since') ?? '0';
   if (!/^\d{1,15}$/.test(since)) throw badRequest('since must be a time in Unix milliseconds');
-  return { topic, scope, sinceMs: Number(since), readable: readablePrefixes(principal) };
+  return { topic, scope, sinceMs: Number(since), readable: readableKeys(principal).prefixes };
 }
 
 /** The scope of `/metrics` or `/v1/stats`. */

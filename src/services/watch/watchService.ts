@@ -23,8 +23,8 @@ import {
   RESPONSE_CURSOR,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import { KeyScope } from '../../security/roles.js';
+import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
+import type { KeyScope } from '../../security/roles.js';
 import type { ChangeRing, Span } from './changeRing.js';
 import { WatchFilter } from './watchFilter.js';
 
@@ -58,7 +58,6 @@ const TICKET_MS = 1000;
 const POSITION_FLAGS = FLAG_VERSION | FLAG_CURSOR;
 const RESET = new Uint8Array(CHANGE_HEADER_BYTES).fill(CHANGE_RESET, 0, 1);
 const READ_COMMANDS = COMMANDS.filter(({ opcode }) => opcode === OP_WATCH || opcode === OP_CHANGES);
-const ALL_KEYS = new KeyScope(['']);
 
 export class WatchService implements Service {
   readonly opcodes = [OP_WATCH, OP_UNWATCH, OP_CHANGES, OP_SYNC_CHANGES];
@@ -195,7 +194,7 @@ export class WatchService implements Service {
     const { ring } = this.#deps;
     const { session, sync, isStarted } = stream;
     if (sync !== undefined && ring.isComplete(sync.ticket)) sync.head ??= ring.head;
-    const scope = scopeOf(session);
+    const scope = readableKeys(session.principal);
     // With other roles the client has missed changes, or must forget keys, so the id differs too.
     const id = ring.id ^ fingerprintOf(scope);
     const continues = stream.id === id && (isStarted || ring.isValid(stream.position));
@@ -226,10 +225,6 @@ function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[]): 
 function mayWatch({ principal }: Session): boolean {
   if (!(principal instanceof ClientPrincipal)) return true;
   return READ_COMMANDS.every((command) => !principal.privileges.checkOperation(command));
-}
-
-function scopeOf({ principal }: Session): KeyScope {
-  return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
 }
 
 const fingerprints = new WeakMap<KeyScope, bigint>();

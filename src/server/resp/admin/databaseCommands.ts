@@ -9,10 +9,10 @@ import { argument, keyword, parseInteger } from '../../../redis/datatypes/argume
 import { checkPattern, matchesGlob } from '../../../redis/datatypes/glob.js';
 import { typeName } from '../../../redis/datatypes/keys.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+import { readableKeys } from '../../../security/clientPrincipal.js';
 import { viewOf } from '../../../security/roles.js';
 import { membersOf } from '../../../topology/topology.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
-import { readableKeys } from './mainThreadRequests.js';
 import { SlotRouting } from './slotRouting.js';
 
 const DEFAULT_COUNT = 10;
@@ -53,7 +53,7 @@ function membersFor(client: RespClient): string[] | undefined {
 async function scanPage(client: RespClient, cursor: number, filter: Filter): Promise<Page> {
   const { pattern, ...rest } = filter;
   const prefix = literalPrefixOf(pattern);
-  const scope = readableKeys(client);
+  const scope = readableKeys(client.principal);
   // The cursor would reveal whether any key has the prefix.
   if (!scope.hasKeysUnder(Buffer.from(prefix)))
     return { keys: [], count: 0, cursor: 0, isRestarted: false };
@@ -121,7 +121,7 @@ async function keys(client: RespClient, args: Arguments): Promise<Reply> {
 }
 
 async function countKeys(client: RespClient): Promise<Reply> {
-  const filter = { limit: MAX_COUNT, isCount: readableKeys(client).hasAllKeys };
+  const filter = { limit: MAX_COUNT, isCount: readableKeys(client.principal).hasAllKeys };
   let count = 0;
   for await (const page of allPages(client, filter))
     count = page.count + (page.isRestarted ? 0 : count);

@@ -1,21 +1,14 @@
 /** Requests of the server commands to the main thread. */
 import type { Diagnostics } from '../../../protocol/diagnostics.js';
-import { ClientPrincipal } from '../../../security/clientPrincipal.js';
-import { KeyScope } from '../../../security/roles.js';
+import { readableKeys } from '../../../security/clientPrincipal.js';
 import type { RespClient } from '../serverCommand.js';
-
-const ALL_KEYS = new KeyScope(['']);
-
-export function readableKeys({ principal }: RespClient): KeyScope {
-  return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
-}
 
 /** This node's diagnostic, without the keys that the client may not read. */
 export async function fetchDiagnostic<Topic extends keyof Diagnostics>(
   client: RespClient,
   topic: Topic,
 ): Promise<Diagnostics[Topic]> {
-  const { prefixes: readable } = readableKeys(client);
+  const { prefixes: readable } = readableKeys(client.principal);
   const request = { topic, scope: 'node', sinceMs: 0, readable } as const;
   const { nodes } = await client.host.thread.handleAdmin('diagnostics', request);
   return nodes[0] as unknown as Diagnostics[Topic];
