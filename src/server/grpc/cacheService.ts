@@ -3,17 +3,20 @@
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
-import type { Operation, OperationResult } from '../operations/operations.js';
+import {
+  isError,
+  messageOf,
+  type Operation,
+  type OperationResult,
+} from '../operations/operations.js';
 import { badRequest } from '../ports/protocolServer.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {
-  isError,
   type KeyRequest,
   type Kind,
   levelOf,
   METHODS,
-  messageOf,
   operationOf,
   responseOf,
 } from './operationMessages.js';

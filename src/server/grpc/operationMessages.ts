@@ -1,8 +1,13 @@
 /** Translates the messages for operations on keys, which `Cache` and `Strong` have in common. */
 import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
-import { STATUS, statusName, statusOf } from '../../protocol/status.js';
+import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
-import type { Operation, OperationResult } from '../operations/operations.js';
+import {
+  isError,
+  messageOf,
+  type Operation,
+  type OperationResult,
+} from '../operations/operations.js';
 import { badRequest } from '../ports/protocolServer.js';
 import { type Long, toLong, toNumber, toSigned, toUnsigned } from './schema.js';
 
@@ -78,15 +83,6 @@ export function operationOf(kind: Kind, request: KeyRequest): Operation {
     delta: delta ? toSigned(delta) : undefined,
     initial: initial ? toSigned(initial) : undefined,
   };
-}
-
-/** The statuses up to `VERSION_MISMATCH` are results, and have the numbers of their `Reason`. */
-export function isError({ status }: OperationResult): boolean {
-  return status > STATUS.VERSION_MISMATCH;
-}
-
-export function messageOf({ status, message }: OperationResult): string {
-  return message ?? statusOf(status)?.message ?? '';
 }
 
 /** The response message of an operation. */

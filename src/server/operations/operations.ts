@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { STATUS, statusOf } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { type TypedValue, toStoredValue, typedValueOf } from '../../protocol/typedValue.js';
 import { MAX_VALUE_DEPTH } from '../../protocol/valueValidation.js';
@@ -180,4 +180,16 @@ export function resultOf(response: ResponseReader): OperationResult {
         ? typedValueOf({ value: copyBody(response), encoding: response.encoding })
         : undefined,
   };
+}
+
+/** A status, with a message if its own is not enough. */
+export type Failure = Pick<OperationResult, 'status' | 'message'>;
+
+/** The statuses up to `VERSION_MISMATCH` are results, and have the numbers of their `Reason`. */
+export function isError({ status }: Failure): boolean {
+  return status > STATUS.VERSION_MISMATCH;
+}
+
+export function messageOf({ status, message }: Failure): string {
+  return message ?? statusOf(status)?.message ?? '';
 }

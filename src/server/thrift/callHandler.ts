@@ -5,18 +5,12 @@ import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import type { OperationSession } from '../operations/operationSession.js';
+import type { Failure } from '../operations/operations.js';
 import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
 import { type Call, readCall } from './calls.js';
 import { APPLICATION_ERROR } from './library.js';
 import type { MessageReader } from './messageReader.js';
-import {
-  applicationErrorReply,
-  errorReply,
-  type Failure,
-  keyReply,
-  scanReply,
-  voidReply,
-} from './replies.js';
+import { applicationErrorReply, errorReply, keyReply, scanReply, voidReply } from './replies.js';
 
 /** Enough for the longest token. */
 export const MAX_UNAUTHENTICATED_FRAME_BYTES = 16 * 1024;

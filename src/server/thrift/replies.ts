@@ -1,8 +1,13 @@
 /** Encodes the replies of schemas/thrift/orlop.thrift. Each function returns a whole frame. */
 import type { KeyPage } from '../../protocol/diagnostics.js';
-import { STATUS, statusName, statusOf } from '../../protocol/status.js';
+import { STATUS, statusName } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
-import type { OperationResult } from '../operations/operations.js';
+import {
+  type Failure,
+  isError,
+  messageOf,
+  type OperationResult,
+} from '../operations/operations.js';
 import type { KeyCall } from './calls.js';
 import { MESSAGE_TYPE, TYPE } from './library.js';
 import type { MessageHeader } from './messageReader.js';
@@ -12,25 +17,11 @@ import { MessageWriter } from './messageWriter.js';
 const SUCCESS = 0;
 const CACHE_ERROR = 1;
 
-/** A status, with a message if its own is not enough. */
-export type Failure = Pick<OperationResult, 'status' | 'message'>;
-
-/** The statuses of the IDL's `Reason`, which has the same numbers. */
-function isReason(status: number): boolean {
-  return (
-    status === STATUS.NOT_FOUND || status === STATUS.EXISTS || status === STATUS.VERSION_MISMATCH
-  );
-}
-
-function isError(status: number): boolean {
-  return status !== STATUS.OK && !isReason(status);
-}
-
 /** A `CacheError` or an `EntryError`. */
-function writeError(writer: MessageWriter, id: number, { status, message }: Failure): void {
+function writeError(writer: MessageWriter, id: number, failure: Failure): void {
   writer.beginStruct(id);
-  writer.string(1, statusName(status));
-  writer.string(2, message ?? statusOf(status)?.message ?? '');
+  writer.string(1, statusName(failure.status));
+  writer.string(2, messageOf(failure));
   writer.endStruct();
 }
 
@@ -49,7 +40,7 @@ function writeGetFields(writer: MessageWriter, { value, version, ttlMs }: Operat
 function writeWriteFields(writer: MessageWriter, result: OperationResult): void {
   const { status, version, counter } = result;
   writer.bool(1, status === STATUS.OK);
-  if (isReason(status)) writer.i32(2, status);
+  if (status !== STATUS.OK && !isError(result)) writer.i32(2, status);
   if (version !== undefined) writer.i64(3, version);
   if (counter !== undefined) writer.i64(4, counter);
 }
@@ -66,14 +57,14 @@ export function keyReply(
   results: readonly OperationResult[],
 ): Buffer {
   const single = isBatch ? undefined : results[0];
-  if (single !== undefined && isError(single.status)) return errorReply(header, single);
+  if (single !== undefined && isError(single)) return errorReply(header, single);
   const writer = new MessageWriter(header, MESSAGE_TYPE.REPLY);
   if (isBatch) writer.beginList(SUCCESS, TYPE.STRUCT, results.length);
   for (const result of results) {
     writer.beginStruct(isBatch ? undefined : SUCCESS);
     if (kind === 'get') writeGetFields(writer, result);
     else writeWriteFields(writer, result);
-    if (isError(result.status)) writeError(writer, 5, result);
+    if (isError(result)) writeError(writer, 5, result);
     writer.endStruct();
   }
   return writer.finish();
