@@ -2,7 +2,7 @@
 
 import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import { json } from 'node:stream/consumers';
+import { buffer, json } from 'node:stream/consumers';
 import { InputError, messageOf } from '../base/errors.js';
 import { tryParseJson } from '../base/json.js';
 import { systemTimers, type Timer } from '../base/timers.js';
@@ -200,11 +200,8 @@ export async function fetchFromNode(
   context: Context,
   nodeRequest?: NodeRequest,
 ): Promise<Readonly<Record<string, unknown>>> {
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of await streamFromNode(path, flags, context, nodeRequest)) {
-    chunks.push(chunk);
-  }
-  const text = Buffer.concat(chunks).toString();
+  const chunks = await streamFromNode(path, flags, context, nodeRequest);
+  const text = (await buffer(chunks)).toString();
   const body = tryParseJson(text);
   if (typeof body === 'object' && body !== null) return body as Record<string, unknown>;
   throw new InputError(

@@ -14,6 +14,12 @@ export function parseCount(text: string, label: string, max: number): number {
   throw new InputError(`${label} must be from 1 to ${max}, got ${text}`);
 }
 
+/** Parses the `--count` flag, which ends a listing early; Infinity without it. */
+export function parseCountFlag(text: string | undefined): number {
+  if (text === undefined) return Number.POSITIVE_INFINITY;
+  return parseCount(text, '--count', Number.MAX_SAFE_INTEGER);
+}
+
 /** Parses the `--ttl` flag to milliseconds, or Infinity for `never`. */
 export function parseTtlFlag(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;

@@ -1,7 +1,6 @@
 /** Sends requests that `Client` has no method for, routed to the owners of their keys. */
 import { systemClock } from '../base/clock.js';
-import { systemRandom } from '../base/random.js';
-import { systemTimers } from '../base/timers.js';
+import { systemRuntime } from '../base/runtime.js';
 import { parseAddress } from '../client/address.js';
 import { nodeSockets } from '../client/nodeSocket.js';
 import { levelNumber, resolveOptions } from '../client/options.js';
@@ -24,9 +23,7 @@ export class RawClient {
     const options = { token, timeoutMs, connectTimeoutMs: timeoutMs, name: 'orlop-cli' };
     this.#timeoutMs = timeoutMs;
     this.#router = new Router([address.url], resolveOptions(options, address.token), {
-      clock: systemClock,
-      timers: systemTimers,
-      random: systemRandom,
+      ...systemRuntime,
       openSocket: nodeSockets(tls),
     });
   }

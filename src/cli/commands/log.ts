@@ -161,22 +161,14 @@ function formatSalvagedFile({
 
 export function define(command: Command, shell: Shell): void {
   command.description('Inspects and repairs a data log.').addHelpText('after', EXAMPLES);
-  command
-    .command('inspect <directory>')
-    .description('Lists the files of a data log and summarizes their contents.')
-    .option('--json', 'print JSON')
-    .option('--data-key-file <file>', 'key file of an encrypted data log')
-    .action((folder: string, flags: LogFlags) => inspect(folder, flags, shell));
-  command
-    .command('verify <directory>')
-    .description('Verifies every block of a data log.')
-    .option('--json', 'print JSON')
-    .option('--data-key-file <file>', 'key file of an encrypted data log')
-    .action((folder: string, flags: LogFlags) => verify(folder, flags, shell));
-  command
-    .command('salvage <directory>')
-    .description('Replaces damaged files with the records that can still be read.')
-    .option('--json', 'print JSON')
-    .option('--data-key-file <file>', 'key file of an encrypted data log')
-    .action((folder: string, flags: LogFlags) => salvage(folder, flags, shell));
+  const subcommand = (name: string, run: typeof inspect, description: string): Command =>
+    command
+      .command(`${name} <directory>`)
+      .description(description)
+      .option('--json', 'print JSON')
+      .option('--data-key-file <file>', 'key file of an encrypted data log')
+      .action((folder: string, flags: LogFlags) => run(folder, flags, shell));
+  subcommand('inspect', inspect, 'Lists the files of a data log and summarizes their contents.');
+  subcommand('verify', verify, 'Verifies every block of a data log.');
+  subcommand('salvage', salvage, 'Replaces damaged files with the records that can still be read.');
 }

@@ -4,7 +4,7 @@ import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js'
 import { print, type Shell, waitForDrain } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
-import { parseCount } from '../numbers.js';
+import { parseCountFlag } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
 interface ScanFlags extends ConnectionFlags {
@@ -23,10 +23,7 @@ Every key that exists throughout the scan is printed; a key that moves may be pr
 const PAGE_KEYS = 1_000;
 
 async function scan(flags: ScanFlags, shell: Shell): Promise<void> {
-  const limit =
-    flags.count === undefined
-      ? Number.POSITIVE_INFINITY
-      : parseCount(flags.count, '--count', Number.MAX_SAFE_INTEGER);
+  const limit = parseCountFlag(flags.count);
   const isTerminal = shell.stdout.isTTY === true;
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     let printed = 0;

@@ -1,5 +1,6 @@
 /** `orlop set`: stores a value. */
 import { readFileSync } from 'node:fs';
+import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { InputError, messageOf } from '../../base/errors.js';
 import type { FailedCondition, SetOptions } from '../../protocol/apiTypes.js';
@@ -7,7 +8,7 @@ import { toStoredValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { PackedValue } from '../../protocol/value.js';
 import { checkValue } from '../../server/operations/operations.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
-import { type Input, print, type Shell, warn } from '../context.js';
+import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
@@ -42,12 +43,6 @@ const REFUSALS: Readonly<Record<FailedCondition, string>> = {
   version: 'the version does not match',
 };
 
-async function readAll(input: Input): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of input) chunks.push(Buffer.from(chunk));
-  return Buffer.concat(chunks);
-}
-
 /** Reads the value, and returns it with its default type, which `--as` overrides. */
 async function readValue(
   value: string | undefined,
@@ -58,7 +53,7 @@ async function readValue(
     throw new InputError('specify exactly one of: a value, - for standard input, or --file FILE');
   }
   if (flags.file !== undefined) return { bytes: readFileSync(flags.file), as: 'bytes' };
-  if (value === '-') return { bytes: await readAll(shell.stdin), as: 'bytes' };
+  if (value === '-') return { bytes: await buffer(shell.stdin), as: 'bytes' };
   return { bytes: Buffer.from(value ?? ''), as: 'text' };
 }
 

@@ -5,7 +5,7 @@ import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js'
 import { print, type Shell, waitForDrain, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
-import { parseCount } from '../numbers.js';
+import { parseCountFlag } from '../numbers.js';
 import { withClient } from '../withClient.js';
 
 interface WatchFlags extends ConnectionFlags {
@@ -30,10 +30,7 @@ function lineOf(event: WatchEvent, isJson: boolean): string {
 }
 
 async function watch(flags: WatchFlags, shell: Shell): Promise<void> {
-  let remaining =
-    flags.count === undefined
-      ? Number.POSITIVE_INFINITY
-      : parseCount(flags.count, '--count', Number.MAX_SAFE_INTEGER);
+  let remaining = parseCountFlag(flags.count);
   await withClient(flags, shell, async (client, keepReconnecting): Promise<ExitCode> => {
     const watcher = client.watch(flags.prefix);
     await watcher.ready;
