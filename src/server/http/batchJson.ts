@@ -1,6 +1,7 @@
 /** Translates the items of a batch request to operations, and their results to JSON. */
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
+import { asBuffer } from '../../base/asBuffer.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import type { TypedValue } from '../../protocol/typedValue.js';
@@ -45,7 +46,7 @@ function valueText({ encoding, data, typeName }: TypedValue): string {
   if (encoding === 'json' && isJson(data)) return `{"encoding":"json","data":${readText(data)}}`;
   return JSON.stringify({
     encoding: encoding === 'text' || encoding === 'json' ? 'bytes' : encoding,
-    base64: Buffer.from(data.buffer, data.byteOffset, data.length).toString('base64'),
+    base64: asBuffer(data).toString('base64'),
     type_name: typeName,
   });
 }

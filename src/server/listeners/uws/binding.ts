@@ -19,7 +19,6 @@ export interface UwsRequest {
   getHeader(name: string): string;
   /** Visits all headers in order. Names are in lower case. */
   forEach(visit: (name: string, value: string) => void): void;
-  getMethod(): string;
   getCaseSensitiveMethod(): string;
   getUrl(): string;
   getQuery(): string | undefined;
