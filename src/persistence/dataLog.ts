@@ -6,11 +6,10 @@
  *                                               └──▶ failed           then closed
  */
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
-import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
-import type { Random } from '../base/random.js';
-import type { Timers } from '../base/timers.js';
+import type { Runtime } from '../base/runtime.js';
 import type { FsyncPolicy } from '../config/config.js';
 import type { Store } from '../store/store.js';
 import { Compactor, type WalControl } from './compaction/compactor.js';
@@ -24,24 +23,14 @@ import { type RecoveryResult, recover } from './recovery/recovery.js';
 import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
 import { FAILED, readOnlyStatusFor, WalState } from './wal/walState.js';
 
-/** Keys and values must never be logged. */
-export interface DataLogLogger {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
-
-export interface DataLogDeps {
+export interface DataLogDeps extends Runtime {
   readonly folder: string;
   readonly fsync: FsyncPolicy;
   readonly fileBytes: number;
   /** Log space in bytes for evicted values, if the disk tier is enabled. */
   readonly tierBytes?: number | undefined;
   readonly device: Device;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly timers: Timers;
-  readonly logger: DataLogLogger;
+  readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>;
 }
 
 export interface DataLogStartOptions {

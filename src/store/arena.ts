@@ -8,7 +8,7 @@ import { formatSize, MIB } from '../base/sizes.js';
 import type { Policy } from '../config/config.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
-import { type ArenaGeometry, computeGeometry } from './geometry.js';
+import { type ArenaGeometry, computeGeometry, type GeometryOptions } from './geometry.js';
 import { adviseHugePages } from './hugePages.js';
 import { Lane } from './lane.js';
 import { type ArenaStats, readStats } from './stats.js';
@@ -45,27 +45,12 @@ export interface TierOptions {
   readonly stubs: number;
 }
 
-export interface ArenaOptions {
-  /** Memory for items and their index. Lane buffers are allocated in addition. */
-  readonly memoryBytes: number;
-  /** Maximum number of threads using the arena concurrently. */
-  readonly lanes: number;
+export interface ArenaOptions extends GeometryOptions {
   readonly policy?: Policy | undefined;
   /** `s3fifo`: reads needed for promotion from the small pool to the main pool. Default 1. */
   readonly promotion?: number | undefined;
   /** Maximum number of items, 1 to 2^31-1. By default only memory limits it. */
   readonly maxItems?: number | undefined;
-  /** Maximum value size. Default 16 MiB. */
-  readonly maxValueBytes?: number | undefined;
-  /** Chosen by the core by default. */
-  readonly segmentBytes?: number | undefined;
-  /**
-   * Size of each lane's change feed ring, rounded up to a power of two. The default, 0, disables
-   * feeds. While publishing is on, items larger than half the ring are rejected.
-   */
-  readonly feedBytes?: number | undefined;
-  /** Records omit values, so the rings can be small, but only `watch` can consume them. */
-  readonly keysOnlyFeeds?: boolean | undefined;
   /** Disabled by default. */
   readonly tier?: TierOptions | undefined;
   readonly build?: CoreBuild | undefined;

@@ -56,12 +56,21 @@ export interface ArenaGeometry {
 }
 
 export interface GeometryOptions {
+  /** Memory for items and their index. Lane buffers are allocated in addition. */
   readonly memoryBytes: number;
+  /** Maximum number of threads using the arena concurrently. */
   readonly lanes: number;
+  /** Maximum value size. Default 16 MiB. */
   readonly maxValueBytes?: number | undefined;
-  readonly feedBytes?: number | undefined;
-  readonly keysOnlyFeeds?: boolean | undefined;
+  /** Chosen by the core by default. */
   readonly segmentBytes?: number | undefined;
+  /**
+   * Size of each lane's change feed ring, rounded up to a power of two. The default, 0, disables
+   * feeds. While publishing is on, items larger than half the ring are rejected.
+   */
+  readonly feedBytes?: number | undefined;
+  /** Records omit values, so the rings can be small, but only `watch` can consume them. */
+  readonly keysOnlyFeeds?: boolean | undefined;
 }
 
 /** Sizes that do not depend on `memoryBytes`. */

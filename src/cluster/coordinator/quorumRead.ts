@@ -147,15 +147,10 @@ const STRAGGLER_WAIT_MS = 250;
 /** Longer values are kept for only `STRAGGLER_WAIT_MS` to repair owners that respond late. */
 const MAX_RETAINED_BYTES = 16 * 1024;
 
-export interface QuorumReadRequest {
-  readonly key: Uint8Array;
-  readonly flags: number;
-  readonly type?: number;
-  readonly level: ConsistencyLevel;
+export interface QuorumReadRequest
+  extends Pick<QuorumReadDeps, 'key' | 'flags' | 'type' | 'level' | 'required'> {
   readonly groups: readonly (readonly Member[])[];
   readonly reservation: MemoryReservation;
-  /** Nodes that must respond in addition to the quorum. */
-  readonly required?: ReadonlySet<string>;
   /** If set, gets the owners' responses once the level is met, and there is no read repair. */
   readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
 }

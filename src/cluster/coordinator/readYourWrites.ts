@@ -17,8 +17,6 @@
  * A watermark of an ended run (its node restarted, is down or was removed) can never be reached.
  * Writes lost with that run stay lost; reads then query all live owners.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { acknowledgesWrite } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
@@ -31,7 +29,6 @@ import { runKeyOf, SessionToken, type Watermark } from '../../protocol/sessionTo
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_WATERMARK, OP_SESSION, RESPONSE_HAS_VALUE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
-import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import {
   decodeWatermarkRequest,
@@ -40,15 +37,10 @@ import {
   watermarkRequest,
   watermarkResponse,
 } from '../replication/watermarkCheck.js';
-import type { Forwarder } from '../transport/forwarder.js';
 import { ProgressPoller } from './progressPoller.js';
+import type { ReplicaAccess } from './quorumRead.js';
 
-export interface ReadYourWritesDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly forwarder: Forwarder;
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface ReadYourWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
   readonly deliver: (session: Session, responses: Uint8Array) => void;
   /** Routes a frame that was held. */
   readonly resume: (session: Session, frame: Uint8Array) => void;

@@ -3,7 +3,7 @@
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import { FRAGMENT_BYTES } from './message.js';
+import { FRAGMENT_BYTES, type Fragment } from './message.js';
 
 /** Maximum unacknowledged fragments. */
 export const WINDOW_FRAGMENTS = 16;
@@ -90,13 +90,6 @@ export class Fragmenter {
     this.#unacked.clear();
     this.#next = this.#parts;
   }
-}
-
-/** Fragment number `part` of `parts`. */
-export interface Fragment {
-  readonly part: number;
-  readonly parts: number;
-  readonly bytes: Uint8Array;
 }
 
 /** Reassembles one body from its fragments. */

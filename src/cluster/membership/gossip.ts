@@ -13,10 +13,9 @@
  * Gossip determines reachability, never ownership, because the two sides of a network partition
  * legitimately disagree.
  */
-import type { Clock } from '../../base/clock.js';
 import { FormatError } from '../../base/fields.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Channel } from '../transport/channel.js';
 import type { Rpc } from '../transport/rpc.js';
@@ -58,13 +57,10 @@ const REAP_INTERVAL_MS = 60_000;
 /** How long a leaving node keeps gossiping its departure. */
 const LEAVE_DELAY_MS = 1_000;
 
-export interface GossipDeps {
+export interface GossipDeps extends Runtime {
   readonly info: NodeInfo;
   readonly channel: Channel;
   readonly discovery: Discovery;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
 }
 
 /** Receives a new or changed member and its previous state. */

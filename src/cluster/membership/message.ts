@@ -64,12 +64,8 @@ export interface Ack {
 }
 
 /** Asks the receiver to ping the target on the sender's behalf (SWIM's ping-req). */
-export interface IndirectPing {
+export interface IndirectPing extends Omit<Ping, 'kind'> {
   readonly kind: 'indirectPing';
-  readonly seq: number;
-  readonly state: MemberState;
-  readonly incarnation: number;
-  readonly target: string;
   readonly endpoint: string;
 }
 
@@ -88,24 +84,25 @@ export interface AppState {
   readonly bytes: Uint8Array;
 }
 
-/** A fragment of an RPC request. */
-export interface RequestFragment {
-  readonly kind: 'request';
-  readonly call: number;
+/** Fragment number `part` of `parts`. */
+export interface Fragment {
   readonly part: number;
   readonly parts: number;
-  readonly topic: number;
-  readonly from: string;
   readonly bytes: Uint8Array;
 }
 
+/** A fragment of an RPC request. */
+export interface RequestFragment extends Fragment {
+  readonly kind: 'request';
+  readonly call: number;
+  readonly topic: number;
+  readonly from: string;
+}
+
 /** A fragment of an RPC response. */
-export interface ResponseFragment {
+export interface ResponseFragment extends Fragment {
   readonly kind: 'response';
   readonly call: number;
-  readonly part: number;
-  readonly parts: number;
-  readonly bytes: Uint8Array;
 }
 
 /** Acknowledges one fragment. */

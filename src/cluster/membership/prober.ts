@@ -10,9 +10,9 @@
  * Helpers send a nack if the target does not respond (Lifeguard). Missing nacks suggest that this
  * node is the unhealthy one. Both timeouts scale with its `Awareness` score.
  */
-import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { Awareness } from './localHealth.js';
 import { endpointOfMember, type GossipMember } from './member.js';
 import type { MemberList } from './memberList.js';
@@ -39,13 +39,10 @@ const INDIRECT_CHECKS = 3;
 const INDIRECT_PINGS_MAX = 1_024;
 const SEQ_LIMIT = 2 ** 32;
 
-export interface ProberDeps {
+export interface ProberDeps extends Runtime {
   readonly memberList: MemberList;
   readonly packets: PacketWriter;
   readonly awareness: Awareness;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   /** Called when a probe fails. */
   readonly onFailed: (member: GossipMember) => void;
   /** Called with the latency of a successful probe. */

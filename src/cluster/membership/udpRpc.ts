@@ -11,9 +11,8 @@
  * with flow control.
  */
 
-import type { Clock } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import {
@@ -37,11 +36,8 @@ const CALLS_PER_BASE = 2 ** 16;
 /** Maximum boot ids for which the highest expired call number is tracked. */
 const FLOORS_MAX = 4_096;
 
-export interface UdpRpcDeps {
+export interface UdpRpcDeps extends Runtime {
   readonly packets: PacketWriter;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   /** This node's id. */
   readonly self: string;
   /** Resolves a node id or address to an endpoint; undefined if it is unknown. */

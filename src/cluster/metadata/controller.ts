@@ -6,10 +6,8 @@
  * Application state carries only the highest version, and two clusters that meet number their
  * versions independently, so every few seconds a random peer is also polled directly.
  */
-import type { Clock } from '../../base/clock.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
@@ -24,15 +22,12 @@ import { type HardStateStore, MetadataService } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
 import { Successors } from './successors.js';
 
-export interface ControllerDeps {
+export interface ControllerDeps extends Runtime {
   readonly gossip: Gossip;
   /** `HOST:PORT` for clients, if it differs from the address in gossip. */
   readonly clientAddress?: string | undefined;
   readonly bootstrap: Bootstrap;
   readonly store: HardStateStore;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly policy: ReconcilePolicy;
   /** Called when this node has no state for the cluster that it learns of next. */
   readonly onEmptyState?: () => void;

@@ -12,6 +12,7 @@ import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
+import type { Rpc } from '../transport/rpc.js';
 import { consensusStep } from './consensus.js';
 import {
   type ConsensusState,
@@ -24,22 +25,6 @@ import {
 } from './consensusState.js';
 import { decodeHardState, emptyHardState, encodeHardState, isDissolved } from './hardState.js';
 import { decodeMessage, encodeMessage, type Message } from './message.js';
-
-/** Request/response transport. A destination is a member id or a gossip address (`@host:port`). */
-export interface MetadataRpc {
-  /** `callback` gets the response, or undefined on timeout. It is never called synchronously. */
-  request(
-    to: string,
-    topic: number,
-    body: Uint8Array,
-    timeoutMs: number,
-    callback: (response: Uint8Array | undefined) => void,
-  ): void;
-  serve(
-    topic: number,
-    handler: (from: string, body: Uint8Array, reply: (response: Uint8Array) => void) => void,
-  ): void;
-}
 
 /** The hard state could not be saved for lack of space; a later save may succeed. */
 export class StateStoreFullError extends Error {
@@ -55,7 +40,7 @@ export interface HardStateStore {
 }
 
 export interface MetadataServiceDeps {
-  readonly rpc: MetadataRpc;
+  readonly rpc: Rpc;
   readonly topic: number;
   readonly store: HardStateStore;
   readonly timers: Timers;

@@ -6,10 +6,8 @@
  * resumes where the last one stopped, and its cost is independent of the store size. Estimates
  * always cover a complete window under the current topology.
  */
-import type { Clock } from '../../base/clock.js';
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import { entriesOf, type Page, type SendRequest, scanPages } from '../../pipeline/scan.js';
 import type { ClusterView } from '../../topology/view.js';
 import { peekRequest } from '../replication/replicaRequests.js';
@@ -17,11 +15,8 @@ import { estimateLoads, type NodeLoads } from './rangeLoad.js';
 import type { RequestSampleReader } from './requestSampler.js';
 import type { WeightedKey } from './splitPoint.js';
 
-export interface RangeReporterDeps {
+export interface RangeReporterDeps extends Runtime {
   readonly view: ClusterView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly requestSamples: Pick<RequestSampleReader, 'take'>;
   /** Sends a request to the local store. */
   readonly requestLocal: SendRequest;

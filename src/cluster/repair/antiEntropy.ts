@@ -11,10 +11,8 @@
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
  * and rollback to the rebalancer.
  */
-import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import type { Random } from '../../base/random.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { partitionOf } from '../../topology/partition.js';
@@ -38,12 +36,9 @@ import { RepairHandler } from './repairHandler.js';
 import { type RepairReport, runRepairSession } from './repairSession.js';
 import { type StreamDeps, streamFrom } from './streaming.js';
 
-export interface RepairSchedulerDeps {
+export interface RepairSchedulerDeps extends Runtime {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly log: Logger;
   /** The main thread's forwarder. */
   readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;

@@ -4,10 +4,9 @@
  * only slightly above the maximum value size. Each request gets a per-link id, and its callback
  * runs exactly once: with the response, or with undefined on disconnect or timeout.
  */
-import type { Clock } from '../../base/clock.js';
 import { coalesce } from '../../base/coalesce.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isPubSub } from '../../protocol/commands.js';
@@ -21,12 +20,9 @@ import type { PeerCredentials } from './peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from './peerLink.js';
 import { PendingBatch, type RequestBatch } from './pendingBatch.js';
 
-export interface ForwarderDeps {
+export interface ForwarderDeps extends Runtime {
   readonly self: () => string;
   readonly credentials: PeerCredentials;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   /** The limit on unsent bytes, which is divided among the peers. */
   readonly maxBufferedBytes?: number | undefined;
   /** Defaults to WebSocket links. */

@@ -17,10 +17,10 @@
  * disk-only values. The worst-case write amplification is then 2.5.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Logger } from '../../base/logger.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import type { Store } from '../../store/store.js';
 import { type Device, isResourceExhausted } from '../disk/device.js';
 import { logPath } from '../disk/fileNames.js';
@@ -83,13 +83,10 @@ export interface WalControl {
   install(edit: ManifestEdit): Promise<boolean>;
 }
 
-export interface CompactorDeps {
+export interface CompactorDeps extends Runtime {
   readonly folder: string;
   readonly fileBytes: number;
   readonly device: Device;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly timers: Timers;
   readonly walState: WalState;
   readonly store: Store;
   /** Log space in bytes for evicted values, if the disk tier is enabled. */
@@ -100,10 +97,7 @@ export interface CompactorDeps {
   readonly staleUpTo: number;
   readonly jobs: CompactionJobs;
   readonly log: WalControl;
-  readonly logger: {
-    info(fields: object, message: string): void;
-    error(fields: object, message: string): void;
-  };
+  readonly logger: Pick<Logger, 'info' | 'error'>;
 }
 
 /** The input files of one compaction. */

@@ -5,20 +5,16 @@
  * It has no tail of its own in the feeds, but shares that of replication. While the node
  * replicates, the replicator moves the tail and calls `record` first. Otherwise the recorder does.
  */
-import type { Clock } from '../../base/clock.js';
-import type { Random } from '../../base/random.js';
-import type { Timer, Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
 import { CHANGE_CLEAR, CHANGE_DELETE, CHANGE_SET } from '../../protocol/changes.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
 import type { ChangeRing } from './changeRing.js';
 
-export interface ChangeRecorderDeps {
+export interface ChangeRecorderDeps extends Runtime {
   readonly store: Store;
   readonly ring: ChangeRing;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
 }
 
 /** A purge is no change: the key has moved to another node. A lease is a `remove`. */

@@ -16,6 +16,7 @@
  * A single-node cluster cannot miss deletions.
  */
 import type { Clock } from '../../../base/clock.js';
+import { messageOf } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Timers } from '../../../base/timers.js';
 import { versionTimeMs } from '../../../base/versionTime.js';
@@ -187,9 +188,8 @@ export class StaleReplicaCheck {
     try {
       lastContact?.save({ contactMs: this.#contactMs, deletionHorizonMs: this.deletionHorizonMs });
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
       if (!this.#saveErrorLogged)
-        log.warn({ reason }, 'failed to save the time of last cluster contact');
+        log.warn({ reason: messageOf(error) }, 'failed to save the time of last cluster contact');
       this.#saveErrorLogged = true;
     }
   }

@@ -3,10 +3,10 @@ import { seededRandom } from '../../../../src/base/random.js';
 import type { Timer, Timers } from '../../../../src/base/timers.js';
 import {
   type HardStateStore,
-  type MetadataRpc,
   MetadataService,
   StateStoreFullError,
 } from '../../../../src/cluster/metadata/metadataService.js';
+import type { Rpc } from '../../../../src/cluster/transport/rpc.js';
 import { createBootstrap } from '../../../../src/topology/bootstrap.js';
 import type { Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
@@ -20,7 +20,7 @@ const SETTINGS = {
   replicas: 2,
 } as const;
 
-type Serve = Parameters<MetadataRpc['serve']>[1];
+type Serve = Parameters<Rpc['serve']>[1];
 
 /** A virtual clock and a network with a one-way latency of 1 ms. */
 class FakeNetwork {
@@ -68,7 +68,7 @@ class FakeNetwork {
     this.nowMs = endMs;
   }
 
-  rpcOf(id: string): MetadataRpc {
+  rpcOf(id: string): Rpc {
     return {
       serve: (_, handler) => void this.services.set(id, handler),
       request: (to, _, body, __, callback) => {
