@@ -5,12 +5,12 @@ import type { PortProtocol } from '../config/config.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { receiveSockets, type SocketReceiver } from '../server/listeners/socketHandOff.js';
 import { PortAcceptor } from '../server/ports/portAcceptor.js';
-import type { RpcServer, RpcServerFactory } from '../server/ports/protocolServer.js';
-import { ThreadRpcHost } from '../server/ports/threadRpcHost.js';
+import type { ProtocolServer, ProtocolServerFactory } from '../server/ports/protocolServer.js';
+import { ThreadProtocolHost } from '../server/ports/threadProtocolHost.js';
 import type { ServerThread } from '../server/serverThread.js';
 
 interface Protocol {
-  readonly load: () => Promise<{ readonly createRpcServer: RpcServerFactory }>;
+  readonly load: () => Promise<{ readonly createProtocolServer: ProtocolServerFactory }>;
   readonly alpnProtocols?: readonly string[];
 }
 
@@ -20,7 +20,7 @@ const PROTOCOLS: Readonly<Record<PortProtocol, Protocol>> = {
   resp: { load: () => import('../server/resp/respServer.js') },
   'resp-cluster': {
     load: async () => ({
-      createRpcServer: (await import('../server/resp/respServer.js')).createClusterServer,
+      createProtocolServer: (await import('../server/resp/respServer.js')).createClusterServer,
     }),
   },
 };
@@ -32,28 +32,29 @@ export type ThreadPortsFactory = (thread: ServerThread, tls?: TlsCredentials) =>
 
 /** Imports the servers of these protocols, and of no others. */
 export async function loadThreadPorts(names: readonly PortProtocol[]): Promise<ThreadPortsFactory> {
-  const factories = new Map<PortProtocol, RpcServerFactory>();
-  for (const name of names) factories.set(name, (await PROTOCOLS[name].load()).createRpcServer);
+  const factories = new Map<PortProtocol, ProtocolServerFactory>();
+  for (const name of names)
+    factories.set(name, (await PROTOCOLS[name].load()).createProtocolServer);
   return (thread, tls) => new ThreadPorts(thread, factories, tls);
 }
 
 export class ThreadPorts {
   readonly #thread: ServerThread;
-  readonly #servers: RpcServer[] = [];
+  readonly #servers: ProtocolServer[] = [];
   readonly #acceptors = new Map<PortProtocol, PortAcceptor>();
   readonly #receivers: SocketReceiver[] = [];
   #isClosed = false;
 
   constructor(
     thread: ServerThread,
-    factories: ReadonlyMap<PortProtocol, RpcServerFactory>,
+    factories: ReadonlyMap<PortProtocol, ProtocolServerFactory>,
     tls: TlsCredentials | undefined,
   ) {
     this.#thread = thread;
-    const host = new ThreadRpcHost(thread);
+    const host = new ThreadProtocolHost(thread);
     for (const [name, create] of factories) {
       const server = create(host);
-      const serve: RpcServer['accept'] = (connection) => {
+      const serve: ProtocolServer['accept'] = (connection) => {
         // Its handshake may have begun before the drain.
         if (this.#isClosed) connection.socket.destroy();
         else server.accept(connection);

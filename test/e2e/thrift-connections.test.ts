@@ -8,9 +8,10 @@ import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import type { KeyPage } from '../../src/protocol/diagnostics.js';
 import { Refusal } from '../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../src/security/principal.js';
-import type { RpcConnection, RpcHost } from '../../src/server/ports/protocolServer.js';
+import type { ClientConnection } from '../../src/server/ports/clientConnection.js';
+import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
 import { MAX_CALLS_IN_FLIGHT } from '../../src/server/thrift/thriftConnection.js';
-import { createRpcServer } from '../../src/server/thrift/thriftServer.js';
+import { createProtocolServer } from '../../src/server/thrift/thriftServer.js';
 import { PipelineHarness } from '../support/pipelineHarness.js';
 import { clientOn, frameOf, messageOf, thrift } from '../support/thriftClient.js';
 
@@ -24,7 +25,7 @@ const ticker = setInterval(() => timers.tick(), 1);
 /** The scans that have started, each of which ends when the test says so. */
 const scans: ((page: KeyPage) => void)[] = [];
 let finishedCalls = 0;
-const host: Partial<RpcHost> = {
+const host: Partial<ProtocolHost> = {
   pipeline,
   timers,
   clock: timers,
@@ -45,7 +46,7 @@ const host: Partial<RpcHost> = {
   clusterStatus: () => Promise.reject(new Error('Thrift has no such call')),
   changeCluster: () => Promise.reject(new Error('Thrift has no such call')),
 };
-const server = createRpcServer(host as RpcHost);
+const server = createProtocolServer(host as ProtocolHost);
 const listener = createServer().listen(0, '127.0.0.1');
 await once(listener, 'listening');
 const sockets: Socket[] = [];
@@ -65,7 +66,7 @@ afterAll(() => {
 /** Returns both ends of a new connection, and what `attach` made of the client's. */
 async function open<T>(
   attach: (client: Socket) => T,
-  login: RpcConnection['login'] = () => CLIENT,
+  login: ClientConnection['login'] = () => CLIENT,
 ) {
   const client = connect((listener.address() as AddressInfo).port, '127.0.0.1');
   const attached = attach(client.on('error', () => {}));

@@ -11,13 +11,14 @@ import { Refusal } from '../../security/accessControl.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import type { Operation, OperationResult } from '../operations/operations.js';
-import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 import { grpcStatusOf, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
 
 /** The connection of a call. */
-export interface CallOwner extends Pick<RpcConnection, 'label' | 'login'> {
-  readonly host: RpcHost;
+export interface CallOwner extends Pick<ClientConnection, 'label' | 'login'> {
+  readonly host: ProtocolHost;
   /** Whether the connection can buffer `bytes` more. */
   hasRoomFor(bytes: number): boolean;
   /** Adds to the memory of the connection, or subtracts from it. */

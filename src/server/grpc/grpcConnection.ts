@@ -6,23 +6,24 @@ import type { ServerHttp2Session } from 'node:http2';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { Session } from '../../pipeline/session.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
-import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 import type { CallOwner } from './grpcCall.js';
 
 /** How often `check` must be called. */
 export const CHECK_PERIOD_MS = 250;
 
 export class GrpcConnection extends Session implements CallOwner, ProtocolConnection {
-  readonly host: RpcHost;
-  readonly #connection: RpcConnection;
+  readonly host: ProtocolHost;
+  readonly #connection: ClientConnection;
   readonly #http2: ServerHttp2Session;
   readonly #maxBytes: number;
   #bytes = 0;
   #bytesRead = 0;
   #silentChecks = 0;
 
-  constructor(host: RpcHost, connection: RpcConnection, http2: ServerHttp2Session) {
+  constructor(host: ProtocolHost, connection: ClientConnection, http2: ServerHttp2Session) {
     super(UNAUTHENTICATED);
     this.host = host;
     this.#connection = connection;
@@ -36,7 +37,7 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
     return this.#connection.label;
   }
 
-  login(token: string): ReturnType<RpcConnection['login']> {
+  login(token: string): ReturnType<ClientConnection['login']> {
     return this.#connection.login(token);
   }
 

@@ -21,12 +21,12 @@ import { ignore } from '../../base/ignore.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { tokenIn } from '../http/authentication.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
 import type {
-  RpcConnection,
-  RpcHost,
-  RpcServer,
-  RpcServerFactory,
+  ProtocolHost,
+  ProtocolServer,
+  ProtocolServerFactory,
 } from '../ports/protocolServer.js';
 import { addCacheService } from './cacheService.js';
 import { addClusterService } from './clusterService.js';
@@ -70,8 +70,8 @@ function http2ServerOf(server: Server): Http2Server {
   return [...http2Servers.keys()][0] as Http2Server;
 }
 
-class GrpcServer extends ConnectionSet implements RpcServer {
-  readonly #host: RpcHost;
+class GrpcServer extends ConnectionSet implements ProtocolServer {
+  readonly #host: ProtocolHost;
   readonly #injector: ConnectionInjector;
   readonly #http2: Http2Server;
   readonly #dispatch: Dispatch;
@@ -83,7 +83,7 @@ class GrpcServer extends ConnectionSet implements RpcServer {
   #dispatching: GrpcCall | undefined;
   #isServing: boolean | undefined;
 
-  constructor(host: RpcHost) {
+  constructor(host: ProtocolHost) {
     super(host, CHECK_PERIOD_MS);
     this.#host = host;
     const server = new Server({
@@ -125,7 +125,7 @@ class GrpcServer extends ConnectionSet implements RpcServer {
     return requestStream ? new FlowControl(next, call) : (next as ServerInterceptingCall);
   }
 
-  accept(accepted: RpcConnection): void {
+  accept(accepted: ClientConnection): void {
     // The event is emitted during the injection, unless the client has chosen HTTP/1.1 by ALPN.
     const open = (session: ServerHttp2Session): void => this.#open(accepted, session);
     this.#http2.on('session', open);
@@ -133,7 +133,7 @@ class GrpcServer extends ConnectionSet implements RpcServer {
     this.#http2.off('session', open);
   }
 
-  #open(accepted: RpcConnection, session: ServerHttp2Session): void {
+  #open(accepted: ClientConnection, session: ServerHttp2Session): void {
     const connection = new GrpcConnection(this.#host, accepted, session);
     this.add(connection, accepted.socket);
     session.on('stream', (stream, headers) => this.#admit(connection, stream, headers));
@@ -224,4 +224,4 @@ class GrpcServer extends ConnectionSet implements RpcServer {
   }
 }
 
-export const createRpcServer: RpcServerFactory = (host) => new GrpcServer(host);
+export const createProtocolServer: ProtocolServerFactory = (host) => new GrpcServer(host);

@@ -1,7 +1,7 @@
 /** The open connections of one protocol on one thread, which its server extends. */
 import type { Socket } from 'node:net';
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import type { RpcHost } from './protocolServer.js';
+import type { ProtocolHost } from './protocolServer.js';
 
 export interface ProtocolConnection {
   /** True when every request that it has accepted has been answered. */
@@ -16,7 +16,7 @@ export class ConnectionSet {
   readonly #connections = new Set<ProtocolConnection>();
   readonly #timer: ConditionalTimer;
 
-  constructor(host: RpcHost, checkPeriodMs: number) {
+  constructor(host: ProtocolHost, checkPeriodMs: number) {
     const isNeeded = (): boolean => this.#connections.size > 0;
     const check = (): void => host.guard(() => this.check());
     this.#timer = new ConditionalTimer(host.timers, checkPeriodMs, isNeeded, check);

@@ -16,8 +16,6 @@ import type { ClientConnection } from './clientConnection.js';
 
 export type RpcProtocol = 'grpc' | 'thrift';
 
-export type RpcConnection = ClientConnection;
-
 export function badRequest(message: string): StatusError {
   return new StatusError(STATUS.BAD_REQUEST, message);
 }
@@ -31,7 +29,7 @@ type ThreadServices = Pick<
 >;
 
 /** The services of one thread for the servers of all protocols. */
-export interface RpcHost extends Readonly<ThreadServices> {
+export interface ProtocolHost extends Readonly<ThreadServices> {
   /** As `/readyz` reports it. */
   readonly isReady: boolean;
   /** Counts a finished call in the metrics, by its `STATUS` code. */
@@ -49,13 +47,13 @@ export interface RpcHost extends Readonly<ThreadServices> {
 }
 
 /** One protocol's server on one thread. No input may make it throw. */
-export interface RpcServer {
-  accept(connection: RpcConnection): void;
+export interface ProtocolServer {
+  accept(connection: ClientConnection): void;
   /** True when every request that was accepted has been answered. */
   readonly isIdle: boolean;
   /** Ends streams and closes the connections gracefully; the thread destroys what is left. */
   close(): void;
 }
 
-/** Exported as `createRpcServer` by the module of each protocol's server. */
-export type RpcServerFactory = (host: RpcHost) => RpcServer;
+/** Exported as `createProtocolServer` by the module of each protocol's server. */
+export type ProtocolServerFactory = (host: ProtocolHost) => ProtocolServer;

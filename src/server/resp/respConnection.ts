@@ -22,7 +22,7 @@ import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { DirectSocket } from '../listeners/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
-import type { RpcHost } from '../ports/protocolServer.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, Transaction } from './connectionState.js';
 import { dispatch } from './dispatch.js';
@@ -59,7 +59,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   redirect: Redirect | undefined;
   transaction = new Transaction();
   collectedBytes = 0;
-  readonly #thread: RpcHost;
+  readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
   readonly #parser: CommandParser;
   readonly openedMs: number;

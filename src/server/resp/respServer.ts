@@ -1,7 +1,11 @@
 /** One thread's server of the Redis protocol. */
 import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
-import type { RpcHost, RpcServer, RpcServerFactory } from '../ports/protocolServer.js';
+import type {
+  ProtocolHost,
+  ProtocolServer,
+  ProtocolServerFactory,
+} from '../ports/protocolServer.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { NativeRequest } from './nativeCommands.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
@@ -9,13 +13,13 @@ import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respC
 /** Above twice the number of lanes, so that the low digits of a client id name thread and port. */
 const ID_STEP = 1000;
 
-class RespServer extends ConnectionSet implements RpcServer, ConnectionHost {
-  readonly thread: RpcHost;
+class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
+  readonly thread: ProtocolHost;
   readonly nativeRequest: NativeRequest;
   readonly #isClusterPort: boolean;
   #lastId: number;
 
-  constructor(thread: RpcHost, isClusterPort: boolean) {
+  constructor(thread: ProtocolHost, isClusterPort: boolean) {
     super(thread, Math.ceil(thread.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
     this.#isClusterPort = isClusterPort;
     this.thread = thread;
@@ -37,7 +41,7 @@ class RespServer extends ConnectionSet implements RpcServer, ConnectionHost {
   }
 }
 
-export const createRpcServer: RpcServerFactory = (host) => new RespServer(host, false);
+export const createProtocolServer: ProtocolServerFactory = (host) => new RespServer(host, false);
 
 /** Replies with MOVED where the other server forwards. */
-export const createClusterServer: RpcServerFactory = (host) => new RespServer(host, true);
+export const createClusterServer: ProtocolServerFactory = (host) => new RespServer(host, true);

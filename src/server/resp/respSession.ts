@@ -11,7 +11,7 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUSES } from '../../protocol/status.js';
 import { OP_CALL, SIZE_AT } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
-import type { RpcHost } from '../ports/protocolServer.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 import type { CommandParser } from './commandParser.js';
 import {
   type NativeCommand,
@@ -60,14 +60,14 @@ function sizeOf({ commands, watched }: Call): number {
 }
 
 export class RespSession extends Session {
-  readonly #thread: RpcHost;
+  readonly #thread: ProtocolHost;
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
   readonly #reader = new ResponseReader();
   readonly #callbacks = new Map<number, ResponseCallback>();
   #nextCallback = 0;
 
-  constructor(thread: RpcHost, replies: ReplyQueue, owner: SessionOwner) {
+  constructor(thread: ProtocolHost, replies: ReplyQueue, owner: SessionOwner) {
     super(UNAUTHENTICATED);
     this.#thread = thread;
     this.#replies = replies;

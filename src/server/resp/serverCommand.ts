@@ -5,7 +5,7 @@ import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redisCommand.js';
 import type { Principal } from '../../security/principal.js';
-import type { RpcHost } from '../ports/protocolServer.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 
 /**
  * Reported by HELLO and INFO, as Valkey does, because libraries check it before they use a command.
@@ -18,7 +18,7 @@ export type Redirect = (bytes: Uint8Array, at: number, end: number) => string | 
 /** The RESP server of one thread. */
 export interface RespHost {
   /** The thread's services, which its servers of all protocols share. */
-  readonly thread: RpcHost;
+  readonly thread: ProtocolHost;
   /** Whether the node has peers, so that a command's keys must share a slot. */
   readonly hasPeers: boolean;
 }

@@ -6,7 +6,8 @@ import { Refusal } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import type { OperationSession } from '../operations/operationSession.js';
 import type { Failure } from '../operations/operations.js';
-import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 import { type Call, readCall } from './calls.js';
 import { APPLICATION_ERROR } from './library.js';
 import type { MessageReader } from './messageReader.js';
@@ -32,14 +33,14 @@ const OVERSIZED: Failure = {
 const INTERNAL: Failure = { status: STATUS.INTERNAL };
 
 export class CallHandler {
-  readonly #host: RpcHost;
-  readonly #connection: RpcConnection;
+  readonly #host: ProtocolHost;
+  readonly #connection: ClientConnection;
   readonly #session: OperationSession;
   /** The token of the latest login, or its refusal, which must not fall back to another user. */
   #credential: string | Refusal = '';
   #isAuthenticated = false;
 
-  constructor(host: RpcHost, connection: RpcConnection, session: OperationSession) {
+  constructor(host: ProtocolHost, connection: ClientConnection, session: OperationSession) {
     this.#host = host;
     this.#connection = connection;
     this.#session = session;

@@ -5,8 +5,9 @@
  */
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
-import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CallHandler, MAX_UNAUTHENTICATED_FRAME_BYTES } from './callHandler.js';
 import { FrameSplitter } from './frameSplitter.js';
 import { MessageReader } from './messageReader.js';
@@ -30,7 +31,7 @@ interface CallInFlight {
 }
 
 export class ThriftConnection implements ProtocolConnection {
-  readonly #host: RpcHost;
+  readonly #host: ProtocolHost;
   readonly #socket: Socket;
   readonly #session: ThriftSession;
   readonly #handler: CallHandler;
@@ -48,7 +49,7 @@ export class ThriftConnection implements ProtocolConnection {
   #inputChecks = 0;
   #outputChecks = 0;
 
-  constructor(host: RpcHost, connection: RpcConnection) {
+  constructor(host: ProtocolHost, connection: ClientConnection) {
     const { socket } = connection;
     this.#host = host;
     this.#socket = socket;

@@ -2,26 +2,27 @@
  * One thread's Thrift server. It uses the protocols of Apache's library but not its server, which
  * opens its own port, speaks one protocol, and has no backpressure or timeouts.
  */
+
+import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
 import type {
-  RpcConnection,
-  RpcHost,
-  RpcServer,
-  RpcServerFactory,
+  ProtocolHost,
+  ProtocolServer,
+  ProtocolServerFactory,
 } from '../ports/protocolServer.js';
 import { CHECKS_PER_TIMEOUT, ThriftConnection } from './thriftConnection.js';
 
-class ThriftServer extends ConnectionSet implements RpcServer {
-  readonly #host: RpcHost;
+class ThriftServer extends ConnectionSet implements ProtocolServer {
+  readonly #host: ProtocolHost;
 
-  constructor(host: RpcHost) {
+  constructor(host: ProtocolHost) {
     super(host, Math.ceil(host.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
     this.#host = host;
   }
 
-  accept(accepted: RpcConnection): void {
+  accept(accepted: ClientConnection): void {
     this.add(new ThriftConnection(this.#host, accepted), accepted.socket);
   }
 }
 
-export const createRpcServer: RpcServerFactory = (host) => new ThriftServer(host);
+export const createProtocolServer: ProtocolServerFactory = (host) => new ThriftServer(host);

@@ -1,7 +1,8 @@
 /** The session of a Thrift connection, which adds the connection's buffers and backpressure. */
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
-import type { RpcConnection, RpcHost } from '../ports/protocolServer.js';
+import type { ClientConnection } from '../ports/clientConnection.js';
+import type { ProtocolHost } from '../ports/protocolServer.js';
 
 export interface SessionOwner {
   /** Bytes of calls and replies that it holds. */
@@ -11,11 +12,11 @@ export interface SessionOwner {
 }
 
 export class ThriftSession extends OperationSession {
-  readonly #host: RpcHost;
-  readonly #socket: RpcConnection['socket'];
+  readonly #host: ProtocolHost;
+  readonly #socket: ClientConnection['socket'];
   readonly #owner: SessionOwner;
 
-  constructor(host: RpcHost, { socket, label }: RpcConnection, owner: SessionOwner) {
+  constructor(host: ProtocolHost, { socket, label }: ClientConnection, owner: SessionOwner) {
     super(host.pipeline, host.limits, UNAUTHENTICATED, label);
     this.#host = host;
     this.#socket = socket;

@@ -6,7 +6,7 @@
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { slotOf } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
-import type { RpcHost } from '../../ports/protocolServer.js';
+import type { ProtocolHost } from '../../ports/protocolServer.js';
 import type { Redirect, RespClient } from '../serverCommand.js';
 import { type SlotMap, SlotMapCache, standaloneSlotMap } from './slotMap.js';
 
@@ -22,8 +22,8 @@ const RANGE_PARTITIONER =
   'connect with a client that is not in cluster mode';
 
 export class SlotRouting {
-  static readonly #byThread = new WeakMap<RpcHost, SlotRouting>();
-  readonly #thread: RpcHost;
+  static readonly #byThread = new WeakMap<ProtocolHost, SlotRouting>();
+  readonly #thread: ProtocolHost;
   readonly #cache: SlotMapCache | undefined;
   #latest: SlotMap | undefined;
   #unchangedRefreshes = 0;
@@ -35,7 +35,7 @@ export class SlotRouting {
     return routing;
   }
 
-  private constructor(thread: RpcHost) {
+  private constructor(thread: ProtocolHost) {
     this.#thread = thread;
     this.#cache = thread.progress && new SlotMapCache(thread.view, thread.progress);
   }

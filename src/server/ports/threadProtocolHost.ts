@@ -1,4 +1,4 @@
-/** The `RpcHost` of a `ServerThread`, under the same rules as the HTTP routes. */
+/** The `ProtocolHost` of a `ServerThread`, under the same rules as the HTTP routes. */
 
 import { keyListRequest, type ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
@@ -13,7 +13,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { changeStatus, failureStatus } from '../http/adminRoutes.js';
 import type { ServerThread } from '../serverThread.js';
-import type { RpcHost, RpcProtocol } from './protocolServer.js';
+import type { ProtocolHost, RpcProtocol } from './protocolServer.js';
 
 function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
   return new Map(STATUSES.map(({ code, name }) => [code, COUNTER[`calls_${protocol}_${name}`]]));
@@ -21,7 +21,7 @@ function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
 
 const CALL_COUNTERS = { grpc: countersOf('grpc'), thrift: countersOf('thrift') };
 
-export class ThreadRpcHost implements RpcHost {
+export class ThreadProtocolHost implements ProtocolHost {
   readonly pipeline;
   readonly limits;
   readonly clock;
