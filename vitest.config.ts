@@ -64,7 +64,9 @@ function project(name: string, timeoutMs: number, include: string[], exclude: st
   const pool = 'forks' as const;
   const isolate = name !== 'unit';
   const timeouts = { testTimeout: timeoutMs, hookTimeout: timeoutMs };
-  return { test: { name, include, exclude, pool, isolate, tags: TAGS, ...timeouts } };
+  // A poll gives up before its test does, so that the failure shows the last value.
+  const expect = { poll: { timeout: Math.min(timeoutMs / 2, 120_000), interval: 25 } };
+  return { test: { name, include, exclude, pool, isolate, expect, tags: TAGS, ...timeouts } };
 }
 
 /** What `npm test` leaves out, so that CI need not run the rest of those files a second time. */

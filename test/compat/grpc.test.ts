@@ -65,7 +65,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all([secure?.stop('SIGKILL'), plain?.stop('SIGKILL')]);
-  folder.remove();
 });
 
 describe('grpcurl, by reflection', () => {

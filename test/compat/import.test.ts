@@ -1,8 +1,6 @@
 /** `orlop import` from real Redis servers. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
@@ -12,9 +10,9 @@ import { SecretFolder } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
+import { tempDir } from '../support/tempDir.js';
 
 const BINARY = Buffer.from([0xff, 0x00, 0x0d, 0x0a, 0xc3]);
-const POLL = { timeout: 60_000 };
 
 let redis: RedisServer;
 let node: TestServer;
@@ -148,7 +146,6 @@ describe('orlop import', () => {
 
   it('reads a source over TLS, and verifies its certificate', async () => {
     const folder = new SecretFolder();
-    onTestFinished(() => folder.remove());
     const issuer = await makeAuthority();
     const { cert, key } = await makeCertificate({ issuer, hosts: ['localhost'] });
     const port = await freePort();
@@ -186,11 +183,10 @@ describe('orlop import', () => {
   });
 
   it('reads all masters of a Redis Cluster', async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'orlop-import-'));
+    const directory = tempDir();
     const masters: { server: RedisServer; client: RespClient; busPort: number }[] = [];
     onTestFinished(async () => {
       await Promise.all(masters.map(({ server }) => server.stop()));
-      rmSync(directory, { recursive: true });
     });
     for (const at of [0, 1]) {
       const busPort = await freePort();
@@ -205,7 +201,7 @@ describe('orlop import', () => {
       masters.push({ server, client, busPort });
     }
     for (const { client } of masters) {
-      await expect.poll(() => client.call('CLUSTER', 'INFO'), POLL).toContain('cluster_state:ok');
+      await expect.poll(() => client.call('CLUSTER', 'INFO')).toContain('cluster_state:ok');
       // Each master stores its own half, and answers MOVED for the rest.
       await client.pipeline(Array.from({ length: 100 }, (_, at) => ['SADD', `key:${at}`, at]));
     }

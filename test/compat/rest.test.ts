@@ -1,13 +1,13 @@
 /** A client that openapi-typescript generates from a running node, and the REST examples. */
 import { execFile } from 'node:child_process';
-import { copyFileSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { request } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
+import { tempDir } from '../support/tempDir.js';
 
 const TOKEN = 'token-of-the-rest-clients-0123456789';
 
@@ -68,7 +68,7 @@ assert.equal((await api.GET('/v1/stats')).data?.items.absent, undefined);
 console.log('done');
 `;
 
-const folder = mkdtempSync(join(tmpdir(), 'orlop-rest-'));
+const folder = tempDir();
 let server: TestServer;
 
 async function run(file: string, ...args: string[]): Promise<string> {
@@ -92,7 +92,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await server?.stop('SIGKILL');
-  rmSync(folder, { recursive: true });
 });
 
 it('a generated client works', async () => {

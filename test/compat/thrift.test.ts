@@ -1,13 +1,13 @@
 /** Debian's python3-thrift against a node, the examples, and the code that they are built on. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
+import { tempDir } from '../support/tempDir.js';
 
 const TOKEN = 'the-token-of-the-thrift-tests-0123456789';
 const EXAMPLES = packageFile('examples', 'thrift');
@@ -61,8 +61,7 @@ it('runs the TypeScript example', async () => {
 });
 
 it('has generated code that is current: npm run generate -- thrift', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-thrift-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = tempDir();
   await run(packageFile('scripts', 'generateThrift.sh'), folder);
   for (const name of ['gen-nodejs', 'gen-py'])
     expect(await run('diff', '-r', '-x', '__pycache__', name, join(folder, name))).toBe('');

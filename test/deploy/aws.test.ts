@@ -5,13 +5,13 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
 import { AwsAccount } from './support/awsAccount.js';
 import { evaluateStack, TEMPLATE_FILE, type Values } from './support/cloudFormation.js';
 import { condaTools } from './support/tools.js';
@@ -20,7 +20,7 @@ const PROVIDER_VERSION = '6.46.0';
 const TOKEN = randomBytes(32).toString('base64');
 const KEYS = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')];
 
-const work = mkdtempSync(join(tmpdir(), 'orlop-aws-'));
+const work = tempDir();
 // A copy, because `tofu init` writes a lock file and links into the module.
 const module = join(work, 'terraform');
 const plugins = join(work, 'plugins');
@@ -93,8 +93,6 @@ beforeAll(async () => {
   cpSync(packageFile('deploy', 'terraform'), module, { recursive: true });
   await tofu(`init -plugin-dir=${plugins}`);
 }, 900_000);
-
-afterAll(() => rmSync(work, { recursive: true, force: true }));
 
 describe('the Terraform module', () => {
   it('is formatted', async () => {

@@ -1,12 +1,12 @@
 /** Real nodes with a real Consul agent. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { makeAuthority, makeCertificate, writeCertificate } from '../e2e/support/certificates.js';
 import { fetchNodes } from '../e2e/support/cluster.js';
 import { freePort } from '../e2e/support/ports.js';
 import type { TestServer } from '../e2e/support/server.js';
+import { tempDir } from '../support/tempDir.js';
 import { ConsulAgent, MANAGEMENT_TOKEN } from './support/consul.js';
 import { expectOneCluster, formRepeatedly, POLL, startNode } from './support/formation.js';
 
@@ -59,8 +59,7 @@ it('forms a cluster that outlives the agent, registers again, and deregisters', 
 }, 900_000);
 
 it('works over HTTPS with the documented ACL policy, and never logs a token', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-consul-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = tempDir();
   const issuer = await makeAuthority({ name: 'authority' });
   const [, cert, , key] = writeCertificate(folder, 'agent', await makeCertificate({ issuer }));
   const [caFile, tokenFile] = [join(folder, 'ca.pem'), join(folder, 'token')];

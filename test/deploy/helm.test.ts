@@ -3,20 +3,20 @@
  * Standard, and runs the Pods that the real controllers create. Needs root.
  */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { StatusDocument } from '../../src/admin/status.js';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
 import { Bridge } from './support/container.js';
 import { CHART, EVERYTHING, helm, helmBin, QUICK_START } from './support/helm.js';
 import { Kubelet, requestUnverified } from './support/kubelet.js';
 import { type Kubernetes, kubernetesBin, startKubernetes } from './support/kubernetes.js';
 
 const SETUP_MS = 900_000;
-const folder = mkdtempSync(join(tmpdir(), 'orlop-helm-'));
+const folder = tempDir();
 const guide = readFileSync(packageFile('docs', 'deployment', 'kubernetes.md'), 'utf8');
 const [CREATE_SECRETS = '', INSTALL = ''] = [
   ...guide.slice(guide.indexOf('## Quick start')).matchAll(/```sh\n(.*?)```/gs),
@@ -47,7 +47,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await kubernetes?.stop();
   bridge?.close();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 /** Runs commands of the guide with `orlop`, `kubectl` and `helm`. */

@@ -1,12 +1,10 @@
 /** The Kubernetes provider against a real API server and its EndpointSlice controller. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { systemRuntime } from '../../src/base/runtime.js';
 import { kubernetesSource } from '../../src/cluster/discovery/kubernetes.js';
 import { PortForwarder } from '../e2e/support/portForwarder.js';
 import { freePort } from '../e2e/support/ports.js';
+import { tempDir } from '../support/tempDir.js';
 import { type Kubernetes, startKubernetes } from './support/kubernetes.js';
 
 const POLL = { timeout: 180_000, interval: 250 };
@@ -42,8 +40,7 @@ it('follows pods that are not ready, through a restart and a revoked token', asy
   // An address of its own, so that no other test takes a port while it is closed.
   const kubernetes = await startKubernetes('127.0.0.77');
   onTestFinished(() => kubernetes.stop());
-  const accountDir = mkdtempSync(join(tmpdir(), 'orlop-account-'));
-  onTestFinished(() => rmSync(accountDir, { recursive: true }));
+  const accountDir = tempDir();
   await createObjects(kubernetes);
   await kubernetes.writeAccount(accountDir, 'default', 'orlop');
   await addPod(kubernetes, 'a', '10.0.0.1');

@@ -1,18 +1,17 @@
 /** The packing step of the release workflow. Nothing is published. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
+import { tempDir } from '../support/tempDir.js';
 import { execute } from './support/execute.js';
 import { condaTools } from './support/tools.js';
 
 const SOURCE = 'https://example.com/owner/orlop';
 const IMAGE = 'registry.example.com/owner/orlop';
-const out = mkdtempSync(join(tmpdir(), 'orlop-release-'));
-afterAll(() => rmSync(out, { recursive: true }));
+const out = tempDir();
 
 async function packRelease(tag: string): Promise<string> {
   const path = `PATH=${await condaTools('helm', ['kubernetes-helm=4.2.0'])}:${process.env.PATH}`;

@@ -2,7 +2,7 @@
  * Every command and route for every role, on three nodes with two copies of each key. Each request
  * goes to all three, so its key is local on two of them and forwarded by the third.
  */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
@@ -12,10 +12,9 @@ import { type Transaction, transactionRequest } from '../../src/protocol/transac
 import * as wire from '../../src/protocol/wire.js';
 import { callRequest, outcomeOf } from '../support/calls.js';
 import { byTier } from '../support/tier.js';
-import { freePorts, startMember } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
-import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
-import type { TestServer } from './support/server.js';
+import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
+import { TestCluster } from './support/testCluster.js';
 
 const ROLES = {
   shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }],
@@ -189,35 +188,18 @@ function isGranted(role: string, key: number, needs: string): boolean {
 }
 
 const folder = new SecretFolder();
-const servers: TestServer[] = [];
-
-beforeAll(async () => {
-  const users = Object.fromEntries(Object.keys(GRANTED).map((role) => [role, [role]]));
-  const flags = [
+const users = Object.fromEntries(Object.keys(GRANTED).map((role) => [role, [role]]));
+const cluster = TestCluster.shared(
+  [
     ...['--users-file', folder.write('users.yaml', usersFile(users, ROLES))],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
-  ];
-  const ports = await freePorts(3);
-  const start = async (port: number, n: number): Promise<void> => {
-    servers[n] = await startMember(`n${n}`, port, ports, flags);
-  };
-  await Promise.all(ports.map(start));
-  for (const server of servers) {
-    const state = async (): Promise<string> => {
-      const { topology } = JSON.parse(
-        (await request(server, keyOf('admin'), '/cache/cluster/nodes')).text,
-      );
-      const { status } = await request(server, '', '/readyz');
-      return `${topology?.members.length} ${topology?.migrating} ${status}`;
-    };
-    await vi.waitFor(async () => expect(await state()).toBe('3 false 200'), POLL);
-  }
-});
+  ],
+  3,
+  { token: keyOf('admin') },
+);
+const { servers } = cluster;
 
-afterAll(async () => {
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  folder.remove();
-});
+beforeAll(() => cluster.waitUntilReady());
 
 it('has an entry for every command and route', () => {
   expect(Object.keys(COMMAND_CASES)).toEqual(COMMANDS.map(({ name }) => name));
@@ -271,7 +253,7 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
   });
 
   it('may open a change stream only if it may read some keys', async () => {
-    const socket = await RawSocket.connect((servers[0] as TestServer).url, keyOf(role));
+    const socket = await RawSocket.connect(cluster.at(0).url, keyOf(role));
     const { status } = await socket.request({ id: 1, opcode: wire.OP_CHANGES });
     const mayRead = KEYS.some((_, n) => isGranted(role, n, 'read'));
     expect(statusName(status)).toBe(mayRead ? 'OK' : 'FORBIDDEN');
@@ -279,7 +261,7 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
   });
 
   it('may not send the commands of nodes', async () => {
-    const socket = await RawSocket.connect((servers[0] as TestServer).url, keyOf(role));
+    const socket = await RawSocket.connect(cluster.at(0).url, keyOf(role));
     const opcodes = Array.from({ length: 256 }, (_, n) => n).filter((n) => !commandOf(n));
     socket.send(...opcodes.map((opcode) => ({ id: opcode, opcode, key: KEYS[0] })));
     const statuses = (await socket.take(opcodes.length)).map(({ status }) => status);
@@ -321,13 +303,13 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
 it.each(HTTP_ROUTES)('$method $path needs credentials unless it is public', async (route) => {
   const { method, path } = route;
   const target = path.replace('{file}', 'index.html').replace(/\{.*/, 'x');
-  const { status } = await request(servers[0] as TestServer, '', target, { method });
+  const { status } = await request(cluster.at(0), '', target, { method });
   const publicPaths = ['/livez', '/readyz', '/openapi.json', '/', '/console', '/console/{file}'];
   expect(status).toBe(publicPaths.includes(path) ? 200 : 401);
 });
 
 it('a transaction is refused as a whole if any of its keys is not permitted', async () => {
-  const shop = connect((servers[0] as TestServer).url, { token: keyOf('shop') });
+  const shop = connect(cluster.at(0).url, { token: keyOf('shop') });
   const [own, other] = ['shop:{slot}', 'other:{slot}'];
   const compare = [{ key: own, absent: true }];
   const onSuccess = [{ op: 'set', key: own, value: '1' }] as const;
@@ -338,7 +320,7 @@ it('a transaction is refused as a whole if any of its keys is not permitted', as
   ];
   for (const transaction of transactions)
     await expect(shop.strong.txn(transaction)).rejects.toMatchObject({ code: 'FORBIDDEN' });
-  await expect.poll(() => shop.strong.get(own), POLL).toBeUndefined();
+  await expect.poll(() => shop.strong.get(own)).toBeUndefined();
   await shop.close();
 });
 

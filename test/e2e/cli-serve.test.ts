@@ -1,11 +1,12 @@
 /** Starting, configuring and stopping a node from the command line. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { constants, tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { freePort } from './support/ports.js';
 import { RawSocket } from './support/rawSocket.js';
@@ -15,12 +16,7 @@ const MAIN = packageFile('dist', 'src', 'main.js');
 /** Command prefix that runs a program as PID 1. */
 const CONTAINER = ['unshare', '--pid', '--fork', '--kill-child'];
 
-let folder = '';
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-serve-'));
-});
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const folder = tempDir();
 
 describe('orlop serve', () => {
   it.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('exits with 0 on %s', async (signal) => {
@@ -61,7 +57,7 @@ describe('orlop serve', () => {
     const terminal = spawn('script', ['-qc', line, '/dev/null'], { env: plainEnvironment() });
     const alive = (): Promise<boolean> =>
       fetch(`http://127.0.0.1:${port}/livez`).then(({ ok }) => ok);
-    await expect.poll(() => alive().catch(() => false), { timeout: 60_000 }).toBe(true);
+    await expect.poll(() => alive().catch(() => false)).toBe(true);
     terminal.kill('SIGKILL');
     const end = { timeout: 30_000 };
     await expect
@@ -74,9 +70,7 @@ describe('orlop serve', () => {
     const server = await startServer({ flags, wrapper: CONTAINER });
     const stalled = await RawSocket.connectStalled(server.url);
     signalChildren(server.process, 'SIGTERM');
-    await expect
-      .poll(server.output, { timeout: 60_000 })
-      .toContain('signal again to exit immediately');
+    await expect.poll(server.output).toContain('signal again to exit immediately');
     signalChildren(server.process, 'SIGTERM');
     // The node may abort. Had it ignored the signal, it would exit with 0 after a minute.
     expect((await server.exited).code).not.toBe(0);
@@ -113,7 +107,7 @@ describe('orlop serve', () => {
     const ended = once(node, 'exit');
     const set = async (): Promise<CliResult> =>
       orlop(['set', 'a', 'b', '--url', `127.0.0.1:${port}`]);
-    await expect.poll(set, { timeout: 60_000 }).toMatchObject({ code: 0 });
+    await expect.poll(set).toMatchObject({ code: 0 });
     node.kill();
     expect(await ended).toEqual([0, null]);
     expect(stderr).toContain('SIGTERM: draining in-flight requests');

@@ -1,13 +1,13 @@
 /** The CLI against a node, each in its own process. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
+import { tempDir } from '../support/tempDir.js';
 import { SLOW } from '../support/tier.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -18,15 +18,13 @@ const COMMANDS = [
   ...['strong', 'lock', 'stats', 'bench'],
 ];
 let server: TestServer;
-let folder = '';
+const folder = tempDir();
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-cli-'));
   server = await startServer({ environment: { ORLOP_AUTH_TOKEN: TOKEN } });
 });
 
 afterAll(async () => {
-  rmSync(folder, { recursive: true, force: true });
   await server.stop();
 });
 

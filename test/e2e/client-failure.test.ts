@@ -1,10 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import {
@@ -14,6 +11,7 @@ import {
   connect,
   OrlopError,
 } from '../../src/client/index.js';
+import { tempDir } from '../support/tempDir.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { freePort } from './support/ports.js';
 import { startServer } from './support/server.js';
@@ -191,7 +189,7 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
 });
 
 test('a scan misses no key if the node restarts between pages', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'orlop-scan-'));
+  const folder = tempDir();
   const flags = ['--data-dir', folder, '--port', String(await freePort())];
   const server = await startServer({ flags });
   const client = open(server.url, { timeoutMs: 20_000 });
@@ -205,7 +203,6 @@ test('a scan misses no key if the node restarts between pages', async () => {
   for await (const key of scan) found.add(key);
   expect(keys.filter((key) => !found.has(key))).toEqual([]);
   await again.stop();
-  await rm(folder, { recursive: true });
 });
 
 describe('an auth token', () => {

@@ -3,21 +3,19 @@ import { execFile } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import * as source from '../../src/client/index.js';
+import { tempDir } from '../support/tempDir.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
 
 const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
@@ -25,7 +23,7 @@ const SCENARIO = JSON.stringify(packageFile('test', 'e2e', 'support', 'fakeTimer
 /** The steps of that scenario before which fake timers can be installed. */
 const STEPS = ['import', 'connect', 'call'];
 const FRAMEWORKS = ['keyv', 'express-session', 'express-rate-limit', 'unstorage', 'next'];
-const folder = mkdtempSync(join(tmpdir(), 'orlop-client-'));
+const folder = tempDir();
 const application = join(folder, 'application');
 let server: TestServer;
 
@@ -63,7 +61,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await server?.stop();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 describe('the installed client', () => {

@@ -1,10 +1,9 @@
 /** Peer link encryption against a man in the middle that reads, forges and replays messages. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { systemRandom } from '../../src/base/random.js';
 import { InitiatorCipher } from '../../src/cluster/transport/linkCipher.js';
@@ -19,29 +18,17 @@ import {
   SOCKET_PATH,
   SUBPROTOCOL,
 } from '../../src/protocol/wire.js';
+import { tempDir } from '../support/tempDir.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
-import { ProxiedCluster } from './support/proxiedCluster.js';
+import { startProxiedCluster } from './support/proxiedCluster.js';
 import { frameOf, RawSocket } from './support/rawSocket.js';
+import type { TestCluster } from './support/testCluster.js';
 
 const KEYS = 30;
-const LIMIT = { timeout: 60_000, interval: 50 };
-const cleanups: (() => Promise<void> | void)[] = [];
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startCluster(flags: readonly string[]): Promise<ProxiedCluster> {
-  const nodes = new ProxiedCluster();
-  cleanups.push(() => nodes.stop());
-  await nodes.start(flags);
-  return nodes;
-}
 
 function keyFile(): { key: Buffer; text: string; path: string } {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-sealed-'));
-  cleanups.push(() => rmSync(folder, { recursive: true }));
   const key = randomBytes(32);
-  const path = join(folder, 'keys');
+  const path = join(tempDir(), 'keys');
   writeFileSync(path, key.toString('base64'), { mode: 0o600 });
   return { key, text: key.toString('base64'), path };
 }
@@ -50,13 +37,13 @@ function keyFile(): { key: Buffer; text: string; path: string } {
  * Writes and reads through every node. With two replicas this causes both replication and
  * forwarding.
  */
-async function generateTraffic(nodes: ProxiedCluster): Promise<void> {
+async function generateTraffic(cluster: TestCluster): Promise<void> {
   for (let n = 0; n < KEYS; n++) {
-    expect(await nodes.put(n % 3, `known-key-${n}`, `known-value-${n}`)).toBe(204);
+    expect(await cluster.put(n % 3, `known-key-${n}`, `known-value-${n}`, 'all')).toBe(204);
   }
   for (let n = 0; n < 3 * KEYS; n++) {
-    const read = (): Promise<string> => nodes.get(n % 3, `known-key-${n % KEYS}`);
-    await expect.poll(read, LIMIT).toBe(`known-value-${n % KEYS}`);
+    const read = () => cluster.get(n % 3, `known-key-${n % KEYS}`);
+    await expect.poll(read).toBe(`known-value-${n % KEYS}`);
   }
 }
 
@@ -64,9 +51,9 @@ it.each(SLOW_SUITE_LISTENERS)(
   'encrypted peer traffic cannot be read, forged or replayed: $name',
   async ({ flags }) => {
     const { key, text, path } = keyFile();
-    const nodes = await startCluster(['--cluster-key-file', path, ...flags]);
-    await generateTraffic(nodes);
-    const { proxy, servers } = nodes;
+    const { cluster, proxy } = await startProxiedCluster(['--cluster-key-file', path, ...flags]);
+    await generateTraffic(cluster);
+    const { servers } = cluster;
     expect(proxy.messages.length).toBeGreaterThan(KEYS);
     for (const known of ['known-', 'settled', 'orlop-peer', 'peer a', '"server"']) {
       expect([known, proxy.count(known)]).toEqual([known, 0]);
@@ -100,7 +87,7 @@ async function expectPlaintextPeerRejected(url: string, key: Buffer): Promise<vo
     const version = BigInt(Date.now()) << 22n;
     const named = { id: 0, opcode: OP_HELLO, key: 'peer b', value };
     peer.socket.send(frameOf(named, { ...merge, version }));
-    await expect.poll(() => peer.responses.length, LIMIT).toBe(2);
+    await expect.poll(() => peer.responses.length).toBe(2);
     expect(peer.responses.map(({ status }) => status)).toEqual([STATUS.OK, STATUS.FORBIDDEN]);
     peer.socket.close();
   }
@@ -129,8 +116,8 @@ async function expectReplayRejected(url: string, messages: readonly Buffer[]): P
 }
 
 it('without a key, the proxy sees keys and values in plaintext', async () => {
-  const nodes = await startCluster([]);
-  await generateTraffic(nodes);
-  expect(nodes.proxy.count('known-value-')).toBeGreaterThan(KEYS);
-  expect(nodes.proxy.count('known-key-')).toBeGreaterThan(KEYS);
+  const { cluster, proxy } = await startProxiedCluster([]);
+  await generateTraffic(cluster);
+  expect(proxy.count('known-value-')).toBeGreaterThan(KEYS);
+  expect(proxy.count('known-key-')).toBeGreaterThan(KEYS);
 });

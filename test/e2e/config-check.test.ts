@@ -1,7 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { useTempDir } from './durable/support/fixtures.js';
+import { useTempDir } from '../support/tempDir.js';
 import { type CliResult, orlop } from './support/cli.js';
 
 const SECRET = 'hunter2hunter2';

@@ -1,15 +1,17 @@
 /** The console in Chromium, against one three-node cluster under load. The tests run in order. */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
-import { freePorts, startMember } from './support/cluster.js';
+import { waitFor } from '../support/waitFor.js';
+import { freePorts } from './support/cluster.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
-import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
+import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
 const PASSWORD = 'correct hörse battery';
 const KEY_COUNT = 4000;
@@ -17,9 +19,9 @@ const MIB = 1024 * 1024;
 const PROFILE = { id: 7, name: 'Ada Lovelace', roles: ['author'], address: { city: 'London' } };
 
 const folder = new SecretFolder();
-const servers: TestServer[] = [];
-let flags: string[];
-let ports: number[];
+let cluster: TestCluster;
+/** They outlive their tests, as the tab that shows them does. */
+const standalones: TestServer[] = [];
 let client: ReturnType<typeof connect>;
 let shop: ReturnType<typeof connect>;
 let browser: Browser;
@@ -27,7 +29,7 @@ let tab: ConsoleTab;
 let load: Promise<void> | undefined;
 let isLoading = true;
 
-const first = (): TestServer => servers[0] as TestServer;
+const first = (): TestServer => cluster.at(0);
 
 async function admin(path: string, body?: object): Promise<string> {
   const headers = { 'content-type': 'application/json' };
@@ -50,33 +52,25 @@ async function runLoad(): Promise<void> {
 beforeAll(async () => {
   const file = JSON.parse(usersFile({ ada: ['admin'], reader: ['reader'] }));
   file.users.ada.password = await hashPassword(PASSWORD, systemRandom);
-  flags = [
+  const flags = [
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
     ...['--remote', 'west=ws://127.0.0.1:1', '--remote', 'south=ws://127.0.0.1:1'],
     ...['--memory', '128mb', '--max-value', '16mb'],
   ];
-  ports = await freePorts(4);
-  const seeds = ports.slice(0, 3);
-  const start = async (port: number, n: number): Promise<void> => {
-    servers[n] = await startMember(`node-${n + 1}`, port, seeds, [
-      ...flags,
-      '--zone',
-      `rack-${n + 1}`,
-    ]);
-  };
-  await Promise.all(seeds.map(start));
+  const flagsOf = (_: string, n: number): string[] => [
+    ...flags,
+    ...['--name', `node-${n + 1}`, ...(n < 3 ? ['--zone', `rack-${n + 1}`] : [])],
+  ];
+  cluster = await TestCluster.prepare(flagsOf);
+  await cluster.launchAll();
   const state = async (): Promise<string> => {
     const { health, partitioning } = JSON.parse(await admin('/cache/cluster/status'));
     return `${health.overall} ${Object.keys(partitioning.distribution).length}`;
   };
-  await vi.waitFor(async () => expect(await state()).toBe('healthy 3'), POLL);
-  for (const server of servers)
-    await vi.waitFor(
-      async () => expect((await request(server, '', '/readyz')).status).toBe(200),
-      POLL,
-    );
-  const urls = servers.map(({ url }) => url);
+  await waitFor(async () => expect(await state()).toBe('healthy 3'));
+  await cluster.waitUntilReady();
+  const urls = cluster.servers.map(({ url }) => url);
   client = connect(urls, { token: keyOf('ada'), name: 'test', level: 'all', timeoutMs: 30_000 });
   shop = connect(urls, { token: keyOf('ada'), name: 'shop' });
   const keys = Array.from({ length: KEY_COUNT }, (_, n) => `product:${n}`);
@@ -92,10 +86,9 @@ afterEach(() => expect(tab.problems.splice(0)).toEqual([]));
 afterAll(async () => {
   isLoading = false;
   await browser?.close();
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
+  await Promise.all([cluster?.stop(), ...standalones.map((server) => server.stop('SIGKILL'))]);
   await Promise.all([client?.close(), shop?.close()]);
   await load;
-  folder.remove();
 });
 
 /** Chromium logs every failed request as an error, even if the page handles it. */
@@ -270,7 +263,7 @@ it('shows the API reference', async () => {
 
 it('shows a killed node as dead, and as disconnected in its own console', async () => {
   await tab.goTo('overview');
-  const victim = servers[2] as TestServer;
+  const victim = cluster.at(2);
   const own = await logInWithKey(victim, 'ada');
   await own.see('The cluster is');
   await victim.stop('SIGKILL');
@@ -291,9 +284,9 @@ it('shows a killed node as dead, and as disconnected in its own console', async 
 });
 
 it('adds a node, and shows the migration', async () => {
-  const port = ports[3] as number;
+  const [port = 0] = await freePorts(1);
   // At this rate, the migration lasts until the test raises it.
-  servers.push(await startMember('node-4', port, [], [...flags, '--rebalance-rate', '64kb']));
+  await cluster.launch(3, [], ['--gossip-port', `${port}`, '--rebalance-rate', '64kb']);
   await admin('/cache/cluster/rebalance', { rate: 65_536 });
   await tab.act('Add node', { 'Gossip address': `127.0.0.1:${port}` });
   await tab.see('node-4', tab.region('Nodes'));
@@ -320,7 +313,7 @@ it('sets a weight, resets it, and decommissions a node', async () => {
   await tab.act('Rebalance');
   await expectWeight(1);
   await tab.act('Decommission node-4');
-  expect(await servers[3]?.exited).toMatchObject({ code: 0 });
+  expect(await cluster.at(3).exited).toMatchObject({ code: 0 });
 });
 
 async function logInWithKey(server: TestServer, user: string): Promise<ConsoleTab> {
@@ -352,7 +345,7 @@ it('lets a reader read, and nothing else', async () => {
 
 it('needs no login on a node without authentication', async () => {
   const server = await startServer({ flags: ['--partitioner', 'range'] });
-  servers.push(server);
+  standalones.push(server);
   await tab.page.close();
   tab = await ConsoleTab.open(browser, server.httpUrl);
   await tab.see('The cluster is healthy');
@@ -363,7 +356,7 @@ it('needs no login on a node without authentication', async () => {
 
 it('searches among a million keys', async () => {
   const server = await startServer({ flags: ['--memory', '256mb'] });
-  servers.push(server);
+  standalones.push(server);
   const writer = connect(server.url, { timeoutMs: 30_000 });
   for (let from = 0; from < 1_000_000; from += 5000)
     await writer.setMany(Array.from({ length: 5000 }, (_, n) => [`key:${from + n}`, 'x'] as const));

@@ -1,11 +1,13 @@
 /** The diagnostic routes and commands, on three nodes with two copies of each key. */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import type { ByNode, Diagnostics, KeyPage } from '../../src/protocol/diagnostics.js';
+import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
-import { freePorts, startMember } from './support/cluster.js';
-import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
-import { startServer, type TestServer } from './support/server.js';
+import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
+import type { TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
+import { TestCluster } from './support/testCluster.js';
 
 const CLUSTER_KEY = 'ab'.repeat(32);
 const CLIENT_NAME = 'tester\u001b[2J\u2028\u3164';
@@ -15,7 +17,15 @@ const LISTED = Array.from({ length: 300 }, (_, n) => `${n % 2 ? 'shop' : 'sales'
 
 const folder = new SecretFolder();
 const usersPath = folder.write('users.yaml', usersFile(USERS, ROLES));
-const servers: TestServer[] = [];
+const cluster = await TestCluster.prepare(
+  (_, n) => [
+    ...['--name', `n${n}`, '--zone', `z${n}`, '--users-file', usersPath],
+    ...['--cluster-key', CLUSTER_KEY, '--replicas', '2', '--slowlog-threshold', '0ms'],
+  ],
+  3,
+  { token: keyOf('admin') },
+);
+const { servers } = cluster;
 let client: ReturnType<typeof connect>;
 
 const call = (path: string, user = 'admin', init = {}, server = servers[0] as TestServer) =>
@@ -51,33 +61,18 @@ async function listKeys(query: string, user = 'admin', nodes = servers): Promise
 }
 
 beforeAll(async () => {
-  const flags = [
-    ...['--users-file', usersPath],
-    ...['--cluster-key', CLUSTER_KEY, '--replicas', '2', '--slowlog-threshold', '0ms'],
-  ];
-  const ports = await freePorts(3);
-  const start = async (port: number, n: number): Promise<void> => {
-    servers[n] = await startMember(`n${n}`, port, ports, [...flags, '--zone', `z${n}`]);
-  };
-  await Promise.all(ports.map(start));
+  await cluster.launchAll();
+  await cluster.waitForTopology();
   for (const server of servers) {
-    const state = async (): Promise<string> => {
-      const { topology } = await json('/cache/cluster/nodes', 'admin', {}, server);
-      const { incomplete } = await json('/v1/stats', 'admin', {}, server);
-      return `${topology?.members.length} ${topology?.migrating} ${incomplete}`;
-    };
-    await vi.waitFor(async () => expect(await state()).toBe('3 false undefined'), POLL);
+    const stats = () => json('/v1/stats', 'admin', {}, server);
+    await waitFor(async () => expect((await stats()).incomplete).toBeUndefined());
   }
   const urls = servers.map(({ url }) => url);
   client = connect(urls, { token: keyOf('admin'), name: CLIENT_NAME, level: 'all' });
   await Promise.all(LISTED.map((key) => client.set(key, 'a-stored-value')));
 });
 
-afterAll(async () => {
-  await client?.close();
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  folder.remove();
-});
+afterAll(() => client?.close());
 
 it('whoami names the user and what it may do', async () => {
   const { operations, ...rest } = await json('/v1/whoami', 'shop');
@@ -94,19 +89,19 @@ it('the status has the zone and the weight of each node', async () => {
 describe('the key list', () => {
   it('has each key of the cluster once', async () => {
     // On a busy machine a node can time out, and the list then starts again.
-    await expect.poll(() => listKeys('prefix=s&limit=40'), POLL).toEqual(LISTED);
+    await expect.poll(() => listKeys('prefix=s&limit=40')).toEqual(LISTED);
   });
 
   it('has only readable keys', async () => {
     const own = LISTED.filter((key) => key.startsWith('shop:'));
-    await expect.poll(() => listKeys('limit=1000', 'shop'), POLL).toEqual(own);
+    await expect.poll(() => listKeys('limit=1000', 'shop')).toEqual(own);
     expect((await call('/v1/keys?prefix=sales', 'shop')).status).toBe(403);
   });
 
   it('carries the longest keys between nodes', async () => {
     const keys = Array.from({ length: 12 }, (_, n) => `long${n}:`.padEnd(65_535, 'x')).sort();
     for (const key of keys) await client.set(key, '');
-    await expect.poll(() => listKeys('prefix=long&limit=1000'), POLL).toEqual(keys);
+    await expect.poll(() => listKeys('prefix=long&limit=1000')).toEqual(keys);
     for (const key of keys) await client.del(key);
   });
 
@@ -197,7 +192,7 @@ it('hot, big and slow keys are shown only to those who may read them', async () 
     }
     return shown('hotkeys', 'admin');
   };
-  await expect.poll(afterLoad, POLL).toBe('"sales:"shop:');
+  await expect.poll(afterLoad).toBe('"sales:"shop:');
   for (const key of ['shop:1', 'sales:0']) await client.get(key, { level: 'one' });
   for (const name of ['slowlog', 'hotkeys', 'bigkeys'] as const) {
     const views = await Promise.all(['admin', 'shop', 'monitor'].map((it) => shown(name, it)));
@@ -213,7 +208,7 @@ it('the slow log has the wait for replicas', async () => {
     const requests = (await diagnose('slowlog')).nodes.flatMap((node) => node.requests);
     return requests.map(({ phase, command, client }) => `${phase} ${command} ${client}`);
   };
-  await expect.poll(phases, POLL).toContain(`commit set ${CLIENT_NAME} 127.0.0.1`);
+  await expect.poll(phases).toContain(`commit set ${CLIENT_NAME} 127.0.0.1`);
 });
 
 it('the history has the requests, and can be read incrementally', async () => {
@@ -221,7 +216,7 @@ it('the history has the requests, and can be read incrementally', async () => {
     const { nodes } = await diagnose('history');
     return nodes.map(({ samples }) => samples.some((it) => it.writes > 0 && it.items_bytes > 0));
   };
-  await expect.poll(reads, POLL).toEqual([true, true, true]);
+  await expect.poll(reads).toEqual([true, true, true]);
   const since = (await diagnose('history')).nodes[0]?.samples.at(-1)?.time_ms ?? 0;
   const { nodes } = await diagnose('history', 'admin', `?since=${since}`);
   expect(nodes.flatMap(({ samples }) => samples).filter((it) => it.time_ms <= since)).toEqual([]);
@@ -279,8 +274,7 @@ it('a dead node is reported, and its keys are listed until their last owner dies
 
 it('a standalone node without I/O threads serves all routes', async () => {
   const flags = ['--users-file', usersPath, '--threads', '0', '--memory', '16mb'];
-  const server = await startServer({ flags });
-  servers.push(server);
+  const server = await startTemporaryServer({ flags });
   const get = (path: string) => json(path, 'admin', {}, server);
   await call('/v1/keys/only', 'admin', { method: 'PUT', body: 'x' }, server);
   expect(await get('/v1/whoami')).toMatchObject({ node: 'standalone', cluster: null });

@@ -1,6 +1,6 @@
 /** `getOrSet` in several application processes, on a cluster of three nodes. */
 import { type ChildProcess, fork } from 'node:child_process';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
@@ -9,12 +9,12 @@ import { type Client, connect, type GetOrSetOptions } from '../../src/client/ind
 import { nodeSockets } from '../../src/client/nodeSocket.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_TTL, LEVEL_ONE, LEVEL_QUORUM, OP_LEASE } from '../../src/protocol/wire.js';
+import { waitFor } from '../support/waitFor.js';
 import { RawSocket } from './support/rawSocket.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const PROCESSES = 10;
 const CALLS = 1000;
-const POLL = { timeout: 60_000, interval: 10 };
 const WORKER = new URL('./support/getOrSetWorker.mjs', import.meta.url);
 
 let cluster: TestCluster;
@@ -25,7 +25,7 @@ const received: { worker: ChildProcess; message: string | { values: number[] } }
 const sendersOf = (text: string): ChildProcess[] =>
   received.filter(({ message }) => message === text).map(({ worker }) => worker);
 const untilReceived = (text: string, count: number): Promise<void> =>
-  vi.waitFor(() => expect(sendersOf(text).length).toBeGreaterThanOrEqual(count), POLL);
+  waitFor(() => expect(sendersOf(text).length).toBeGreaterThanOrEqual(count));
 
 beforeAll(async () => {
   cluster = await TestCluster.start();
@@ -41,7 +41,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   for (const worker of workers) worker.kill('SIGKILL');
-  await Promise.all([...(clients ?? []).map((one) => one.close({ drainMs: 0 })), stopClusters()]);
+  await Promise.all((clients ?? []).map((one) => one.close({ drainMs: 0 })));
 });
 
 /** Starts the calls of all processes, and resolves to the one whose loader runs. */
@@ -57,7 +57,7 @@ async function expectValueOf(holder: ChildProcess, count: number): Promise<void>
   holder.send('finish');
   const values = (): number[] =>
     received.flatMap(({ message }) => (typeof message === 'string' ? [] : message.values));
-  await vi.waitFor(() => expect(values().length).toBe(count * CALLS), POLL);
+  await waitFor(() => expect(values().length).toBe(count * CALLS));
   expect(new Set(values())).toEqual(new Set([holder.pid]));
 }
 
@@ -85,7 +85,7 @@ it('a delete through any node voids the result', async () => {
     const load = async (): Promise<string> => {
       // Versions of different nodes are ordered only to the millisecond.
       const grantedMs = Date.now();
-      await vi.waitFor(() => expect(Date.now()).toBeGreaterThan(grantedMs), POLL);
+      await waitFor(() => expect(Date.now()).toBeGreaterThan(grantedMs));
       await cluster.del(n, 'voided');
       return 'late';
     };
@@ -103,7 +103,7 @@ it('a Redis DEL voids the result', async () => {
 it('a filled value reaches all replicas', async () => {
   await clients[0].getOrSet('replicated', () => 'value', { ttl: '10m' });
   for (const n of cluster.servers.keys())
-    await vi.waitFor(async () => expect(await cluster.get(n, 'replicated')).toBe('value'), POLL);
+    await waitFor(async () => expect(await cluster.get(n, 'replicated')).toBe('value'));
 });
 
 it('a change wakes a waiter, without any timer', async () => {

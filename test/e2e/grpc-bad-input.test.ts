@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { GrpcClient, methodOf } from './support/grpcClient.js';
-import { keyOf, POLL } from './support/security.js';
+import { keyOf } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const AUTHORIZATION = `Bearer ${keyOf('root')}`;
@@ -152,7 +152,7 @@ describe('malformed and oversized input', () => {
       const stream = request(method, { authorization }).resume();
       stream.write(frame(Buffer.of(), length));
       expect(await refusalOf(stream)).toBe(status);
-      await expect.poll(() => stream.closed, POLL).toBe(true);
+      await expect.poll(() => stream.closed).toBe(true);
     },
   );
 });
@@ -169,7 +169,7 @@ describe('half-sent messages', () => {
       stream.on('response', (headers) => refusals.push(headers['orlop-status'])).write(half);
     }
     // The limit is about 13 MiB.
-    await expect.poll(() => refusals.length, POLL).toBeGreaterThanOrEqual(26);
+    await expect.poll(() => refusals.length).toBeGreaterThanOrEqual(26);
     expect(new Set(refusals)).toEqual(new Set(['BUSY']));
   });
 });
@@ -228,7 +228,7 @@ describe('clients that do not read', () => {
     const refusals = await Promise.all(streams.map(refusalOf));
     expect(refusals.filter((it) => it === 'BUSY').length).toBeGreaterThanOrEqual(85);
     for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
-    await expect.poll(() => refusalOf(get()), POLL).toBeUndefined();
+    await expect.poll(() => refusalOf(get())).toBeUndefined();
   });
 
   test('a pipeline stops running and reading, and continues when the client reads', async () => {

@@ -1,19 +1,19 @@
 /** Beyond the conformance suite: streams, codes, `Strong`, `Cluster` and health. */
 import { once } from 'node:events';
 import { status as Code } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { STATUSES } from '../../src/protocol/status.js';
-import { freePorts, startMember } from './support/cluster.js';
+import { waitFor } from '../support/waitFor.js';
 import { GrpcClient, orlopStatusOf, type Response } from './support/grpcClient.js';
-import { keyOf, POLL, SecretFolder, untilLogged, usersFile } from './support/security.js';
+import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
 import type { TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
 const USERS = { root: ['admin'], reader: ['reader'] };
 const folder = new SecretFolder();
 const clients: GrpcClient[] = [];
 let server: TestServer;
-let other: TestServer;
-let otherGossipPort: number;
+let nodes: TestCluster;
 let root: GrpcClient;
 
 function connect(user?: string, node = server): GrpcClient {
@@ -38,21 +38,16 @@ beforeAll(async () => {
   const flags = ['--grpc-port', '0', '--users-file', users, '--max-value', '1mb'];
   // Idle connections and streams must not delay the shutdown until this timeout.
   flags.push('--drain-timeout', '1h');
-  const [first = 0, second = 0] = await freePorts(2);
   const environment = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 'test key').toString('base64') };
-  otherGossipPort = second;
-  [server, other] = await Promise.all([
-    startMember('a', first, [], flags, environment),
-    startMember('b', second, [], flags, environment),
-  ]);
+  nodes = await TestCluster.prepare(flags, 2, { environment });
+  await nodes.launchAll([]);
+  server = nodes.at(0);
   root = connect('root');
-  await vi.waitFor(() => root.call('Strong/Get', { key: bytes('{t}') }), POLL);
+  await waitFor(() => root.call('Strong/Get', { key: bytes('{t}') }));
 });
 
-afterAll(async () => {
+afterAll(() => {
   for (const client of clients) client.close();
-  await Promise.all([server?.stop('SIGKILL'), other?.stop('SIGKILL')]);
-  folder.remove();
 });
 
 describe('Cache', () => {
@@ -220,27 +215,26 @@ describe('Cluster', () => {
       health: { overall: 'healthy' },
     });
     const roleOfB = async () => (await root.call('Cluster/GetStatus')).nodes[1]?.role;
-    const added = await root.call('Cluster/AddNode', { address: `127.0.0.1:${otherGossipPort}` });
+    const added = await root.call('Cluster/AddNode', { address: `127.0.0.1:${nodes.ports[1]}` });
     expect(added).toMatchObject({ change: { committed: false } });
-    await expect.poll(roleOfB, POLL).toBe('owner');
+    await expect.poll(roleOfB).toBe('owner');
     const remove = () => failureOf(root.call('Cluster/RemoveNode', { id: 'b' }));
-    await expect.poll(remove, POLL).toBe('no failure');
-    await expect.poll(roleOfB, POLL).not.toBe('owner');
+    await expect.poll(remove).toBe('no failure');
+    await expect.poll(roleOfB).not.toBe('owner');
   });
 });
 
 describe('health and shutdown', () => {
   test('a node that has not joined its cluster is not serving', async () => {
-    const [own = 0, silent = 0] = await freePorts(2);
-    const lonely = await startMember('c', own, [silent], ['--grpc-port', '0']);
+    const cluster = await TestCluster.prepare(['--grpc-port', '0'], 2);
+    const lonely = await cluster.launch(0, cluster.ports.slice(1));
     const { status } = await connect(undefined, lonely).call('Health/Check');
-    await lonely.stop('SIGKILL');
     expect(status).toBe('NOT_SERVING');
   });
 
   test('a watch needs no credentials, and streams end when the node stops', async () => {
     const check = async () => (await connect().call('Health/Check')).status;
-    await expect.poll(check, POLL).toBe('SERVING');
+    await expect.poll(check).toBe('SERVING');
     const seen: string[] = [];
     const watch = connect().stream('Health/Watch', { service: 'orlop.v1.Cache' });
     watch.on('data', ({ status }: Response) => seen.push(status));

@@ -8,7 +8,7 @@ import { connect } from '../../src/client/index.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED } from '../../src/protocol/wire.js';
 import { hello, RawSocket } from './support/rawSocket.js';
-import { auditLines, POLL, request, SecretFolder, untilLogged } from './support/security.js';
+import { auditLines, request, SecretFolder, untilLogged } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const rsa = (modulusLength = 2048) => generateKeyPairSync('rsa', { modulusLength });
@@ -121,7 +121,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await server.stop();
-  folder.remove();
 });
 
 const put = async (node: TestServer, token: string): Promise<number> =>
@@ -159,7 +158,7 @@ it.each(Object.entries(INVALID))('a token with %s gets the generic refusal', asy
 it('the audit log says why a login failed, without the token', async () => {
   const line = { event: 'login', reason: 'JWT: invalid claim aud', address: '127.0.0.1' };
   await put(server, INVALID['no audience'] ?? '');
-  await expect.poll(() => auditLines(server), POLL).toContainEqual(expect.objectContaining(line));
+  await expect.poll(() => auditLines(server)).toContainEqual(expect.objectContaining(line));
   for (const part of [PAYLOAD, SIGNATURE]) expect(server.output()).not.toContain(part.slice(0, 40));
 });
 

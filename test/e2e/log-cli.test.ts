@@ -1,24 +1,15 @@
-import {
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { tempDir } from '../support/tempDir.js';
 import { GOLDEN_ITEMS, GOLDEN_KEY, goldenPath } from '../unit/persistence/support/golden.js';
 import { orlop } from './support/cli.js';
 import { keyFlags } from './support/keyFile.js';
 
 let folder = '';
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-log-'));
+  folder = tempDir();
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('orlop log', () => {
   beforeEach(() => cpSync(goldenPath('format-1'), folder, { recursive: true }));

@@ -1,15 +1,13 @@
 /** The log of a real node: its fields, its outputs, and its last lines. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { tempDir } from '../support/tempDir.js';
 import { LokiServer, SyslogServer } from './support/logServers.js';
 import { startServer } from './support/server.js';
 
-const POLL = { timeout: 60_000 };
 const SOURCE = ['"node":"a"', '"cluster":"shop"'];
-const root = mkdtempSync(join(tmpdir(), 'orlop-log-outputs-'));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = tempDir();
 
 const jsonLines = (text: string): string[] => text.split('\n').filter((line) => line[0] === '{');
 const nodesIn = (text: string): Set<string> =>
@@ -17,7 +15,7 @@ const nodesIn = (text: string): Set<string> =>
 
 /** Makes a node run `code` on its main thread when it gets SIGWINCH. */
 function onSignal(code: string): Record<string, string> {
-  const path = join(mkdtempSync(join(root, 'preload-')), 'preload.cjs');
+  const path = join(tempDir(), 'preload.cjs');
   writeFileSync(path, `process.on('SIGWINCH', () => { ${code} });`);
   return { NODE_OPTIONS: `--require ${path}` };
 }
@@ -46,7 +44,7 @@ describe('the log of a node', () => {
     expect(lines.join()).toContain(`"msg":"${message}"`);
     expect(jsonLines(readFileSync(file, 'utf8'))).toEqual(lines);
     expect(loki.lines.sort()).toEqual([...lines].sort());
-    await expect.poll(() => syslog.lines, POLL).toEqual(lines);
+    await expect.poll(() => syslog.lines).toEqual(lines);
     expect(loki.requests[0]?.authorization).toBe('Bearer hunter2');
     expect(server.output()).not.toContain('hunter2');
   });
@@ -59,7 +57,7 @@ describe('the log of a node', () => {
     const server = await startServer({ flags, environment });
     server.process.stdout?.pause();
     server.process.kill('SIGWINCH');
-    await expect.poll(() => server.output().includes('full'), POLL).toBe(true);
+    await expect.poll(() => server.output().includes('full')).toBe(true);
     const metrics = await (await fetch(`${server.httpUrl}/metrics`)).text();
     expect(metrics.match(/(?<=^orlop_log_output_dropped_lines_total).*/gm)).toEqual([
       '{output="stdout"} 0',

@@ -2,11 +2,10 @@
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as tick } from 'node:timers/promises';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import type { Flags } from '../../src/config/layers.js';
 import { configFromFlags } from '../../src/config/load.js';
@@ -15,14 +14,13 @@ import { RETRY_MS } from '../../src/node/logging/logOutput.js';
 import { REQUEST_TIMEOUT_MS } from '../../src/node/logging/lokiSink.js';
 import { NodeLogging } from '../../src/node/logging/nodeLogging.js';
 import { ManualTimers } from '../support/manualTimers.js';
+import { tempDir } from '../support/tempDir.js';
 import { LokiServer, SyslogServer } from './support/logServers.js';
 import { hasMountNamespaces } from './support/mountNamespace.js';
 import { freePort } from './support/ports.js';
 
-const POLL = { timeout: 60_000, interval: 10 };
 const PADDING = 'é'.repeat(5000);
-const root = mkdtempSync(join(tmpdir(), 'orlop-log-sinks-'));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = tempDir();
 
 const indexesIn = (lines: readonly string[]): number[] =>
   lines.filter(Boolean).flatMap((line) => JSON.parse(line).index ?? []);
@@ -55,7 +53,7 @@ async function openLogging(flags: Flags) {
         .poll(() => {
           if (!isDone()) timers.advance(RETRY_MS);
           return isDone();
-        }, POLL)
+        })
         .toBe(true),
   };
 }
@@ -83,7 +81,7 @@ describe('the syslog output', () => {
       rig.timers.tick();
       return rig.reasons();
     };
-    await expect.poll(reasons, POLL).toEqual([expect.stringContaining('ECONNREFUSED')]);
+    await expect.poll(reasons).toEqual([expect.stringContaining('ECONNREFUSED')]);
     for (const message of ['second', 'third']) {
       await server.start(port);
       await rig.retryUntil(() => {
@@ -114,7 +112,7 @@ describe('the Loki output', () => {
     server.status = status;
     const rig = await openLogging({ logLoki: `http://127.0.0.1:${server.port}` });
     const written = await rig.overflow();
-    await expect.poll(() => server.requests.length, POLL).toBe(1);
+    await expect.poll(() => server.requests.length).toBe(1);
     server.status = 204;
     if (status === 0) rig.timers.advance(REQUEST_TIMEOUT_MS);
     await rig.retryUntil(() => server.lines.length > 0);
@@ -129,7 +127,7 @@ describe('the Loki output', () => {
     const credentials = { logLokiUser: 'orlop', logLokiToken: 'hunter2', logLokiTenant: 'shop' };
     const rig = await openLogging({ logLoki: `http://127.0.0.1:${server.port}`, ...credentials });
     rig.log.info({}, 'refused');
-    await expect.poll(rig.dropped, POLL).toBe(1);
+    await expect.poll(rig.dropped).toBe(1);
     rig.timers.tick();
     expect(rig.reasons()).toEqual(['HTTP status 401']);
     const authorization = `Basic ${btoa('orlop:hunter2')}`;
@@ -139,7 +137,7 @@ describe('the Loki output', () => {
 
 describe('the file output', () => {
   it('rotates before the limit, also after a restart, and keeps the newest files', async () => {
-    const folder = mkdtempSync(join(root, 'rotate-'));
+    const folder = tempDir();
     const config = { path: join(folder, 'log'), maxBytes: 4, keep: 2 };
     for (const letter of 'abcdefg') await (await openFileSink(config)).write([`${letter}\n`]);
     const read = (name: string): string[] => [name, readFileSync(join(folder, name), 'utf8')];
@@ -172,7 +170,7 @@ async function flood(flags: Flags, wrapper: readonly string[] = []) {
   const dropped = Number(String(await once(child.stderr, 'data')));
   expect(dropped).toBeGreaterThan(0);
   const expectRest = async (read: () => string): Promise<void> => {
-    await expect.poll(() => read().endsWith('"log output recovered"}\n'), POLL).toBe(true);
+    await expect.poll(() => read().endsWith('"log output recovered"}\n')).toBe(true);
     expect(indexesIn(read().split('\n'))).toHaveLength(300 - dropped);
   };
   return { child, expectRest };
@@ -189,7 +187,7 @@ describe('a process', () => {
   it.runIf(hasMountNamespaces).each(['file', 'stdout'])(
     'keeps running while the disk of its %s is full, and leaves no partial line',
     async (output) => {
-      const folder = mkdtempSync(join(root, 'full-'));
+      const folder = tempDir();
       const fill = `cd ${folder} && head -c 2040k /dev/zero >fill`;
       const mount = `mount -t tmpfs -o size=2m none ${folder}`;
       const script = `${mount} && ${fill} && exec "$@" ${output === 'file' ? '' : '>log'}`;

@@ -1,16 +1,15 @@
 /** Checks that docs/guides/monitoring.md documents exactly the metrics that a node exports. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
 import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
 import { startServer } from './support/server.js';
 
 const DOCS = readFileSync(packageFile('docs', 'guides', 'monitoring.md'), 'utf8');
 
-const folder = mkdtempSync(join(tmpdir(), 'orlop-metrics-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = tempDir();
 
 describe('the metrics of a node with all features enabled', () => {
   it('match those documented in docs/guides/monitoring.md', async () => {

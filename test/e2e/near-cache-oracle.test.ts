@@ -10,7 +10,7 @@ import { afterEach, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const BOUND_MS = 2000;
 const READERS = byTier({ quick: 2, nightly: 3 });
@@ -168,9 +168,8 @@ async function settle(oracle: Oracle, share = 0.6): Promise<void> {
   }
 }
 
-afterEach(async () => {
+afterEach(() => {
   for (const reader of readers.splice(0)) reader.kill('SIGKILL');
-  await stopClusters();
 });
 
 it.each(CASES)(

@@ -31,7 +31,6 @@ afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
 afterAll(async () => {
   await other.close();
   await server.stop();
-  folder.remove();
 });
 
 function open(options: ClientOptions = {}, url = server.url): Client {

@@ -2,16 +2,15 @@
 
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { afterEach, describe, expect, it, test } from 'vitest';
+import { describe, expect, it, test } from 'vitest';
 import { byTier } from '../support/tier.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { CONFIGURATIONS, LISTENER_NAMES, LISTENERS } from './support/listeners.js';
 import { type CloseInfo, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const MIB = 1024 * 1024;
-const LIMIT = { timeout: 60_000, interval: 20 };
 /** Long enough that an early exit proves the node did not wait for it, even under load. */
 const LONG_DRAIN = ['--drain-timeout', '2m'];
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -110,9 +109,9 @@ describe.each(LISTENERS)('draining ($name)', ({ flags }) => {
     const stalled = await RawSocket.connectStalled(server.url);
     await pause(200);
     const exit = server.stop();
-    await expect.poll(server.output, LIMIT).toContain('draining in-flight requests');
+    await expect.poll(server.output).toContain('draining in-flight requests');
     // The message is printed just before the port is closed.
-    await expect.poll(() => tryConnect(server.port), LIMIT).toBe('ECONNREFUSED');
+    await expect.poll(() => tryConnect(server.port)).toBe('ECONNREFUSED');
     expect(server.process.exitCode).toBeNull();
     stalled.socket.terminate();
     expect((await exit).code).toBe(0);
@@ -123,7 +122,7 @@ describe.each(LISTENERS)('draining ($name)', ({ flags }) => {
     const stalled = await RawSocket.connectStalled(server.url);
     await pause(200);
     void server.stop();
-    await expect.poll(server.output, LIMIT).toContain('signal again to exit immediately');
+    await expect.poll(server.output).toContain('signal again to exit immediately');
     const start = performance.now();
     expect((await server.stop()).signal).toBe('SIGTERM');
     expect(performance.now() - start).toBeLessThan(30_000);
@@ -140,7 +139,7 @@ describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3
       count: number,
     ): Promise<void> => {
       const occurrences = (): number => server.output().split(message).length - 1;
-      await expect.poll(occurrences, LIMIT).toBe(count);
+      await expect.poll(occurrences).toBe(count);
     };
     const FAILED = 'I/O thread failed; restarting it';
     const READY = 'I/O thread ready';
@@ -166,7 +165,7 @@ describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3
         await waitForLog(server, READY, 2 + round);
         const end = { code: 1011, reason: 'some requests got no response; reconnect' };
         // The log line may arrive before the close events.
-        await expect.poll(() => ends, LIMIT).toEqual([end, end, end, end]);
+        await expect.poll(() => ends).toEqual([end, end, end, end]);
         const survivors = sockets.filter(({ socket }) => socket.readyState === 1);
         for (const socket of survivors) {
           expect((await socket.take(50)).every(({ status }) => status === 0)).toBe(true);
@@ -188,7 +187,7 @@ describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3
       writer.socket.terminate();
       await writer.closed;
       const metrics = async () => (await fetch(`${server.httpUrl}/metrics`)).text();
-      await expect.poll(metrics, LIMIT).toMatch(/^orlop_connections 0$/m);
+      await expect.poll(metrics).toMatch(/^orlop_connections 0$/m);
       expect(await server.stop()).toEqual({ code: 0, signal: null });
     });
 
@@ -236,8 +235,6 @@ test('a node keeps running when its stdout and stderr are closed', async () => {
 });
 
 describe('a cluster node', () => {
-  afterEach(stopClusters);
-
   it('shuts down in time when a client and a peer are unresponsive', async () => {
     const cluster = await TestCluster.start(['--memory', '64mb', '--max-value', '1mb'], 2);
     const server = cluster.at(0);

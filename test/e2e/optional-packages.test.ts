@@ -2,7 +2,7 @@
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { useTempDir } from './durable/support/fixtures.js';
+import { useTempDir } from '../support/tempDir.js';
 import { HAS_NATIVE } from './support/listeners.js';
 import { withPackages } from './support/packages.js';
 import { RawSocket, set } from './support/rawSocket.js';

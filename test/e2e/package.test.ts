@@ -1,10 +1,11 @@
 /** Tests the built package as a dependency, imported by name. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
 import { plainEnvironment } from './support/server.js';
 
 /** Typical use of each entry point, plus one error that the types must catch. */
@@ -71,7 +72,7 @@ describe('the package', () => {
   ])(
     'has types that compile in strict mode (%s)',
     (kind, modules) => {
-      const folder = mkdtempSync(join(tmpdir(), 'orlop-types-'));
+      const folder = tempDir();
       mkdirSync(join(folder, 'node_modules'));
       symlinkSync(packageRoot(), join(folder, 'node_modules', 'orlop'));
       const type = kind === 'CommonJS' ? 'commonjs' : 'module';
@@ -85,7 +86,6 @@ describe('the package', () => {
         cwd: folder,
         encoding: 'utf8',
       });
-      rmSync(folder, { recursive: true });
       expect(stdout).toBe('');
       expect(status).toBe(0);
     },

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import { transformSync } from 'rolldown/utils';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { listenOn } from '../../src/server/listeners/listenOn.js';
 import type { Target } from './conformance/adapter.js';
@@ -12,7 +12,7 @@ import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
 import { withPackages } from './support/packages.js';
-import { POLL, SecretFolder, untilLogged } from './support/security.js';
+import { SecretFolder, untilLogged } from './support/security.js';
 import {
   RPC_PORT_FLAGS,
   type ServerOptions,
@@ -23,7 +23,6 @@ import {
 const RPC = ADAPTERS.filter(({ port }) => port !== 'main');
 const ALL_SERVED = RPC.map(() => 'NOT_FOUND');
 const folder = new SecretFolder();
-afterAll(() => folder.remove());
 
 async function start(options: ServerOptions): Promise<TestServer> {
   const server = await startServer(options);
@@ -82,7 +81,7 @@ it('the ports follow a replaced thread and a renewed certificate, and drain', as
   expect(await readAll(server, { ca: first.cert })).toEqual(ALL_SERVED);
   writeCertificate(folder.path, 'server', second);
   const tls = { ca: second.cert };
-  await expect.poll(() => readAll(server, tls), { ...POLL, interval: 250 }).toEqual(ALL_SERVED);
+  await expect.poll(() => readAll(server, tls), { interval: 250 }).toEqual(ALL_SERVED);
   await untilLogged(server, 'I/O thread ready', () => process.kill(server.pid, 'SIGUSR2'));
   expect(await readAll(server, tls)).toEqual(ALL_SERVED);
   const { body } = await fetchTls(`${server.httpUrl}/metrics`, tls);

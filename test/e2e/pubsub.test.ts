@@ -7,9 +7,9 @@ import { plainValue, RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { RawSocket } from './support/rawSocket.js';
-import { keyOf, POLL, SecretFolder, untilLogged, usersFile } from './support/security.js';
+import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const RESP_PORT = ['--resp-port', '0'];
 const cleanups: (() => unknown)[] = [];
@@ -41,8 +41,7 @@ afterEach(async () => {
 });
 
 afterAll(async () => {
-  await Promise.all([server?.stop('SIGKILL'), stopClusters()]);
-  folder.remove();
+  await server?.stop('SIGKILL');
 });
 
 function clientOf({ url }: TestServer, options: ClientOptions = {}): Client {
@@ -88,7 +87,7 @@ it('disconnects a subscriber that does not read, and limits subscriptions', asyn
   while ((await client.publish('0', new Uint8Array(500_000))) > 1 && sent < 500) sent++;
   expect(sent).toBeGreaterThan(10);
   expect(sent).toBeLessThan(500);
-  await expect.poll(() => fast.messages.length, POLL).toBe(sent);
+  await expect.poll(() => fast.messages.length).toBe(sent);
 });
 
 it('treats a channel like a key, also through a pattern and after a reload', async () => {
@@ -102,10 +101,10 @@ it('treats a channel like a key, also through a pattern and after a reload', asy
   const [one, all] = [await listen(ann, 'a:1'), await listen(ann, '*')];
   expect([await bob.publish('a:1', 'a'), await bob.publish('b:1', 'hidden')]).toEqual([2, 0]);
   await untilLogged(server, 'users file reloaded', () => writeUsers('b:'));
-  await expect.poll(() => bob.publish('b:1', 'b'), POLL).toBe(1);
+  await expect.poll(() => bob.publish('b:1', 'b')).toBe(1);
   expect(await bob.publish('a:1', 'hidden')).toBe(0);
   await bob.publish('end', 'end');
-  await expect.poll(() => all.messages, POLL).toEqual(['a', 'b', 'end']);
+  await expect.poll(() => all.messages).toEqual(['a', 'b', 'end']);
   expect(one.messages).toEqual(['a']);
   expect(await redis.call('PUBSUB', 'CHANNELS')).toEqual([]);
 });
@@ -115,14 +114,14 @@ it('delivers in order across I/O threads, and after one has failed', async () =>
   const names = ['news:1', 'news:*', 'news:1', '*:1', 'news:1', 'news:1'];
   const listeners = [];
   for (const name of names) listeners.push(await listen(clientOf(server, BOB), name));
-  await expect.poll(() => publisher.publish('other', 0), POLL).toBe(0);
+  await expect.poll(() => publisher.publish('other', 0)).toBe(0);
   const counts = await Promise.all(NUMBERS.map((value) => publisher.publish('news:1', value)));
   expect(new Set(counts)).toEqual(new Set([names.length]));
-  for (const { messages } of listeners) await expect.poll(() => messages, POLL).toEqual(NUMBERS);
+  for (const { messages } of listeners) await expect.poll(() => messages).toEqual(NUMBERS);
   await listeners[0]?.subscription.unsubscribe();
   expect(await publisher.publish('news:1', 0)).toBe(names.length - 1);
   await untilLogged(server, 'I/O thread failed', () => process.kill(server.pid, 'SIGUSR2'));
-  await expect.poll(() => publisher.publish('news:1', 0), POLL).toBe(names.length - 1);
+  await expect.poll(() => publisher.publish('news:1', 0)).toBe(names.length - 1);
 });
 
 it('serves Redis clients on three nodes, and counts their subscribers', async () => {
@@ -141,7 +140,7 @@ it('serves Redis clients on three nodes, and counts their subscribers', async ()
     for (const text of texts)
       expect(plainValue(await subscriber.read())).toEqual(['message', 'news', text]);
   }
-  await expect.poll(() => native.messages.map(String), POLL).toEqual(texts);
+  await expect.poll(() => native.messages.map(String)).toEqual(texts);
   await publisher.call('SPUBLISH', 'news', 'one');
   expect(plainValue(await sharded.read())).toEqual(['smessage', 'news', 'one']);
   const named = await respClientOf(
@@ -155,7 +154,7 @@ it('serves Redis clients on three nodes, and counts their subscribers', async ()
   expect(await neighbor.call('PUBSUB', 'NUMSUB', 'own')).toEqual(['own', 1]);
   expect(await publisher.call('PUBSUB', 'NUMSUB', 'own')).toEqual(['own', 0]);
   await subscribers[2]?.close();
-  await expect.poll(() => publisher.call('PUBSUB', 'NUMSUB', 'news'), POLL).toEqual(['news', 2]);
+  await expect.poll(() => publisher.call('PUBSUB', 'NUMSUB', 'news')).toEqual(['news', 2]);
   for (const n of [0, 1, 2])
     expect(await clientOf(cluster.at(n)).call('RPUSH', 'l', n)).toBe(n + 1);
 });
@@ -190,17 +189,16 @@ it('delivers on three nodes, and subscribes again when a node fails and restarts
   const send = (value: object): Promise<unknown> =>
     Promise.all([publisher.set('k', value, { level: 'quorum' }), publisher.publish('news', value)]);
   await Promise.all(NUMBERS.map(send));
-  for (const { messages } of listeners) await expect.poll(() => messages, POLL).toEqual(NUMBERS);
+  for (const { messages } of listeners) await expect.poll(() => messages).toEqual(NUMBERS);
   await cluster.at(1).stop('SIGKILL');
-  await expect.poll(() => listeners[1]?.resubscribed, POLL).toBe(1);
+  await expect.poll(() => listeners[1]?.resubscribed).toBe(1);
   await publisher.publish('news', 'later');
-  for (const { messages } of listeners)
-    await expect.poll(() => messages.at(-1), POLL).toBe('later');
+  for (const { messages } of listeners) await expect.poll(() => messages.at(-1)).toBe('later');
   await cluster.launch(1);
   const subscriber = await respClientOf(cluster.at(1), 'SUBSCRIBE', 'back');
-  await expect.poll(() => publisher.publish('back', 'in'), POLL).toBe(1);
+  await expect.poll(() => publisher.publish('back', 'in')).toBe(1);
   expect(plainValue(await subscriber.read())).toEqual(['message', 'back', 'in']);
   const restarted = clientOf(cluster.at(1));
-  await expect.poll(() => restarted.publish('news', 'out'), POLL).toBe(listeners.length);
-  for (const { messages } of listeners) await expect.poll(() => messages.at(-1), POLL).toBe('out');
+  await expect.poll(() => restarted.publish('news', 'out')).toBe(listeners.length);
+  for (const { messages } of listeners) await expect.poll(() => messages.at(-1)).toBe('out');
 });

@@ -6,7 +6,7 @@ import { systemRandom } from '../../src/base/random.js';
 import { hashApiKey, hashPassword } from '../../src/security/credentialHashing.js';
 import { RespClient } from '../support/respClient.js';
 import { makeAuthority, makeCertificate, writeCertificate } from './support/certificates.js';
-import { auditLines, keyOf, POLL, SecretFolder } from './support/security.js';
+import { auditLines, keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const PASSWORD = 'correct horse battery';
@@ -63,7 +63,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await server?.stop('SIGKILL');
-  folder.remove();
 });
 
 async function open(options: object = {}): Promise<RespClient> {
@@ -108,7 +107,7 @@ it('runs nothing before a login, behind a wrong password, or after RESET', async
   const replies = await send(client, ['AUTH', 'alice', PASSWORD], 'GET b', 'RESET', 'GET b');
   expect(replies).toEqual(['OK', '$', 'RESET', NO_AUTH]);
   const failure = expect.objectContaining({ event: 'login', outcome: 'failed' });
-  await expect.poll(() => auditLines(server), POLL).toContainEqual(failure);
+  await expect.poll(() => auditLines(server)).toContainEqual(failure);
   expect(server.output()).not.toContain('not-the-password');
 });
 
@@ -163,7 +162,7 @@ it('applies a changed role to an open connection, and closes that of a removed u
   const client = await openAs('bob');
   expect(await send(client, 'SET h 1')).toEqual(['OK']);
   writeUsers({ ...USERS, bob: 'reader' });
-  await expect.poll(() => send(client, 'SET h 1'), POLL).toEqual([noPermission('bob', 'set')]);
+  await expect.poll(() => send(client, 'SET h 1')).toEqual([noPermission('bob', 'set')]);
   const { bob: _, ...others } = USERS;
   writeUsers(others);
   await client.closed;

@@ -3,12 +3,11 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { slotOf } from '../../src/base/slot.js';
 import { encodeCommand, RespClient } from '../support/respClient.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 type Three = [RespClient, RespClient, RespClient];
 type Range = [first: number, last: number, master: [host: string, port: number, id: string]];
 
-const POLL = { timeout: 60_000, interval: 50 };
 const KEYS = Array.from({ length: 200 }, (_, n) => `key:${n}`).sort();
 
 let cluster: TestCluster;
@@ -26,7 +25,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all([...plain, ...redirecting].map((client) => client.close()));
-  await stopClusters();
 });
 
 async function masterPortOf(client: RespClient, key: string): Promise<number | undefined> {
@@ -117,7 +115,7 @@ describe('in order', () => {
     await plain[0].pipeline(KEYS.map((key) => ['SET', key, 1]));
     expect(await plain[0].call('WAIT', 1, 0)).toBe(1);
     expect(await plain[0].call('WAIT', 2, 100)).toBeLessThan(2);
-    await expect.poll(() => scanAll(plain, 'COUNT', 20), POLL).toEqual(KEYS);
+    await expect.poll(() => scanAll(plain, 'COUNT', 20)).toEqual(KEYS);
     expect(await plain[2].call('DBSIZE')).toBe(KEYS.length);
     const shares = await Promise.all(redirecting.map((client) => scanAll([client])));
     expect(shares.flat().sort()).toEqual(KEYS);
@@ -148,7 +146,7 @@ describe('in order', () => {
     const other = cluster.servers.findIndex((server) => respClusterPortOf(server) !== port);
     const [forwarding, client] = [plain[other], redirecting[other]] as [RespClient, RespClient];
     const moved = `-MOVED ${slotOf(Buffer.from('key:0'))} 127.0.0.1:${port}\r\n`;
-    await expect.poll(() => client.raw('GET', 'key:0'), POLL).toBe(moved);
+    await expect.poll(() => client.raw('GET', 'key:0')).toBe(moved);
     expect(await client.raw('APPEND', 'key:0', 'x')).toBe(moved);
     expect(await client.raw('WATCH', 'key:0')).toBe(moved);
     expect((await client.pipeline([['MULTI'], ['EXEC']]))[1]?.raw).toBe('*0\r\n');
@@ -175,7 +173,7 @@ describe('in order', () => {
   it('finishes a scan during which a node fails, and stops naming that node', async () => {
     const [cursor, firstPage] = (await plain[0].call('SCAN', 0)) as [string, string[]];
     await cluster.at(2).stop('SIGKILL');
-    await expect.poll(() => plain[0].call('CLUSTER', 'INFO'), POLL).toContain('cluster_size:2');
+    await expect.poll(() => plain[0].call('CLUSTER', 'INFO')).toContain('cluster_size:2');
     const found = new Set(firstPage);
     for (let next = cursor; next !== '0'; ) {
       const page = (await plain[0].call('SCAN', next, 'COUNT', 100)) as [string, string[]];

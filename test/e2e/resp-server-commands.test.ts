@@ -39,7 +39,6 @@ beforeEach(async () => {
 
 afterAll(async () => {
   await server?.stop('SIGKILL');
-  folder.remove();
 });
 
 it('scans by pattern and by type', async () => {

@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { encodeCommand, plainValue, RespClient, type RespCommand } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
-import { POLL } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const OK = '+OK\r\n';
@@ -231,7 +230,7 @@ describe('a connection', () => {
     silent.socket.pause().write('GET large\r\n'.repeat(8000));
     const unread = async (): Promise<number> =>
       Number(/omem=(\d+)/.exec(String(await other.call('CLIENT', 'LIST', 'ID', `${id}`)))?.[1]);
-    await expect.poll(unread, POLL).toBeGreaterThan(0);
+    await expect.poll(unread).toBeGreaterThan(0);
     expect(await other.call('STRLEN', 'large')).toBe(LARGE.length);
     expect(await unread()).toBeLessThan(16 * 2 ** 20);
   });
@@ -253,7 +252,7 @@ describe('a connection', () => {
     silent.socket.pause().write('GET large\r\n'.repeat(200));
     partial.socket.write('*2\r\n$3\r\nGET\r\n');
     await Promise.all([partial.closed, anonymous.closed]);
-    await expect.poll(() => idle.call('CLIENT', 'LIST'), POLL).toMatch(/^id=[^\n]*\n$/);
+    await expect.poll(() => idle.call('CLIENT', 'LIST')).toMatch(/^id=[^\n]*\n$/);
   });
 });
 
@@ -365,7 +364,7 @@ describe('a transaction', () => {
       ['WATCH', 'brief'],
     ]);
     await unwatching.pipeline([['WATCH', 'brief'], ['UNWATCH']]);
-    await expect.poll(() => client.call('EXISTS', 'brief'), POLL).toBe(0);
+    await expect.poll(() => client.call('EXISTS', 'brief')).toBe(0);
     await expectReplies(client, ['MULTI', OK], ['EXEC', '*-1\r\n']);
     await expectReplies(unwatching, ['MULTI', OK], ['EXEC', '*0\r\n']);
   });
@@ -394,7 +393,7 @@ it('a shutdown sends the replies to all commands that have started', async () =>
   await busy.read();
   busy.socket.pause();
   const stopped = server.stop();
-  await expect.poll(server.output, POLL).toContain('stopping');
+  await expect.poll(server.output).toContain('stopping');
   busy.socket.resume();
   const replies = (await readAll(busy)).map((raw) => (raw[0] === '$' ? raw.length : raw));
   const replyAt = (n: number) => (n % 2 ? `:${(n + 3) / 2}\r\n` : LARGE.length + 11);

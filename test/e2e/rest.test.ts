@@ -9,7 +9,7 @@ import { connect as connectTcp } from 'node:net';
 import { dirname, join } from 'node:path';
 import { json as readJson } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
@@ -23,12 +23,13 @@ import {
 } from '../../src/protocol/wire.js';
 import { TAGS } from '../../src/server/http/openApi/endpoints.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
+import { waitFor } from '../support/waitFor.js';
 import { ApiChecker } from './support/apiChecker.js';
-import { freePorts, startMember } from './support/cluster.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { RawSocket } from './support/rawSocket.js';
-import { keyOf, POLL, request, SecretFolder, usersFile } from './support/security.js';
+import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
 const ORIGIN = 'https://app.example.com';
 const MAX_VALUE_BYTES = 256 * 1024;
@@ -36,6 +37,7 @@ const VERSION = expect.stringMatching(/^\d+$/);
 const ALL = { 'orlop-level': 'all' };
 
 const folder = new SecretFolder();
+let cluster: TestCluster;
 let a: TestServer;
 let b: TestServer;
 let document: OpenApiDocument;
@@ -75,45 +77,27 @@ const codesOf = (results: { code: string }[]): string[] => results.map(({ code }
 
 beforeAll(async () => {
   const users = folder.write('users.yaml', usersFile({ ada: ['admin'] }));
-  const ports = await freePorts(2);
-  const start = (name: string, n: number): Promise<TestServer> =>
-    startMember(name, ports[n] ?? 0, ports, [
-      ...['--users-file', users, '--cluster-key', 'ab'.repeat(32), '--partitioner', 'range'],
-      ...[
-        '--listener',
-        LISTENER_NAMES[n] ?? 'portable',
-        '--cors-origins',
-        `http://x.test,${ORIGIN}`,
-      ],
-      ...['--data-dir', join(dirname(users), name), '--tier', 'ssd:256mb', '--memory', '64mb'],
-      ...[
-        '--max-value',
-        `${MAX_VALUE_BYTES}`,
-        '--slowlog-threshold',
-        '0ms',
-        '--strong-shards',
-        '1',
-      ],
-    ]);
-  [a, b] = await Promise.all([start('a', 0), start('b', 1)]);
-  await vi.waitFor(async () => {
-    for (const node of [a, b]) expect((await request(node, '', '/readyz')).status).toBe(200);
-  }, POLL);
+  const flags = (name: string, n: number): string[] => [
+    ...['--users-file', users, '--cluster-key', 'ab'.repeat(32), '--partitioner', 'range'],
+    ...['--listener', LISTENER_NAMES[n] ?? 'portable', '--cors-origins', `http://x.test,${ORIGIN}`],
+    ...['--data-dir', join(dirname(users), name), '--tier', 'ssd:256mb', '--memory', '64mb'],
+    ...['--max-value', `${MAX_VALUE_BYTES}`, '--slowlog-threshold', '0ms', '--strong-shards', '1'],
+  ];
+  cluster = await TestCluster.prepare(flags, 2);
+  [a, b] = await Promise.all([cluster.launch(0), cluster.launch(1)]);
+  await cluster.waitUntilReady();
   document = JSON.parse((await request(a, '', '/openapi.json')).text);
   checker = new ApiChecker(document);
-  await vi.waitFor(async () => {
+  await waitFor(async () => {
     expect((await api('GET /cache/cluster/status')).body).toMatchObject({
       health: { overall: 'healthy' },
       replication: { copies: 2 },
       shards: [{ voters: [expect.any(String), expect.any(String)] }],
     });
-  }, POLL);
+  });
 });
 
-afterAll(async () => {
-  await Promise.all([a?.stop('SIGKILL'), b?.stop('SIGKILL')]);
-  folder.remove();
-});
+afterAll(() => cluster?.stop());
 
 describe('/openapi.json', () => {
   it('is valid OpenAPI 3.1', async () => {
@@ -440,17 +424,17 @@ it('a PUT can keep the TTL, and a clear reaches all nodes', async () => {
   const statusOn = async (to: TestServer) =>
     (await api('GET /v1/keys/each', undefined, { to })).status;
   expect(await statusOn(a)).toBe(404);
-  await expect.poll(() => statusOn(b), POLL).toBe(404);
+  await expect.poll(() => statusOn(b)).toBe(404);
 });
 
 it('every route responds as the document says', async () => {
   // A busy machine can cause an election, or delay a topology change.
   const succeed = (line: string, body?: unknown) =>
-    vi.waitFor(async () => {
+    waitFor(async () => {
       const reply = await api(line, body);
       expect(reply.status, `${line}: ${reply.text}`).toBeLessThan(400);
       return reply;
-    }, POLL);
+    });
   for (const space of ['keys', 'strong/keys', 'siblings'])
     await succeed(`PUT /v1/${space}/${space}`, [1]);
   await succeed('PATCH /v1/keys/keys?ttl=1h');

@@ -1,14 +1,13 @@
 /** A real rsyslog receives and parses the log of a node. Needs Debian's `rsyslog` package. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { tempDir } from '../support/tempDir.js';
 import { freePort } from './support/ports.js';
 import { startServer } from './support/server.js';
 
-const POLL = { timeout: 60_000 };
 const FIELDS = [
   ...['protocol-version', 'syslogfacility-text', 'syslogseverity-text', 'app-name', 'procid'],
   ...['timereported:::date-rfc3339', 'msg'],
@@ -16,7 +15,7 @@ const FIELDS = [
 
 /** Returns a function that reads the messages received so far. */
 async function startRsyslog(protocol: string, port: number): Promise<() => string[]> {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-rsyslog-'));
+  const folder = tempDir();
   const [config, output] = [join(folder, 'rsyslog.conf'), join(folder, 'output')];
   writeFileSync(output, '');
   writeFileSync(
@@ -33,11 +32,10 @@ async function startRsyslog(protocol: string, port: number): Promise<() => strin
   onTestFinished(async () => {
     rsyslog.kill('SIGKILL');
     await exited;
-    rmSync(folder, { recursive: true });
   });
   // Probing the port by binding it could take it away from rsyslog.
   const address = `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')} 00000000:0000`;
-  await expect.poll(() => readFileSync(`/proc/net/${protocol}`, 'utf8'), POLL).toContain(address);
+  await expect.poll(() => readFileSync(`/proc/net/${protocol}`, 'utf8')).toContain(address);
   return () => readFileSync(output, 'utf8').split('\n').filter(Boolean);
 }
 
@@ -53,5 +51,5 @@ it.each(['udp', 'tcp'])('rsyslog receives every line over %s', async (protocol) 
     const severity = level === 'warn' ? 'warning' : level;
     return `1 daemon ${severity} orlop ${server.pid} ${new Date(time).toISOString()} ${line}`;
   });
-  await expect.poll(() => received().sort(), POLL).toEqual(expected.sort());
+  await expect.poll(() => received().sort()).toEqual(expected.sort());
 });

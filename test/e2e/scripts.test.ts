@@ -1,9 +1,9 @@
 /** EVAL and SCRIPT through the Redis port of node processes. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { RespClient } from '../support/respClient.js';
-import { freePorts, type NodesJson, startMember } from './support/cluster.js';
-import { keyOf, POLL, SecretFolder, usersFile } from './support/security.js';
+import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
 const RESP = ['--resp-port', '0'];
 /** Loses updates unless it is atomic. */
@@ -55,25 +55,11 @@ it('keeps the writes before an error, but none of a transaction that times out',
 
 it("forwards scripts in a cluster, also in transactions, with the user's permissions", async () => {
   const folder = new SecretFolder();
-  onTestFinished(() => folder.remove());
   const roles = { some: [{ allow: ['read', 'write'], prefixes: ['ann:'] }] };
   const users = folder.write('users.yaml', usersFile({ ann: ['some'], root: ['admin'] }, roles));
   const flags = [...RESP, '--cluster-key', 'ab'.repeat(32), '--users-file', users];
-  const ports = await freePorts(3);
-  const servers = await Promise.all(
-    ports.map((port, n) => startMember(`n${n}`, port, ports, flags)),
-  );
-  for (const node of servers) onTestFinished(async () => void (await node.stop('SIGKILL')));
-  const headers = { authorization: `Bearer ${keyOf('root')}` };
-  for (const { httpUrl } of servers) {
-    const state = async (): Promise<string> => {
-      const response = await fetch(`${httpUrl}/cache/cluster/nodes`, { headers });
-      const { topology } = (await response.json()) as NodesJson;
-      return `${topology?.members.length} ${topology?.migrating}`;
-    };
-    await expect.poll(state, POLL).toBe('3 false');
-  }
-  const client = await clientOf(servers[0] as TestServer);
+  const cluster = await TestCluster.start(flags, 3, { token: keyOf('root') });
+  const client = await clientOf(cluster.at(0));
   expect(await client.call('AUTH', 'ann', keyOf('ann'))).toBe('OK');
   const sha = (await client.call('SCRIPT', 'LOAD', INCREMENT)) as string;
   for (let n = 0; n < 20; n++) {
@@ -95,7 +81,7 @@ it("forwards scripts in a cluster, also in transactions, with the user's permiss
     expect(await read('ann:{other}')).toMatch(/^-ERR Script attempted to access a non local key/);
   }
   expect(await client.raw('SCRIPT', 'FLUSH')).toMatch(/^-NOPERM/);
-  const elsewhere = await clientOf(servers[1] as TestServer);
+  const elsewhere = await clientOf(cluster.at(1));
   await elsewhere.call('AUTH', 'ann', keyOf('ann'));
   expect(await elsewhere.raw('EVALSHA', sha, 1, 'ann:{0}')).toMatch(/^-NOSCRIPT/);
   expect(await elsewhere.call('EVAL', INCREMENT, 1, 'ann:{0}')).toBe(4);

@@ -1,7 +1,6 @@
 /** The encodings of values through the client, HTTP and the CLI, on one node. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { create, toBinary } from '@bufbuild/protobuf';
@@ -11,11 +10,12 @@ import { type User, UserSchema } from '../../examples/serializers/shop/v1/shop_p
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { type Client, connect, type TypedValue } from '../../src/client/index.js';
 import { protobuf } from '../../src/protocol/protobuf.js';
+import { tempDir } from '../support/tempDir.js';
 import { orlop } from './support/cli.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const run = promisify(execFile);
-const folder = mkdtempSync(join(tmpdir(), 'orlop-serializers-'));
+const folder = tempDir();
 const flags = ['--data-dir', join(folder, 'data'), '--fsync', 'always', '--strong-memory', '1mb'];
 const ada = create(UserSchema, { name: 'Ada', id: 2n ** 63n });
 const bob = create(UserSchema, { name: 'Bob' });
@@ -39,7 +39,6 @@ beforeAll(start);
 afterAll(async () => {
   await client?.close();
   await server?.stop('SIGKILL');
-  rmSync(folder, { recursive: true, force: true });
 });
 
 describe('a client with a serializer', () => {

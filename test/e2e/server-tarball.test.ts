@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { useTempDir } from './durable/support/fixtures.js';
+import { useTempDir } from '../support/tempDir.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { plainEnvironment } from './support/server.js';
 

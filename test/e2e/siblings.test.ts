@@ -1,38 +1,22 @@
 /** Siblings on three node processes with two copies of each key, through the client and HTTP. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
+import { tempDir } from '../support/tempDir.js';
+import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
-import { fetchNodes, freePorts, startMember } from './support/cluster.js';
-import type { TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
-const POLL = { timeout: 120_000, interval: 100 };
-const servers: TestServer[] = [];
+const cluster = TestCluster.shared(['--replicas', '2']);
 let client: Client;
 
 beforeAll(async () => {
-  const ports = await freePorts(3);
-  const start = async (port: number, n: number): Promise<void> => {
-    servers[n] = await startMember(`n${n}`, port, ports, ['--replicas', '2']);
-  };
-  await Promise.all(ports.map(start));
-  for (const server of servers) {
-    await vi.waitFor(async () => {
-      const { topology } = await fetchNodes(server);
-      const { status } = await fetch(`${server.httpUrl}/readyz`);
-      expect([topology?.members.length, topology?.migrating, status]).toEqual([3, false, 200]);
-    }, POLL);
-  }
-  const urls = servers.map(({ url }) => url);
+  await cluster.waitUntilReady();
+  const urls = cluster.servers.map(({ url }) => url);
   client = connect(urls, { level: 'all', timeoutMs: 60_000 });
 });
 
-afterAll(async () => {
-  await client?.close();
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-});
+afterAll(() => client?.close());
 
 async function http(
   node: number,
@@ -43,7 +27,7 @@ async function http(
 ) {
   const headers = { 'orlop-level': 'all', 'content-type': type };
   const init = { method, headers, ...(body !== undefined && { body }) };
-  const response = await fetch(`${servers[node]?.httpUrl}${path}`, init);
+  const response = await fetch(`${cluster.at(node).httpUrl}${path}`, init);
   const text = await response.text();
   return { status: response.status, json: text === '' ? undefined : JSON.parse(text) };
 }
@@ -112,20 +96,15 @@ it('refuses bad contexts and keys of the other type at every level', async () =>
 });
 
 it('a cluster backup has the siblings, and a restore joins them with newer ones', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-siblings-'));
-  const [file, url] = [join(folder, 'backup'), (servers[0] as TestServer).url];
-  try {
-    const modes = Object.entries({ overwritten: [], merged: ['--merge'] });
-    for (const [key] of modes)
-      await Promise.all(['a', 'b'].map((value) => client.putSibling(key, value, '')));
-    expect(await orlop(['backup', file, '--cluster', '--url', url])).toMatchObject({ code: 0 });
-    for (const [key, flags] of modes) {
-      await client.del(key);
-      await client.putSibling(key, 'c', '');
-      expect(await orlop(['restore', file, ...flags, '--url', url])).toMatchObject({ code: 0 });
-      await vi.waitFor(async () => expect(await valuesOf(key)).toEqual(['a', 'b', 'c']), POLL);
-    }
-  } finally {
-    rmSync(folder, { recursive: true });
+  const [file, url] = [join(tempDir(), 'backup'), cluster.at(0).url];
+  const modes = Object.entries({ overwritten: [], merged: ['--merge'] });
+  for (const [key] of modes)
+    await Promise.all(['a', 'b'].map((value) => client.putSibling(key, value, '')));
+  expect(await orlop(['backup', file, '--cluster', '--url', url])).toMatchObject({ code: 0 });
+  for (const [key, flags] of modes) {
+    await client.del(key);
+    await client.putSibling(key, 'c', '');
+    expect(await orlop(['restore', file, ...flags, '--url', url])).toMatchObject({ code: 0 });
+    await waitFor(async () => expect(await valuesOf(key)).toEqual(['a', 'b', 'c']));
   }
 });

@@ -6,7 +6,7 @@ import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { wrapJson } from '../support/wrappedJson.js';
 import { orlop } from './support/cli.js';
-import { POLL, request } from './support/security.js';
+import { request } from './support/security.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
 
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -244,7 +244,7 @@ describe('orlop lock', () => {
     for (const stream of [child.stdout, child.stderr])
       stream.on('data', (data) => (output += data));
     const closed = once(child, 'close').then(([code]) => ({ code, output }));
-    await expect.poll(() => output, POLL).not.toBe('');
+    await expect.poll(() => output).not.toBe('');
     return { child, closed };
   }
 

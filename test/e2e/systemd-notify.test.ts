@@ -1,27 +1,25 @@
 import { existsSync } from 'node:fs';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { commandSender } from '../../src/node/serviceNotifier.js';
-import { freePorts, startMember } from './support/cluster.js';
 import { openNotifySocket } from './support/notifySocket.js';
-import { startServer, type TestServer } from './support/server.js';
-
-const running: TestServer[] = [];
-afterEach(() => Promise.all(running.splice(0).map((server) => server.stop('SIGKILL'))));
+import { startTemporaryServer } from './support/temporaryServer.js';
+import { TestCluster } from './support/testCluster.js';
 
 describe.runIf(existsSync('/usr/bin/systemd-notify'))('systemd notification', () => {
   it('is ready before its cluster forms, and reports each state until it stops', async () => {
     const socket = await openNotifySocket();
-    const ports = await freePorts(2);
     const environment = { NOTIFY_SOCKET: socket.path, WATCHDOG_USEC: '200000' };
-    const first = await startMember('a', ports[0] ?? 0, ports, [], environment);
-    running.push(first);
+    const cluster = await TestCluster.prepare([], 2, {
+      environment: (name) => (name === 'a' ? environment : {}),
+    });
+    const first = await cluster.launch(0);
     await socket.waitFor('READY=1');
     await socket.waitFor('WATCHDOG=1');
     const reason = 'STATUS=waiting for the cluster: waiting for a majority of the 2 nodes';
     const hasReason = (): boolean => socket.received.some((line) => line.startsWith(reason));
-    await expect.poll(hasReason, { timeout: 60_000 }).toBe(true);
+    await expect.poll(hasReason).toBe(true);
     expect((await fetch(`${first.httpUrl}/readyz`)).status).toBe(503);
-    running.push(await startMember('b', ports[1] ?? 0, ports));
+    await cluster.launch(1);
     await socket.waitFor('STATUS=serving');
     expect(await first.stop()).toEqual({ code: 0, signal: null });
     await socket.waitFor('STATUS=draining');
@@ -37,8 +35,9 @@ describe.runIf(existsSync('/usr/bin/systemd-notify'))('systemd notification', ()
   });
 
   it('keeps serving, and warns once, if the socket does not exist', async () => {
-    const server = await startServer({ environment: { NOTIFY_SOCKET: '/nonexistent/socket' } });
-    running.push(server);
+    const server = await startTemporaryServer({
+      environment: { NOTIFY_SOCKET: '/nonexistent/socket' },
+    });
     expect(await server.stop()).toEqual({ code: 0, signal: null });
     expect(server.output().match(/failed to notify systemd/g)).toHaveLength(1);
   });

@@ -1,16 +1,17 @@
 /** Tags on three node processes with two copies of each key. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
 import { PackedValue } from '../../src/protocol/value.js';
 import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
+import { waitFor } from '../support/waitFor.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { orlop } from './support/cli.js';
-import { keyOf, POLL, SecretFolder, usersFile } from './support/security.js';
+import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const OPTIONS = { level: 'all', timeoutMs: 60_000 } as const;
 const INVALID = { code: 'INVALID_ARGUMENT' };
@@ -29,8 +30,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all([client?.close(), other?.close()]);
-  await stopClusters();
-  folder.remove();
 });
 
 describe('set', () => {
@@ -154,7 +153,7 @@ describe('getOrSet', () => {
     await client.getOrSet('swr', () => 'first', options);
     const read = (): Promise<string> =>
       client.getOrSet('swr', () => 'second', { ...options, ttl: '1h' });
-    await vi.waitFor(async () => expect(await read()).toBe('second'), POLL);
+    await waitFor(async () => expect(await read()).toBe('second'));
     await client.invalidateTags(['swr']);
     expect(await client.get('swr')).toBeUndefined();
   });
@@ -194,7 +193,7 @@ it('is refused by protocols that do not check tags', async () => {
   expect((await orlop(['get', 'checked', '--url', url])).stdout).toContain('secret');
   expect(await redis.call('DEL', 'orlop:tag:c')).toBe(1);
   await redis.close();
-  await vi.waitFor(async () => expect(await client.get('checked')).toBeUndefined(), POLL);
+  await waitFor(async () => expect(await client.get('checked')).toBeUndefined());
 });
 
 it.each(ADAPTERS.slice(1))('is refused, listed and invalidated over $name', async (adapter) => {

@@ -16,7 +16,6 @@ import { clientOn, frameOf, messageOf, thrift } from '../support/thriftClient.js
 
 const MIB = 1024 * 1024;
 const TIMEOUT_MS = 30_000;
-const POLL = { timeout: 60_000, interval: 5 };
 const key = Buffer.from('key');
 
 const { pipeline, timers } = new PipelineHarness();
@@ -51,7 +50,7 @@ const sockets: Socket[] = [];
 
 afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy();
-  await expect.poll(() => pipeline.sessions.filter(Boolean), POLL).toEqual([]);
+  await expect.poll(() => pipeline.sessions.filter(Boolean)).toEqual([]);
   scans.length = 0;
   finishedCalls = 0;
 });
@@ -95,23 +94,23 @@ describe('pipelined Thrift calls', () => {
     const order: string[] = [];
     const scan = cache.scan({}).then(() => order.push('scan'));
     const get = cache.get(key).then(() => order.push('get'));
-    await expect.poll(() => finishedCalls, POLL).toBe(1);
+    await expect.poll(() => finishedCalls).toBe(1);
     expect(server.isIdle).toBe(false);
     scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null });
     await Promise.all([scan, get]);
     expect(order).toEqual(['scan', 'get']);
-    await expect.poll(() => server.isIdle, POLL).toBe(true);
+    await expect.poll(() => server.isIdle).toBe(true);
   });
 
   it('are limited in number, and a wait for the server is no timeout', async () => {
     const { attached: cache, socket } = await open(generated);
     const calls = Array.from({ length: MAX_CALLS_IN_FLIGHT + 1 }, () => cache.scan({}));
-    await expect.poll(() => socket.isPaused(), POLL).toBe(true);
+    await expect.poll(() => socket.isPaused()).toBe(true);
     timers.advance(3 * TIMEOUT_MS);
     expect(scans).toHaveLength(MAX_CALLS_IN_FLIGHT);
     scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null });
     expect((await calls[0])?.keys).toEqual([Buffer.of(255)]);
-    await expect.poll(() => scans.length, POLL).toBe(MAX_CALLS_IN_FLIGHT + 1);
+    await expect.poll(() => scans.length).toBe(MAX_CALLS_IN_FLIGHT + 1);
   });
 
   it('run as the user who was logged in when they were sent', async () => {
@@ -152,12 +151,12 @@ describe('a Thrift client that misbehaves', () => {
     const { client, socket } = await open(silent);
     const get = frameOf('binary', (cache) => cache.get(key));
     client.write(Buffer.concat(Array(1000).fill(get)));
-    await expect.poll(() => socket.isPaused() && socket.writableLength > 0, POLL).toBe(true);
+    await expect.poll(() => socket.isPaused() && socket.writableLength > 0).toBe(true);
     for (let round = 0; round < 20; round++) await other.get(Buffer.from('missing'));
     const held = pipeline.sessions.map((session) => session?.memoryBytes ?? 0);
     expect(Math.max(...held)).toBeLessThan((MAX_CALLS_IN_FLIGHT / 2) * MIB);
     // The kernel may still be taking replies, which is progress.
-    await expect.poll(() => isDestroyedAfter(socket, 1.25 * TIMEOUT_MS), POLL).toBe(true);
+    await expect.poll(() => isDestroyedAfter(socket, 1.25 * TIMEOUT_MS)).toBe(true);
     expect((await other.get(key)).found).toBe(true);
   });
 
@@ -167,7 +166,7 @@ describe('a Thrift client that misbehaves', () => {
     for (let sent = 1; sent <= 5; sent++) {
       expect(socket.destroyed).toBe(false);
       client.write(frame.subarray(sent - 1, sent));
-      await expect.poll(() => socket.bytesRead, POLL).toBe(sent);
+      await expect.poll(() => socket.bytesRead).toBe(sent);
       timers.advance(TIMEOUT_MS / 4);
     }
     expect(socket.destroyed).toBe(true);
@@ -177,7 +176,7 @@ describe('a Thrift client that misbehaves', () => {
     const { client, socket } = await open(silent);
     const value = { data: Buffer.alloc(MIB) };
     client.write(frameOf('binary', (cache) => cache.put({ key, value })).subarray(0, 100_000));
-    await expect.poll(() => socket.bytesRead, POLL).toBe(100_000);
+    await expect.poll(() => socket.bytesRead).toBe(100_000);
     const session = pipeline.sessions.find(Boolean);
     expect(session?.memoryBytes).toBeGreaterThanOrEqual(100_000);
     expect(session?.memoryBytes).toBeLessThanOrEqual(200_000);
@@ -236,7 +235,7 @@ describe('a Thrift client that misbehaves', () => {
     const { client, socket } = await open(silent);
     client.allowHalfOpen = true;
     client.write('GET / HTTP/1.1\r\n');
-    await expect.poll(() => socket.writableFinished, POLL).toBe(true);
+    await expect.poll(() => socket.writableFinished).toBe(true);
     expect(isDestroyedAfter(socket, 1.25 * TIMEOUT_MS)).toBe(true);
   });
 });
@@ -245,7 +244,7 @@ describe('a Thrift server that closes', () => {
   it('first replies to the calls in flight', async () => {
     const { attached: cache, client } = await open(generated);
     const scan = cache.scan({});
-    await expect.poll(() => scans.length, POLL).toBe(1);
+    await expect.poll(() => scans.length).toBe(1);
     const closed = once(client, 'close');
     server.close();
     scans[0]?.({ keys: [], cursor: 'next' });

@@ -2,14 +2,14 @@
 import { execFile } from 'node:child_process';
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect as connectTcp } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect as connectTls, createServer } from 'node:tls';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
+import { tempDir } from '../support/tempDir.js';
 import { byTier } from '../support/tier.js';
 import {
   fetchTls,
@@ -29,10 +29,9 @@ import { LISTENER_NAMES } from './support/listeners.js';
 import { freePort } from './support/ports.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
 const PATIENT = { timeoutMs: 60_000, connectTimeoutMs: 60_000 };
 
-const folder = mkdtempSync(join(tmpdir(), 'orlop-tls-test-'));
+const folder = tempDir();
 const caFile = join(folder, 'ca.pem');
 const authority = await makeAuthority();
 const ca = authority.cert;
@@ -47,7 +46,6 @@ afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close({ drainMs: 1 })));
   await Promise.all(servers.splice(0).map((server) => server.stop('SIGKILL')));
 });
-afterAll(() => rmSync(folder, { recursive: true }));
 
 async function start(flags: readonly string[], options: ServerOptions = {}): Promise<TestServer> {
   const server = await startServer({ flags, tls: { ca }, ...options });
@@ -157,9 +155,9 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
         .on('close', () => closed++)
         .resume(),
     );
-    await expect.poll(() => closed, LIMIT).toBeGreaterThan(300 - 256);
+    await expect.poll(() => closed).toBeGreaterThan(300 - 256);
     for (const socket of sockets) socket.destroy();
-    await expect.poll(() => servedSerial(port), LIMIT).toBeDefined();
+    await expect.poll(() => servedSerial(port)).toBeDefined();
   });
 
   it('closes a handshake that stalls or trickles', async () => {
@@ -168,7 +166,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     slow?.write(Uint8Array.of(22, 3, 1, 16, 0, 1, 0, 15, 252));
     const timer = setInterval(() => slow?.write('x'), 500);
     for (const socket of [silent, slow]) socket?.on('error', () => {});
-    await expect.poll(() => silent?.destroyed && slow?.destroyed, LIMIT).toBe(true);
+    await expect.poll(() => silent?.destroyed && slow?.destroyed).toBe(true);
     clearInterval(timer);
   });
 });
@@ -197,9 +195,9 @@ describe.each(RELOAD_CASES)('a reload ($listener, $threads threads)', ({ listene
     const rotate = async (): Promise<void> => {
       await client.ping();
       writeCertificate(folder, name, second);
-      await expect.poll(() => servedSerials(server), LIMIT).toEqual([serialOf(second)]);
+      await expect.poll(() => servedSerials(server)).toEqual([serialOf(second)]);
       writeCertificate(folder, name, { cert: first.cert, key: second.key });
-      await expect.poll(server.output, LIMIT).toMatch(/does not match.*keeping the previous/);
+      await expect.poll(server.output).toMatch(/does not match.*keeping the previous/);
     };
     await Promise.all([
       rotate().finally(() => (isLoaded = false)),
@@ -213,7 +211,7 @@ describe.each(RELOAD_CASES)('a reload ($listener, $threads threads)', ({ listene
       // The files are still bad, so the new thread must get the certificate from the main thread.
       server.process.kill('SIGUSR2');
       const started = (): number => server.output().split('I/O thread ready').length - 1;
-      await expect.poll(started, LIMIT).toBe(threads + 1);
+      await expect.poll(started).toBe(threads + 1);
     }
     expect(await servedSerials(server)).toEqual([serialOf(second)]);
     expect(await server.stop()).toEqual({ code: 0, signal: null });
@@ -228,9 +226,9 @@ describe.each(RELOAD_CASES)('a reload ($listener, $threads threads)', ({ listene
     const attempt = ({ cert, key }: TestCertificate) => firstAttempt(url, { ca, cert, key });
     expect(await attempt(client)).toBe('connected');
     writeFileSync(trusted, next.cert);
-    await expect.poll(() => attempt(client), LIMIT).toMatch(/^cannot connect/);
+    await expect.poll(() => attempt(client)).toMatch(/^cannot connect/);
     const successor = await makeCertificate({ issuer: next });
-    await expect.poll(() => attempt(successor), LIMIT).toBe('connected');
+    await expect.poll(() => attempt(successor)).toBe('connected');
   });
 });
 
@@ -304,7 +302,7 @@ describe('a cluster of three', () => {
         const put = await call(node, '/v1/keys/link', 'PUT');
         return `${topology?.members.length} ${topology?.migrating} ${ready.status} ${put.status}`;
       };
-      await expect.poll(state, LIMIT).toBe('3 false 200 204');
+      await expect.poll(state).toBe('3 false 200 204');
     }
   }
 
@@ -332,7 +330,7 @@ describe('a cluster of three', () => {
     await Promise.all(keys.map((key) => client.set(key, key)));
     expect(await Promise.all(keys.map((key) => client.get(key)))).toEqual(keys);
     for (const url of [second, last]) {
-      await expect.poll(() => outcomes.get(`${url}/v1`), LIMIT).toBe('connected');
+      await expect.poll(() => outcomes.get(`${url}/v1`)).toBe('connected');
     }
 
     const variables = { ...environment, ORLOP_CLIENT_TLS_CA: caFile };
@@ -346,10 +344,10 @@ describe('a cluster of three', () => {
     }
 
     writeCertificate(folder, 'last', misnamed);
-    await expect.poll(() => firstAttempt(last, { ca }), LIMIT).toContain('altnames');
+    await expect.poll(() => firstAttempt(last, { ca })).toContain('altnames');
     const later = follow();
     await Promise.all(keys.map((key) => later.get(key)));
-    await expect.poll(() => outcomes.get(`${last}/v1`), LIMIT).toContain('altnames');
+    await expect.poll(() => outcomes.get(`${last}/v1`)).toContain('altnames');
   });
 
   it('switches to TLS by a rolling restart', async () => {

@@ -39,7 +39,7 @@ describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags
     const codes: number[] = [];
     for (const { closed } of unauthenticated) void closed.then(({ code }) => codes.push(code));
     // Each of at most two threads leaves 16 connections their full timeout.
-    await expect.poll(() => codes.length, { timeout: 60_000 }).toBeGreaterThanOrEqual(100 - 2 * 16);
+    await expect.poll(() => codes.length).toBeGreaterThanOrEqual(100 - 2 * 16);
     expect(new Set(codes)).toEqual(new Set([1006]));
     for (const { stream } of unauthenticated) stream.destroy();
     expect((await authenticated.request(get(1, 'k'))).status).toBe(1);

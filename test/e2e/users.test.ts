@@ -23,7 +23,6 @@ import { get, hello, RawSocket, set } from './support/rawSocket.js';
 import {
   auditLines,
   keyOf,
-  POLL,
   request,
   SecretFolder,
   untilLogged,
@@ -36,7 +35,6 @@ const basic = (pair: string) => ({
   authorization: `Basic ${Buffer.from(pair).toString('base64')}`,
 });
 const folder = new SecretFolder();
-afterAll(() => folder.remove());
 
 async function user(file: string, args: string, input?: string): Promise<string> {
   const result = await orlop(
@@ -152,7 +150,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     };
     expect([await login(), await login()]).toEqual([STATUS.RATE_LIMITED, STATUS.RATE_LIMITED]);
     await first.close();
-    await expect.poll(login, POLL).toBe(STATUS.OK);
+    await expect.poll(login).toBe(STATUS.OK);
     const sockets: RawSocket[] = [];
     for (let n = 0; n < 12; n++) {
       const socket = new RawSocket(server.url, SUBPROTOCOL, from('192.0.9.9'));
@@ -196,7 +194,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
 
   it('backs off an address after failed logins, except for valid keys', async () => {
     const attacker = from('192.0.8.8');
-    await expect.poll(() => read('wrong', attacker), POLL).toBe(429);
+    await expect.poll(() => read('wrong', attacker)).toBe(429);
     expect(await read(keyOf('root'), attacker)).toBe(404);
     expect(await read('wrong', from('192.0.8.9'))).toBe(401);
   });
@@ -217,7 +215,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
       { event: 'login', user: '-', outcome: 'failed', reason: 'unknown user' },
       { event: 'refusal', action: 'set', user: 'single', rule: 'role' },
     ].map((line) => expect.objectContaining({ ...line, address: '127.0.0.1' }));
-    await expect.poll(() => auditLines(server), POLL).toEqual(expect.arrayContaining(lines));
+    await expect.poll(() => auditLines(server)).toEqual(expect.arrayContaining(lines));
     expect(server.output()).not.toMatch(/secret-|test-key-of|battery/);
   });
 
@@ -260,7 +258,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     folder.write(`${listener}.yaml`, usersFile({ ann: ['reader'] }));
     expect((await small.closed).code).toBe(CLOSE_GOING_AWAY);
     await expect
-      .poll(async () => (await ann.request(set(1, 'a', 'b'))).status, POLL)
+      .poll(async () => (await ann.request(set(1, 'a', 'b'))).status)
       .toBe(STATUS.FORBIDDEN);
     expect(await read('', { ...basic(`ann:${PASSWORD}`), ...from('192.0.7.7') })).toBe(401);
     await ann.close();
@@ -292,15 +290,13 @@ it('a key is rotated under load without a failed or repeated call', async () => 
   });
   key = second;
   await user(file, 'rotate app --retire-old');
-  await expect.poll(() => logins, POLL).toBe(2);
+  await expect.poll(() => logins).toBe(2);
   isRunning = false;
   await load;
   expect(await client.incr('count', 0)).toBe(count);
   expect((await request(server, first.trim(), '/v1/keys/count')).status).toBe(401);
   await user(file, 'disable app');
-  await expect
-    .poll(async () => (await request(server, key, '/v1/keys/count')).status, POLL)
-    .toBe(401);
+  await expect.poll(async () => (await request(server, key, '/v1/keys/count')).status).toBe(401);
   expect(JSON.parse(await user(file, 'list --json'))).toEqual([
     { name: 'app', roles: ['writer'], keys: 1, password: false, disabled: true },
   ]);

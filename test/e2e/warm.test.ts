@@ -6,7 +6,7 @@ import { type Client, connect } from '../../src/client/index.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const folder = new SecretFolder();
 const backup = join(folder.path, 'cache.orlop.gz');
@@ -42,8 +42,7 @@ beforeEach(() => target.clear());
 
 afterAll(async () => {
   await target?.close();
-  await Promise.all([stopClusters(), server?.stop('SIGKILL')]);
-  folder.remove();
+  await server?.stop('SIGKILL');
 });
 
 function warm(from: string, ...flags: string[]): Promise<CliResult> {

@@ -22,9 +22,9 @@ import { byTier } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { type DecodedResponse, RawSocket } from './support/rawSocket.js';
-import { keyOf, POLL, SecretFolder, untilLogged, usersFile } from './support/security.js';
+import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
-import { stopClusters, TestCluster } from './support/testCluster.js';
+import { TestCluster } from './support/testCluster.js';
 
 const COUNT = byTier({ ci: 1000, nightly: 50_000 });
 const BOB = { token: keyOf('bob') };
@@ -59,8 +59,7 @@ afterEach(async () => {
 });
 
 afterAll(async () => {
-  await Promise.all([server?.stop('SIGKILL'), stopClusters()]);
-  folder.remove();
+  await server?.stop('SIGKILL');
 });
 
 function clientOf(url: string, options: ClientOptions = BOB): Client {
@@ -79,7 +78,7 @@ async function collect(client: Client, prefix: string) {
   const ended = (async () => {
     for await (const event of watcher) lines.push(lineOf(event));
   })().catch((error: unknown) => error);
-  const until = (line: string) => expect.poll(() => lines.includes(line), POLL).toBe(true);
+  const until = (line: string) => expect.poll(() => lines.includes(line)).toBe(true);
   return { lines, ended, until, watcher };
 }
 
@@ -162,7 +161,7 @@ it('resumes after a reconnect without a gap, or resets if it missed too much', a
   const keys = upTo(COUNT).map((n) => `r:${n}`);
   await writer.setMany(keys.map((key) => [key, 0]));
   await open(port);
-  await expect.poll(() => lines.length, POLL).toBe(1 + COUNT);
+  await expect.poll(() => lines.length).toBe(1 + COUNT);
   expect(lines.splice(0).sort()).toEqual([...keys, 'r:before'].map((key) => `set ${key}`).sort());
   link.close();
   await writeLongKeys(writer, 'x', 140);
@@ -278,7 +277,7 @@ it('reports a change of a cluster once, through a failure, a restart and a join'
     const keys = upTo(COUNT).map((n) => `w:${name}${n}`);
     await writer.setMany(keys.map((key) => [key, 0]));
     const reported = () => lines.filter((line) => line.startsWith(`set w:${name}`));
-    await expect.poll(() => new Set(reported()).size, POLL).toBe(COUNT);
+    await expect.poll(() => new Set(reported()).size).toBe(COUNT);
     await writer.del(`w:${name}`);
     await until(`delete w:${name}`);
     expect(reported()).toHaveLength(COUNT);

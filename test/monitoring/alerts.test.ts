@@ -1,11 +1,10 @@
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { SecretFolder } from '../e2e/support/security.js';
 import { ALERT_CASES, type AlertCase } from './alertCases.js';
 import { ALERT_RULES, RULES_FILE } from './alertRules.js';
 import { promtool } from './prometheus.js';
 
 const folder = new SecretFolder();
-afterAll(() => folder.remove());
 
 /** Queries `ALERTS`, because `alert_rule_test` cannot say that an alert never fired. */
 function promtoolTestOf(alert: string, { title, series, minute, fires }: AlertCase): object {

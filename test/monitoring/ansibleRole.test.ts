@@ -7,14 +7,14 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { makeCertificate } from '../e2e/support/certificates.js';
-import { keyOf, POLL, SecretFolder } from '../e2e/support/security.js';
+import { keyOf, SecretFolder } from '../e2e/support/security.js';
 import { type MonitoredCluster, startMonitoredCluster } from './monitoredCluster.js';
 import { startPrometheus } from './prometheus.js';
 
 const OTHER_JOB = { job_name: 'other', static_configs: [{ targets: ['127.0.0.1:1'] }] };
 const OTHER_RULES = 'other-rules.yml';
 
-let folder: SecretFolder;
+const folder = new SecretFolder();
 let cluster: MonitoredCluster;
 
 const pathOf = (name: string): string => join(folder.path, name);
@@ -86,7 +86,6 @@ describe('monitoring.yml', () => {
   let clientKey: string;
 
   beforeAll(async () => {
-    folder = new SecretFolder();
     cluster = await startMonitoredCluster(folder);
     const folders = [
       '.secrets/clients',
@@ -108,7 +107,6 @@ describe('monitoring.yml', () => {
   afterAll(async () => {
     await Promise.all(Object.values(cluster?.nodes ?? {}).map((node) => node.stop('SIGKILL')));
     await cluster?.remote.stop('SIGKILL');
-    folder.remove();
   });
 
   it('refuses a user without the role monitor', async () => {
@@ -154,7 +152,7 @@ describe('monitoring.yml', () => {
       return samples.map(({ metric }) => metric.instance).sort();
     };
     try {
-      await expect.poll(scraped, { ...POLL, interval: 500 }).toEqual(['a', 'b', 'c']);
+      await expect.poll(scraped, { interval: 500 }).toEqual(['a', 'b', 'c']);
     } finally {
       await prometheus.stop();
     }

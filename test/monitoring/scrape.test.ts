@@ -49,7 +49,6 @@ afterAll(async () => {
   await prometheus?.stop();
   await Promise.all(Object.values(cluster?.nodes ?? {}).map((node) => node.stop('SIGKILL')));
   await cluster?.remote.stop('SIGKILL');
-  folder.remove();
 });
 
 async function scrape(query = ''): Promise<string> {

@@ -3,11 +3,11 @@
  * npx vitest run test/spin` adds the configurations that take minutes and gigabytes.
  */
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
 import { byTier } from '../support/tier.js';
 
 interface Model {
@@ -59,13 +59,7 @@ const MODELS: readonly Model[] = [
 const full = process.env.SPIN === 'full';
 /** Outside the nightly tier, each model has one configuration that holds and one that fails. */
 const some = (all: readonly string[]) => byTier({ ci: all.slice(0, 1), nightly: all });
-let folder = '';
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-spin-'));
-});
-
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const folder = tempDir();
 
 /**
  * Verifies one configuration and returns the report. `level` is the verifier's optimisation level.

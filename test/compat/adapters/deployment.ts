@@ -9,7 +9,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from 'vit
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { plainEnvironment } from '../../e2e/support/server.js';
-import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
+import { TestCluster } from '../../e2e/support/testCluster.js';
 
 /** Filled in before the first test. */
 export interface Deployment {
@@ -39,7 +39,6 @@ export function useDeployment(): Deployment {
   afterAll(async () => {
     const { first, second, everywhere } = deployment;
     await Promise.all([first, second, everywhere].map((client) => client?.close()));
-    await stopClusters();
   });
 
   beforeEach(() => deployment.first.clear({ level: 'all' }));

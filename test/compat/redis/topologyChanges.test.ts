@@ -1,16 +1,12 @@
 /** Cluster clients with their default options, through a join and a failover. */
-import { afterAll, expect, it } from 'vitest';
-import { fetchNodes, freePorts, startMember } from '../../e2e/support/cluster.js';
+import { expect, it } from 'vitest';
 import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
 import type { TestServer } from '../../e2e/support/server.js';
-import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
+import { TestCluster } from '../../e2e/support/testCluster.js';
 import { ioredis, ioredisCluster, keysNamed, nodeRedisCluster } from './deployment.js';
 
 const FLAGS = [...RESP_PORT_FLAGS, '--replicas', '2'];
 const KEYS = keysNamed('key');
-
-let joiner: TestServer | undefined;
-afterAll(() => Promise.all([stopClusters(), joiner?.stop('SIGKILL')]));
 
 const ascending = (ports: readonly number[]): number[] => ports.toSorted((a, b) => a - b);
 
@@ -42,10 +38,8 @@ it('cluster clients follow a join and a failover, and a plain client sees no MOV
   };
   await expectMasters(cluster.servers);
 
-  const [gossipPort = 0] = await freePorts(1);
-  const seeds = (await fetchNodes(cluster.at(0))).nodes.map((node) => node.gossip_port);
-  joiner = await startMember('d', gossipPort, seeds, FLAGS);
-  await expectMasters([...cluster.servers, joiner]);
+  const joiner = await cluster.launch(3);
+  await expectMasters(cluster.servers);
 
   await cluster.at(1).stop('SIGKILL');
   await expectMasters([cluster.at(0), cluster.at(2), joiner]);

@@ -1,7 +1,8 @@
 /** Every protocol behaves alike, and reads what the others wrote, on one secured cluster. */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { TypedValue } from '../../../src/protocol/typedValue.js';
-import { keyOf, POLL, untilLogged } from '../support/security.js';
+import { waitFor } from '../../support/waitFor.js';
+import { keyOf, untilLogged } from '../support/security.js';
 import type { TestServer } from '../support/server.js';
 import type { Call, Outcome, ProtocolAdapter, ProtocolClient, Target } from './adapter.js';
 import { ADAPTERS } from './adapters.js';
@@ -65,7 +66,7 @@ beforeAll(async () => {
   for (const node of range(3)) {
     const client = await open(ADAPTERS[0] as ProtocolAdapter, 'app', node);
     const distinct = async () => [...new Set(statuses(await client.batch(writes, 'all')))];
-    await vi.waitFor(async () => expect(await distinct()).toEqual(['OK']), POLL);
+    await waitFor(async () => expect(await distinct()).toEqual(['OK']));
   }
 });
 
@@ -128,7 +129,7 @@ describe.each(ADAPTERS)('$name', (adapter) => {
     expect(await status({ kind: 'touch', key })).toBe('OK');
     expect(await hoursLeft()).toBeUndefined();
     await call({ kind: 'touch', key, ttlMs: 1 });
-    await expect.poll(() => status(get(key)), POLL).toBe('NOT_FOUND');
+    await expect.poll(() => status(get(key))).toBe('NOT_FOUND');
     expect(await status({ kind: 'touch', key, ttlMs: hourMs })).toBe('NOT_FOUND');
   });
 
@@ -278,11 +279,11 @@ describe('open connections of every protocol', () => {
       expect(await callAll(all, set('k'))).toEqual(every('OK'));
     cluster.writeUsers({ demoted: ['reader'] }, 'leaving');
     cluster.writeFirewall({ 'denied-commands': ['touch'] });
-    await expect.poll(() => callAll(leaving, get('k')), POLL).toEqual(ended('UNAUTHENTICATED'));
+    await expect.poll(() => callAll(leaving, get('k'))).toEqual(ended('UNAUTHENTICATED'));
     expect(await callAll(demoted, set('k'))).toEqual(every('FORBIDDEN'));
     expect(await callAll(demoted, get('k'))).toEqual(every('OK'));
     const touch = () => callAll(app, { kind: 'touch', key: 'k' });
-    await expect.poll(touch, POLL).toEqual(every('FORBIDDEN'));
+    await expect.poll(touch).toEqual(every('FORBIDDEN'));
   });
 
   it('lose access when their address is no longer allowed', async () => {
@@ -290,7 +291,7 @@ describe('open connections of every protocol', () => {
     expect(await callAll(app, get('k'))).toEqual(every('OK'));
     await untilLogged(cluster.servers[0] as TestServer, '"unlisted_address"', async () => {
       cluster.writeFirewall({ allow: ['10.0.0.0/8'] });
-      await expect.poll(() => callAll(app, get('k')), POLL).toEqual(ended('FORBIDDEN'));
+      await expect.poll(() => callAll(app, get('k'))).toEqual(ended('FORBIDDEN'));
     });
     for (const adapter of ADAPTERS.filter(({ port }) => port !== 'main'))
       expect(await statusOf(open(adapter, 'app', 0), get('k')), adapter.name).toBe('closed');

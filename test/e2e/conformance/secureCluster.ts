@@ -1,9 +1,10 @@
 /** Three nodes with every port, TLS, users and a firewall. Each key has two owners. */
 import { randomBytes } from 'node:crypto';
-import { expect, vi } from 'vitest';
+import { expect } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
 import { byTier } from '../../support/tier.js';
+import { waitFor } from '../../support/waitFor.js';
 import {
   fetchTls,
   makeAuthority,
@@ -12,7 +13,7 @@ import {
   writeCertificate,
 } from '../support/certificates.js';
 import { freePorts, type NodesJson } from '../support/cluster.js';
-import { keyOf, POLL, SecretFolder, usersFile } from '../support/security.js';
+import { keyOf, SecretFolder, usersFile } from '../support/security.js';
 import { RPC_PORT_FLAGS, startServer, type TestServer } from '../support/server.js';
 import type { ProtocolAdapter, Target } from './adapter.js';
 
@@ -82,9 +83,8 @@ export class SecureCluster {
       }),
     );
     for (const server of this.servers)
-      await vi.waitFor(
-        async () => expect(await this.#stateOf(server)).toBe('3 members, stable, recovered'),
-        POLL,
+      await waitFor(async () =>
+        expect(await this.#stateOf(server)).toBe('3 members, stable, recovered'),
       );
   }
 
@@ -132,6 +132,5 @@ export class SecureCluster {
 
   async stop(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.stop('SIGKILL')));
-    this.#folder.remove();
   }
 }

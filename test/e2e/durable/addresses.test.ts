@@ -1,46 +1,38 @@
 /** Nodes that are reached at other addresses than they listen on. */
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { hasIpv6 } from '../../support/ipv6.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { freePorts, type NodesJson } from '../support/cluster.js';
 import { hasMountNamespaces, withHostsFile } from '../support/mountNamespace.js';
 import { PortForwarder } from '../support/portForwarder.js';
 import { freePort } from '../support/ports.js';
-import { type ServerOptions, startServer, type TestServer } from '../support/server.js';
+import type { ServerOptions, TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
 
-const LIMIT = { timeout: 90_000, interval: 100 };
 const TOKEN = 'open-sesame';
 const SECRETS = { ORLOP_AUTH_TOKEN: TOKEN, ORLOP_CLUSTER_KEY: randomBytes(32).toString('hex') };
 const authorization = `Bearer ${TOKEN}`;
 
-const running: TestServer[] = [];
+const temp = useTempDir();
 const [peerForwarder, clientForwarder] = [new PortForwarder(), new PortForwarder()];
-let folder = '';
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-addresses-'));
-});
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
+afterEach(() => {
   for (const forwarder of [peerForwarder, clientForwarder]) forwarder.close();
-  rmSync(folder, { recursive: true });
 });
 
 type Flags = Readonly<Record<string, string | number>>;
 
-async function start(flags: Flags, options: ServerOptions = {}): Promise<TestServer> {
-  const server = await startServer({
+function start(flags: Flags, options: ServerOptions = {}): Promise<TestServer> {
+  return startTemporaryServer({
     flags: Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]),
     environment: { ...SECRETS, ORLOP_ALLOW_PLAINTEXT: 'true' },
     skipReadiness: true,
     ...options,
   });
-  running.push(server);
-  return server;
 }
 
 async function nodesOf({ httpUrl }: TestServer): Promise<NodesJson> {
@@ -55,17 +47,17 @@ async function expectConnected(servers: readonly TestServer[]): Promise<void> {
       const { nodes, topology } = await nodesOf(server);
       return [nodes.map(({ state }) => state), topology?.members.length, topology?.migrating];
     };
-    await expect.poll(state, LIMIT).toEqual([servers.map(() => 'alive'), servers.length, false]);
+    await expect.poll(state).toEqual([servers.map(() => 'alive'), servers.length, false]);
     const request = { method: 'PUT', body: '1', headers: { authorization, 'orlop-level': 'all' } };
     const put = async () => (await fetch(`${server.httpUrl}/v1/keys/k`, request)).status;
-    await expect.poll(put, LIMIT).toBe(204);
+    await expect.poll(put).toBe(204);
   }
 }
 
 async function expectOwnSeeds(servers: readonly TestServer[]): Promise<void> {
   for (const [at, server] of servers.entries()) {
     const own = async () => (await nodesOf(server)).seeds.slice(0, 3).map(({ self }) => self);
-    await expect.poll(own, LIMIT).toEqual(servers.map((_, other) => other === at));
+    await expect.poll(own).toEqual(servers.map((_, other) => other === at));
   }
 }
 
@@ -100,7 +92,7 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
     await cache.getMany(Array.from({ length: 64 }, (_, n) => `key ${n}`));
     return clientForwarder.connections;
   };
-  await expect.poll(readAll, LIMIT).toBeGreaterThan(0);
+  await expect.poll(readAll).toBeGreaterThan(0);
   await cache.close();
 
   const run = (...args: string[]) =>
@@ -111,15 +103,15 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
 
   // One connection reads the values at quorum; the others list the node's keys.
   const before = clientForwarder.connections;
-  const backup = () => run('backup', '--cluster', join(folder, 'cluster.orlop'));
-  await expect.poll(backup, LIMIT).toMatchObject({ code: 0 });
+  const backup = () => run('backup', '--cluster', join(temp.root, 'cluster.orlop'));
+  await expect.poll(backup).toMatchObject({ code: 0 });
   expect(clientForwarder.connections).toBeGreaterThan(before + 1);
 });
 
 test.runIf(hasMountNamespaces && hasIpv6)(
   'nodes advertise DNS names, and follow a name to its new address',
   async () => {
-    const hostsFile = join(folder, 'hosts');
+    const hostsFile = join(temp.root, 'hosts');
     // Each name also has an address at which its node does not listen.
     const setHosts = (c: string): void =>
       writeFileSync(hostsFile, `127.0.0.2 a\n::1 a b\n127.0.0.9 b\n${c} c alias-of-c\n`);
@@ -155,7 +147,7 @@ test.runIf(hasMountNamespaces && hasIpv6)(
       const status = await (await fetch(path, { headers: { authorization } })).json();
       return (status as { nodes: { uptime: unknown }[] }).nodes.map(({ uptime }) => uptime);
     };
-    await expect.poll(uptimes, LIMIT).toEqual(servers.map(() => expect.any(Number)));
+    await expect.poll(uptimes).toEqual(servers.map(() => expect.any(Number)));
     await expectConnected(servers);
   },
 );

@@ -1,23 +1,15 @@
-import {
-  existsSync,
-  lstatSync,
-  mkdtempSync,
-  readFileSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { tempDir, useTempDir } from '../../support/tempDir.js';
 import { byTier, SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
-import { freePorts, startMember } from '../support/cluster.js';
 import { keyFlags } from '../support/keyFile.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { useTempDir } from './support/fixtures.js';
+import { TestCluster } from '../support/testCluster.js';
 
 const temp = useTempDir();
 
@@ -251,7 +243,7 @@ async function peakGrowth(pid: number, work: () => Promise<void>): Promise<numbe
 /** Measures the RSS growth of a full node during backup and during restore. */
 async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restoring: number }> {
   const keyArgs = hasTier ? keyFlags(temp.root) : [];
-  const tier = ['--tier', 'ssd:4gb', '--data-dir', mkdtempSync(join(temp.root, 'log-'))];
+  const tier = ['--tier', 'ssd:4gb', '--data-dir', tempDir()];
   // The log backlog limit scales with max-value, and any write load can reach it.
   const logFlags = hasTier ? [...tier, ...keyArgs, '--max-value', '1mb'] : [];
   const flags = ['--memory', '512mb', '--threads', '1', ...logFlags];
@@ -364,13 +356,10 @@ it('restores into a smaller node and skips oversized values', SLOW, async () => 
 });
 
 it("warns if the node holds only part of the cluster's keys", SLOW, async () => {
-  const ports = await freePorts(2);
-  const start = (name: string, at: number) =>
-    startMember(name, ports[at] ?? 0, ports, ['--replicas', '1']);
-  const servers = await Promise.all(['a', 'b'].map(start));
+  const cluster = await TestCluster.prepare(['--replicas', '1'], 2);
+  await cluster.launchAll();
   const file = join(temp.root, 'part.orlop');
   const backupStderr = async (): Promise<string> =>
-    (await orlop(['backup', file, '--url', servers[0]?.url ?? ''])).stderr;
-  await expect.poll(backupStderr, { timeout: 30_000 }).toContain('use --cluster to back up all');
-  await Promise.all(servers.map((server) => server.stop()));
+    (await orlop(['backup', file, '--url', cluster.at(0).url])).stderr;
+  await expect.poll(backupStderr).toContain('use --cluster to back up all');
 });

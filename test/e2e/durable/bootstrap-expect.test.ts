@@ -1,26 +1,19 @@
 /** Real nodes on several loopback addresses, which are given nothing but one DNS name. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { dnsServer } from '../../support/dnsServer.js';
-import { fetchNodes, freePorts } from '../support/cluster.js';
-import { startServer, type TestServer } from '../support/server.js';
-
-const POLL = { timeout: 90_000, interval: 200 };
+import { tempDir } from '../../support/tempDir.js';
+import { fetchNodes, freePorts, NO_IO_THREADS } from '../support/cluster.js';
+import type { TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
 
 /** Returns a function that starts node `name` on 127.0.0.`n`, and adds that address to DNS. */
 async function openService() {
   const hosts: { now: string[] } = { now: [] };
   const dns = await dnsServer(hosts);
   const [port] = await freePorts(1);
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-bootstrap-'));
-  const started: TestServer[] = [];
-  onTestFinished(async () => {
-    await Promise.all(started.map((server) => server.stop('SIGKILL')));
-    rmSync(folder, { recursive: true, force: true });
-  });
-  const start = async (name: string, n: number, expected = 3): Promise<TestServer> => {
+  const folder = tempDir();
+  const start = (name: string, n: number, expected = 3): Promise<TestServer> => {
     const host = `127.0.0.${n}`;
     hosts.now.push(host);
     const flags = Object.entries({
@@ -33,9 +26,7 @@ async function openService() {
       'join-dns': dns.server,
       'bootstrap-expect': expected,
     }).flatMap(([flag, value]) => [`--${flag}`, String(value)]);
-    const server = await startServer({ flags, host, skipReadiness: true });
-    started.push(server);
-    return server;
+    return startTemporaryServer({ flags: [...flags, ...NO_IO_THREADS], host, skipReadiness: true });
   };
   return { hosts, start };
 }
@@ -50,10 +41,8 @@ async function waitForCluster(servers: readonly TestServer[]): Promise<string | 
   const clusters = new Set<string | undefined>();
   for (const server of servers) {
     const fetchTopology = async () => (await fetchNodes(server)).topology;
-    await expect
-      .poll(async () => (await fetchTopology())?.members.length, POLL)
-      .toBe(servers.length);
-    await expect.poll(() => fetchReadiness(server), POLL).toMatch(/^200/);
+    await expect.poll(async () => (await fetchTopology())?.members.length).toBe(servers.length);
+    await expect.poll(() => fetchReadiness(server)).toMatch(/^200/);
     clusters.add((await fetchTopology())?.cluster);
   }
   expect(clusters.size).toBe(1);
@@ -64,14 +53,14 @@ it('forms one cluster, which survives new addresses and grows from three to six'
   const { hosts, start } = await openService();
   const [a, b] = await Promise.all([start('a', 2), start('b', 3)]);
   const reason = 'found 2 of the 3 nodes that --bootstrap-expect requires (a, b)';
-  await expect.poll(() => fetchReadiness(a), POLL).toContain(reason);
+  await expect.poll(() => fetchReadiness(a)).toContain(reason);
   expect(await fetchReadiness(a)).toMatch(/^503/);
-  await expect.poll(() => a.output(), POLL).toContain(reason);
+  await expect.poll(() => a.output()).toContain(reason);
   const first = [a, b, await start('c', 4)];
   const cluster = await waitForCluster(first);
   const headers = { 'orlop-level': 'quorum' };
   const put = { method: 'PUT', headers, body: 'kept' };
-  await expect.poll(async () => (await fetch(`${a.httpUrl}/v1/keys/k`, put)).ok, POLL).toBe(true);
+  await expect.poll(async () => (await fetch(`${a.httpUrl}/v1/keys/k`, put)).ok).toBe(true);
 
   await Promise.all(first.map((server) => server.stop()));
   hosts.now = [];
@@ -82,13 +71,13 @@ it('forms one cluster, which survives new addresses and grows from three to six'
   const added = await Promise.all([start('d', 6), start('e', 7), start('f', 8)]);
   expect(await waitForCluster([...moved, ...added])).toBe(cluster);
   const read = async () => (await fetch(`${added[0].httpUrl}/v1/keys/k`, { headers })).text();
-  await expect.poll(read, POLL).toBe('kept');
+  await expect.poll(read).toBe('kept');
 });
 
 it('logs an error on each node if they expect different numbers', async () => {
   const { start } = await openService();
   for (const server of await Promise.all([start('a', 2, 2), start('b', 3, 3)])) {
-    await expect.poll(() => fetchReadiness(server), POLL).toMatch(/^503 .*cannot bootstrap: /);
-    await expect.poll(() => server.output(), POLL).toMatch(/"error".*disagree on the bootstrap/);
+    await expect.poll(() => fetchReadiness(server)).toMatch(/^503 .*cannot bootstrap: /);
+    await expect.poll(() => server.output()).toMatch(/"error".*disagree on the bootstrap/);
   }
 });

@@ -1,26 +1,21 @@
 /** CALL requests with the data log, the disk tier, replication and access control. */
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { LEVEL_QUORUM } from '../../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../../support/calls.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
-import { freePorts, startMember } from '../support/cluster.js';
 import { get, RawSocket, set } from '../support/rawSocket.js';
-import { keyOf, POLL, request, SecretFolder, usersFile } from '../support/security.js';
-import { startServer, type TestServer } from '../support/server.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-import { useTempDir } from './support/fixtures.js';
+import { keyOf, request, SecretFolder, usersFile } from '../support/security.js';
+import type { TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
+import { TestCluster } from '../support/testCluster.js';
 
 const temp = useTempDir();
-const servers: TestServer[] = [];
-afterEach(async () => {
-  await Promise.all([stopClusters(), ...servers.splice(0).map((server) => server.stop('SIGKILL'))]);
-});
 
 async function startDurable(...flags: string[]): Promise<[TestServer, RawSocket]> {
-  const server = await startServer({
+  const server = await startTemporaryServer({
     flags: ['--data-dir', temp.dataDir, '--fsync', 'always', ...flags],
   });
-  servers.push(server);
   return [server, await RawSocket.connect(server.url)];
 }
 
@@ -67,7 +62,7 @@ it.each(byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replic
     for (const socket of sockets) {
       expect(await sendCall(socket, 'llen {t}list')).toBe(':150');
       const count = async (): Promise<string> => outcomeOf(await socket.request(get(1, '{t}n')));
-      await expect.poll(count, POLL).toBe('150');
+      await expect.poll(count).toBe('150');
     }
     expect(await sendCall(first, 'mset a 1 b 2')).toBe('CROSS_SLOT');
     const atQuorum = { ...callRequest(1, ['rpush {t}list y']), level: LEVEL_QUORUM };
@@ -80,7 +75,7 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
   await cluster.waitUntilRecovered();
   await sendCall(await RawSocket.connect(cluster.at(0).url), 'rpush list first');
   const meta = async () => JSON.parse((await request(cluster.at(0), '', '/v1/meta/list')).text);
-  await expect.poll(meta, POLL).toHaveProperty('owners');
+  await expect.poll(meta).toHaveProperty('owners');
   const leader = 'abc'.indexOf((await meta()).owners[0]);
   const acknowledged: string[] = [];
   let target = Number.POSITIVE_INFINITY;
@@ -95,7 +90,7 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
       if (outcome.startsWith(':')) acknowledged.push(`e${writer}.${n}`);
     }
   });
-  await expect.poll(() => acknowledged.length, POLL).toBeGreaterThan(100);
+  await expect.poll(() => acknowledged.length).toBeGreaterThan(100);
   await cluster.at(leader).stop('SIGKILL');
   target = acknowledged.length + 100;
   await Promise.all(writers);
@@ -107,7 +102,6 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
 
 it('a forwarded call has the privileges of its user', async () => {
   const folder = new SecretFolder();
-  onTestFinished(() => folder.remove());
   const shop = [
     { allow: ['read', 'write'], prefixes: ['cart:'] },
     { allow: ['read'], prefixes: ['product:'] },
@@ -117,16 +111,14 @@ it('a forwarded call has the privileges of its user', async () => {
     usersFile({ shop: ['shop'], root: ['admin'] }, { shop }),
   );
   const flags = ['--users-file', users, '--cluster-key', 'ab'.repeat(32)];
-  const ports = await freePorts(2);
-  servers.push(
-    ...(await Promise.all(ports.map((port, n) => startMember(`n${n}`, port, ports, flags)))),
-  );
+  const cluster = await TestCluster.prepare(flags, 2);
+  await cluster.launchAll();
   const noAccess = '-NOPERM No permissions to access a key';
   // One of the two nodes is not the leader of the slot, and forwards.
-  for (const server of servers) {
+  for (const server of cluster.servers) {
     const root = await RawSocket.connect(server.url, keyOf('root'));
-    await expect.poll(() => sendCall(root, 'mset a 1 b 2'), POLL).toBe('CROSS_SLOT');
-    await expect.poll(() => sendCall(root, 'mset product:{t} p secret:{t} s'), POLL).toBe('+OK');
+    await expect.poll(() => sendCall(root, 'mset a 1 b 2')).toBe('CROSS_SLOT');
+    await expect.poll(() => sendCall(root, 'mset product:{t} p secret:{t} s')).toBe('+OK');
     const socket = await RawSocket.connect(server.url, keyOf('shop'));
     const commands = [
       'copy product:{t} cart:{t} replace',

@@ -1,7 +1,5 @@
 /** Client request routing against a real cluster. */
-import { setTimeout as wait } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   type Client,
   type ClientEvent,
@@ -9,69 +7,14 @@ import {
   connect,
 } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
-import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
+import { freePorts } from '../support/cluster.js';
 import { freePort } from '../support/ports.js';
-import { startServer, type TestServer } from '../support/server.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const running: TestServer[] = [];
-const clients: Client[] = [];
-afterEach(async () => {
-  await Promise.all(clients.splice(0).map((client) => client.close({ drainMs: 100 })));
-  const servers = running.splice(0);
-  for (const { process } of servers) process.kill('SIGCONT');
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  await stopClusters();
-});
-
-async function start(...args: Parameters<typeof startMember>): Promise<TestServer> {
-  const server = await startMember(...args);
-  running.push(server);
-  return server;
-}
-
-async function until(
-  condition: () => boolean | Promise<boolean>,
-  description: string,
-): Promise<void> {
-  for (let attempt = 0; attempt < 1200; attempt++) {
-    if (await condition()) return;
-    await wait(50);
-  }
-  throw new Error(`timed out waiting until ${description}`);
-}
-
-/** Waits until all nodes have the same topology version with `members` members. */
-async function waitForTopology(servers: readonly TestServer[], members: number): Promise<void> {
-  await until(async () => {
-    const all = await Promise.all(servers.map(fetchNodes));
-    const topologies = all.map(({ topology }) => topology);
-    return topologies.every(
-      (topology) =>
-        topology?.members.length === members && topology.version === topologies[0]?.version,
-    );
-  }, `${members} nodes agree`);
-}
-
-interface Cluster {
-  readonly servers: readonly [TestServer, TestServer, TestServer];
-  readonly ports: readonly number[];
-}
-
-async function startCluster(flags: readonly string[] = []): Promise<Cluster> {
-  const ports = await freePorts(4);
-  const list = ports.slice(0, 3);
-  const servers = await Promise.all(
-    ['a', 'b', 'c'].map((name, at) => start(name, ports[at] ?? 0, list, flags)),
-  );
-  await waitForTopology(servers, 3);
-  for (const { httpUrl } of servers) {
-    const all = { method: 'PUT', body: '1', headers: { 'orlop-level': 'all' } };
-    const put = async () => (await fetch(`${httpUrl}/v1/keys/settled`, all)).status === 204;
-    await until(put, 'the peer links are up');
-  }
-  return { servers: servers as unknown as Cluster['servers'], ports };
-}
+/** The client port of node c, which a stranger takes over. */
+const port = String(await freePort());
+const cluster = TestCluster.shared((name) => (name === 'c' ? ['--port', port] : []));
 
 interface Opened {
   readonly client: Client;
@@ -85,7 +28,7 @@ async function open(
   const events: ClientEvent[] = [];
   const onEvent = (event: ClientEvent): void => void events.push(event);
   const client = connect(urls, { onEvent, timeoutMs: 20_000, ...options });
-  clients.push(client);
+  onTestFinished(() => client.close({ drainMs: 100 }));
   await client.ping();
   return { client, events };
 }
@@ -96,14 +39,12 @@ function connectedTo(events: readonly ClientEvent[]): string[] {
 
 describe('a client of a three-node cluster', () => {
   it('discovers the nodes from one seed and connects once to each it uses', async () => {
-    const { servers } = await startCluster();
+    const servers = cluster.abc;
     const { client, events } = await open(servers[0].url);
     const keys = Array.from({ length: 600 }, (_, n) => `key:${n}`);
     expect(await client.setMany(keys.map((key) => [key, key] as const))).toBe(keys.length);
     // Ownership may still be changing, and a new owner may lag briefly.
-    const allReadable = async (): Promise<boolean> =>
-      isDeepStrictEqual(await client.getMany(keys), keys);
-    await until(allReadable, 'all keys are readable');
+    await expect.poll(() => client.getMany(keys)).toEqual(keys);
     expect(await Promise.all(keys.slice(0, 50).map((key) => client.get(key)))).toEqual(
       keys.slice(0, 50),
     );
@@ -126,7 +67,7 @@ describe('a client of a three-node cluster', () => {
   });
 
   it('uses any reachable seed address', async () => {
-    const { servers } = await startCluster();
+    const servers = cluster.abc;
     const unreachable = `ws://127.0.0.1:${(await freePorts(1))[0]}`;
     const { client } = await open([unreachable, servers[2].url]);
     expect(await client.set('k', 'v', { level: 'all' })).toBe(true);
@@ -146,8 +87,6 @@ describe('a client of a three-node cluster', () => {
 });
 
 it('a new client avoids a hung member, and then the stranger that takes its address', async () => {
-  const port = String(await freePort());
-  const cluster = await TestCluster.start((name) => (name === 'c' ? ['--port', port] : []));
   const keys = Array.from({ length: 60 }, (_, n) => `key:${n}`);
   const entriesOf = (value: string) => keys.map((key) => [key, value] as const);
   const { client: writer } = await open(cluster.at(0).url);
@@ -162,8 +101,7 @@ it('a new client avoids a hung member, and then the stranger that takes its addr
   await reader.close();
 
   await cluster.at(2).stop('SIGKILL');
-  const stranger = await startServer({ flags: ['--port', port, '--name', 'c'] });
-  running.push(stranger);
+  const stranger = await startTemporaryServer({ flags: ['--port', port, '--name', 'c'] });
   const { client: theirs } = await open(stranger.url);
   await theirs.setMany(entriesOf('theirs'));
   // With a token, the check takes place before HELLO.
@@ -173,7 +111,7 @@ it('a new client avoids a hung member, and then the stranger that takes its addr
     expect(await client.getMany(keys)).toEqual(keys.map(() => 'ours'));
     const isRefusal = (event: ClientEvent): boolean =>
       event.type === 'disconnected' && event.error.message.includes('belongs to the cluster');
-    await until(() => events.some(isRefusal), 'the stranger is refused');
+    await expect.poll(() => events.some(isRefusal)).toBe(true);
     expect(connectedTo(events)).not.toContain(`${stranger.url}/v1`);
   }
   expect(await theirs.getMany(keys)).toEqual(keys.map(() => 'theirs'));

@@ -1,21 +1,15 @@
 /** Clock skew detection and correction. libfaketime shifts the clocks of running nodes. */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
-import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
+import { tempDir } from '../../support/tempDir.js';
 import type { TestServer } from '../support/server.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
 const AHEAD_MS = 20_000;
 const HOUR_MS = 3_600_000;
 
-const running: TestServer[] = [];
 const skew = new Skew();
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-});
 afterAll(() => skew.close());
 
 async function put({ httpUrl }: TestServer, key: string, level = 'one', match = '') {
@@ -40,76 +34,50 @@ async function readiness({ httpUrl }: TestServer): Promise<string> {
 it('a node with clock skew applies no writes until its clock is corrected', async () => {
   expect(skewProblem()).toBeUndefined();
   const skewedEnvironment = skew.environment(2);
-  const ports = await freePorts(3);
-  const [a, b, c] = (await Promise.all(
-    ['a', 'b', 'c'].map((name, n) =>
-      startMember(
-        name,
-        ports[n] ?? 0,
-        ports,
-        ['--replicas', '3'],
-        name === 'c' ? skewedEnvironment : {},
-      ),
-    ),
-  )) as [TestServer, TestServer, TestServer];
-  running.push(a, b, c);
-  for (const server of [a, b, c]) {
-    const topologyState = async () => {
-      const { topology } = await fetchNodes(server);
-      return `${topology?.members.length} ${topology?.migrating}`;
-    };
-    await expect.poll(topologyState, LIMIT).toBe('3 false');
-    await expect.poll(async () => (await put(server, 'settled', 'all')).status, LIMIT).toBe(204);
-    await expect.poll(() => readiness(server), LIMIT).toMatch(/^200/);
-  }
+  const cluster = await TestCluster.start(['--replicas', '3'], 3, {
+    environment: (name) => (name === 'c' ? skewedEnvironment : {}),
+  });
+  await cluster.waitUntilReady();
+  const [a, b, c] = cluster.abc;
   skew.set(2, AHEAD_MS);
-  await expect.poll(() => readiness(c), LIMIT).toMatch(/^503 .*CLOCK_SKEW.* ms ahead of/);
+  await expect.poll(() => readiness(c)).toMatch(/^503 .*CLOCK_SKEW.* ms ahead of/);
   for (const server of [a, b]) expect(await readiness(server)).toMatch(/^200/);
   expect(await (await fetch(`${a.httpUrl}/cache/cluster/status`)).text()).toMatch(
     /c rejects writes: its clock is off/,
   );
   // Other nodes take over its writes, including the conditional writes that it would run.
   expect((await put(c, 'late')).status).toBe(204);
-  await expect.poll(() => writeTime(a, 'late'), LIMIT).not.toBe(0);
+  await expect.poll(() => writeTime(a, 'late')).not.toBe(0);
   expect((await writeTime(a, 'late')) - Date.now()).toBeLessThan(AHEAD_MS / 2);
   const statuses = await Promise.all(
     Array.from({ length: 30 }, async (_, n) => (await put(a, `once${n}`, 'one', '*')).status),
   );
   expect(new Set(statuses)).toEqual(new Set([204]));
   skew.set(2, 0);
-  await expect.poll(() => readiness(c), LIMIT).toMatch(/^200/);
+  await expect.poll(() => readiness(c)).toMatch(/^200/);
   expect((await put(c, 'again')).status).toBe(204);
 });
 
 it('a key written while all clocks were ahead stays writable, also after a restart', async () => {
   expect(skewProblem()).toBeUndefined();
-  const folder = await mkdtemp(join(tmpdir(), 'orlop-corrected-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
+  const folder = tempDir();
   const environment = skew.environment(0, HOUR_MS);
-  const ports = await freePorts(3);
-  const startAll = async (): Promise<TestServer> => {
-    const started = ports.map((port, n) =>
-      startMember(`n${n}`, port, ports, ['--data-dir', join(folder, `${n}`)], environment),
-    );
-    running.push(...(await Promise.all(started)));
-    for (const server of running) {
-      const members = async () => (await fetchNodes(server)).topology?.members.length;
-      await expect.poll(members, LIMIT).toBe(3);
-    }
-    return running[0] as TestServer;
-  };
+  const flags = (name: string): string[] => ['--data-dir', join(folder, name)];
+  const cluster = await TestCluster.start(flags, 3, { environment });
   const write = (server: TestServer, key: string) =>
-    expect.poll(async () => (await put(server, key, 'all')).status, LIMIT).toBe(204);
+    expect.poll(async () => (await put(server, key, 'all')).status).toBe(204);
   const leadMs = async (server: TestServer, key: string): Promise<number> => {
     await write(server, key);
     return (await writeTime(server, key)) - Date.now();
   };
-  const first = await startAll();
+  const first = cluster.at(0);
   expect(await leadMs(first, 'key')).toBeGreaterThan(HOUR_MS / 2);
   skew.set(0, 0);
   let probes = 0;
-  await expect.poll(() => leadMs(first, `probe${probes++}`), LIMIT).toBeLessThan(HOUR_MS / 2);
+  await expect.poll(() => leadMs(first, `probe${probes++}`)).toBeLessThan(HOUR_MS / 2);
   await write(first, 'key');
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGTERM')));
-  expect(await leadMs(await startAll(), 'key')).toBeGreaterThan(HOUR_MS / 2);
+  await cluster.stop('SIGTERM');
+  await cluster.launchAll();
+  await cluster.waitForTopology();
+  expect(await leadMs(cluster.at(0), 'key')).toBeGreaterThan(HOUR_MS / 2);
 });

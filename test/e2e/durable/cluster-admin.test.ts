@@ -1,34 +1,11 @@
 /** Cluster administration over HTTP and the CLI, against real nodes. */
 import { spawn } from 'node:child_process';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { orlop } from '../support/cli.js';
-import { fetchNodes, freePorts, startMember, waitForView } from '../support/cluster.js';
+import { fetchNodes, NO_IO_THREADS, waitForView } from '../support/cluster.js';
 import { plainEnvironment, type TestServer } from '../support/server.js';
-
-const LIMIT = { timeout: 60_000, interval: 50 };
-const running: TestServer[] = [];
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-});
-
-async function startCluster(
-  flags: readonly string[] = [],
-): Promise<[TestServer, TestServer, TestServer]> {
-  const ports = await freePorts(3);
-  const names = ['a', 'b', 'c'];
-  const all = await Promise.all(
-    names.map((name, at) => startMember(name, ports[at] ?? 0, ports, flags)),
-  );
-  running.push(...all);
-  for (const server of all) {
-    await waitForView(server, 'a alive, b alive, c alive');
-    await expect
-      .poll(async () => (await fetchNodes(server)).topology?.members.length, LIMIT)
-      .toBe(3);
-  }
-  return all as [TestServer, TestServer, TestServer];
-}
+import { TestCluster } from '../support/testCluster.js';
 
 async function status({ httpUrl }: TestServer): Promise<{
   nodes: { id: string; status: string; keys: number | null; uptime: number | null }[];
@@ -43,17 +20,18 @@ function send(server: TestServer, path: string, method: string, body?: object): 
   return fetch(`${server.httpUrl}${path}`, { method, headers, body: text });
 }
 
-describe('cluster administration', () => {
+describe('one cluster, whose nodes die in the last tests', () => {
+  const cluster = TestCluster.shared();
+
   it('reports replication lag and cluster-wide metrics on any node', async () => {
-    const [a, b, c] = await startCluster();
-    for (let n = 0; n < 20; n++) {
-      const body = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
-      const put = async () => (await fetch(`${a.httpUrl}/v1/keys/k${n}`, body)).status;
-      await expect.poll(put, LIMIT).toBe(204);
+    const [a, b, c] = cluster.abc;
+    // With the three keys that the start has written, there are 20.
+    for (let n = 0; n < 17; n++) {
+      await expect.poll(() => cluster.put(0, `k${n}`, 'x', 'all')).toBe(204);
     }
     const replication = async (): Promise<unknown> =>
       (await fetch(`${b.httpUrl}/cache/replication`)).json();
-    await expect.poll(replication, LIMIT).toMatchObject({
+    await expect.poll(replication).toMatchObject({
       factor: 3,
       peers: ['a', 'c'].map((id) => ({
         id,
@@ -71,24 +49,25 @@ describe('cluster administration', () => {
     const items = /^orlop_items (\d+)$/m;
     expect(await metric(a, items)).toBe(20);
     // A node that responds too slowly is omitted from the sum.
-    await expect.poll(() => metric(b, items, '?scope=cluster'), LIMIT).toBe(60);
+    await expect.poll(() => metric(b, items, '?scope=cluster')).toBe(60);
     expect(
       await metric(b, /^orlop_cluster_members\{state="alive"\} (\d+)$/m, '?scope=cluster'),
     ).toBe(3);
     expect(await metric(b, /^orlop_replication_lag_records\{peer="a"\} (\d+)$/m)).toBe(0);
     await c.freeze();
-    await expect.poll(() => metric(b, items, '?scope=cluster'), LIMIT).toBe(40);
+    await expect.poll(() => metric(b, items, '?scope=cluster')).toBe(40);
     expect(await metric(b, /^orlop_cluster_node_up\{node="c"\} (\d)$/m, '?scope=cluster')).toBe(0);
     c.process.kill('SIGCONT');
     expect((await fetch(`${a.httpUrl}/metrics?scope=all`)).status).toBe(400);
+    for (const server of [a, b, c]) await waitForView(server, 'a alive, b alive, c alive');
   });
 
   it('shows and changes the cluster through any node', async () => {
-    const [a, b, c] = await startCluster();
+    const [a, b, c] = cluster.abc;
     // A node that responds too slowly has no statistics.
     const stats = { status: 'alive', keys: expect.any(Number), uptime: expect.any(Number) };
     await expect
-      .poll(() => status(a), LIMIT)
+      .poll(() => status(a))
       .toMatchObject({
         cluster_name: 'orlop',
         partitioning: { algorithm: 'consistent-hashing' },
@@ -110,14 +89,14 @@ describe('cluster administration', () => {
     const rebalanced = await orlop(['cluster', 'rebalance', '--url', c.url]);
     expect(rebalanced).toMatchObject({ code: 0 });
     await expect
-      .poll(async () => (await fetchNodes(a)).topology?.members, LIMIT)
+      .poll(async () => (await fetchNodes(a)).topology?.members)
       .toContainEqual({ id: 'c', weight: 1 });
     const partitioning = await (await fetch(`${a.httpUrl}/cache/partitioning`)).json();
     expect(partitioning).toMatchObject({ partitions: 16_384, copies: 3 });
     const rateSettings = { rate: 1 << 20, threshold: 25 };
     const setRate = async () =>
       (await send(a, '/cache/cluster/rebalance', 'POST', rateSettings)).json();
-    await expect.poll(setRate, LIMIT).toEqual({ ...rateSettings, unconfirmed: [] });
+    await expect.poll(setRate).toEqual({ ...rateSettings, unconfirmed: [] });
     const fromPeer = await (await fetch(`${b.httpUrl}/cache/partitioning`)).json();
     expect(fromPeer).toMatchObject({ rebalance: rateSettings });
     for (const wrong of [{ rate: 1 }, []]) {
@@ -139,8 +118,37 @@ describe('cluster administration', () => {
     expect(forbidden.stderr).toContain('b is alive');
   });
 
+  it('stops the second node on a name conflict and keeps the first', async () => {
+    const second = await cluster.launch(3, cluster.ports, ['--name', 'b']);
+    await expect.poll(second.output).toContain('is already named b: use another --name');
+    expect((await second.exited).code).not.toBe(0);
+    await expect.poll(() => cluster.put(0, 'k', 'x', 'all')).toBe(204);
+    expect(await cluster.get(1, 'k')).toBe('x');
+  });
+
+  it('reports a dead node and forgets it', async () => {
+    const [a, , c] = cluster.abc;
+    await c.stop('SIGKILL');
+    await waitForView(a, 'a alive, b alive, c dead');
+    const { health } = await status(a);
+    expect(health.overall).toBe('degraded');
+    expect(health.issues[0]).toMatch(/^c has been dead for \d+ s$/);
+    expect(await orlop(['cluster', 'forget', 'c', '--url', a.url])).toMatchObject({ code: 0 });
+    const { topology } = await fetchNodes(a);
+    expect(topology?.members.map(({ id }) => id)).toEqual(['a', 'b']);
+  });
+
+  it('reports a change as pending without a majority', async () => {
+    const [a, ...others] = cluster.abc;
+    await Promise.all(others.map((server) => server.stop('SIGKILL')));
+    const { stdout } = await orlop(['cluster', 'set-weight', 'a', '2', '--url', a.url]);
+    expect(stdout).toContain('the change is pending');
+  });
+});
+
+describe('cluster administration', () => {
   it('explains why a member cannot be replaced or removed', async () => {
-    const [a, b, c] = await startCluster();
+    const [a, b, c] = (await TestCluster.start(NO_IO_THREADS)).abc;
     const setWeight = async (id: string, weight: number): Promise<number> =>
       (await send(a, '/cache/cluster/nodes', 'POST', { id, weight })).status;
     expect([await setWeight('c', 3), await setWeight('b', 0)]).toEqual([200, 200]);
@@ -159,25 +167,15 @@ describe('cluster administration', () => {
     }
   });
 
-  it('reports a dead node and forgets it', async () => {
-    const [a, , c] = await startCluster();
-    await c.stop('SIGKILL');
-    await waitForView(a, 'a alive, b alive, c dead');
-    const { health } = await status(a);
-    expect(health.overall).toBe('degraded');
-    expect(health.issues[0]).toMatch(/^c has been dead for \d+ s$/);
-    expect(await orlop(['cluster', 'forget', 'c', '--url', a.url])).toMatchObject({ code: 0 });
-    const { topology } = await fetchNodes(a);
-    expect(topology?.members.map(({ id }) => id)).toEqual(['a', 'b']);
-  });
-
   it('permanently replaces a dead node with a live standby', async () => {
-    const [a, , c] = await startCluster();
-    const list = (await fetchNodes(a)).nodes.map(({ gossip_port }) => gossip_port);
-    for (const id of ['d', 'e']) running.push(await startMember(id, 0, list, ['--weight', '0']));
+    const cluster = await TestCluster.start(NO_IO_THREADS);
+    const [a, , c] = cluster.abc;
+    const [, e] = await Promise.all(
+      [3, 4].map((n) => cluster.launch(n, cluster.ports, ['--weight', '0'])),
+    );
     const members = async () => (await fetchNodes(a)).topology?.members;
-    await expect.poll(members, LIMIT).toHaveLength(5);
-    await Promise.all([c, running.at(-1)].map((server) => server?.stop('SIGKILL')));
+    await expect.poll(members).toHaveLength(5);
+    await Promise.all([c, e].map((server) => server?.stop('SIGKILL')));
     await waitForView(a, 'a alive, b alive, c dead, d alive, e dead');
     const replace = async (id: string): Promise<number> =>
       (await send(a, '/cache/cluster/nodes', 'POST', { id, replaces: 'c' })).status;
@@ -186,31 +184,10 @@ describe('cluster administration', () => {
     expect(await members()).toContainEqual({ id: 'd', weight: 1 });
   });
 
-  it('reports a change as pending without a majority', async () => {
-    const [a, ...others] = await startCluster();
-    await Promise.all(others.map((server) => server.stop('SIGKILL')));
-    const { stdout } = await orlop(['cluster', 'set-weight', 'a', '2', '--url', a.url]);
-    expect(stdout).toContain('the change is pending');
-  });
-
-  it('stops the second node on a name conflict and keeps the first', async () => {
-    const [a, b] = await startCluster();
-    const list = (await fetchNodes(a)).nodes.map(({ gossip_port }) => gossip_port);
-    const second = await startMember('b', 0, list);
-    running.push(second);
-    await expect.poll(second.output, LIMIT).toContain('is already named b: use another --name');
-    expect((await second.exited).code).not.toBe(0);
-    const body = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
-    await expect
-      .poll(async () => (await fetch(`${a.httpUrl}/v1/keys/k`, body)).ok, LIMIT)
-      .toBe(true);
-    expect(await (await fetch(`${b.httpUrl}/v1/keys/k`)).text()).toBe('x');
-  });
-
   it('rejects invalid or unreachable addresses and keeps none as a seed', async () => {
-    const [ownPort = 0, unused] = await freePorts(2);
-    const a = await startMember('a', ownPort, []);
-    running.push(a);
+    const cluster = await TestCluster.prepare([], 2);
+    const [ownPort, unused] = cluster.ports;
+    const a = await cluster.launch(0, []);
     const add = async (port: unknown): Promise<number> =>
       (await send(a, '/cache/cluster/nodes', 'POST', { address: `127.0.0.1:${port}` })).status;
     expect(await Promise.all(['x', 99_999, ownPort, unused].map(add))).toEqual([
@@ -220,10 +197,9 @@ describe('cluster administration', () => {
   });
 
   it('requires the token', async () => {
-    const [port = 0] = await freePorts(1);
     const token = { ORLOP_AUTH_TOKEN: 'let-me-in' };
-    const a = await startMember('a', port, [], [], token);
-    running.push(a);
+    const cluster = await TestCluster.prepare([], 1, { environment: token });
+    const a = await cluster.launch(0, []);
     for (const path of ['status', 'nodes']) {
       expect((await fetch(`${a.httpUrl}/cache/cluster/${path}`)).status).toBe(401);
     }
@@ -240,18 +216,14 @@ describe('cluster administration', () => {
   });
 
   it('adds a node that was started standalone', async () => {
-    const ports = await freePorts(2);
-    const [a, b] = [
-      await startMember('a', ports[0] ?? 0, []),
-      await startMember('b', ports[1] ?? 0, []),
-    ];
-    running.push(a, b);
+    const nodes = await TestCluster.prepare(NO_IO_THREADS, 2);
+    const [a, b] = await Promise.all([nodes.launch(0, []), nodes.launch(1, [])]);
     const { cluster } = (await fetchNodes(a)).topology ?? {};
-    const added = await orlop(['cluster', 'add', `127.0.0.1:${ports[1]}`, '--url', a.url]);
+    const added = await orlop(['cluster', 'add', `127.0.0.1:${nodes.ports[1]}`, '--url', a.url]);
     expect(added).toMatchObject({ code: 0 });
     for (const server of [a, b]) {
       await expect
-        .poll(async () => (await fetchNodes(server)).topology, LIMIT)
+        .poll(async () => (await fetchNodes(server)).topology)
         .toMatchObject({ cluster, members: [{ id: 'a' }, { id: 'b' }] });
     }
   });
@@ -280,7 +252,7 @@ describe('a local cluster', () => {
         const body = (await reply?.json()) as { topology?: { members: object[] } } | undefined;
         return body?.topology?.members.length;
       };
-      await expect.poll(memberCount, LIMIT).toBe(3);
+      await expect.poll(memberCount).toBe(3);
       for (const name of ['node-1', 'node-2', 'node-3']) expect(output).toContain(`${name} | `);
       child.kill(signal);
       expect(await exited).toBe(0);

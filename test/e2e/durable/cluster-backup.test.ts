@@ -2,23 +2,22 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { type CliResult, orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-import { useTempDir, withClient } from './support/fixtures.js';
+import { TestCluster } from '../support/testCluster.js';
+import { withClient } from '../support/withClient.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
 const SOURCE_PATH = '/cache/backup/source';
 /** The port of a killed native listener stays unavailable for a while; see `intercept`. */
 const PORTABLE = ['--listener', 'portable'];
 const ITEMS = Array.from({ length: 1_000 }, (_, n) => [`key-${n}`, `value-${n}`] as const);
 
 const temp = useTempDir();
-afterEach(stopClusters);
 
 const backupFile = (): string => join(temp.root, 'cluster.orlop');
 
@@ -56,9 +55,7 @@ function expectFailure({ code, stderr }: CliResult, exitCode: number, message: R
 
 async function startCluster(...args: Parameters<typeof TestCluster.start>): Promise<TestCluster> {
   const cluster = await TestCluster.start(...args);
-  for (const n of cluster.servers.keys()) {
-    await expect.poll(() => cluster.isRecovered(n), LIMIT).toBe(true);
-  }
+  await cluster.waitUntilRecovered();
   return cluster;
 }
 
@@ -88,7 +85,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
     const put = async (): Promise<boolean> =>
       (await cluster.put(1, `key-${n}`, large, 'quorum')) === 204 ||
       (await cluster.put(2, `key-${n}`, large, 'quorum')) === 204;
-    await expect.poll(put, LIMIT).toBe(true);
+    await expect.poll(put).toBe(true);
     expected.set(`key-${n}`, large);
   });
   await Promise.all(writes);
@@ -104,7 +101,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
   expectBackup(expected);
   expect(expiriesInBackup()).toEqual([expiresAt]);
 
-  await stopClusters();
+  await cluster.stop();
   const empty = await startCluster([...PORTABLE, '--replicas', '2']);
   expect(await orlop(['restore', backupFile(), '--url', empty.at(0).url])).toMatchObject({
     code: 0,
@@ -112,7 +109,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
   await withClient(empty.at(1), async (client) => {
     const values = () => client.getMany<string | Uint8Array>(expected.keys(), { level: 'all' });
     const texts = async () => (await values()).map((value) => Buffer.from(value ?? '').toString());
-    await expect.poll(texts, LIMIT).toEqual([...expected.values()]);
+    await expect.poll(texts).toEqual([...expected.values()]);
     const restored = await client.getWithMeta(binaryKey, { level: 'all' });
     expect(restored).toMatchObject({ value: { a: [1n] }, ttlMs: expect.any(Number) });
     expect(await client.incr('counter')).toBe(42);
@@ -147,13 +144,13 @@ it('backs up ranges through a standby, and fails if the topology changes meanwhi
   const split = (key: string) => orlop(['cluster', 'split', key, '--url', cluster.at(1).url]);
   await fill(cluster.at(1));
   expect(await split('key-5')).toMatchObject({ code: 0 });
-  await expect.poll(async () => (await backUp(cluster.at(3))).code, LIMIT).toBe(0);
+  await expect.poll(async () => (await backUp(cluster.at(3))).code).toBe(0);
   expectBackup(ITEMS);
 
   const describe = async () => (await fetch(`${cluster.at(1).httpUrl}${SOURCE_PATH}`)).text();
   await intercept(cluster.at(0), async () => {
     const before = await describe();
-    await expect.poll(() => split('key-7').then(describe), LIMIT).not.toBe(before);
+    await expect.poll(() => split('key-7').then(describe)).not.toBe(before);
   });
   const result = await backUp(cluster.at(3));
   expect(result.stderr).toMatch('node b is unusable: the topology has changed');

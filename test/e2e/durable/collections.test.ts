@@ -1,13 +1,12 @@
 /** Hashes, lists, sets and sorted sets are items like any other. */
 import { join } from 'node:path';
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { RespClient, type RespValue } from '../../support/respClient.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-import { useTempDir } from './support/fixtures.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const LIMIT = { timeout: 30_000, interval: 50 };
 const RESP = ['--resp-port', '0'];
 const EXPIRY_MS = Date.now() + 3_600_000;
 
@@ -30,7 +29,6 @@ const ELEMENTS = {
 };
 
 const temp = useTempDir();
-afterEach(stopClusters);
 
 async function connect(server: TestServer): Promise<RespClient> {
   const client = await RespClient.connect(server.respPort);
@@ -64,7 +62,7 @@ async function fill(redis: RespClient): Promise<void> {
 
 async function expectFilled(redis: RespClient): Promise<void> {
   for (const type of NAMES) {
-    await expect.poll(() => read(redis, type, type), LIMIT).toEqual(['é']);
+    await expect.poll(() => read(redis, type, type)).toEqual(['é']);
     expect(await redis.call('PEXPIRETIME', type)).toBe(EXPIRY_MS);
   }
 }
@@ -98,7 +96,7 @@ it('shows them over HTTP and on the command line, and expires them', async () =>
   }
 
   for (const type of NAMES) expect(await redis.call('PEXPIRE', type, 20)).toBe(1);
-  await expect.poll(() => redis.call('EXISTS', ...NAMES), LIMIT).toBe(0);
+  await expect.poll(() => redis.call('EXISTS', ...NAMES)).toBe(0);
   for (const type of NAMES) {
     await add(redis, type, type, 'new');
     expect([await read(redis, type, type), await redis.call('TTL', type)]).toEqual([['new'], -1]);
@@ -195,9 +193,9 @@ it('reads, backs up, recovers and edits them on the disk tier', async () => {
 async function expectOwnCopies(server: TestServer): Promise<void> {
   for (const type of NAMES) {
     const elements = async () => (await getJson(server, `/v1/collections/${type}`)).elements;
-    await expect.poll(elements, LIMIT).toEqual(ELEMENTS[type]);
+    await expect.poll(elements).toEqual(ELEMENTS[type]);
     const ttl = async () => (await getJson(server, `/v1/meta/${type}`)).ttl_ms;
-    await expect.poll(ttl, LIMIT).toBeGreaterThan(0);
+    await expect.poll(ttl).toBeGreaterThan(0);
   }
 }
 

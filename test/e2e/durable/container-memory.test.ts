@@ -1,29 +1,22 @@
 /** A node with default settings stays within the memory limit of its container. */
 import { readFileSync } from 'node:fs';
-import { afterEach, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../src/protocol/wire.js';
 import { fetchNodes, freePorts } from '../support/cluster.js';
 import { hasMountNamespaces, withMemoryLimit } from '../support/mountNamespace.js';
 import { frameOf, get, hello } from '../support/rawSocket.js';
-import { startServer, type TestServer } from '../support/server.js';
+import type { TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
 
 const MIB = 1024 * 1024;
 const LIMIT_MIB = 256;
-const POLL = { timeout: 90_000, interval: 100 };
-
-const running: TestServer[] = [];
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-});
 
 /** The test defaults of 64mb and one thread are also those of a node in this container. */
-async function start(...flags: string[]): Promise<TestServer> {
+function start(...flags: string[]): Promise<TestServer> {
   const wrapper = withMemoryLimit(LIMIT_MIB * MIB);
-  const server = await startServer({ flags, wrapper, skipReadiness: true });
-  running.push(server);
-  return server;
+  return startTemporaryServer({ flags, wrapper, skipReadiness: true });
 }
 
 /** Memory that the kernel cannot reclaim, unlike the pages of the executable. */
@@ -39,7 +32,7 @@ test.runIf(hasMountNamespaces).each([
   const join = ports.map((port) => `127.0.0.1:${port}`).join();
   const startAt = (port: number) => start('--gossip-port', `${port}`, '--join', join);
   const [a, b, c] = (await Promise.all(ports.map(startAt))) as [TestServer, TestServer, TestServer];
-  await expect.poll(async () => (await fetchNodes(a)).topology?.members.length, POLL).toBe(3);
+  await expect.poll(async () => (await fetchNodes(a)).topology?.members.length).toBe(3);
   await c.stop('SIGKILL');
   const cache = connect(a.url, { timeoutMs: 60_000, retryWrites: true });
   const value = Buffer.alloc(valueBytes, 1);

@@ -2,9 +2,9 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { startServer } from '../support/server.js';
-import { useTempDir } from './support/fixtures.js';
 
 const temp = useTempDir();
 

@@ -1,25 +1,20 @@
 /** Cluster key rotation under load: no request fails and peer links are not re-established. */
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { readInit } from '../../../src/cluster/transport/handshakeCodec.js';
 import { InitiatorCipher } from '../../../src/cluster/transport/linkCipher.js';
 import { LinkKeyring } from '../../../src/cluster/transport/linkKeyring.js';
-import { ProxiedCluster } from '../support/proxiedCluster.js';
+import { tempDir } from '../../support/tempDir.js';
+import { startProxiedCluster } from '../support/proxiedCluster.js';
 import { RawSocket } from '../support/rawSocket.js';
-
-const LIMIT = { timeout: 60_000, interval: 100 };
-const cleanups: (() => Promise<void> | void)[] = [];
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
+import type { TestCluster } from '../support/testCluster.js';
 
 /** Writes and reads through all nodes. `stop` returns the failures. */
-function startTraffic(nodes: ProxiedCluster): {
+function startTraffic(cluster: TestCluster): {
   stop: () => Promise<string[]>;
   rounds: () => number;
 } {
@@ -28,8 +23,8 @@ function startTraffic(nodes: ProxiedCluster): {
   const worker = async (n: number): Promise<void> => {
     for (let round = 0; running; round++) {
       const [key, body] = [`known-${n}-${round % 50}`, `value-${n}-${round}`];
-      const status = await nodes.put(n, key, body);
-      const read = await nodes.get((n + 1) % 3, key);
+      const status = await cluster.put(n, key, body, 'all');
+      const read = await cluster.get((n + 1) % 3, key);
       if (status !== 204 || read !== body)
         failures.push(`${key}: status ${status}, read ${read}, expected ${body}`);
       rounds++;
@@ -45,31 +40,27 @@ function startTraffic(nodes: ProxiedCluster): {
 }
 
 it('the cluster key is rotated without interruption', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-rotated-'));
-  cleanups.push(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'keys');
+  const file = join(tempDir(), 'keys');
   const [old, next] = [randomBytes(32), randomBytes(32)];
   const write = (...keys: Buffer[]): void =>
     writeFileSync(file, keys.map((key) => key.toString('base64')).join('\n'), { mode: 0o600 });
   write(old);
-  const nodes = new ProxiedCluster();
-  cleanups.push(() => nodes.stop());
-  await nodes.start(['--cluster-key-file', file]);
-  const { proxy, servers } = nodes;
+  const { cluster, proxy } = await startProxiedCluster(['--cluster-key-file', file]);
+  const { servers } = cluster;
   const handshakes = (): Buffer[] =>
     proxy.messages.filter((message) => readInit(message) !== undefined);
   // All links are up once every node has forwarded requests to every other.
-  const traffic = startTraffic(nodes);
-  await expect.poll(traffic.rounds, LIMIT).toBeGreaterThan(100);
+  const traffic = startTraffic(cluster);
+  await expect.poll(traffic.rounds).toBeGreaterThan(100);
   const before = handshakes().length;
   for (const [step, keys] of [[old, next], [next, old], [next]].entries()) {
     write(...keys);
     for (const server of servers) {
       const read = (): number => server.output().match(/cluster keys reloaded/g)?.length ?? 0;
-      await expect.poll(read, LIMIT).toBe(step + 1);
+      await expect.poll(read).toBe(step + 1);
     }
     const rounds = traffic.rounds();
-    await expect.poll(traffic.rounds, LIMIT).toBeGreaterThan(rounds + 30);
+    await expect.poll(traffic.rounds).toBeGreaterThan(rounds + 30);
   }
   await wait(200);
   expect(await traffic.stop()).toEqual([]);

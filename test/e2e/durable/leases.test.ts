@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { SecretFolder } from '../support/security.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
+import { tempDir } from '../../support/tempDir.js';
+import { waitFor } from '../../support/waitFor.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const POLL = { timeout: 60_000, interval: 50 };
 const LONG = { leaseTime: '10m' };
 const ALL = { level: 'all' } as const;
 
@@ -17,10 +17,10 @@ async function hold(client: Client, keys: readonly string[]): Promise<() => Prom
   const finishes: ((value: string) => void)[] = [];
   const load = (): Promise<string> => new Promise((resolve) => finishes.push(resolve));
   const results = Promise.all(keys.map((key) => client.getOrSet(key, load, LONG)));
-  await vi.waitFor(() => expect(finishes).toHaveLength(keys.length), POLL);
+  await waitFor(() => expect(finishes).toHaveLength(keys.length));
   const grantedMs = Date.now();
   // Versions of different nodes are ordered only to the millisecond.
-  await vi.waitFor(() => expect(Date.now()).toBeGreaterThan(grantedMs), POLL);
+  await waitFor(() => expect(Date.now()).toBeGreaterThan(grantedMs));
   return () => {
     for (const finish of finishes) finish('held');
     return results;
@@ -28,8 +28,10 @@ async function hold(client: Client, keys: readonly string[]): Promise<() => Prom
 }
 
 describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => {
-  const folder = new SecretFolder();
-  let cluster: TestCluster;
+  const folder = tempDir();
+  const cluster = TestCluster.shared((name) => [
+    ...['--strategy', strategy, '--fsync', 'always', '--data-dir', join(folder, name)],
+  ]);
   let clients: [Client, Client, Client];
 
   function connectAll(): void {
@@ -44,22 +46,15 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
   async function expectEverywhere(keys: string[], value: string | undefined, nodes = [0, 1, 2]) {
     const read = (): Promise<unknown[]> =>
       Promise.all(nodes.flatMap((n) => keys.map((key) => cluster.get(n, key))));
-    await vi.waitFor(async () => expect(new Set(await read())).toEqual(new Set([value])), POLL);
+    await waitFor(async () => expect(new Set(await read())).toEqual(new Set([value])));
   }
 
   beforeAll(async () => {
-    cluster = await TestCluster.start((name) => [
-      ...['--strategy', strategy, '--fsync', 'always'],
-      ...['--data-dir', join(folder.path, name)],
-    ]);
     await cluster.waitUntilRecovered();
     connectAll();
   });
 
-  afterAll(async () => {
-    await Promise.all([closeAll(), stopClusters()]);
-    folder.remove();
-  });
+  afterAll(closeAll);
 
   it.each(['one', 'quorum', 'all'] as const)('clients share one load at %s', async (level) => {
     const keys = keysOf(level);
@@ -95,9 +90,9 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
     // The first read follows that of `getOrSet`, and the second its request for the lease.
     for (const client of [...clients, ...clients]) await client.getMany(keys);
     await cluster.at(2).stop('SIGKILL');
-    await vi.waitFor(() => clients[1].delMany(deleted, { level: 'quorum' }), POLL);
+    await waitFor(() => clients[1].delMany(deleted, { level: 'quorum' }));
     // Only the keys whose leases were lost are loaded again.
-    await vi.waitFor(() => expect(load).toHaveBeenCalled(), POLL);
+    await waitFor(() => expect(load).toHaveBeenCalled());
     await finish();
     await waiters;
     const loaded = load.mock.calls.flat();
@@ -118,8 +113,8 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
     await clients[1].invalidateTags(tagged.slice(1), ALL);
     await hold(clients[0], held);
     await closeAll();
-    await stopClusters();
-    await Promise.all([0, 1, 2].map((n) => cluster.launch(n)));
+    await cluster.stop();
+    await cluster.launchAll();
     await cluster.waitUntilStable();
     await cluster.waitUntilRecovered();
     connectAll();

@@ -2,15 +2,14 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchMetric, startServer, type TestServer } from '../support/server.js';
-import { useTempDir } from './support/fixtures.js';
 
 const temp = useTempDir();
 
 const FLAGS = ['--memory', '32mb', '--max-value', '100kb', '--data-file-size', '1mb'];
 const KEYS = 2000;
-const LIMIT = { timeout: 60_000, interval: 100 };
 
 const start = (...flags: string[]): Promise<TestServer> =>
   startServer({ flags: [...FLAGS, '--data-dir', temp.dataDir, ...flags] });
@@ -50,15 +49,13 @@ it('compaction bounds the log size and loses nothing in a crash', async () => {
   let server = await start('--fsync', 'always', '--threads', '2');
   let client = connect(server.url, { timeoutMs: 20_000 });
   await overwrite(client, 0, 21);
-  await expect.poll(dataDirBytes, LIMIT).toBeLessThan(10_000_000);
+  await expect.poll(dataDirBytes).toBeLessThan(10_000_000);
   // The number of compactions depends on the write rate.
+  await expect.poll(() => fetchMetric(server, 'orlop_log_compactions_total')).toBeGreaterThan(0);
   await expect
-    .poll(() => fetchMetric(server, 'orlop_log_compactions_total'), LIMIT)
-    .toBeGreaterThan(0);
-  await expect
-    .poll(() => fetchMetric(server, 'orlop_log_written_bytes_total'), LIMIT)
+    .poll(() => fetchMetric(server, 'orlop_log_written_bytes_total'))
     .toBeGreaterThan(40_000_000);
-  await expect.poll(() => server.output(), LIMIT).toContain('"msg":"log compaction finished"');
+  await expect.poll(() => server.output()).toContain('"msg":"log compaction finished"');
   await client.close();
   await server.stop('SIGKILL');
   expect((await orlop(['log', 'verify', temp.dataDir])).code).toBe(0);
@@ -91,7 +88,7 @@ it('evicted values stay readable after compaction moves them', async () => {
     }
   }
   const dropped = () => fetchMetric(server, 'orlop_log_dropped_bytes_total');
-  await expect.poll(dropped, LIMIT).toBeGreaterThan(20_000_000);
+  await expect.poll(dropped).toBeGreaterThan(20_000_000);
   let found = 0;
   for (let n = 0; n < keys; n += 20) {
     for (const key of [n, n + 1]) {

@@ -3,10 +3,11 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { useTempDir, withClient } from './support/fixtures.js';
+import { withClient } from '../support/withClient.js';
 
 const KNOWN = 'a value that is never in a file';
 const OLD = Buffer.alloc(32, 1);

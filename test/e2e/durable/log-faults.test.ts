@@ -3,10 +3,10 @@
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { useTempDir } from './support/fixtures.js';
 
 const temp = useTempDir();
 

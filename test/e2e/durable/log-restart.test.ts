@@ -3,12 +3,13 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
 import type { Client } from '../../../src/client/index.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { useTempDir, withClient } from './support/fixtures.js';
+import { withClient } from '../support/withClient.js';
 
 const temp = useTempDir();
 

@@ -1,11 +1,7 @@
 /** A node without a majority, `orlop cluster recover` and `orlop cluster reset-shard`. */
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { orlop } from '../support/cli.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-
-const LIMIT = { timeout: 60_000, interval: 50 };
-
-afterEach(stopClusters);
+import { TestCluster } from '../support/testCluster.js';
 
 it('a lone survivor reports that it is incomplete until it is recovered', async () => {
   const cluster = await TestCluster.start();
@@ -13,25 +9,25 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   const run = (...args: string[]) => orlop([...args, '--url', url]);
   const get = async (path: string): Promise<unknown> => (await fetch(`${httpUrl}${path}`)).json();
   const health = async () => ((await get('/cache/cluster/status')) as { health: unknown }).health;
-  await expect.poll(health, LIMIT).toEqual({ overall: 'healthy', issues: [] });
+  await expect.poll(health).toEqual({ overall: 'healthy', issues: [] });
   const strongKey = `${httpUrl}/v1/strong/keys/k`;
   const putStrong = async () =>
     (await fetch(strongKey, { method: 'PUT', body: '1' })).headers.get('etag');
-  await expect.poll(putStrong, LIMIT).not.toBeNull();
+  await expect.poll(putStrong).not.toBeNull();
   const oldTag = (await fetch(strongKey)).headers.get('etag') ?? '';
   const shardsOf = async () => ((await get('/cache/cluster/status')) as { shards: unknown }).shards;
   const shard = { leader: expect.stringMatching(/^[abc]$/), voters: ['a', 'b', 'c'] };
-  await expect.poll(shardsOf, LIMIT).toMatchObject(Array(8).fill(shard));
+  await expect.poll(shardsOf).toMatchObject(Array(8).fill(shard));
   const metrics = async () => (await fetch(`${httpUrl}/metrics?scope=cluster`)).text();
-  await expect.poll(metrics, LIMIT).toMatch(/^orlop_strong_voters\{shard="0"\} 3$/m);
+  await expect.poll(metrics).toMatch(/^orlop_strong_voters\{shard="0"\} 3$/m);
   const reset = (...args: string[]) => run('cluster', 'reset-shard', ...args);
   const resetFirst = async () => (await reset('0', '--confirm', '0')).stderr;
-  await expect.poll(resetFirst, LIMIT).toMatch('shard 0 has a leader');
+  await expect.poll(resetFirst).toMatch('shard 0 has a leader');
   const refusal = async () => (await run('cluster', 'recover', 'b,c')).stderr;
-  await expect.poll(refusal, LIMIT).toMatch('a majority of the members is reachable');
+  await expect.poll(refusal).toMatch('a majority of the members is reachable');
 
   for (const n of [1, 2]) await cluster.at(n).stop('SIGKILL');
-  await expect.poll(() => get('/readyz'), LIMIT).toMatchObject({ code: 'NO_MAJORITY' });
+  await expect.poll(() => get('/readyz')).toMatchObject({ code: 'NO_MAJORITY' });
   expect(await get('/readyz?exclude=NO_MAJORITY')).toEqual({ status: 'ok' });
   expect(await get('/readyz?exclude=other')).toMatchObject({ code: 'BAD_REQUEST' });
   expect(await get('/v1/stats')).toMatchObject({ incomplete: expect.stringMatching('majority') });
@@ -45,10 +41,10 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
     code: 0,
     stdout: expect.stringMatching(/shards 0, .* 7 .*"orlop cluster reset-shard all"/),
   });
-  await expect.poll(() => cluster.put(0, 'after', '1', 'quorum'), LIMIT).toBe(204);
+  await expect.poll(() => cluster.put(0, 'after', '1', 'quorum')).toBe(204);
   expect(await cluster.isReady(0)).toBe(true);
   const lostCopies = expect.stringMatching('only 1 of 3 copies');
-  await expect.poll(health, LIMIT).toEqual({
+  await expect.poll(health).toEqual({
     overall: 'degraded',
     issues: [lostCopies, expect.stringMatching(/^no leader in shards 0, .* 7: .*reset-shard all/)],
   });
@@ -57,15 +53,15 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   const rest = '1,2,3,4,5,6,7';
   expect((await reset('all')).stderr).toMatch(`"orlop cluster reset-shard all --confirm ${rest}"`);
   expect(await reset('all', '--confirm', rest)).toMatchObject({ code: 0 });
-  await expect.poll(async () => (await fetch(strongKey)).status, LIMIT).toBe(404);
+  await expect.poll(async () => (await fetch(strongKey)).status).toBe(404);
   const versionOf = (tag: string | null): bigint => BigInt(tag?.slice(1, -1) ?? 0);
   expect(versionOf(await putStrong())).toBeGreaterThan(versionOf(oldTag));
   expect(await health()).toEqual({ overall: 'degraded', issues: [lostCopies] });
 
   await Promise.all([1, 2].map((n) => cluster.launch(n)));
-  await expect.poll(health, LIMIT).toEqual({ overall: 'healthy', issues: [] });
+  await expect.poll(health).toEqual({ overall: 'healthy', issues: [] });
   for (const key of ['settled 0', 'after']) expect(await cluster.get(2, key)).toBe('1');
-  await expect.poll(shardsOf, LIMIT).toMatchObject(Array(8).fill(shard));
+  await expect.poll(shardsOf).toMatchObject(Array(8).fill(shard));
 });
 
 it('of two nodes, one that crashed and lost its state is readmitted after a recovery', async () => {
@@ -74,7 +70,7 @@ it('of two nodes, one that crashed and lost its state is readmitted after a reco
   await cluster.launch(1);
   const recover = async () =>
     (await orlop(['cluster', 'recover', 'b', '--url', cluster.at(0).url])).code;
-  await expect.poll(recover, LIMIT).toBe(0);
-  await expect.poll(() => cluster.isReady(1), LIMIT).toBe(true);
+  await expect.poll(recover).toBe(0);
+  await expect.poll(() => cluster.isReady(1)).toBe(true);
   expect(await cluster.get(1, 'settled 0')).toBe('1');
 });

@@ -1,29 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
-import { fetchNodes, freePorts, startMember, waitForView } from '../support/cluster.js';
+import { fetchNodes, waitForView } from '../support/cluster.js';
 import { fetchMetric, type TestServer } from '../support/server.js';
+import { TestCluster } from '../support/testCluster.js';
 
 const KEYS = 1_500;
 const FLAGS = ['--replicas', '2'];
-
-const running: TestServer[] = [];
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-});
-
-async function start(
-  name: string,
-  port: number,
-  join: readonly number[],
-  flags = FLAGS,
-): Promise<TestServer> {
-  const server = await startMember(name, port, join, flags);
-  running.push(server);
-  return server;
-}
 
 /** Waits until a node's topology has exactly these members and no migration is running. */
 async function waitForStableTopology(server: TestServer, members: string): Promise<void> {
@@ -32,13 +16,7 @@ async function waitForStableTopology(server: TestServer, members: string): Promi
     const ids = topology?.members.map(({ id }) => id).join(' ') ?? '';
     return topology?.migrating === true ? `${ids}, moving` : ids;
   };
-  await expect.poll(topologyState, { timeout: 60_000, interval: 100 }).toBe(members);
-}
-
-async function put({ httpUrl }: TestServer, key: string, value: string): Promise<number> {
-  const reply = await fetch(`${httpUrl}/v1/keys/${key}`, { method: 'PUT', body: value });
-  await reply.arrayBuffer();
-  return reply.status;
+  await expect.poll(topologyState).toBe(members);
 }
 
 /** Reads a key, retrying while the node cannot reach any of its owners. */
@@ -52,10 +30,10 @@ async function get({ httpUrl }: TestServer, key: string): Promise<string> {
   }
 }
 
-async function fill(server: TestServer): Promise<void> {
+async function fill(cluster: TestCluster): Promise<void> {
   for (let at = 0; at < KEYS; at += 50) {
     const some = Array.from({ length: 50 }, (_, n) => at + n);
-    const statuses = await Promise.all(some.map((n) => put(server, `key-${n}`, `value-${n}`)));
+    const statuses = await Promise.all(some.map((n) => cluster.put(0, `key-${n}`, `value-${n}`)));
     expect(new Set(statuses)).toEqual(new Set([204]));
   }
 }
@@ -64,9 +42,13 @@ async function expectAll(server: TestServer, extra: ReadonlyMap<string, string>)
   const expected = new Map(extra);
   for (let n = 0; n < KEYS; n++) expected.set(`key-${n}`, `value-${n}`);
   const lost: string[] = [];
-  for (const [key, value] of expected) {
-    const found = await get(server, key);
-    if (found !== value) lost.push(`${key} is ${found} instead of ${value}`);
+  const entries = [...expected];
+  while (entries.length > 0) {
+    const reads = entries.splice(0, 50).map(async ([key, value]) => {
+      const found = await get(server, key);
+      if (found !== value) lost.push(`${key} is ${found} instead of ${value}`);
+    });
+    await Promise.all(reads);
   }
   expect(lost).toEqual([]);
 }
@@ -79,37 +61,37 @@ async function keyCounts(server: TestServer): Promise<Record<string, number>> {
 
 describe('partition migration', () => {
   it('resumes after the only source node is killed and restarted', async () => {
-    const folder = mkdtempSync(`${tmpdir()}/orlop-moving-`);
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-    const [first = 0, second = 0] = await freePorts(2);
-    const persistentFlags = ['--replicas', '1', '--data-dir', folder, '--fsync', 'always'];
-    const a = await start('a', first, [first], persistentFlags);
+    const cluster = await TestCluster.prepare(['--replicas', '1'], 2);
+    const seed = cluster.ports.slice(0, 1);
+    const persistentFlags = ['--data-dir', tempDir(), '--fsync', 'always'];
+    const a = await cluster.launch(0, seed, persistentFlags);
     await waitForStableTopology(a, 'a');
-    await fill(a);
+    await fill(cluster);
     const large = new Map(Array.from({ length: 100 }, (_, n) => [`l${n}`, `${n}`.padEnd(10_000)]));
-    for (const [key, value] of large) await put(a, key, value);
-    const b = await start('b', second, [first], ['--replicas', '1', '--rebalance-rate', '64kb']);
+    for (const [key, value] of large) await cluster.put(0, key, value);
+    const b = await cluster.launch(1, seed, ['--rebalance-rate', '64kb']);
     const migrated = (): Promise<number> => fetchMetric(b, 'orlop_migration_items_total');
-    await expect.poll(migrated, { timeout: 60_000 }).toBeGreaterThan(0);
+    await expect.poll(migrated).toBeGreaterThan(0);
     await a.stop('SIGKILL');
     const before = await migrated();
     const until = /0 % \| 0 of \d+/;
     expect((await orlop(['cluster', 'watch', '--url', b.url], { until })).stdout).toMatch(until);
-    await start('a', first, [first], [...persistentFlags, '--port', String(a.port)]);
-    await expect
-      .poll(() => fetchMetric(b, 'orlop_cluster_migrating'), { timeout: 120_000 })
-      .toBe(0);
+    await cluster.launch(0, seed, [...persistentFlags, '--port', String(a.port)]);
+    // The low rate was only needed to interrupt the migration.
+    await orlop(['cluster', 'set-rate', '32mb', '--url', b.url]);
+    await expect.poll(() => fetchMetric(b, 'orlop_cluster_migrating')).toBe(0);
     await expectAll(b, large);
     expect(await migrated()).toBeGreaterThan(before);
   });
 
   it('copies the data of a dead node to the standby that replaces it', async () => {
-    const [first = 0, second = 0, third = 0] = await freePorts(3);
-    const a = await start('a', first, [first]);
-    const b = await start('b', second, [first]);
-    const c = await start('c', third, [first], [...FLAGS, '--weight', '0']);
+    const cluster = await TestCluster.prepare((name) =>
+      name === 'c' ? [...FLAGS, '--weight', '0'] : FLAGS,
+    );
+    await cluster.launchAll(cluster.ports.slice(0, 1));
+    const [a, b, c] = cluster.abc;
     for (const server of [a, b, c]) await waitForStableTopology(server, 'a b c');
-    await fill(a);
+    await fill(cluster);
     const replace = () => orlop(['cluster', 'replace', 'b', 'c', '--url', a.url]);
     expect((await replace()).code).not.toBe(0);
     await b.stop('SIGKILL');
@@ -121,19 +103,15 @@ describe('partition migration', () => {
   });
 
   it('completes after the joining node is killed and restarted', async () => {
-    const ports = await freePorts(3);
-    const list = ports.slice(0, 2);
-    const [a, b] = (await Promise.all(
-      ['a', 'b'].map((name, at) => start(name, ports[at] ?? 0, list)),
-    )) as [TestServer, TestServer];
+    const cluster = await TestCluster.prepare(FLAGS);
+    const seeds = cluster.ports.slice(0, 2);
+    const [a, b] = await Promise.all([cluster.launch(0, seeds), cluster.launch(1, seeds)]);
     for (const server of [a, b]) await waitForStableTopology(server, 'a b');
-    await fill(a);
-    const c = await start('c', ports[2] ?? 0, list);
-    await expect
-      .poll(async () => (await fetchNodes(a)).topology?.members.length, { timeout: 60_000 })
-      .toBe(3);
+    await fill(cluster);
+    const c = await cluster.launch(2, seeds);
+    await expect.poll(async () => (await fetchNodes(a)).topology?.members.length).toBe(3);
     await c.stop('SIGKILL');
-    const again = await start('c', ports[2] ?? 0, list);
+    const again = await cluster.launch(2, seeds);
     for (const server of [a, b, again]) await waitForStableTopology(server, 'a b c');
     await expectAll(again, new Map());
     expect((await keyCounts(a)).c).toBeGreaterThan(KEYS / 2);

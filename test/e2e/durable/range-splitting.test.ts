@@ -1,12 +1,9 @@
 /** Automatic size-based and load-based splitting with the range partitioner. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
+import { TestCluster } from '../support/testCluster.js';
 
-afterEach(stopClusters);
-
-const LIMIT = { timeout: 100_000, interval: 200 };
 const LONG_TIMEOUT = { timeoutMs: 20_000 };
 const RANGES = ['--partitioner', 'range', '--replicas', '1', '--rebalance-threshold', '20'];
 
@@ -40,11 +37,9 @@ async function fill(client: Client, keys: number, value: string): Promise<void> 
 }
 
 async function missingKeys(client: Client, keys: number, value: string): Promise<string[]> {
-  const missing: string[] = [];
-  for (let n = 0; n < keys; n++) {
-    if ((await client.get(nameOf(n))) !== value) missing.push(nameOf(n));
-  }
-  return missing;
+  const names = Array.from({ length: keys }, (_, n) => nameOf(n));
+  const values = await client.getMany(names);
+  return names.filter((_, n) => values[n] !== value);
 }
 
 describe('range splitting', () => {
@@ -68,7 +63,7 @@ describe('range splitting', () => {
       const known = ranges.length >= 3 && ranges.every(({ bytes }) => bytes > 0);
       return known && !migrating && splitting.largest_bytes <= 400 * 1024;
     };
-    await expect.poll(isSplit, LIMIT).toBe(true);
+    await expect.poll(isSplit).toBe(true);
     const all = await fetchPartitioning(cluster);
     expect(all.ranges.length).toBeGreaterThanOrEqual(3);
     // No split point may fall inside the common prefix.
@@ -100,7 +95,7 @@ describe('range splitting', () => {
     const readers = [1, 2, 3, 4].map(reader);
     const splits = async (): Promise<number> =>
       (await fetchPartitioning(cluster, 2)).ranges.length - 1;
-    await expect.poll(splits, LIMIT).toBeGreaterThanOrEqual(1);
+    await expect.poll(splits).toBeGreaterThanOrEqual(1);
     const shown = await orlop(['cluster', 'status', '--url', cluster.at(1).url]);
     expect(shown.stdout).toMatch(/range, multi-master, 1 copies/);
     expect(shown.stdout).toMatch(/\d ranges, largest .*, hottest \d+ requests\/s/);
@@ -110,7 +105,7 @@ describe('range splitting', () => {
     const inside = startKeys(all).filter((from) => from >= nameOf(1_500) && from < nameOf(1_521));
     expect(inside.length).toBeGreaterThanOrEqual(1);
     expect(all.splitting.splits.load).toBe(all.ranges.length - 1);
-    await expect.poll(async () => (await fetchPartitioning(cluster)).migrating, LIMIT).toBe(false);
+    await expect.poll(async () => (await fetchPartitioning(cluster)).migrating).toBe(false);
     expect(await missingKeys(client, 2_000, 'v')).toEqual([]);
     await client.close();
   });

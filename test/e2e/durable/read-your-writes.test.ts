@@ -3,11 +3,9 @@
  * while a large one is still being replicated.
  */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { connect } from '../../../src/client/index.js';
@@ -20,19 +18,13 @@ import {
 import { encodeRequest } from '../../../src/protocol/request.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { OP_HELLO, SUBPROTOCOL } from '../../../src/protocol/wire.js';
-import { fetchNodes, freePorts, startMember, waitForView } from '../support/cluster.js';
+import { tempDir } from '../../support/tempDir.js';
+import { waitForView } from '../support/cluster.js';
 import type { TestServer } from '../support/server.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
 const NAMES = ['a', 'b', 'c'];
 const LONG = 'x'.repeat(6 * 1024 * 1024);
-
-const running: TestServer[] = [];
-const cleanups: (() => Promise<unknown>)[] = [];
-afterEach(async () => {
-  await Promise.all(cleanups.splice(0).map((close) => close()));
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-});
 
 async function put(server: TestServer, key: string, body: string, session = '') {
   const headers = session === '' ? {} : { 'orlop-session': session };
@@ -48,29 +40,9 @@ async function get(server: TestServer, key: string, session = ''): Promise<strin
   return undefined;
 }
 
-/** Starts three nodes in separate zones and waits until each can write at level `all`. */
-async function startCluster(
-  flags: readonly string[],
-): Promise<[TestServer, TestServer, TestServer]> {
-  const ports = await freePorts(3);
-  const servers = await Promise.all(
-    NAMES.map((name, n) =>
-      startMember(name, ports[n] ?? 0, ports, ['--memory', '128mb', '--zone', name, ...flags]),
-    ),
-  );
-  running.push(...servers);
-  for (const server of servers) {
-    const topologyState = async (): Promise<string> => {
-      const { topology } = await fetchNodes(server);
-      return `${topology?.members.length} ${topology?.migrating}`;
-    };
-    await expect.poll(topologyState, LIMIT).toBe('3 false');
-    const all = { 'orlop-level': 'all' };
-    const url = `${server.httpUrl}/v1/keys/settled`;
-    const write = async () => (await fetch(url, { method: 'PUT', body: 'x', headers: all })).status;
-    await expect.poll(write, LIMIT).toBe(204);
-  }
-  return servers as [TestServer, TestServer, TestServer];
+/** Puts each node into a zone of its own. */
+function flagsWith(...flags: string[]): (name: string) => string[] {
+  return (name) => ['--memory', '128mb', '--zone', name, ...flags];
 }
 
 /** Returns a node's HELLO response. */
@@ -94,8 +66,10 @@ function fetchHello({ url }: TestServer): Promise<HelloResponse> {
 }
 
 describe('read-your-writes', () => {
+  const cluster = TestCluster.shared(flagsWith('--replicas', '3', '--max-value', '16mb'));
+
   it('a session sees its writes while other reads may be stale', async () => {
-    const [a, b, c] = await startCluster(['--replicas', '3', '--max-value', '16mb']);
+    const [a, b, c] = cluster.abc;
     let stale = 0;
     for (let round = 0; round < 100 && (round < 10 || stale === 0); round++) {
       const long = put(a, 'long', LONG);
@@ -113,16 +87,33 @@ describe('read-your-writes', () => {
     expect((await fetch(`${b.httpUrl}/v1/keys/short`, invalid)).status).toBe(400);
   });
 
+  it('HELLO identifies each node, and CLI commands share a session file', async () => {
+    const servers = cluster.abc;
+    const hellos = await Promise.all(servers.map(fetchHello));
+    expect(hellos.map(({ node, session }) => [node, session])).toEqual(
+      NAMES.map((name) => [name, true]),
+    );
+    expect(new Set(hellos.map(({ run }) => run)).size).toBe(3);
+    for (const hello of hellos) expect(hello.boot).toMatch(/^[0-9a-f]{16}$/);
+    const file = join(tempDir(), 'mine');
+    const run = (words: readonly string[], { url }: TestServer) => {
+      const command = [packageFile('dist', 'src', 'main.js'), ...words, '--session', file];
+      return promisify(execFile)(process.execPath, [...command, '--url', url]);
+    };
+    await run(['set', 'note', 'kept'], servers[0]);
+    expect((await run(['get', 'note'], servers[1])).stdout.trim()).toBe('kept');
+  });
+
   it('a token works in another client and survives a node failure', async () => {
-    const [a, b, c] = await startCluster(['--replicas', '3']);
+    const [a, b, c] = cluster.abc;
     const writer = connect(a.url, { session: true, zone: 'a', timeoutMs: 20_000 });
-    cleanups.push(() => writer.close());
+    onTestFinished(() => writer.close());
     const initialToken = writer.session?.token ?? '';
     await Promise.all(Array.from({ length: 100 }, (_, n) => writer.set(`key ${n}`, n)));
     const token = writer.session?.token ?? '';
     expect(token.length).toBeGreaterThan(initialToken.length);
     const reader = connect([b.url, c.url], { session: token, zone: 'b', timeoutMs: 20_000 });
-    cleanups.push(() => reader.close());
+    onTestFinished(() => reader.close());
     const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
     expect(await reader.getMany(keys)).toEqual(keys.map((_, n) => n));
     await reader.set('key 0', 'mine');
@@ -137,33 +128,14 @@ describe('read-your-writes', () => {
     expect(await reader.get('key 1')).toBe('after');
     expect(() => reader.session?.merge('%')).toThrow(/token is malformed/);
   });
+});
 
-  it('a forwarded write returns the watermark of the node that executed it', async () => {
-    const servers = await startCluster(['--replicas', '1']);
-    for (let n = 0; n < 30; n++) {
-      const [at = servers[0], other = servers[1]] = [servers[n % 3], servers[(n + 1) % 3]];
-      const reply = await put(at, `key${n}`, String(n), 'new');
-      expect(reply.status).toBe(204);
-      expect(await get(other, `key${n}`, reply.headers.get('orlop-session') ?? '')).toBe(String(n));
-    }
-  });
-
-  it('HELLO identifies each node, and CLI commands share a session file', async () => {
-    const servers = await startCluster(['--replicas', '3']);
-    const hellos = await Promise.all(servers.map(fetchHello));
-    expect(hellos.map(({ node, session }) => [node, session])).toEqual(
-      NAMES.map((name) => [name, true]),
-    );
-    expect(new Set(hellos.map(({ run }) => run)).size).toBe(3);
-    for (const hello of hellos) expect(hello.boot).toMatch(/^[0-9a-f]{16}$/);
-    const folder = await mkdtemp(join(tmpdir(), 'orlop-session-'));
-    const file = join(folder, 'mine');
-    const run = (words: readonly string[], { url }: TestServer) => {
-      const command = [packageFile('dist', 'src', 'main.js'), ...words, '--session', file];
-      return promisify(execFile)(process.execPath, [...command, '--url', url]);
-    };
-    await run(['set', 'note', 'kept'], servers[0]);
-    expect((await run(['get', 'note'], servers[1])).stdout.trim()).toBe('kept');
-    await rm(folder, { recursive: true });
-  });
+it('a forwarded write returns the watermark of the node that executed it', async () => {
+  const servers = (await TestCluster.start(flagsWith('--replicas', '1'))).abc;
+  for (let n = 0; n < 30; n++) {
+    const [at = servers[0], other = servers[1]] = [servers[n % 3], servers[(n + 1) % 3]];
+    const reply = await put(at, `key${n}`, String(n), 'new');
+    expect(reply.status).toBe(204);
+    expect(await get(other, `key${n}`, reply.headers.get('orlop-session') ?? '')).toBe(String(n));
+  }
 });

@@ -2,15 +2,16 @@
  * Cross-cluster replication between real processes. Each node advertises a forwarder as its client
  * address, so all traffic between the clusters, and no other, passes a link that can be cut.
  */
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/clusterStatus.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_RESYNC } from '../../../src/protocol/wire.js';
+import { tempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
+import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
 import { GrpcClient } from '../support/grpcClient.js';
 import { PortForwarder } from '../support/portForwarder.js';
@@ -18,7 +19,6 @@ import { RawSocket } from '../support/rawSocket.js';
 import type { TestServer } from '../support/server.js';
 import { stopClusters, TestCluster } from '../support/testCluster.js';
 
-const LIMIT = { timeout: 90_000, interval: 50 };
 const HOST = '127.0.0.1';
 const KEYS_PER_CASE = byTier({ ci: 10, nightly: 100 });
 const keyOf = (name: string): string => Buffer.alloc(32, name).toString('base64');
@@ -68,7 +68,7 @@ class Region {
   }
 
   async waitFor(status: Partial<StatusRemote>): Promise<void> {
-    await vi.waitFor(async () => expect(await this.remote()).toMatchObject(status), LIMIT);
+    await waitFor(async () => expect(await this.remote()).toMatchObject(status));
   }
 
   /** The sum of a metric over the running nodes. */
@@ -101,7 +101,7 @@ class Region {
   }
 
   async waitForValue(keys: readonly string[], value: string | undefined): Promise<void> {
-    await expect.poll(() => this.values(keys), LIMIT).toEqual([value]);
+    await expect.poll(() => this.values(keys)).toEqual([value]);
   }
 
   async clear(): Promise<void> {
@@ -210,12 +210,11 @@ describe('two clusters of three nodes', () => {
 describe('two single nodes', () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
-  let folder = '';
+  const folder = tempDir();
   const writeKeyFile = (key: string): Promise<void> =>
     writeFile(join(folder, 'keys'), `west=${key}\n`, { mode: 0o600 });
 
   beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'orlop-remote-'));
     await Promise.all([east.listen(link, 1), west.listen(link, 1), writeKeyFile(keyOf('wrong'))]);
     await Promise.all([
       east.start(west, [
@@ -229,7 +228,6 @@ describe('two single nodes', () => {
   afterAll(async () => {
     await stopClusters();
     link.close();
-    await rm(folder, { recursive: true, force: true });
   });
 
   it('keeps writing with a wrong key, and catches up once the key file is corrected', async () => {
@@ -269,7 +267,7 @@ describe('two single nodes', () => {
     link.heal();
     for (const client of clients) {
       const values = async () => [...(await client.getSiblings('cart')).values].sort();
-      await expect.poll(values, LIMIT).toEqual(['item 0', 'item 1']);
+      await expect.poll(values).toEqual(['item 0', 'item 1']);
       await client.close();
     }
   });
@@ -305,7 +303,7 @@ describe('two single nodes', () => {
     link.cut();
     await east.waitFor({ state: 'disconnected' });
     link.heal();
-    await expect.poll(() => east.metric('resyncs_total'), LIMIT).toBeGreaterThan(resyncs);
+    await expect.poll(() => east.metric('resyncs_total')).toBeGreaterThan(resyncs);
     expect(await east.values(keysOf('new'))).toEqual([undefined]);
     expect(await west.values(keysOf('new'))).toEqual(['east']);
   });

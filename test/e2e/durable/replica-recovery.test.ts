@@ -3,18 +3,15 @@
  * reads until it has been repaired.
  */
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { slotOf } from '../../../src/base/slot.js';
 import { connect } from '../../../src/client/index.js';
 import { waitForView } from '../support/cluster.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
 const CALLERS = 8;
 const KILLS = 3;
 const NAMES = 'abcde';
-
-afterEach(stopClusters);
 
 /** Returns the node indexes of a key's owners. */
 async function ownersOf(cluster: TestCluster, key: string): Promise<number[]> {
@@ -87,36 +84,95 @@ class QuorumWorkload {
   }
 }
 
+/** Waits until a cluster has overcome the faults of the previous test. */
+async function waitUntilHealthy(cluster: TestCluster): Promise<void> {
+  await cluster.waitUntilReady();
+  await cluster.waitUntilStable();
+}
+
 describe('a node that restarts empty after a crash', () => {
-  it('causes no stale quorum reads, and recovers', async () => {
-    const cluster = await TestCluster.start(['--replicas', '3']);
-    for (const n of [0, 1, 2]) expect(await cluster.isRecovered(n)).toBe(true);
-    const workload = new QuorumWorkload(cluster);
-    for (let kill = 0; kill < KILLS; kill++) {
-      const victim = kill % 3;
-      await wait(500);
-      await cluster.at(victim).stop('SIGKILL');
-      await cluster.launch(victim);
-      await expect.poll(() => cluster.isRecovered(victim), LIMIT).toBe(true);
-    }
-    await workload.stop();
-    expect(workload.reads).toBeGreaterThan(100);
-    expect(workload.stale).toEqual([]);
-    // With another node frozen, a quorum needs the restarted node.
-    await expect.poll(() => cluster.put(0, 'before', 'here', 'quorum'), LIMIT).toBe(204);
-    await cluster.at(0).freeze();
-    await expect.poll(() => cluster.get(1, 'before', 'quorum'), LIMIT).toBe('here');
+  describe('among three nodes', () => {
+    const cluster = TestCluster.shared(['--replicas', '3']);
+    beforeEach(() => waitUntilHealthy(cluster));
+
+    it('rejoins without a seed list and recovers all data', async () => {
+      const keys = Array.from({ length: 300 }, (_, n) => `key ${n}`);
+      for (const key of keys) expect(await cluster.put(1, key, 'here', 'quorum')).toBe(204);
+      await cluster.at(0).stop('SIGKILL');
+      await cluster.launch(0, []);
+      await cluster.waitUntilStable();
+      await expect.poll(() => cluster.isRecovered(0)).toBe(true);
+      for (const key of keys) expect(await cluster.get(0, key)).toBe('here');
+    });
+
+    it('causes no stale quorum reads, and recovers', async () => {
+      for (const n of [0, 1, 2]) expect(await cluster.isRecovered(n)).toBe(true);
+      const workload = new QuorumWorkload(cluster);
+      for (let kill = 0; kill < KILLS; kill++) {
+        const victim = kill % 3;
+        await wait(500);
+        await cluster.at(victim).stop('SIGKILL');
+        await cluster.launch(victim);
+        await expect.poll(() => cluster.isRecovered(victim)).toBe(true);
+      }
+      await workload.stop();
+      expect(workload.reads).toBeGreaterThan(100);
+      expect(workload.stale).toEqual([]);
+      // With another node frozen, a quorum needs the restarted node.
+      await expect.poll(() => cluster.put(0, 'before', 'here', 'quorum')).toBe(204);
+      await cluster.at(0).freeze();
+      await expect.poll(() => cluster.get(1, 'before', 'quorum')).toBe('here');
+    });
   });
 
-  it('rejoins without a seed list and recovers all data', async () => {
-    const cluster = await TestCluster.start(['--replicas', '3']);
-    const keys = Array.from({ length: 300 }, (_, n) => `key ${n}`);
-    for (const key of keys) expect(await cluster.put(1, key, 'here', 'quorum')).toBe(204);
-    await cluster.at(0).stop('SIGKILL');
-    await cluster.launch(0, []);
-    await cluster.waitUntilStable();
-    await expect.poll(() => cluster.isRecovered(0), LIMIT).toBe(true);
-    for (const key of keys) expect(await cluster.get(0, key)).toBe('here');
+  describe('among five nodes', () => {
+    const cluster = TestCluster.shared(['--replicas', '3'], 5);
+    beforeEach(() => waitUntilHealthy(cluster));
+
+    it('waits for an owner that is down, but not for one that is also empty', async () => {
+      const [down, lost, survivor] = (await ownersOf(cluster, 'key')) as [number, number, number];
+      await expect.poll(() => cluster.put(survivor, 'key', 'here', 'all')).toBe(204);
+      await loseTwo(cluster, down, lost, survivor);
+      // Two of three owners lost their data, so no read quorum can cover acknowledged writes.
+      await expect.poll(() => cluster.get(lost, 'key')).toBe('here');
+      expect(await cluster.isRecovered(lost)).toBe(false);
+      expect(await cluster.get(survivor, 'key', 'quorum')).toBeUndefined();
+      // The write is rejected until the link to the restarted node is up.
+      await expect.poll(() => cluster.put(survivor, 'key', 'there', 'quorum')).toBe(204);
+      await cluster.launch(down);
+      await expect.poll(() => cluster.get(survivor, 'key', 'quorum')).toBe('there');
+      await expect.poll(() => cluster.isRecovered(lost)).toBe(true);
+      await expect.poll(() => cluster.isRecovered(down)).toBe(true);
+    });
+
+    it('leaves read-modify-writes to other owners while recovering', async () => {
+      const [first, down, survivor] = (await ownersOf(cluster, 'counter')) as [
+        number,
+        number,
+        number,
+      ];
+      const count = async (n: number): Promise<number> => {
+        const client = connect(cluster.at(n).url, { timeoutMs: 20_000 });
+        const counted = await client.incr('counter');
+        await client.close();
+        return counted;
+      };
+      expect(await count(survivor)).toBe(1);
+      await expect.poll(() => cluster.get(survivor, 'counter', 'all')).toBe('1');
+      await loseTwo(cluster, down, first, survivor);
+      await expect.poll(() => cluster.get(first, 'counter')).toBe('1');
+      // It stays recovering while another owner is down, whatever it has repaired so far.
+      expect(await cluster.isRecovered(first)).toBe(false);
+      for (let n = 2; n < 12; n++) expect(await count(n % 2 === 0 ? first : survivor)).toBe(n);
+      expect(await localIncrements(cluster, first)).toBe(0);
+      await cluster.launch(down);
+      await expect.poll(() => cluster.isRecovered(first)).toBe(true);
+      await expect
+        .poll(
+          async () => (await count(survivor)) > 0 && (await localIncrements(cluster, first)) > 0,
+        )
+        .toBe(true);
+    });
   });
 
   it.each(['multi-master', 'primary-replica'])(
@@ -134,7 +190,7 @@ describe('a node that restarts empty after a crash', () => {
       for (const n of [2, 1, 0]) {
         await cluster.at(n).stop();
         await cluster.launch(n);
-        await expect.poll(() => cluster.isReady(n), LIMIT).toBe(true);
+        await expect.poll(() => cluster.isReady(n)).toBe(true);
       }
       const again = connect(cluster.at(0).url, options);
       const found = await Promise.all(keys.map((key) => again.get(key)));
@@ -147,56 +203,8 @@ describe('a node that restarts empty after a crash', () => {
     const cluster = await TestCluster.start([], 2);
     await cluster.at(1).stop();
     await cluster.launch(1);
-    await expect.poll(() => cluster.isReady(1), LIMIT).toBe(true);
+    await expect.poll(() => cluster.isReady(1)).toBe(true);
     expect(await cluster.get(1, 'settled 0')).toBe('1');
-  });
-
-  it('waits for an owner that is down, but not for one that is also empty', async () => {
-    const cluster = await TestCluster.start(['--replicas', '3'], 5);
-    const [down, lost, survivor] = (await ownersOf(cluster, 'key')) as [number, number, number];
-    await expect.poll(() => cluster.put(survivor, 'key', 'here', 'all'), LIMIT).toBe(204);
-    await loseTwo(cluster, down, lost, survivor);
-    // Two of three owners lost their data, so no read quorum can cover acknowledged writes.
-    await expect.poll(() => cluster.get(lost, 'key'), LIMIT).toBe('here');
-    expect(await cluster.isRecovered(lost)).toBe(false);
-    expect(await cluster.get(survivor, 'key', 'quorum')).toBeUndefined();
-    // The write is rejected until the link to the restarted node is up.
-    await expect.poll(() => cluster.put(survivor, 'key', 'there', 'quorum'), LIMIT).toBe(204);
-    await cluster.launch(down);
-    await expect.poll(() => cluster.get(survivor, 'key', 'quorum'), LIMIT).toBe('there');
-    await expect.poll(() => cluster.isRecovered(lost), LIMIT).toBe(true);
-    await expect.poll(() => cluster.isRecovered(down), LIMIT).toBe(true);
-  });
-
-  it('leaves read-modify-writes to other owners while recovering', async () => {
-    const cluster = await TestCluster.start(['--replicas', '3'], 5);
-    const [first, down, survivor] = (await ownersOf(cluster, 'counter')) as [
-      number,
-      number,
-      number,
-    ];
-    const count = async (n: number): Promise<number> => {
-      const client = connect(cluster.at(n).url, { timeoutMs: 20_000 });
-      const counted = await client.incr('counter');
-      await client.close();
-      return counted;
-    };
-    expect(await count(survivor)).toBe(1);
-    await expect.poll(() => cluster.get(survivor, 'counter', 'all'), LIMIT).toBe('1');
-    await loseTwo(cluster, down, first, survivor);
-    await expect.poll(() => cluster.get(first, 'counter'), LIMIT).toBe('1');
-    // It stays recovering while another owner is down, whatever it has repaired so far.
-    expect(await cluster.isRecovered(first)).toBe(false);
-    for (let n = 2; n < 12; n++) expect(await count(n % 2 === 0 ? first : survivor)).toBe(n);
-    expect(await localIncrements(cluster, first)).toBe(0);
-    await cluster.launch(down);
-    await expect.poll(() => cluster.isRecovered(first), LIMIT).toBe(true);
-    await expect
-      .poll(
-        async () => (await count(survivor)) > 0 && (await localIncrements(cluster, first)) > 0,
-        LIMIT,
-      )
-      .toBe(true);
   });
 
   it('does not block read-modify-writes when no majority can readmit it', async () => {

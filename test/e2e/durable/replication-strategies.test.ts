@@ -1,15 +1,11 @@
 /** The `primary-replica` and `chain` strategies on three nodes, with node failures under load. */
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { slotOf } from '../../../src/base/slot.js';
 import { connect } from '../../../src/client/index.js';
-import { freePorts, startMember } from '../support/cluster.js';
 import type { TestServer } from '../support/server.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-
-afterEach(stopClusters);
-
-const LIMIT = { timeout: 60_000, interval: 100 };
+import { startTemporaryServer } from '../support/temporaryServer.js';
+import { TestCluster } from '../support/testCluster.js';
 
 /** Returns the owners of a key according to node `n`, primary or chain head first. */
 async function ownersOf(cluster: TestCluster, n: number, key: string): Promise<string[]> {
@@ -94,7 +90,7 @@ async function missingAt(cluster: TestCluster, n: number, load: Load): Promise<s
 async function waitForProgress(load: Load, by: number): Promise<void> {
   const sum = (): number => [...load.acked.values()].reduce((all, n) => all + n, 0);
   const before = sum();
-  await expect.poll(sum, LIMIT).toBeGreaterThan(before + by);
+  await expect.poll(sum).toBeGreaterThan(before + by);
 }
 
 interface Replication {
@@ -108,14 +104,15 @@ async function replicationOf(cluster: TestCluster, n: number): Promise<Replicati
 }
 
 describe('primary-replica', () => {
+  const cluster = TestCluster.shared(['--strategy', 'primary-replica', '--replicas', '3']);
+
   it('fails over when the primary is killed, and fails back after repair', async () => {
-    const cluster = await TestCluster.start(['--strategy', 'primary-replica', '--replicas', '3']);
     expect((await replicationOf(cluster, 1)).strategy).toBe('primary-replica');
     // The primary executes the write whichever node receives it, and all replicas converge.
     for (const n of [0, 1, 2]) {
-      await expect.poll(() => cluster.put(n, 'counted', `${n}`, 'quorum'), LIMIT).toBe(204);
+      await expect.poll(() => cluster.put(n, 'counted', `${n}`, 'quorum')).toBe(204);
     }
-    for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, 'counted'), LIMIT).toBe('2');
+    for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, 'counted')).toBe('2');
     const load = await startLoad(cluster, 'quorum', false);
     await waitForProgress(load, 300);
     const [primary = ''] = await ownersOf(cluster, 0, 'load 0/1');
@@ -124,45 +121,45 @@ describe('primary-replica', () => {
     await cluster.at(dead).stop('SIGKILL');
     const first = async (): Promise<string | undefined> =>
       (await ownersOf(cluster, alive, 'load 0/1'))[0];
-    await expect.poll(first, LIMIT).not.toBe(primary);
+    await expect.poll(first).not.toBe(primary);
     await waitForProgress(load, 300);
     // The node restarts empty, is repaired, and becomes primary again.
     await cluster.launch(dead);
-    await expect.poll(first, LIMIT).toBe(primary);
+    await expect.poll(first).toBe(primary);
     await waitForProgress(load, 300);
     await load.stop();
     for (const n of [0, 1, 2]) {
-      await expect.poll(() => missingAt(cluster, n, load), LIMIT).toEqual([]);
+      await expect.poll(() => missingAt(cluster, n, load)).toEqual([]);
     }
     expect(load.gapMs).toBeLessThan(15_000);
   });
 
   it('rolls back divergent writes of a demoted primary', async () => {
-    const cluster = await TestCluster.start(['--strategy', 'primary-replica', '--replicas', '3']);
+    await cluster.waitUntilReady();
     const keys = Array.from({ length: 200 }, (_, n) => `key ${n}`);
     for (const key of keys) {
-      await expect.poll(() => cluster.put(0, key, 'old', 'all'), LIMIT).toBe(204);
+      await expect.poll(() => cluster.put(0, key, 'old', 'all')).toBe(204);
     }
     const firsts = await Promise.all(keys.map((key) => ownersOf(cluster, 0, key)));
     const keysLedByC = keys.filter((_, at) => firsts[at]?.[0] === 'c');
     expect(keysLedByC.length).toBeGreaterThan(20);
     await cluster.at(2).freeze();
     const [sampleKey = ''] = keysLedByC;
-    await expect.poll(async () => (await ownersOf(cluster, 0, sampleKey))[0], LIMIT).not.toBe('c');
+    await expect.poll(async () => (await ownersOf(cluster, 0, sampleKey))[0]).not.toBe('c');
     for (const key of keysLedByC) {
-      await expect.poll(() => cluster.put(0, key, 'new', 'quorum'), LIMIT).toBe(204);
+      await expect.poll(() => cluster.put(0, key, 'new', 'quorum')).toBe(204);
     }
     // These writes queue in its sockets and run before it learns of its demotion.
     const late = keysLedByC.map((key) => cluster.put(2, key, 'late').catch(() => 0));
     await wait(300);
     cluster.at(2).process.kill('SIGCONT');
     await Promise.all(late);
-    await expect.poll(async () => (await ownersOf(cluster, 0, sampleKey))[0], LIMIT).toBe('c');
+    await expect.poll(async () => (await ownersOf(cluster, 0, sampleKey))[0]).toBe('c');
     const readAll = (key: string) => Promise.all([0, 1, 2].map((n) => cluster.get(n, key)));
     // Writes that ran after it learned of the new primary were forwarded, and reach all replicas.
     for (const key of keysLedByC) {
       const first = await readAll(key);
-      await expect.poll(async () => new Set(await readAll(key)).size, LIMIT).toBe(1);
+      await expect.poll(async () => new Set(await readAll(key)).size).toBe(1);
       const expected = first.includes('late') ? 'late' : 'new';
       expect(await readAll(key), `${key}, first ${first}`).toEqual([expected, expected, expected]);
     }
@@ -185,17 +182,17 @@ describe('chain replication', () => {
       const isDemoted = async (): Promise<boolean> => {
         return (await replicationOf(cluster, alive)).demoted.includes(name);
       };
-      await expect.poll(isDemoted, LIMIT).toBe(true);
+      await expect.poll(isDemoted).toBe(true);
       expect((await owners())[2]).toBe(name);
       await waitForProgress(load, 200);
       expect(await missingAt(cluster, alive, load)).toEqual([]);
       await cluster.launch(dead);
-      await expect.poll(isDemoted, LIMIT).toBe(false);
+      await expect.poll(isDemoted).toBe(false);
       expect(await owners()).toEqual(before);
       await waitForProgress(load, 200);
       await load.stop();
       for (const n of [0, 1, 2]) {
-        await expect.poll(() => missingAt(cluster, n, load), LIMIT).toEqual([]);
+        await expect.poll(() => missingAt(cluster, n, load)).toEqual([]);
       }
       expect(load.stale).toEqual([]);
       expect(load.gapMs).toBeLessThan(15_000);
@@ -220,17 +217,16 @@ describe('a backup', () => {
     'is restored through the primaries (%s)',
     async (strategy) => {
       const cluster = await TestCluster.start(['--strategy', strategy, '--replicas', '3']);
-      for (const key of KEYS)
-        await expect.poll(() => cluster.put(0, key, key, 'all'), LIMIT).toBe(204);
-      await expect.poll(() => cluster.isReady(0), LIMIT).toBe(true);
+      for (const key of KEYS) await expect.poll(() => cluster.put(0, key, key, 'all')).toBe(204);
+      await expect.poll(() => cluster.isReady(0)).toBe(true);
       const backup = await backUp(cluster.at(0));
       // A rejected delete may have been partly applied, so the retry can return 404.
       for (const key of KEYS) {
-        await expect.poll(() => cluster.del(1, key, 'all'), LIMIT).toBeOneOf([204, 404]);
+        await expect.poll(() => cluster.del(1, key, 'all')).toBeOneOf([204, 404]);
       }
       expect(await restore(cluster.at(2), backup)).toMatch(/^200 .*"restored":63,/);
       for (const key of KEYS) {
-        for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, key), LIMIT).toBe(key);
+        for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, key)).toBe(key);
       }
       // An isolated node may have been demoted, so any write it accepted would be rolled back.
       for (const n of [0, 1]) await cluster.at(n).freeze();
@@ -238,20 +234,18 @@ describe('a backup', () => {
         const all = await Promise.all(KEYS.map((key) => cluster.put(2, key, 'late')));
         return all.every((status) => status === 503);
       };
-      await expect.poll(refused, LIMIT).toBe(true);
+      await expect.poll(refused).toBe(true);
       expect(await restore(cluster.at(2), backup)).toMatch(/^503 .*"UNAVAILABLE"/);
     },
   );
 
   it('is not restored by a node that has not joined its cluster', async () => {
-    const source = await startMember('x', 0, []);
+    const cluster = await TestCluster.prepare();
+    const [lone, source] = await Promise.all([cluster.launch(0), startTemporaryServer()]);
     await fetch(`${source.httpUrl}/v1/keys/a`, { method: 'PUT', body: '1' });
     const backup = await backUp(source);
-    const ports = await freePorts(3);
-    const lone = await startMember('a', ports[0] ?? 0, ports);
     for (const query of ['', '?merge']) {
       expect(await restore(lone, backup, query)).toMatch(/^503 .*"UNAVAILABLE"/);
     }
-    await Promise.all([source.stop(), lone.stop()]);
   });
 });

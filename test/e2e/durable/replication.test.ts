@@ -1,14 +1,10 @@
 /** Multi-master replication, request forwarding and repair on three nodes. */
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { SLOW } from '../../support/tier.js';
 import { waitForView } from '../support/cluster.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-
-const LIMIT = { timeout: 60_000, interval: 50 };
-
-afterEach(stopClusters);
+import { TestCluster } from '../support/testCluster.js';
 
 describe('three nodes', () => {
   it('replicate writes and deletes from any node', async () => {
@@ -20,7 +16,7 @@ describe('three nodes', () => {
       for (const m of [0, 1, 2]) expect(await cluster.get(n, `key ${m}`)).toBe(`from ${m}`);
     }
     expect(await cluster.put(0, 'later', 'is there')).toBe(204);
-    await expect.poll(() => cluster.get(2, 'later'), LIMIT).toBe('is there');
+    await expect.poll(() => cluster.get(2, 'later')).toBe('is there');
     expect(await cluster.del(1, 'key 0', 'all')).toBe(204);
     for (const n of [0, 1, 2]) expect(await cluster.get(n, 'key 0')).toBeUndefined();
   });
@@ -34,7 +30,7 @@ describe('three nodes', () => {
       .poll(async () => {
         const gets = Array.from({ length: 300 }, (_, n) => clients[(n + 1) % 3]?.get(`key ${n}`));
         return (await Promise.all(gets)).filter((value, n) => value === n).length;
-      }, LIMIT)
+      })
       .toBe(300);
     const sums = Array.from({ length: 300 }, (_, n) => clients[n % 3]?.incr('counter'));
     expect(new Set((await Promise.all(sums)).map(Number)).size).toBe(300);
@@ -55,7 +51,7 @@ describe('three nodes', () => {
       for (let n = 0; n < 100; n++) if ((await cluster.get(2, `new ${n}`)) !== 'new') missing++;
       return missing;
     };
-    await expect.poll(missing, { timeout: 60_000, interval: 500 }).toBe(0);
+    await expect.poll(missing).toBe(0);
     expect(await cluster.get(2, 'old 0')).toBeUndefined();
     await wait(100);
     expect(await cluster.get(2, 'old 0', 'all')).toBeUndefined();

@@ -3,35 +3,19 @@
  * deleted keys. Time is simulated with libfaketime.
  */
 import { existsSync } from 'node:fs';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import { afterEach, expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
-import { fetchNodes, freePorts, startMember } from '../support/cluster.js';
+import { tempDir } from '../../support/tempDir.js';
 import type { TestServer } from '../support/server.js';
+import { TestCluster } from '../support/testCluster.js';
 
-const LIMIT = { timeout: 60_000, interval: 100 };
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 
-const running: TestServer[] = [];
-const folders: string[] = [];
 const skew = new Skew();
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((server) => server.stop('SIGKILL')));
-  await Promise.all(folders.splice(0).map((folder) => rm(folder, { recursive: true })));
-  skew.close();
-});
-
-async function send({ httpUrl }: TestServer, method: string, key: string, level = 'one') {
-  const headers = { 'orlop-level': level };
-  const body = method === 'PUT' ? { body: key } : {};
-  const reply = await fetch(`${httpUrl}/v1/keys/${key}`, { method, headers, ...body });
-  await reply.text();
-  return reply.status;
-}
+afterAll(() => skew.close());
 
 /** Returns the number of keys stored locally on node `name`. */
 async function keyCount(name: string, { httpUrl }: TestServer): Promise<number> {
@@ -47,58 +31,45 @@ async function tombstoneCount({ httpUrl }: TestServer): Promise<string> {
 
 it('a node that was offline for over a day does not resurrect deleted keys', async () => {
   expect(skewProblem()).toBeUndefined();
-  const folder = await mkdtemp(join(tmpdir(), 'orlop-absence-'));
-  folders.push(folder);
+  const folder = tempDir();
+  const contactFile = (name: string): string => join(folder, name, 'cluster.touched');
+  const lastContactMs = async (name: string): Promise<number> =>
+    Number.parseInt(await readFile(contactFile(name), 'latin1'), 10);
   // All three nodes share one clock, set two days in the past.
-  const past = skew.environment(0, -2 * DAY_MS);
-  const ports = await freePorts(3);
-  const start = async (name: 'a' | 'b' | 'c', environment = {}): Promise<TestServer> => {
-    const data = name === 'c' ? ['--data-dir', join(folder, 'data')] : [];
-    const flags = ['--replicas', '3', ...data];
-    const port = ports['abc'.indexOf(name)] ?? 0;
-    const server = await startMember(name, port, ports, flags, environment);
-    running.push(server);
-    return server;
-  };
-  const [a, b, c] = await Promise.all([start('a', past), start('b', past), start('c', past)]);
-  for (const server of [a, b, c]) {
-    const topologyState = async () => {
-      const { topology } = await fetchNodes(server);
-      return `${topology?.members.length} ${topology?.migrating}`;
-    };
-    await expect.poll(topologyState, LIMIT).toBe('3 false');
-  }
+  const environment = skew.environment(0, -2 * DAY_MS);
+  const flags = (name: string): string[] => ['--replicas', '3', '--data-dir', join(folder, name)];
+  const cluster = await TestCluster.prepare(flags, 3, { environment });
+  await cluster.launchAll();
+  await cluster.waitForTopology();
+  const [a, b, c] = cluster.abc;
   for (const key of ['kept', 'deleted']) {
-    await expect.poll(() => send(a, 'PUT', key, 'all'), LIMIT).toBe(204);
+    await expect.poll(() => cluster.put(0, key, key, 'all')).toBe(204);
   }
-  await expect.poll(() => keyCount('c', a), LIMIT).toBe(2);
-  const lastContactFile = join(folder, 'data', 'cluster.touched');
-  await expect.poll(() => existsSync(lastContactFile), LIMIT).toBe(true);
+  await expect.poll(() => keyCount('c', a)).toBe(2);
+  await expect.poll(() => existsSync(contactFile('c'))).toBe(true);
   await c.stop('SIGTERM');
-  expect(Number.parseInt(await readFile(lastContactFile, 'latin1'), 10)).toBeLessThan(
-    Date.now() - DAY_MS,
-  );
-  expect(await send(a, 'DELETE', 'deleted')).toBe(204);
-  for (const server of [a, b]) await expect.poll(() => tombstoneCount(server), LIMIT).toBe('1');
-  // Advance two days so that the tombstone expires. Use small steps, so that the running nodes keep
-  // updating their last contact time.
-  for (let hours = 44; hours >= 0; hours -= 4) {
+  expect(await lastContactMs('c')).toBeLessThan(Date.now() - DAY_MS);
+  expect(await cluster.del(0, 'deleted')).toBe(204);
+  for (const server of [a, b]) await expect.poll(() => tombstoneCount(server)).toBe('1');
+  // Advance two days so that the tombstone expires. Each step is shorter than a day, and ends when
+  // the running nodes have updated their last contact time.
+  for (const hours of [32, 16, 0]) {
     skew.set(0, -hours * HOUR_MS);
-    await pause(1_500);
+    const sinceMs = Date.now() - (hours + 1) * HOUR_MS;
+    for (const name of ['a', 'b'])
+      await expect.poll(() => lastContactMs(name)).toBeGreaterThan(sinceMs);
   }
-  for (const server of [a, b]) await expect.poll(() => tombstoneCount(server), LIMIT).toBe('0');
-  const restarted = await start('c');
+  for (const server of [a, b]) await expect.poll(() => tombstoneCount(server)).toBe('0');
+  const restarted = await cluster.launch(2);
   const dropped = () => /"dropped":(\d+)/.exec(restarted.output())?.[1];
-  await expect.poll(dropped, LIMIT).toBe('1');
+  await expect.poll(dropped).toBe('1');
   for (const name of ['a', 'b', 'c']) {
-    await expect.poll(() => keyCount(name, restarted), LIMIT).toBe(1);
+    await expect.poll(() => keyCount(name, restarted)).toBe(1);
   }
-  for (const server of [a, b, restarted]) {
-    expect([await send(server, 'GET', 'kept'), await send(server, 'GET', 'deleted')]).toEqual([
+  for (const n of [0, 1, 2]) {
+    expect([await cluster.status(n, 'kept'), await cluster.status(n, 'deleted')]).toEqual([
       200, 404,
     ]);
   }
-  expect(Number.parseInt(await readFile(lastContactFile, 'latin1'), 10)).toBeGreaterThan(
-    Date.now() - DAY_MS,
-  );
-}, 240_000);
+  expect(await lastContactMs('c')).toBeGreaterThan(Date.now() - DAY_MS);
+});

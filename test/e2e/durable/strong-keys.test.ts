@@ -1,32 +1,28 @@
 /** The strong keyspace in backups and in the data directory. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { readRaftFile } from '../../../src/cluster/strong/storage.js';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { keyOf, usersFile } from '../support/security.js';
-import { startServer, type TestServer } from '../support/server.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-import { useTempDir, withClient } from './support/fixtures.js';
+import type { TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
+import { TestCluster } from '../support/testCluster.js';
+import { withClient } from '../support/withClient.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
 const HOUR_MS = 3_600_000;
 /** Enough for every shard to have some, and for several pages in each. */
 const KEYS = Array.from({ length: 400 }, (_, n) => `known key ${n}`);
 const valueFor = (key: string): string => `known value of ${key}`.padEnd(3_000, '.');
 
 const temp = useTempDir();
-afterEach(stopClusters);
 
-async function start(...flags: string[]): Promise<TestServer> {
-  const server = await startServer({ flags });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
-  return server;
-}
+const start = (...flags: string[]): Promise<TestServer> => startTemporaryServer({ flags });
 
 function connectTo({ url }: TestServer, token?: string): Client {
   const client = connect(url, { token, timeoutMs: 20_000 });
@@ -135,7 +131,7 @@ it.for(['cluster.raft', 'standalone.raft'])(
     await fill(connectTo(first, token));
     await writeAndKill(first);
     const second = await restart(newKey, oldKey);
-    await expect.poll(second.output, LIMIT).toContain('key rotation complete');
+    await expect.poll(second.output).toContain('key rotation complete');
     await writeAndKill(second);
     const third = await restart(newKey);
     const headers = { authorization: `Bearer ${token}` };
@@ -178,15 +174,14 @@ it('a corrupt Raft file stops the start, and without one the node is a new membe
 
   await second.stop();
   rmSync(join(temp.dataDir, 'cluster.memory'));
-  await expect.poll((await restart()).output, LIMIT).toContain('dropped saved strong keys');
+  await expect.poll((await restart()).output).toContain('dropped saved strong keys');
 });
 
 it('any node backs up all shards, and leaves some out only if asked', async () => {
   // With one replica, a node has only a part of the cache, and is in only some Raft groups.
   const cluster = await TestCluster.start(['--replicas', '1', '--strong-shards', '16'], 4);
   const node = cluster.at(0);
-  for (const n of cluster.servers.keys())
-    await expect.poll(() => cluster.isReady(n), LIMIT).toBe(true);
+  await cluster.waitUntilReady();
   await withClient(node, fill);
   const file = join(temp.root, 'all.orlop');
   const keys = keyFlags(temp.root);
@@ -195,7 +190,7 @@ it('any node backs up all shards, and leaves some out only if asked', async () =
   const countStrong = async (): Promise<number> =>
     ((await run(node, 'restore', file, '--check', ...keys)) as { strong: number }).strong;
   for (const flags of [[], ['--cluster']]) {
-    await expect.poll(() => save(...flags), LIMIT).toMatchObject({ code: 0 });
+    await expect.poll(() => save(...flags)).toMatchObject({ code: 0 });
     expect(await countStrong()).toBe(KEYS.length);
   }
   const strongOnly = await backUp(node, '?strong');

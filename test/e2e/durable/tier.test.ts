@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { useTempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { useTempDir } from './support/fixtures.js';
 
 /** Two thirds of the keys do not fit in memory. */
 const KEYS = 24_000;
@@ -234,7 +234,7 @@ describe('the disk tier', () => {
         }
       }
       await expect
-        .poll(dataDirBytes, { timeout: 60_000 })
+        .poll(dataDirBytes)
         .toBeLessThan(0.9 * sizeBytes + 2.5 * memoryBytes + 8 * 2 ** 20);
       // The latest writes are retained, up to three fifths of the tier size plus the memory.
       const last = Math.floor((0.5 * sizeBytes) / 3100);

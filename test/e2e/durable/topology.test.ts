@@ -1,39 +1,12 @@
 /** Consensus on the topology: bootstrap, joins, restarts and loss of the majority. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from 'vitest';
-import {
-  fetchNodes,
-  freePorts,
-  startMember,
-  type TopologyJson,
-  waitForView,
-} from '../support/cluster.js';
+import { describe, expect, it } from 'vitest';
+import { tempDir } from '../../support/tempDir.js';
+import { waitFor } from '../../support/waitFor.js';
+import { fetchNodes, NO_IO_THREADS, type TopologyJson, waitForView } from '../support/cluster.js';
 import { startServer, type TestServer } from '../support/server.js';
-
-const LIMIT = { timeout: 60_000, interval: 50 };
-const running: TestServer[] = [];
-const folders: string[] = [];
-afterEach(async () => {
-  const servers = running.splice(0);
-  for (const { process } of servers) process.kill('SIGCONT');
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true });
-});
-
-async function start(...args: Parameters<typeof startMember>): Promise<TestServer> {
-  const server = await startMember(...args);
-  running.push(server);
-  return server;
-}
-
-function createDataDir(): string {
-  const path = mkdtempSync(join(tmpdir(), 'orlop-members-'));
-  folders.push(path);
-  return path;
-}
+import { startTemporaryServer } from '../support/temporaryServer.js';
+import { TestCluster } from '../support/testCluster.js';
 
 async function fetchTopology(server: TestServer): Promise<TopologyJson | undefined> {
   return (await fetchNodes(server)).topology;
@@ -44,44 +17,36 @@ async function waitForTopology(
   servers: readonly TestServer[],
   members: string,
 ): Promise<TopologyJson> {
-  let last = '';
-  for (let attempt = 0; attempt < 600; attempt++) {
+  return waitFor(async () => {
     const all = await Promise.all(servers.map(fetchTopology));
     const [first] = all;
-    last = JSON.stringify(all);
-    const same =
-      new Set(all.map((topology) => `${topology?.cluster} ${topology?.version}`)).size === 1;
-    const ids = first?.members.map(({ id }) => id).join(' ');
-    if (first !== undefined && same && ids === members) return first;
-    await wait(50);
-  }
-  throw new Error(`expected a common topology of ${members}, got ${last}`);
+    expect(first?.members.map(({ id }) => id).join(' ')).toBe(members);
+    for (const other of all)
+      expect(other).toMatchObject({ cluster: first?.cluster, version: first?.version });
+    return first as TopologyJson;
+  });
 }
 
 describe('nodes with the same seed list', () => {
   it('bootstrap one cluster regardless of start order', async () => {
-    const ports = await freePorts(3);
-    const c = await start('c', ports[2] ?? 0, ports);
+    const nodes = await TestCluster.prepare(NO_IO_THREADS);
+    const c = await nodes.launch(2);
     await wait(1_500);
     expect(await fetchTopology(c)).toBeUndefined();
     expect((await fetch(`${c.httpUrl}/readyz`)).status).toBe(503);
-    const b = await start('b', ports[1] ?? 0, ports);
+    const b = await nodes.launch(1);
     const { cluster } = await waitForTopology([b, c], 'b c');
-    const a = await start('a', ports[0] ?? 0, ports);
+    const a = await nodes.launch(0);
     expect((await waitForTopology([a, b, c], 'a b c')).cluster).toBe(cluster);
-    for (const { httpUrl } of [a, b, c]) {
-      // A node may have the topology shortly before it reports ready.
-      const ready = async () => (await fetch(`${httpUrl}/readyz`)).status;
-      await expect.poll(ready, LIMIT).toBe(200);
-    }
+    // A node may have the topology shortly before it reports ready.
+    await nodes.waitUntilReady();
   });
 
   it('cannot change the topology as a minority, and remain one cluster', async () => {
-    const ports = await freePorts(3);
-    const flags = ['--replace-after', '1s', '--replicas', '1'];
-    const [a, b, c] = (await Promise.all(
-      ['a', 'b', 'c'].map((name, at) => start(name, ports[at] ?? 0, ports, flags)),
-    )) as [TestServer, TestServer, TestServer];
+    const flags = [...NO_IO_THREADS, '--replace-after', '1s', '--replicas', '1'];
+    const nodes = await TestCluster.prepare(flags);
+    await nodes.launchAll();
+    const [a, b, c] = nodes.abc;
     const before = await waitForTopology([a, b, c], 'a b c');
     await Promise.all([b, c].map((server) => server.freeze()));
     await waitForView(a, 'a alive, b dead, c dead');
@@ -95,53 +60,47 @@ describe('nodes with the same seed list', () => {
 
 describe('a restarted node', () => {
   it('keeps its identity with its data directory, and is readmitted without', async () => {
-    const ports = await freePorts(3);
-    const dataDir = createDataDir();
-    const flags = ['--data-dir', dataDir];
-    const [a, b] = await Promise.all([
-      start('a', ports[0] ?? 0, ports),
-      start('b', ports[1] ?? 0, ports),
+    const nodes = await TestCluster.prepare(NO_IO_THREADS);
+    const flags = ['--data-dir', tempDir()];
+    const [a, b, c] = await Promise.all([
+      nodes.launch(0),
+      nodes.launch(1),
+      nodes.launch(2, nodes.ports, flags),
     ]);
-    const c = await start('c', ports[2] ?? 0, ports, flags);
     const initial = await waitForTopology([a, b, c], 'a b c');
     await c.stop('SIGKILL');
-    const kept = await start('c', ports[2] ?? 0, ports, flags);
+    const kept = await nodes.launch(2, nodes.ports, flags);
     // Only the client port has changed.
     const moved = await waitForTopology([a, b, kept], 'a b c');
     expect(moved.cluster).toBe(initial.cluster);
     await kept.stop();
-    const bare = await start('c', ports[2] ?? 0, ports);
+    const bare = await nodes.launch(2);
     const version = async () => (await fetchTopology(bare))?.version ?? 0;
-    await expect.poll(version, LIMIT).toBeGreaterThan(moved.version);
+    await expect.poll(version).toBeGreaterThan(moved.version);
     expect((await waitForTopology([a, b, bare], 'a b c')).cluster).toBe(initial.cluster);
   });
 
   it('remembers its one-node cluster, and joins another with --join', async () => {
-    const ports = await freePorts(2);
-    const dataDir = createDataDir();
-    const first = await start('a', ports[0] ?? 0, [], ['--data-dir', dataDir]);
+    const nodes = await TestCluster.prepare(NO_IO_THREADS, 2);
+    const dataDir = tempDir();
+    const first = await nodes.launch(0, [], ['--data-dir', dataDir]);
     const alone = await waitForTopology([first], 'a');
     await first.stop();
-    const again = await start('a', ports[0] ?? 0, [], ['--data-dir', dataDir]);
+    const again = await nodes.launch(0, [], ['--data-dir', dataDir]);
     expect((await waitForTopology([again], 'a')).cluster).toBe(alone.cluster);
     await again.stop();
-    const b = await start('b', ports[1] ?? 0, []);
+    const b = await nodes.launch(1, []);
     const other = await waitForTopology([b], 'b');
-    const joined = await start('a', ports[0] ?? 0, [ports[1] ?? 0], ['--data-dir', dataDir]);
+    const joined = await nodes.launch(0, nodes.ports.slice(1), ['--data-dir', dataDir]);
     expect((await waitForTopology([b, joined], 'a b')).cluster).toBe(other.cluster);
   });
 
   it('keeps its generated name and rejects a different one', async () => {
-    const flags = ['--data-dir', createDataDir(), '--memory', '16mb'];
-    const unnamed = async (): Promise<TestServer> => {
-      const server = await startServer({ flags });
-      running.push(server);
-      return server;
-    };
-    const first = await unnamed();
+    const flags = ['--data-dir', tempDir(), ...NO_IO_THREADS, '--memory', '16mb'];
+    const first = await startTemporaryServer({ flags });
     const { self } = await fetchNodes(first);
     await first.stop('SIGKILL');
-    const again = await unnamed();
+    const again = await startTemporaryServer({ flags });
     expect(again.port).not.toBe(first.port);
     expect((await fetchNodes(again)).self).toBe(self);
     await again.stop();

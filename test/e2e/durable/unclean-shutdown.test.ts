@@ -2,27 +2,18 @@
  * Recovery state after a restart from the data log. A node that acknowledges writes before syncing
  * them may have lost the latest ones, unless it shut down cleanly.
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { parseFileNumber } from '../../../src/persistence/disk/fileNames.js';
+import { tempDir } from '../../support/tempDir.js';
 import { waitForView } from '../support/cluster.js';
-import { stopClusters, TestCluster } from '../support/testCluster.js';
-
-const LIMIT = { timeout: 60_000, interval: 50 };
-
-const folders: string[] = [];
-afterEach(async () => {
-  await stopClusters();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true });
-});
+import { TestCluster } from '../support/testCluster.js';
 
 async function startPersistentCluster(
   fsync: string,
 ): Promise<{ cluster: TestCluster; folder: string }> {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-late-'));
-  folders.push(folder);
+  const folder = tempDir();
   const cluster = await TestCluster.start((name) => [
     ...['--replicas', '3', '--fsync', fsync, '--data-dir', join(folder, name)],
   ]);
@@ -53,11 +44,11 @@ describe('a node restarted from its log', () => {
       await waitForView(cluster.at(0), 'a alive, b alive, c dead');
       await cluster.at(1).stop(signal);
       await cluster.launch(1);
-      await expect.poll(() => cluster.get(1, 'settled 0'), LIMIT).toBe('1');
+      await expect.poll(() => cluster.get(1, 'settled 0')).toBe('1');
       expect(await cluster.isRecovered(1)).toBe(recovered);
       await cluster.launch(2);
-      await expect.poll(() => cluster.isRecovered(1), LIMIT).toBe(true);
-      await expect.poll(() => cluster.get(0, 'settled 0', 'quorum'), LIMIT).toBe('1');
+      await expect.poll(() => cluster.isRecovered(1)).toBe(true);
+      await expect.poll(() => cluster.get(0, 'settled 0', 'quorum')).toBe('1');
     },
   );
 
@@ -65,20 +56,20 @@ describe('a node restarted from its log', () => {
     const { cluster, folder } = await startPersistentCluster('everysec');
     await cluster.at(2).stop('SIGKILL');
     await waitForView(cluster.at(0), 'a alive, b alive, c dead');
-    await expect.poll(() => cluster.put(0, 'last', 'here', 'quorum'), LIMIT).toBe(204);
+    await expect.poll(() => cluster.put(0, 'last', 'here', 'quorum')).toBe(204);
     // Make sure that the truncation removes this write, not the previous one.
     const written = (): boolean => readFileSync(newestFile(join(folder, 'b'))).includes('last');
-    await expect.poll(written, LIMIT).toBe(true);
+    await expect.poll(written).toBe(true);
     await cluster.at(1).stop('SIGKILL');
     truncateLog(join(folder, 'b'), 8);
     await cluster.at(0).freeze();
     await Promise.all([cluster.launch(1), cluster.launch(2)]);
-    await expect.poll(() => cluster.get(1, 'settled 0'), LIMIT).toBe('1');
+    await expect.poll(() => cluster.get(1, 'settled 0')).toBe('1');
     // Only the frozen node has the write.
     expect(await cluster.get(1, 'last')).toBeUndefined();
     for (let n = 0; n < 20; n++)
       expect(await cluster.status(1 + (n % 2), 'last', 'quorum')).toBe(503);
     cluster.at(0).process.kill('SIGCONT');
-    await expect.poll(() => cluster.get(1, 'last', 'quorum'), LIMIT).toBe('here');
+    await expect.poll(() => cluster.get(1, 'last', 'quorum')).toBe('here');
   });
 });

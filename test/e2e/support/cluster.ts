@@ -1,11 +1,10 @@
 /** Helpers for clusters of node processes that gossip over loopback. */
 import { createSocket } from 'node:dgram';
 import { setTimeout as wait } from 'node:timers/promises';
-import { vi } from 'vitest';
 import { startServer, type TestServer } from './server.js';
 
-// Cluster tests run several waits in sequence, and each can be long on a loaded machine.
-vi.setConfig({ testTimeout: 400_000 });
+/** For tests of membership alone: a node without I/O threads starts with 40 % less CPU time. */
+export const NO_IO_THREADS = ['--threads', '0'] as const;
 
 /** A member in the response of `GET /cache/cluster/nodes`. */
 export interface MemberJson {

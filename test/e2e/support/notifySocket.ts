@@ -1,10 +1,9 @@
 /** A unix datagram socket that stands in for systemd's. Node.js has none, so Python binds it. */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
+import { tempDir } from '../../support/tempDir.js';
 
 const RECEIVER = `
 import socket, sys
@@ -24,17 +23,16 @@ export interface NotifySocket {
 
 /** The socket is closed when the current test finishes. */
 export async function openNotifySocket(): Promise<NotifySocket> {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-notify-'));
+  const folder = tempDir();
   const path = join(folder, 'socket');
   const child = spawn('python3', ['-c', RECEIVER, path], { stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(() => {
     child.kill('SIGKILL');
-    rmSync(folder, { recursive: true, force: true });
   });
   const received: string[] = [];
   createInterface(child.stdout).on('line', (line) => received.push(line));
   const waitFor = (assignment: string): Promise<void> =>
-    expect.poll(() => received, { timeout: 60_000 }).toContain(assignment);
+    expect.poll(() => received).toContain(assignment);
   await waitFor('bound');
   received.length = 0;
   return { path, received, waitFor };

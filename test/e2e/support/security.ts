@@ -1,12 +1,10 @@
 /** Files and requests for tests of access control. */
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { hashApiKey } from '../../../src/security/credentialHashing.js';
+import { tempDir } from '../../support/tempDir.js';
 import type { TestServer } from './server.js';
-
-export const POLL = { timeout: 60_000, interval: 50 };
 
 /** The API key that `usersFile` gives to a user. */
 export const keyOf = (user: string): string => `test-key-of-${user}-0123456789abcdef0123456789`;
@@ -20,8 +18,9 @@ export function usersFile(users: Record<string, string[]>, roles: object = {}): 
   return JSON.stringify({ users: Object.fromEntries(entries), roles });
 }
 
+/** Lasts as long as a `tempDir` created in the same place. */
 export class SecretFolder {
-  readonly path = mkdtempSync(join(tmpdir(), 'orlop-security-'));
+  readonly path = tempDir();
 
   /** Replaces a file atomically, and returns its path. */
   write(name: string, text: string): string {
@@ -29,10 +28,6 @@ export class SecretFolder {
     writeFileSync(`${file}.new`, text, { mode: 0o600 });
     renameSync(`${file}.new`, file);
     return file;
-  }
-
-  remove(): void {
-    rmSync(this.path, { recursive: true, force: true });
   }
 }
 
@@ -45,7 +40,7 @@ export async function untilLogged(
   const count = (): number => server.output().split(message).length;
   const before = count();
   await change();
-  await expect.poll(count, POLL).toBeGreaterThan(before);
+  await expect.poll(count).toBeGreaterThan(before);
 }
 
 export interface HttpResult {

@@ -1,117 +1,207 @@
-import { expect, vi } from 'vitest';
-import { fetchNodes, freePorts, startMember } from './cluster.js';
+/**
+ * Clusters of node processes. A cluster that a test starts is killed when the test ends, and any
+ * other at the end of the file.
+ *
+ * A start takes seconds: each process loads the server, a majority bootstraps the cluster, and the
+ * others join it with a migration. So tests share a cluster where they can (`TestCluster.shared`).
+ */
+import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest';
+import { waitFor } from '../../support/waitFor.js';
+import { freePorts, type NodesJson, startMember } from './cluster.js';
 import type { TestServer } from './server.js';
 
-const LIMIT = { timeout: 60_000, interval: 50 };
+/** One value for all nodes, or a function of a node's name (`a`, `b`, …) and index. */
+type PerNode<T> = T | ((name: string, n: number) => T);
+type Flags = PerNode<readonly string[]>;
 
-const running: TestServer[] = [];
-
-/** Kills all nodes started by `TestCluster`, including frozen ones. */
-export async function stopClusters(): Promise<void> {
-  const servers = running.splice(0);
-  for (const { process } of servers) process.kill('SIGCONT');
-  await Promise.all(servers.map((server) => server.stop('SIGKILL')));
+interface Options {
+  readonly environment?: PerNode<Readonly<Record<string, string>>>;
+  /** Authenticates the cluster's own requests, if the flags require a login. */
+  readonly token?: string;
 }
 
-/** Returns the flags for the node with the given name. */
-type Flags = (name: string) => readonly string[];
+type Arguments = [flags?: Flags, count?: number, options?: Options];
+
+const clusters: TestCluster[] = [];
+
+/** Kills the nodes of all clusters. */
+export async function stopClusters(): Promise<void> {
+  await Promise.all(clusters.map((cluster) => cluster.stop()));
+}
 
 /** A cluster of node processes (three by default), addressed by index. */
 export class TestCluster {
+  /** The latest process of each node. */
   readonly servers: TestServer[] = [];
-  readonly #ports: number[];
+  /** The gossip port of each node. */
+  readonly ports: number[] = [];
+  readonly #launched: Promise<TestServer>[] = [];
   readonly #flags: Flags;
+  readonly #count: number;
+  readonly #options: Options;
 
-  private constructor(ports: number[], flags: Flags) {
-    this.#ports = ports;
+  private constructor(flags: Flags = [], count = 3, options: Options = {}) {
     this.#flags = flags;
+    this.#count = count;
+    this.#options = options;
+    clusters.push(this);
+    if (TestRunner.getCurrentTest() !== undefined) onTestFinished(() => this.stop());
   }
 
-  static async start(flags: readonly string[] | Flags = [], count = 3): Promise<TestCluster> {
-    const flagsOf: Flags = typeof flags === 'function' ? flags : () => flags;
-    const cluster = new TestCluster(await freePorts(count), flagsOf);
-    await Promise.all(cluster.#ports.map((_, n) => cluster.launch(n)));
-    await cluster.waitUntilStable();
+  /** Chooses the ports, and leaves it to the caller to launch the nodes. */
+  static async prepare(...args: Arguments): Promise<TestCluster> {
+    const cluster = new TestCluster(...args);
+    await cluster.#choosePorts();
     return cluster;
   }
 
-  /** Starts or restarts node `n`. `join` defaults to the gossip ports of all nodes. */
-  async launch(n: number, join: readonly number[] = this.#ports): Promise<void> {
-    const name = 'abcde'[n] ?? 'x';
-    const server = await startMember(name, this.#ports[n] ?? 0, join, this.#flags(name));
-    running.push(server);
-    this.servers[n] = server;
+  /** Launches all nodes, and waits until the cluster is stable. */
+  static async start(...args: Arguments): Promise<TestCluster> {
+    const cluster = new TestCluster(...args);
+    await cluster.#start();
+    return cluster;
+  }
+
+  /** A cluster that runs from the first to the last test of the enclosing file or `describe`. */
+  static shared(...args: Arguments): TestCluster {
+    const cluster = new TestCluster(...args);
+    beforeAll(() => cluster.#start());
+    afterAll(() => cluster.stop());
+    return cluster;
+  }
+
+  async #choosePorts(): Promise<void> {
+    this.ports.push(...(await freePorts(this.#count)));
+  }
+
+  async #start(): Promise<void> {
+    await this.#choosePorts();
+    await this.launchAll();
+    await this.waitUntilStable();
+  }
+
+  /**
+   * Starts or restarts node `n`, and does not wait for it to join. `join` defaults to the gossip
+   * ports of all nodes, and `flags` override the cluster's. A node without a port picks one.
+   */
+  async launch(
+    n: number,
+    join: readonly number[] = this.ports,
+    flags: readonly string[] = [],
+  ): Promise<TestServer> {
+    const name = 'abcdef'.charAt(n);
+    const { environment = {} } = this.#options;
+    const launched = startMember(
+      name,
+      this.ports[n] ?? 0,
+      join,
+      [...(typeof this.#flags === 'function' ? this.#flags(name, n) : this.#flags), ...flags],
+      typeof environment === 'function' ? environment(name, n) : environment,
+    );
+    this.#launched.push(launched);
+    this.servers[n] = await launched;
+    return this.at(n);
+  }
+
+  /** Launches all nodes concurrently. */
+  async launchAll(join?: readonly number[]): Promise<void> {
+    await Promise.all(this.ports.map((_, n) => this.launch(n, join)));
   }
 
   /** Adds a node, and waits until it has received its partitions. */
   async addNode(): Promise<void> {
-    this.#ports.push(...(await freePorts(1)));
-    await this.launch(this.#ports.length - 1);
+    this.ports.push(...(await freePorts(1)));
+    await this.launch(this.ports.length - 1);
     await this.waitUntilStable();
+  }
+
+  /** Stops all nodes, including those that are still starting. They can be launched again. */
+  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    const launched = this.#launched.splice(0);
+    // A start that failed has been reported to its caller.
+    await Promise.allSettled(launched.map(async (server) => (await server).stop(signal)));
   }
 
   at(n: number): TestServer {
     return this.servers[n] as TestServer;
   }
 
+  /** The first three nodes, for destructuring. */
+  get abc(): [TestServer, TestServer, TestServer] {
+    return [this.at(0), this.at(1), this.at(2)];
+  }
+
   /** Whether node `n` reports that it is not recovering, and so counts for quorum reads. */
   async isRecovered(n: number): Promise<boolean> {
-    const response = await fetch(`${this.at(n).httpUrl}/cache/replication`);
-    const { recovering } = (await response.json()) as { recovering?: boolean };
-    return recovering === false;
+    const { body } = await this.#request(n, '/cache/replication');
+    return (JSON.parse(body) as { recovering?: boolean }).recovering === false;
   }
 
   async isReady(n: number): Promise<boolean> {
-    return (await fetch(`${this.at(n).httpUrl}/readyz`)).ok;
+    return (await this.#request(n, '/readyz')).status === 200;
   }
 
-  /** Waits until the topology is complete and stable, and each node can write at level `all`. */
+  /** Waits until these nodes have a topology of as many members, and no migration is running. */
+  async waitForTopology(nodes = [...this.ports.keys()]): Promise<void> {
+    await this.#waitForEach(nodes, async (n) => {
+      const { body } = await this.#request(n, '/cache/cluster/nodes');
+      const { topology } = JSON.parse(body) as NodesJson;
+      expect([topology?.members.length, topology?.migrating]).toEqual([nodes.length, false]);
+    });
+  }
+
+  /** Waits for the topology, and until each node `n` has written `settled n` at level `all`. */
   async waitUntilStable(): Promise<void> {
-    for (const server of this.servers) {
-      const topologyState = async (): Promise<string> => {
-        const { topology } = await fetchNodes(server);
-        return `${topology?.members.length} ${topology?.migrating}`;
-      };
-      const stable = `${this.#ports.length} false`;
-      await vi.waitFor(async () => expect(await topologyState()).toBe(stable), LIMIT);
-    }
-    for (const n of this.#ports.keys()) {
-      const write = (): Promise<number> => this.put(n, `settled ${n}`, '1', 'all');
-      await vi.waitFor(async () => expect(await write()).toBe(204), LIMIT);
-    }
+    await this.waitForTopology();
+    await this.#waitForEach(this.ports.keys(), async (n) =>
+      expect(await this.put(n, `settled ${n}`, '1', 'all')).toBe(204),
+    );
   }
 
   async waitUntilRecovered(): Promise<void> {
-    for (const n of this.#ports.keys())
-      await vi.waitFor(async () => expect(await this.isRecovered(n)).toBe(true), LIMIT);
+    await this.#waitForEach(this.ports.keys(), async (n) =>
+      expect(await this.isRecovered(n)).toBe(true),
+    );
   }
 
+  async waitUntilReady(nodes = [...this.ports.keys()]): Promise<void> {
+    await this.#waitForEach(nodes, async (n) => expect(await this.isReady(n)).toBe(true));
+  }
+
+  async #waitForEach(nodes: Iterable<number>, check: (n: number) => Promise<void>): Promise<void> {
+    for (const n of nodes) await waitFor(() => check(n));
+  }
+
+  /** Returns the HTTP status. */
   async put(n: number, key: string, body: string, level = 'one'): Promise<number> {
-    const headers = { 'orlop-level': level };
-    const path = `${this.at(n).httpUrl}/v1/keys/${encodeURIComponent(key)}`;
-    return (await fetch(path, { method: 'PUT', body, headers })).status;
+    return (await this.#requestKey(n, key, level, { method: 'PUT', body })).status;
   }
 
   async get(n: number, key: string, level = 'one'): Promise<string | undefined> {
-    const { status, body } = await this.#read(n, key, level);
+    const { status, body } = await this.#requestKey(n, key, level);
     return status === 200 ? body : undefined;
   }
 
   /** Returns the HTTP status of a read. */
   async status(n: number, key: string, level = 'one'): Promise<number> {
-    return (await this.#read(n, key, level)).status;
+    return (await this.#requestKey(n, key, level)).status;
   }
 
-  async #read(n: number, key: string, level: string): Promise<{ status: number; body: string }> {
-    const headers = { 'orlop-level': level };
-    const path = `${this.at(n).httpUrl}/v1/keys/${encodeURIComponent(key)}`;
-    const reply = await fetch(path, { headers });
-    return { status: reply.status, body: await reply.text() };
-  }
-
+  /** Returns the HTTP status. */
   async del(n: number, key: string, level = 'one'): Promise<number> {
+    return (await this.#requestKey(n, key, level, { method: 'DELETE' })).status;
+  }
+
+  #requestKey(n: number, key: string, level: string, init: RequestInit = {}) {
     const headers = { 'orlop-level': level };
-    const path = `${this.at(n).httpUrl}/v1/keys/${encodeURIComponent(key)}`;
-    return (await fetch(path, { method: 'DELETE', headers })).status;
+    return this.#request(n, `/v1/keys/${encodeURIComponent(key)}`, { ...init, headers });
+  }
+
+  async #request(n: number, path: string, init: RequestInit = {}) {
+    const { token } = this.#options;
+    const headers = new Headers(init.headers);
+    if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
+    const response = await fetch(`${this.at(n).httpUrl}${path}`, { ...init, headers });
+    return { status: response.status, body: await response.text() };
   }
 }

@@ -1,11 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { baselineAt, findPeers, parseVersion } from '../../../bench/lib/binaries.js';
+import { tempDir } from '../../support/tempDir.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'orlop-binaries-'));
-afterAll(() => rmSync(directory, { recursive: true }));
+const directory = tempDir();
 
 describe('server binaries', () => {
   test('are named by their version output', () => {

@@ -1,14 +1,13 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { readKeyFile } from '../../../src/config/keys.js';
+import { tempDir } from '../../support/tempDir.js';
 
 let directory = '';
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'orlop-keys-'));
+  directory = tempDir();
 });
-afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 const HEX = '00112233445566778899aabbccddeeff'.repeat(2);
 const BASE64 = Buffer.alloc(32, 7).toString('base64');

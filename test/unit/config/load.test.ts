@@ -1,7 +1,6 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { feedBytes } from '../../../src/config/config.js';
 import type { Flags } from '../../../src/config/layers.js';
@@ -13,15 +12,12 @@ import {
 } from '../../../src/config/load.js';
 import type { Machine } from '../../../src/config/machine.js';
 import { computeGeometry } from '../../../src/store/geometry.js';
+import { tempDir } from '../../support/tempDir.js';
 
 const MIB = 1024 * 1024;
 const machine: Machine = { cores: 8, memoryBytes: 2048 * MIB };
 
-let directory = '';
-beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'orlop-config-'));
-});
-afterAll(() => rmSync(directory, { recursive: true }));
+const directory = tempDir();
 
 function write(name: string, text: string): string {
   const path = join(directory, name);

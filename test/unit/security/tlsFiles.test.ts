@@ -1,15 +1,14 @@
 import { createPrivateKey } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { InputError } from '../../../src/base/errors.js';
 import type { ClientAuthMode } from '../../../src/config/config.js';
 import { loadTlsFiles } from '../../../src/security/tlsFiles.js';
 import { makeAuthority, makeCertificate } from '../../e2e/support/certificates.js';
+import { tempDir } from '../../support/tempDir.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'orlop-tls-files-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = tempDir();
 
 const authority = await makeAuthority();
 const good = await makeCertificate({ issuer: authority });

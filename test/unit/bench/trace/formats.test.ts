@@ -1,14 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
-import { afterAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { parseColumns } from '../../../../bench/trace/formats/csv.js';
 import { readTraceFile, type TraceFileOptions } from '../../../../bench/trace/formats/traceFile.js';
 import { InputError } from '../../../../src/base/errors.js';
+import { tempDir } from '../../../support/tempDir.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'trace-formats-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = tempDir();
 
 /** Every file in this test encodes the same five requests for three keys. */
 const IDS = [7, 4_000_000_000, 7, 9, 4_000_000_000];

@@ -14,7 +14,6 @@ import { hasIpv6 } from '../../../support/ipv6.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 
 const KEY = randomBytes(32);
-const LIMIT = { timeout: 20_000, interval: 5 };
 const sockets: UdpSocket[] = [];
 afterEach(async () => {
   await Promise.all(sockets.splice(0).map((socket) => socket.close()));
@@ -55,7 +54,7 @@ function boot(datagrams: UdpSocket, names: Record<string, string[]> = {}) {
       channel.send(address, Uint8Array.of(0));
       return heard.has(other.id);
     };
-    await expect.poll(ping, LIMIT).toBe(true);
+    await expect.poll(ping).toBe(true);
   };
   return { id, clock, channel, reach };
 }
@@ -97,7 +96,7 @@ test.runIf(hasIpv6)('a name with both IP families reaches a node that listens on
 
 test("the addresses of the advertised name are the node's own", async () => {
   const { channel } = boot(await open('127.0.0.1'), { self: ['192.0.2.7'] });
-  await expect.poll(() => channel.isOwn('192.0.2.7:1'), LIMIT).toBe(true);
+  await expect.poll(() => channel.isOwn('192.0.2.7:1')).toBe(true);
   expect(channel.isOwn('192.0.2.7:2')).toBe(false);
 });
 

@@ -1,11 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { consulSource } from '../../../../src/cluster/discovery/consul.js';
 import { PROVIDER_SEEDS_MAX } from '../../../../src/cluster/discovery/provider.js';
 import { ProviderHarness, scriptedServer } from '../../../support/providerHarness.js';
+import { tempDir } from '../../../support/tempDir.js';
 
 const TOKEN = 'secret-token';
 
@@ -109,8 +109,7 @@ describe('Consul discovery', () => {
   });
 
   it('reads the token file for each request', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'orlop-consul-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const folder = tempDir();
     writeFileSync(join(folder, 'token'), 'first\n');
     const { agent, respond } = await setUp(join(folder, 'token'));
     writeFileSync(join(folder, 'token'), 'second\n');

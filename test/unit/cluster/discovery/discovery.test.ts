@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -18,6 +17,7 @@ import { openUdp } from '../../../../src/cluster/transport/udp.js';
 import { World } from '../../../sim/world.js';
 import { dnsServer } from '../../../support/dnsServer.js';
 import { ProviderHarness } from '../../../support/providerHarness.js';
+import { tempDir } from '../../../support/tempDir.js';
 
 const closers: (() => void)[] = [];
 afterEach(() => {
@@ -79,8 +79,7 @@ describe('discovery', () => {
   });
 
   it('rereads a seed file, and keeps its last seeds and logs while it is broken', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'orlop-seeds-'));
-    closers.push(() => rmSync(folder, { recursive: true }));
+    const folder = tempDir();
     const path = join(folder, 'seeds');
     const harness = new ProviderHarness();
     const source = joinFileSource(path, harness.deps);

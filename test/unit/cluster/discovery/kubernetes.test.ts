@@ -1,13 +1,13 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { MAX_TEXT_LENGTH } from '../../../../src/cluster/discovery/httpApi.js';
 import { kubernetesSource } from '../../../../src/cluster/discovery/kubernetes.js';
 import { makeCertificate, type TestCertificate } from '../../../e2e/support/certificates.js';
 import { hasIpv6 } from '../../../support/ipv6.js';
 import { ProviderHarness, scriptedServer } from '../../../support/providerHarness.js';
+import { tempDir } from '../../../support/tempDir.js';
 import { SLOW } from '../../../support/tier.js';
 
 let certificate: TestCertificate;
@@ -30,8 +30,7 @@ const event = (type: string, object: unknown): string => `${JSON.stringify({ typ
 async function setUp(host = '127.0.0.1', ca = certificate.cert) {
   const harness = new ProviderHarness();
   const api = await scriptedServer(createServer(certificate), harness, host);
-  const accountDir = mkdtempSync(join(tmpdir(), 'orlop-account-'));
-  onTestFinished(() => rmSync(accountDir, { recursive: true }));
+  const accountDir = tempDir();
   const write = (name: string, text: string): void => writeFileSync(join(accountDir, name), text);
   write('token', 'first\n');
   write('namespace', 'cache');

@@ -1,7 +1,6 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { InputError } from '../../../../src/base/errors.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { StateStoreFullError } from '../../../../src/cluster/metadata/metadataService.js';
@@ -16,12 +15,12 @@ import {
   systemDevice,
 } from '../../../../src/persistence/disk/device.js';
 import { DataKeys, KEY_BYTES } from '../../../../src/persistence/disk/encryption.js';
+import { tempDir } from '../../../support/tempDir.js';
 
 let folder = '';
 beforeEach(() => {
-  folder = join(mkdtempSync(join(tmpdir(), 'orlop-memory-')), 'data');
+  folder = join(tempDir(), 'data');
 });
-afterEach(() => rmSync(join(folder, '..'), { recursive: true, force: true }));
 
 const path = (): string => join(folder, 'cluster.memory');
 const random = seededRandom(1);

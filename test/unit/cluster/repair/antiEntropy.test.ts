@@ -12,9 +12,9 @@ import { OP_CHECK_WATERMARK, REQUEST_OPCODE_AT } from '../../../../src/protocol/
 import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { CLUSTER, FIRST_VERSION, seed, TestReplica } from '../../../support/testReplica.js';
+import { waitFor } from '../../../support/waitFor.js';
 
 const SECOND_MS = 1_000;
-const LIMIT = { timeout: 20_000, interval: 5 };
 /** The stream generation that the peer reports. */
 const GENERATION = 7;
 
@@ -120,7 +120,7 @@ class Fixture {
 
   /** Waits until `count` sessions have completed. */
   async completed(count: number): Promise<void> {
-    await vi.waitFor(() => expect(this.repairs.stats.runs).toBe(count), LIMIT);
+    await waitFor(() => expect(this.repairs.stats.runs).toBe(count));
   }
 }
 
@@ -160,7 +160,7 @@ describe('RepairScheduler', () => {
     fixture.b.merge('key', FIRST_VERSION);
     fixture.b.shouldDrop = (request) => Buffer.from(request).includes('key');
     fixture.advance(2_000);
-    await vi.waitFor(() => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false), LIMIT);
+    await waitFor(() => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false));
     expect(isRepaired(fixture)).toBe(false);
     fixture.b.shouldDrop = () => false;
     fixture.advance(2_000);
@@ -226,10 +226,7 @@ describe('RepairScheduler', () => {
         return false;
       };
       fixture.advance(2_000);
-      await vi.waitFor(
-        () => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false),
-        LIMIT,
-      );
+      await waitFor(() => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false));
       expect(fixture.a.versionOf('late')).toBeUndefined();
     },
   );

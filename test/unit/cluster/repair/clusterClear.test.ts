@@ -1,10 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { clearBaselineFile } from '../../../../src/cluster/repair/clearBaselineFile.js';
 import { ClusterClear } from '../../../../src/cluster/repair/clusterClear.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
+import { tempDir } from '../../../support/tempDir.js';
 
 const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 const [X, Y] = ['ab'.repeat(8), 'cd'.repeat(8)];
@@ -12,10 +12,9 @@ const store = { clearVersion: 0n, setLocalClearVersion() {} };
 let folder = '';
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-clear-'));
+  folder = tempDir();
   store.clearVersion = 5n;
 });
-afterEach(() => rmSync(folder, { recursive: true }));
 
 function start(cluster: string, isReplicating = true): ClusterClear {
   const clearBaseline = clearBaselineFile(systemDevice, folder);

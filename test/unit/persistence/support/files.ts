@@ -1,8 +1,6 @@
 /** Builds log files for tests with the production writer. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import type { FileHeader, Purpose } from '../../../../src/persistence/format/fileHeader.js';
@@ -10,6 +8,7 @@ import { FileScan } from '../../../../src/persistence/format/fileScan.js';
 import { LogFile } from '../../../../src/persistence/format/logFile.js';
 import { encodeRecord, type LogRecord } from '../../../../src/persistence/format/record.js';
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
+import { tempDir } from '../../../support/tempDir.js';
 
 /** Base time for test versions, in Unix ms. */
 export const START_MS = 1_750_000_000_000;
@@ -18,11 +17,7 @@ export const START_MS = 1_750_000_000_000;
 const TEMP_ROOT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
 /** Creates a temporary folder that is removed after the test. */
-export function newFolder(): string {
-  const folder = mkdtempSync(join(TEMP_ROOT, 'orlop-log-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
+export const newFolder = (): string => tempDir(TEMP_ROOT);
 
 export const versionAt = (timeMs: number): bigint => BigInt(timeMs) << 22n;
 

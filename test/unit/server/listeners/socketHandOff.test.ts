@@ -106,7 +106,7 @@ test('a direct write to a closed socket does not use its former descriptor', asy
   const sockets: DirectSocket[] = [];
   attach((socket) => sockets.push(socket));
   const clients = [connect(port, HOST), connect(port, HOST)];
-  await expect.poll(() => sockets.length, { timeout: 60_000 }).toBe(2);
+  await expect.poll(() => sockets.length).toBe(2);
   const [closed, open] = sockets as [DirectSocket, DirectSocket];
   closed.destroy();
   // As if the kernel had given the closed socket's number to the open one.

@@ -17,12 +17,12 @@ import { PortAcceptor } from '../../../../src/server/ports/portAcceptor.js';
 import { ServerThread } from '../../../../src/server/serverThread.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { DAY_MS, makeAuthority, makeCertificate } from '../../../e2e/support/certificates.js';
-import { keyOf, POLL, usersFile } from '../../../e2e/support/security.js';
+import { keyOf, usersFile } from '../../../e2e/support/security.js';
 import { LIMITS } from '../../../support/connectionHarness.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 
 const TIMEOUT_MS = 5000;
-const FAST_POLL = { ...POLL, interval: 1 };
+const FAST_POLL = { interval: 1 };
 const users = (...names: string[]) =>
   parseUsersFile(usersFile(Object.fromEntries(names.map((name) => [name, ['writer']]))), 'users');
 const firewall = (text: string) => parseFirewallFile(text, 'firewall');

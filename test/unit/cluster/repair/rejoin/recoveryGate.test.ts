@@ -1,8 +1,6 @@
 /** Recovery after a restart from the data log, and the unclean-shutdown marker. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { readdirSync } from 'node:fs';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { RecoveryGate } from '../../../../../src/cluster/repair/rejoin/recoveryGate.js';
 import { shutdownMarkerFile } from '../../../../../src/cluster/repair/rejoin/shutdownMarker.js';
 import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
@@ -10,6 +8,7 @@ import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import { applyChange } from '../../../../../src/topology/change.js';
 import { ClusterView } from '../../../../../src/topology/view.js';
 import { ManualTimers } from '../../../../support/manualTimers.js';
+import { tempDir } from '../../../../support/tempDir.js';
 import { firstTopology, member } from '../../support/clusters.js';
 
 const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
@@ -17,9 +16,8 @@ const MEMBERS = ['a', 'b', 'c'].map((id) => member(id));
 
 let folder = '';
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-gap-'));
+  folder = tempDir();
 });
-afterEach(() => rmSync(folder, { recursive: true }));
 
 /** Starts node `a`, which knows its topology from the beginning. */
 function start(acksBeforeSync: boolean, configuration = firstTopology(MEMBERS)) {

@@ -1,8 +1,7 @@
 /** A node that was offline beyond the tombstone grace period, with three release-core stores. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { systemTimers } from '../../../../../src/base/timers.js';
 import { lastContactFile } from '../../../../../src/cluster/repair/rejoin/lastContactFile.js';
 import {
@@ -17,10 +16,10 @@ import { ResponseReader } from '../../../../../src/protocol/responseReader.js';
 import { NO_DIGEST, type Topology } from '../../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../../src/topology/view.js';
 import { MIB, Rig, START_MS } from '../../../../support/rig.js';
+import { tempDir } from '../../../../support/tempDir.js';
 import { FLAG, OP, STATUS } from '../../../../support/wire.js';
 
 const HOUR_MS = 3_600_000;
-const LIMIT = { timeout: 10_000, interval: 5 };
 const IDS = ['a', 'b', 'c'] as const;
 
 const configuration: Topology = {
@@ -154,7 +153,7 @@ describe('a returning node', () => {
     expect(fixture.check.isGraceExceeded).toBe(true);
     expect(fixture.check.deletionHorizonMs).toBe(START_MS + HOUR_MS);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared', 'own']);
     expect(fixture.saved).toBe(fixture.nowMs);
   });
@@ -172,7 +171,7 @@ describe('a returning node', () => {
     const fixture = returning(1000);
     for (const id of ['b', 'c']) fixture.horizons.set(id, START_MS + 20 * HOUR_MS);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['deleted', 'shared', 'own']);
   });
 
@@ -180,7 +179,7 @@ describe('a returning node', () => {
     const fixture = returning(1000);
     for (const id of ['b', 'c']) fixture.horizons.set(id, START_MS + 20 * HOUR_MS);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     expect(fixture.persisted).toEqual({
       contactMs: fixture.nowMs,
       deletionHorizonMs: START_MS + HOUR_MS,
@@ -202,7 +201,7 @@ describe('a returning node', () => {
     expect([fixture.check.isGraceExceeded, fixture.keys.length]).toEqual([true, 3]);
     fixture.rigs.a.store.rejectWrites(0);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared', 'own']);
   });
 
@@ -212,7 +211,7 @@ describe('a returning node', () => {
     fixture.horizons.set('b', START_MS);
     fixture.horizons.set('c', fixture.nowMs);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     // The copy on b is ignored because b was offline too.
     expect(fixture.keys).toEqual(['shared', 'own']);
   });
@@ -228,7 +227,7 @@ describe('a returning node', () => {
     expect([fixture.saved, fixture.keys.length]).toEqual([START_MS + HOUR_MS, 3]);
     fixture.horizons.set('b', fixture.nowMs);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared', 'own']);
   });
 
@@ -245,7 +244,7 @@ describe('a returning node', () => {
     for (const id of ['b', 'c']) fixture.horizons.set(id, fixture.nowMs);
     fixture.tick();
     expect(fixture.check.isGraceExceeded).toBe(true);
-    await expect.poll(() => fixture.check.isGraceExceeded, LIMIT).toBe(false);
+    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared']);
   });
 
@@ -288,8 +287,10 @@ describe('a returning node', () => {
 });
 
 describe('last contact file', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-touched-'));
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  let folder = '';
+  beforeEach(() => {
+    folder = tempDir();
+  });
 
   test('loads the last saved times, or zeros if it is corrupt', () => {
     const storage = lastContactFile(systemDevice, folder);

@@ -1,7 +1,6 @@
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { HintBuffer } from '../../../../../src/cluster/replication/hints/hintBuffer.js';
 import {
@@ -16,6 +15,7 @@ import {
 } from '../../../../../src/persistence/disk/device.js';
 import { DataKeys, KEY_BYTES } from '../../../../../src/persistence/disk/encryption.js';
 import { BLOCK_FILE_HEADER_BYTES } from '../../../../../src/persistence/format/blockFile.js';
+import { tempDir } from '../../../../support/tempDir.js';
 
 const LIMITS = { bytes: 1000, ageMs: 10_000 };
 const [OLD, FRESH] = [1, 2].map((byte) => new Uint8Array(KEY_BYTES).fill(byte)) as [
@@ -28,9 +28,8 @@ const random = seededRandom(1);
 
 let folder = '';
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'orlop-hints-'));
+  folder = tempDir();
 });
-afterEach(() => rmSync(folder, { recursive: true }));
 
 const path = (): string => join(folder, HINT_FILE);
 

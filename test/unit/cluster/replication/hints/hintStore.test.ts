@@ -1,18 +1,17 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { HintStore } from '../../../../../src/cluster/replication/hints/hintedHandoff.js';
 import { HINT_FILE } from '../../../../../src/cluster/replication/hints/hintFile.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import { ManualTimers } from '../../../../support/manualTimers.js';
+import { tempDir } from '../../../../support/tempDir.js';
 
 const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 
 test('a corrupt hint file makes only the first peers repair, and only once', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-hints-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = tempDir();
   writeFileSync(join(folder, HINT_FILE), 'not a hint file');
   const store = new HintStore({
     limits: { bytes: 1000, ageMs: 10_000 },

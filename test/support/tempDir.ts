@@ -1,0 +1,34 @@
+/** Temporary directories that remove themselves. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeEach, onTestFinished, TestRunner } from 'vitest';
+
+/**
+ * Creates an empty directory. Called in a test or in `beforeEach`, it lasts for that test; called
+ * in the body of a file or a `describe`, for all of its tests. `beforeAll` cannot register hooks.
+ */
+export function tempDir(parent = tmpdir()): string {
+  const path = mkdtempSync(join(parent, 'orlop-test-'));
+  const remove = (): void => rmSync(path, { recursive: true, force: true });
+  if (TestRunner.getCurrentTest() === undefined) afterAll(remove);
+  else onTestFinished(remove);
+  return path;
+}
+
+export interface TempDir {
+  /** An existing directory, initially empty. */
+  readonly root: string;
+  /** A path inside `root` for `--data-dir`. It does not exist initially. */
+  readonly dataDir: string;
+}
+
+/** Gives each test of a file a new directory. */
+export function useTempDir(): TempDir {
+  const temp = { root: '', dataDir: '' };
+  beforeEach(() => {
+    temp.root = tempDir();
+    temp.dataDir = join(temp.root, 'log');
+  });
+  return temp;
+}
