@@ -137,9 +137,11 @@ describe('a node that restarts empty after a crash', () => {
       await expect.poll(() => cluster.get(lost, 'key')).toBe('here');
       expect(await cluster.isRecovered(lost)).toBe(false);
       expect(await cluster.get(survivor, 'key', 'quorum')).toBeUndefined();
-      // The write is rejected until the link to the restarted node is up.
-      await expect.poll(() => cluster.put(survivor, 'key', 'there', 'quorum')).toBe(204);
+      // A write at quorum begins with such a read (ADR 33), so it is refused and not applied.
+      expect(await cluster.put(survivor, 'key', 'refused', 'quorum')).toBe(503);
       await cluster.launch(down);
+      await expect.poll(() => cluster.get(survivor, 'key', 'quorum')).toBe('here');
+      await expect.poll(() => cluster.put(survivor, 'key', 'there', 'quorum')).toBe(204);
       await expect.poll(() => cluster.get(survivor, 'key', 'quorum')).toBe('there');
       await expect.poll(() => cluster.isRecovered(lost)).toBe(true);
       await expect.poll(() => cluster.isRecovered(down)).toBe(true);
