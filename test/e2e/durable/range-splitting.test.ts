@@ -93,17 +93,19 @@ describe('range splitting', () => {
       }
     };
     const readers = [1, 2, 3, 4].map(reader);
-    const splits = async (): Promise<number> =>
-      (await fetchPartitioning(cluster, 2)).ranges.length - 1;
-    await expect.poll(splits).toBeGreaterThanOrEqual(1);
+    // On a slow machine, the load of `fill` can cause an earlier split elsewhere.
+    const hotSplits = async (n: number): Promise<number> =>
+      startKeys(await fetchPartitioning(cluster, n)).filter(
+        (from) => from >= nameOf(1_500) && from < nameOf(1_521),
+      ).length;
+    await expect.poll(() => hotSplits(2)).toBeGreaterThanOrEqual(1);
     const shown = await orlop(['cluster', 'status', '--url', cluster.at(1).url]);
     expect(shown.stdout).toMatch(/range, multi-master, 1 copies/);
     expect(shown.stdout).toMatch(/\d ranges, largest .*, hottest \d+ requests\/s/);
     running = false;
     await Promise.all(readers);
     const all = await fetchPartitioning(cluster);
-    const inside = startKeys(all).filter((from) => from >= nameOf(1_500) && from < nameOf(1_521));
-    expect(inside.length).toBeGreaterThanOrEqual(1);
+    expect(await hotSplits(0)).toBeGreaterThanOrEqual(1);
     expect(all.splitting.splits.load).toBe(all.ranges.length - 1);
     await expect.poll(async () => (await fetchPartitioning(cluster)).migrating).toBe(false);
     expect(await missingKeys(client, 2_000, 'v')).toEqual([]);
