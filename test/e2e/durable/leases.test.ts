@@ -101,6 +101,8 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
     await cluster.launch(2);
     await cluster.waitUntilStable();
     await cluster.waitUntilRecovered();
+    // A demoted node is not ready. Its promotion moves leases, which would void the next fills.
+    await cluster.waitUntilReady();
     await expectEverywhere(deleted, undefined);
   });
 
@@ -117,6 +119,7 @@ describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => 
     await cluster.launchAll();
     await cluster.waitUntilStable();
     await cluster.waitUntilRecovered();
+    await cluster.waitUntilReady();
     connectAll();
     await expectEverywhere(filled, 'value');
     expect(await clients[0].getMany(tagged)).toEqual(tagged.map((_, n) => (n ? undefined : 1)));
