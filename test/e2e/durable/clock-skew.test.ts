@@ -1,6 +1,10 @@
 /** Clock skew detection and correction. libfaketime shifts the clocks of running nodes. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { text } from 'node:stream/consumers';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
 import { tempDir } from '../../support/tempDir.js';
 import { openNotifySocket } from '../support/notifySocket.js';
@@ -32,19 +36,39 @@ async function readiness({ httpUrl }: TestServer): Promise<string> {
   return `${reply.status} ${await reply.text()}`;
 }
 
+/** The part of a Consul agent that takes the heartbeats of one node. */
+async function startConsulAgent(): Promise<{ flags: string[]; check: () => string | undefined }> {
+  let check: string | undefined;
+  const agent = createServer(async (request, response) => {
+    // A query for the service blocks until something changes, and nothing does.
+    if (request.method === 'GET') return;
+    const body = await text(request).catch(() => '{}');
+    if (request.url?.includes('/check/update/')) check = JSON.parse(body).Status;
+    response.end();
+  });
+  await once(agent.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => agent.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(agent.address() as AddressInfo).port}`;
+  return { flags: ['--discovery', 'consul', '--consul-url', url], check: () => check };
+}
+
 it('a node with clock skew applies no writes until its clock is corrected', async () => {
   expect(skewProblem()).toBeUndefined();
   const systemd = await openNotifySocket();
   const skewedEnvironment = { ...skew.environment(2), NOTIFY_SOCKET: systemd.path };
   const status = () => systemd.received.findLast((line) => line.startsWith('STATUS='));
-  const cluster = await TestCluster.start(['--replicas', '3'], 3, {
+  const consul = await startConsulAgent();
+  const flags = (name: string) => ['--replicas', '3', ...(name === 'c' ? consul.flags : [])];
+  const cluster = await TestCluster.start(flags, 3, {
     environment: (name) => (name === 'c' ? skewedEnvironment : {}),
   });
   await cluster.waitUntilReady();
   const [a, b, c] = cluster.abc;
+  await expect.poll(consul.check).toBe('passing');
   skew.set(2, AHEAD_MS);
   await expect.poll(() => readiness(c)).toMatch(/^503 .*CLOCK_SKEW.* ms ahead of/);
   await expect.poll(status).toBe('STATUS=clock skew');
+  await expect.poll(consul.check).toBe('warning');
   for (const server of [a, b]) expect(await readiness(server)).toMatch(/^200/);
   expect(await (await fetch(`${a.httpUrl}/cache/cluster/status`)).text()).toMatch(
     /c rejects writes: its clock is off/,
@@ -60,6 +84,7 @@ it('a node with clock skew applies no writes until its clock is corrected', asyn
   skew.set(2, 0);
   await expect.poll(() => readiness(c)).toMatch(/^200/);
   await expect.poll(status).toBe('STATUS=serving');
+  await expect.poll(consul.check).toBe('passing');
   expect((await put(c, 'again')).status).toBe(204);
 });
 
