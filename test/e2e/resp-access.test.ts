@@ -171,7 +171,7 @@ it('applies a changed role to an open connection, and closes that of a removed u
 it('applies the firewall: commands, rates and addresses', async () => {
   const denied = await send(await openAs('alice'), 'INCR i', 'INCRBYFLOAT i 1', 'EXISTS i');
   expect(denied).toEqual([expect.stringMatching(/^NOPERM/), expect.stringMatching(/^NOPERM/), '0']);
-  for (const command of ['GET none', 'HGET none f', 'PING']) {
+  for (const command of ['GET none', 'HGET none f', 'PING', 'PUBLISH none m']) {
     const replies = await send(await openAs('slow'), ...new Array(100).fill(command));
     expect(replies.join()).toContain('ERR too many requests');
   }

@@ -1,6 +1,4 @@
 /** Redis' pub/sub commands. PUBLISH is a native request; subscriptions use the thread's table. */
-
-import { errorOfStatus } from '../../protocol/errors.js';
 import { type Message, readReceivers } from '../../protocol/pubsub.js';
 import { push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { encodeReply } from '../../protocol/resp/replyWriter.js';
@@ -142,8 +140,6 @@ function publishCommand(name: string, flags: number, summary: string): ServerCom
     checkLengths([key], MAX_KEY_BYTES);
     const response = await client.request({ opcode: OP_PUBLISH, flags, key, value });
     if (response.status === STATUS.FORBIDDEN) throw new ReplyError(NO_PERMISSION);
-    // Any other status is reported as an internal error, and not as its Redis equivalent.
-    if (response.status !== STATUS.OK) throw new Error(errorOfStatus(response.status).message);
     return readReceivers(response);
   };
   const traits = { group: 'pubsub', category: 'write', isAuthorizedByPipeline: true } as const;
