@@ -15,7 +15,7 @@ import { textBytes } from '../../../protocol/text.js';
 import { jsonTextReply } from '../replies.js';
 import * as requests from '../requestSchemas.js';
 import { type Body, ENDPOINTS, type Outcome, RESPONSE_HEADERS, TAGS } from './endpoints.js';
-import * as responses from './responseSchemas.js';
+import * as responses from '../../../protocol/responseSchemas.js';
 
 const DESCRIPTION =
   'The REST API of an Orlop node. Any node serves any key. Every GET route also serves HEAD. ' +

@@ -8,7 +8,7 @@ import type { Parameter } from '../../../protocol/openApi.js';
 import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
 import { DEFAULT_PAGE_ELEMENTS, MAX_PAGE_ELEMENTS } from '../collections.js';
 import type * as requests from '../requestSchemas.js';
-import type * as responses from './responseSchemas.js';
+import type * as responses from '../../../protocol/responseSchemas.js';
 
 type SchemaName = keyof (typeof adminRequests & typeof requests & typeof responses);
 

@@ -14,7 +14,7 @@ import type {
   WhoAmI,
 } from '../../../../src/protocol/diagnostics.js';
 import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
-import type * as responses from '../../../../src/server/http/openApi/responseSchemas.js';
+import type * as responses from '../../../../src/protocol/responseSchemas.js';
 
 /** The types, by the names of their schemas. */
 interface Documents {

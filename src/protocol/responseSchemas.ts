@@ -4,9 +4,9 @@
  * test validates real responses against them.
  */
 import { z } from 'zod';
-import { REMOTE_STATES } from '../../../protocol/clusterDocuments.js';
-import { COLLECTION_TYPES } from '../../../protocol/collections.js';
-import { VALUE_ENCODINGS } from '../../../protocol/typedValue.js';
+import { REMOTE_STATES } from './clusterDocuments.js';
+import { COLLECTION_TYPES } from './collections.js';
+import { VALUE_ENCODINGS } from './typedValue.js';
 
 const int = z.int();
 const number = z.number();
