@@ -1,12 +1,17 @@
 /**
- * The JSON bodies of responses, under their names in `/openapi.json`. The server does not run these
- * schemas. `responseSchemas.test-d.ts` compares them with the types of the documents, and another
- * test validates real responses against them.
+ * The JSON bodies of responses, under their names in `/openapi.json`. The types of the documents
+ * are derived from them. The server does not run these schemas, and loads this file only for the
+ * OpenAPI document. A test validates real responses against them.
  */
 import { z } from 'zod';
-import { REMOTE_STATES } from './clusterDocuments.js';
 import { COLLECTION_TYPES } from './collections.js';
+import { REMOTE_STATES } from './remoteStates.js';
 import { VALUE_ENCODINGS } from './typedValue.js';
+
+type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
+
+/** The type of the documents that a schema describes. */
+export type DocumentOf<Schema> = DeepReadonly<z.output<Schema>>;
 
 const int = z.int();
 const number = z.number();
@@ -84,6 +89,7 @@ export const KeyPage = z.object({
 
 export const KeyMeta = z.object({
   type: z.enum([...VALUE_ENCODINGS, ...COLLECTION_TYPES, 'siblings', 'tagged']),
+  // Only for a tagged entry, which may have been invalidated.
   tags: z.array(z.string()).optional(),
   type_name: typeName,
   bytes: int,
@@ -127,10 +133,12 @@ export const TransactionResponse = z.object({
 export const Health = z.object({ status: z.literal('ok') });
 
 export const WhoAmI = z.object({
+  // Null if the node has no authentication, or the client used the auth token.
   user: string.nullable(),
   roles: strings,
   operations: strings.describe('The operations that the client may use for at least some keys.'),
   node: string,
+  // Null on a standalone node.
   cluster: string.nullable(),
   version: string,
 });
@@ -186,8 +194,12 @@ const SAMPLED_KEY = {
 export const History = byNode({
   interval_ms: int,
   samples: listOf({
+    // `time_ms` is a multiple of `interval_ms`, so that the samples of different nodes line up.
+    // `writes` includes those that other nodes have replicated here, which `replicated` counts.
     ...fields(number, 'time_ms reads writes replicated hits misses evictions'),
+    // Null without requests.
     ...fields(number.nullable(), 'p50_us p99_us p999_us'),
+    // The index is the hash table and the eviction policy's state.
     ...fields(number, 'items_bytes index_bytes dead_bytes free_bytes connections lag_ms'),
   }).describe('The oldest first. Operations are per second.'),
 });
@@ -204,8 +216,10 @@ export const SlowLog = byNode({
     ...SAMPLED_KEY,
     key: KEY.key.optional(),
     ...fields(number, 'time_ms duration_ms'),
+    // `commit` is the wait for replicas or for an fsync; such an entry has no key.
     phase: z.enum(['execution', 'commit']),
     command: string,
+    // The requests that were executed together with this one, including itself.
     batch: int,
     client: string,
   }),
@@ -253,6 +267,7 @@ const splitting = z
     limits: z.object(fields(number, 'bytes requests_per_second')),
     ranges: int,
     ...fields(number, 'largest_bytes hottest_requests_per_second'),
+    // Those made by this node since it started, by reason.
     splits: counts('size load'),
   })
   .optional();
@@ -267,6 +282,7 @@ export const ClusterStatus = z.object({
   nodes: listOf({
     ...fields(string, 'id host'),
     port: int,
+    // `HOST:PORT` for clients, if the member advertises a separate one.
     client_address: string.optional(),
     status: string.describe('`alive`, `suspect`, `dead`, `left` or `unknown`.'),
     role: string.describe('`owner`, `standby`, `leaving`, `joining` or `none`.'),
@@ -284,6 +300,8 @@ export const ClusterStatus = z.object({
     ...fields(strings, 'voters learners'),
     ...fields(int.nullable(), 'term commit_index keys bytes quota_bytes'),
   }),
+  // The worst state and the fewest connections of any local node, the queued writes of all, and
+  // the age of the oldest. They do not affect `health`.
   remotes: listOf({
     name: string,
     state: z.enum(REMOTE_STATES),
@@ -306,6 +324,7 @@ export const Members = z.object({
     suspected_by: string.optional(),
   }),
   seeds: listOf({ address: string, id: string.optional(), endpoints: strings, self: z.boolean() }),
+  // Absent until the node has joined a cluster.
   topology: z
     .object({
       cluster: string,
@@ -329,6 +348,7 @@ export const Partitioning = z.object({
   }).optional(),
   splitting,
   migration: counts('total done stuck bytes items').optional(),
+  // In bytes per second, and in percent above a node's fair share.
   rebalance: counts('rate threshold'),
 });
 

@@ -1,7 +1,7 @@
 /** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
 import { type Command, Option } from 'commander';
 import { formatDuration } from '../../base/durations.js';
-import type { ByNode, Diagnostics, JsonKey } from '../../protocol/diagnostics.js';
+import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/diagnostics.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
@@ -33,7 +33,7 @@ function printable(cell: string | number): string {
   );
 }
 
-function keyCell({ key = '-', key_truncated }: Partial<JsonKey>): string {
+function keyCell({ key = '-', key_truncated }: OptionalKey): string {
   return key_truncated ? `${key}…` : key;
 }
 

@@ -7,7 +7,7 @@
  */
 import { parseHostPort } from '../../base/hosts.js';
 import { SLOTS, slotOf } from '../../base/slot.js';
-import type { RemoteState } from '../../protocol/clusterDocuments.js';
+import type { RemoteState } from '../../protocol/remoteStates.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';

@@ -1,4 +1,4 @@
-import type { Diagnostics, JsonKey } from '../../protocol/diagnostics.js';
+import type { Diagnostics, OptionalKey } from '../../protocol/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import {
   formatBytes,
@@ -26,7 +26,7 @@ const LEVEL_TONES: Readonly<Record<string, Tone>> = {
   fatal: 'bad',
 };
 
-function KeyName({ name }: { name: Partial<JsonKey> }) {
+function KeyName({ name }: { name: OptionalKey }) {
   const mayRead = useDenial()('GET', '/v1/keys/') === undefined;
   const { key } = name;
   if (key === undefined) return '–';
@@ -37,7 +37,7 @@ function KeyName({ name }: { name: Partial<JsonKey> }) {
 const KEY = {
   title: 'Key',
   kind: 'wide',
-  cell: (row: Partial<JsonKey>) => <KeyName name={row} />,
+  cell: (row: OptionalKey) => <KeyName name={row} />,
 } as const;
 const NODE = { title: 'Node', cell: (row: { node: string }) => row.node };
 const TIME = { title: 'Time', cell: (row: { time_ms: number }) => formatDateTime(row.time_ms) };

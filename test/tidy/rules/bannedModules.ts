@@ -63,7 +63,7 @@ const BANS: readonly Ban[] = [
   {
     modules: /^(zod|yaml)$/,
     allowedIn:
-      /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/requestSchemas\.ts)/,
+      /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/(request|response)Schemas\.ts)/,
     instead: 'parsing belongs in src/config, a src/security/*File.ts or a requestSchemas.ts',
   },
 ];

@@ -5,42 +5,17 @@
 import type { z } from 'zod';
 import type { BackupSourceDocument } from '../../../../src/admin/backupSource.js';
 import type { StatsDocument } from '../../../../src/metrics/stats.js';
-import type * as cluster from '../../../../src/protocol/clusterDocuments.js';
-import type {
-  ByNode,
-  Diagnostics,
-  KeyMeta,
-  KeyPage,
-  WhoAmI,
-} from '../../../../src/protocol/diagnostics.js';
-import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
 import type * as responses from '../../../../src/protocol/responseSchemas.js';
+import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
 
-/** The types, by the names of their schemas. */
+/** The types that are not derived from their schemas, by the names of those. */
 interface Documents {
-  KeyPage: KeyPage;
-  KeyMeta: KeyMeta;
-  WhoAmI: WhoAmI;
   /** The schema leaves the names of the commands open. */
   Stats: Omit<StatsDocument, 'operations'> & {
     operations: Record<string, StatsDocument['operations']['get']>;
   };
-  History: ByNode<Diagnostics['history']>;
-  HotKeys: ByNode<Diagnostics['hotkeys']>;
-  BigKeys: ByNode<Diagnostics['bigkeys']>;
-  SlowLog: ByNode<Diagnostics['slowlog']>;
-  Clients: ByNode<Diagnostics['clients']>;
-  Logs: ByNode<Diagnostics['logs']>;
-  Settings: ByNode<Diagnostics['config']>;
   BackupSource: BackupSourceDocument;
   RestoreSummary: RestoreSummary;
-  ClusterStatus: cluster.StatusDocument;
-  Members: cluster.MembersDocument;
-  Partitioning: cluster.PartitioningDocument;
-  Replication: cluster.ReplicationDocument;
-  CommittedChange: cluster.CommittedChange;
-  PendingChange: cluster.PendingChange;
-  RebalanceResponse: cluster.RebalanceResponse;
 }
 
 type Schemas = { [Name in keyof Documents]: z.output<(typeof responses)[Name]> };
