@@ -83,8 +83,7 @@ function slowProject() {
 
 /** Needs the packages of its own folder, which `npm run test:NAME` installs. */
 function compatProject(name: string, folder: string) {
-  const { test } = project(name, 300_000, [`test/compat/${folder}/*.test.ts`]);
-  return { test: { ...test, expect: { poll: { timeout: 30_000, interval: 50 } } } };
+  return project(name, 300_000, [`test/compat/${folder}/*.test.ts`]);
 }
 
 /** Starts the slowest projects first, so that no worker runs alone for minutes at the end. */

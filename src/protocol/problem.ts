@@ -20,16 +20,8 @@ export function problemOf(status: number, code: string, detail: string): Problem
   return { type: `urn:orlop:problem:${code}`, title, status, detail, code };
 }
 
-/**
- * Reads the parsed body of an error response; undefined if no node wrote it. During a rolling
- * upgrade, nodes of the previous version still respond with `error` and `message`.
- */
+/** Reads the parsed body of an error response; undefined if no node wrote it. */
 export function readProblem(body: unknown): Pick<Problem, 'code' | 'detail'> | undefined {
-  const {
-    error,
-    message,
-    code = error,
-    detail = message,
-  } = (body ?? {}) as Record<string, unknown>;
+  const { code, detail } = (body ?? {}) as Record<string, unknown>;
   return typeof code === 'string' && typeof detail === 'string' ? { code, detail } : undefined;
 }
