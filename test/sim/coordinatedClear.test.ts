@@ -105,6 +105,16 @@ test('a silent member makes the outcome unknown until it is known to be down', (
   expect(cluster.nodesWith(fast)).toEqual([]);
 });
 
+test('a client learns of a silent member before its own deadline', () => {
+  const { cluster } = start();
+  cluster.cut('c', ['a', 'b', 'd']);
+  const { clock } = cluster.world.host('d');
+  const sentMs = clock.monotonicMs();
+  expect(cluster.call('d', { ...CLEAR, deadlineMs: 2000 }).status).toBe(STATUS.OUTCOME_UNKNOWN);
+  // The second round does not wait for a member that missed the first.
+  expect(clock.monotonicMs() - sentMs).toBeLessThan(1100);
+});
+
 test('an invalid clear reaches no node', () => {
   const { cluster, fast } = start();
   cluster.call('a', set(fast, LEVEL_ALL));

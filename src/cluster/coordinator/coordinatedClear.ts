@@ -45,9 +45,12 @@ interface Clear {
   readonly request: Uint8Array;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
-  /** Every live member has completed every step so far. */
-  isConfirmed: boolean;
+  /** The ids of the live members that have failed a step. */
+  readonly failed: Set<string>;
 }
+
+/** Leaves time for the response to arrive before the client gives up. */
+const DEADLINE_SHARE = 0.9;
 
 type Confirm = (isConfirmed: boolean) => void;
 
@@ -72,8 +75,9 @@ export class CoordinatedClear {
   start(session: Session, reader: RequestReader, frame: Uint8Array): void {
     const { clock, maxWaitingBytes, whenExecuted, holdsKeys } = this.#deps;
     const request = copyBytes(frame, reader.at, reader.end);
-    const deadlineMs = clock.monotonicMs() + (reader.deadlineMs || DEFAULT_TIMEOUT_MS);
-    const clear = { session, id: reader.id, request, deadlineMs, isConfirmed: true };
+    const deadlineMs =
+      clock.monotonicMs() + (reader.deadlineMs * DEADLINE_SHARE || DEFAULT_TIMEOUT_MS);
+    const clear = { session, id: reader.id, request, deadlineMs, failed: new Set<string>() };
     const reservation = MemoryReservation.open(session, request, maxWaitingBytes);
     if (reservation === undefined) {
       this.#respond(clear, STATUS.BUSY);
@@ -120,7 +124,7 @@ export class CoordinatedClear {
       this.#askLiveMembers(
         clear,
         (member, confirm) => this.#send(member, version, clear.deadlineMs, confirm),
-        () => this.#finish(clear, clear.isConfirmed ? STATUS.OK : STATUS.OUTCOME_UNKNOWN),
+        () => this.#finish(clear, clear.failed.size === 0 ? STATUS.OK : STATUS.OUTCOME_UNKNOWN),
       );
     };
     const endCall = callLocalFrame(clear.request, onResponse, clear.session.principal);
@@ -138,6 +142,7 @@ export class CoordinatedClear {
     });
   }
 
+  /** Does not wait for a member that has already failed, since the session's requests wait too. */
   #askLiveMembers(
     clear: Clear,
     ask: (member: Member, confirm: Confirm) => void,
@@ -145,12 +150,12 @@ export class CoordinatedClear {
   ): void {
     const { view } = this.#deps;
     const peers = membersOf(view.topology).filter(({ id }) => id !== view.self && view.isAlive(id));
-    let awaited = peers.length;
-    if (awaited === 0) done();
+    const awaited = new Set(peers.filter(({ id }) => !clear.failed.has(id)));
+    if (awaited.size === 0) done();
     for (const member of peers) {
       ask(member, (isConfirmed) => {
-        clear.isConfirmed &&= isConfirmed;
-        if (--awaited === 0) done();
+        if (!isConfirmed) clear.failed.add(member.id);
+        if (awaited.delete(member) && awaited.size === 0) done();
       });
     }
   }
