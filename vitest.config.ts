@@ -8,7 +8,7 @@ import { tier } from './test/support/tier.js';
 //   npm run check          tidy
 //   npm test               unit, isolated, model, smoke, without their `SLOW` tests
 //   npm run test:ci        slow (those tests), e2e, sim, stress
-//   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress
+//   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress, ansible-monitoring
 //   npm run test:versions  smoke, on other versions of Node
 //   npm run test:compat    compat
 //   npm run test:adapters  adapters
@@ -108,6 +108,8 @@ export default defineConfig({
       project('stress', 1_800_000, ['test/{explorer,spin,stress}/*.test.ts']),
       compatProject('compat', 'redis'),
       compatProject('adapters', 'adapters'),
+      // Needs no hosts, so the nightly tier runs it.
+      project('ansible-monitoring', 600_000, ['test/ansible/monitoring.test.ts']),
       project('ansible', 900_000, ['test/ansible/playbooks.test.ts']),
       // A project of its own, because it needs new hosts, which one run of run.sh provides once.
       project('ansible-aws', 900_000, ['test/ansible/aws.test.ts']),

@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 
 const WAITING = {
   ci: ['e2e', 'slow'],
-  nightly: ['e2e', 'smoke', 'model', 'isolated', 'unit'],
+  nightly: ['e2e', 'ansible-monitoring', 'smoke', 'model', 'isolated', 'unit'],
 };
 const COMPUTING = ['sim', 'stress'];
 

@@ -6,6 +6,7 @@ import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
+import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { freePorts } from './support/cluster.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
@@ -354,11 +355,13 @@ it('needs no login on a node without authentication', async () => {
   await tab.inspect('standalone');
 });
 
-it('searches among a million keys', async () => {
+const MANY_KEYS = byTier({ ci: 100_000, nightly: 1_000_000 });
+
+it(`searches among ${MANY_KEYS} keys`, async () => {
   const server = await startServer({ flags: ['--memory', '256mb'] });
   standalones.push(server);
   const writer = connect(server.url, { timeoutMs: 30_000 });
-  for (let from = 0; from < 1_000_000; from += 5000)
+  for (let from = 0; from < MANY_KEYS; from += 5000)
     await writer.setMany(Array.from({ length: 5000 }, (_, n) => [`key:${from + n}`, 'x'] as const));
   await writer.close();
   await tab.page.close();
@@ -366,7 +369,8 @@ it('searches among a million keys', async () => {
   await tab.goTo('keys');
   await tab.see(/^Page 1, /);
   expect(await tab.region('Search').getByRole('listitem').count()).toBeLessThan(1000);
-  await tab.page.getByLabel('Key prefix').fill('key:765432');
+  const key = `key:${MANY_KEYS - 4568}`;
+  await tab.page.getByLabel('Key prefix').fill(key);
   await tab.button('Search').click();
-  await tab.see('key:765432', tab.region('Search'));
+  await tab.see(key, tab.region('Search'));
 });

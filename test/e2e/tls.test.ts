@@ -172,7 +172,7 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
 });
 
 const RELOAD_CASES = LISTENER_NAMES.flatMap((listener) =>
-  byTier({ ci: listener === 'native' ? [0, 1] : [1], nightly: [0, 2] }).map((threads) => {
+  byTier({ ci: [1], nightly: [0, 2] }).map((threads) => {
     return { listener, threads };
   }),
 );

@@ -3,9 +3,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
+import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { TestCluster } from '../support/testCluster.js';
 
+const STRATEGIES = byTier({
+  ci: ['multi-master', 'primary-replica'],
+  nightly: ['multi-master', 'primary-replica', 'chain'],
+});
 const LONG = { leaseTime: '10m' };
 const ALL = { level: 'all' } as const;
 
@@ -27,7 +32,7 @@ async function hold(client: Client, keys: readonly string[]): Promise<() => Prom
   };
 }
 
-describe.each(['multi-master', 'primary-replica', 'chain'])('%s', (strategy) => {
+describe.each(STRATEGIES)('%s', (strategy) => {
   const folder = tempDir();
   const cluster = TestCluster.shared((name) => [
     ...['--strategy', strategy, '--fsync', 'always', '--data-dir', join(folder, name)],

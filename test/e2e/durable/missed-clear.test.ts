@@ -3,8 +3,10 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
+import { byTier } from '../../support/tier.js';
 import { TestCluster } from '../support/testCluster.js';
 
+const STRATEGIES = byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica'] });
 const KEYS = Array.from({ length: 50 }, (_, n) => `key${n}`);
 
 /** The distinct statuses of one request for each key. */
@@ -12,7 +14,7 @@ async function statusesOf(send: (key: string) => Promise<number>): Promise<numbe
   return [...new Set(await Promise.all(KEYS.map(send)))];
 }
 
-it.each(['multi-master', 'primary-replica'])(
+it.each(STRATEGIES)(
   'cleared keys stay cleared although the other nodes have restarted (%s)',
   async (strategy) => {
     const folder = tempDir();

@@ -6,11 +6,13 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { slotOf } from '../../../src/base/slot.js';
 import { connect } from '../../../src/client/index.js';
+import { byTier } from '../../support/tier.js';
 import { waitForView } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
 
+const STRATEGIES = byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica'] });
 const CALLERS = 8;
-const KILLS = 3;
+const KILLS = byTier({ ci: 2, nightly: 3 });
 const NAMES = 'abcde';
 
 /** Returns the node indexes of a key's owners. */
@@ -177,29 +179,26 @@ describe('a node that restarts empty after a crash', () => {
     });
   });
 
-  it.each(['multi-master', 'primary-replica'])(
-    'is ready only when a rolling restart can continue: %s',
-    async (strategy) => {
-      const cluster = await TestCluster.start(['--replicas', '3', '--strategy', strategy]);
-      const keys = Array.from({ length: 30_000 }, (_, n) => `key ${n}`);
-      const options = { level: 'quorum', timeoutMs: 60_000 } as const;
-      const client = connect(
-        cluster.servers.map(({ url }) => url),
-        options,
-      );
-      await Promise.all(keys.map((key) => client.set(key, key)));
-      await client.close();
-      for (const n of [2, 1, 0]) {
-        await cluster.at(n).stop();
-        await cluster.launch(n);
-        await expect.poll(() => cluster.isReady(n)).toBe(true);
-      }
-      const again = connect(cluster.at(0).url, options);
-      const found = await Promise.all(keys.map((key) => again.get(key)));
-      await again.close();
-      expect(found).toEqual(keys);
-    },
-  );
+  it.each(STRATEGIES)('is ready only when a rolling restart can continue: %s', async (strategy) => {
+    const cluster = await TestCluster.start(['--replicas', '3', '--strategy', strategy]);
+    const keys = Array.from({ length: 30_000 }, (_, n) => `key ${n}`);
+    const options = { level: 'quorum', timeoutMs: 60_000 } as const;
+    const client = connect(
+      cluster.servers.map(({ url }) => url),
+      options,
+    );
+    await Promise.all(keys.map((key) => client.set(key, key)));
+    await client.close();
+    for (const n of [2, 1, 0]) {
+      await cluster.at(n).stop();
+      await cluster.launch(n);
+      await expect.poll(() => cluster.isReady(n)).toBe(true);
+    }
+    const again = connect(cluster.at(0).url, options);
+    const found = await Promise.all(keys.map((key) => again.get(key)));
+    await again.close();
+    expect(found).toEqual(keys);
+  });
 
   it('is readmitted by the only other node after an orderly stop', async () => {
     const cluster = await TestCluster.start([], 2);

@@ -3,10 +3,12 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { slotOf } from '../../../src/base/slot.js';
 import { connect } from '../../../src/client/index.js';
+import { byTier } from '../../support/tier.js';
 import type { TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
 
+const RESTORED_UNDER = byTier({ ci: ['primary-replica'], nightly: ['primary-replica', 'chain'] });
 /** Returns the owners of a key according to node `n`, primary or chain head first. */
 async function ownersOf(cluster: TestCluster, n: number, key: string): Promise<string[]> {
   const reply = await fetch(`${cluster.at(n).httpUrl}/cache/partitioning`);
@@ -213,31 +215,28 @@ describe('a backup', () => {
     return `${reply.status} ${await reply.text()}`;
   };
 
-  it.each(['primary-replica', 'chain'])(
-    'is restored through the primaries (%s)',
-    async (strategy) => {
-      const cluster = await TestCluster.start(['--strategy', strategy, '--replicas', '3']);
-      for (const key of KEYS) await expect.poll(() => cluster.put(0, key, key, 'all')).toBe(204);
-      await expect.poll(() => cluster.isReady(0)).toBe(true);
-      const backup = await backUp(cluster.at(0));
-      // A rejected delete may have been partly applied, so the retry can return 404.
-      for (const key of KEYS) {
-        await expect.poll(() => cluster.del(1, key, 'all')).toBeOneOf([204, 404]);
-      }
-      expect(await restore(cluster.at(2), backup)).toMatch(/^200 .*"restored":63,/);
-      for (const key of KEYS) {
-        for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, key)).toBe(key);
-      }
-      // An isolated node may have been demoted, so any write it accepted would be rolled back.
-      for (const n of [0, 1]) await cluster.at(n).freeze();
-      const refused = async (): Promise<boolean> => {
-        const all = await Promise.all(KEYS.map((key) => cluster.put(2, key, 'late')));
-        return all.every((status) => status === 503);
-      };
-      await expect.poll(refused).toBe(true);
-      expect(await restore(cluster.at(2), backup)).toMatch(/^503 .*"UNAVAILABLE"/);
-    },
-  );
+  it.each(RESTORED_UNDER)('is restored through the primaries (%s)', async (strategy) => {
+    const cluster = await TestCluster.start(['--strategy', strategy, '--replicas', '3']);
+    for (const key of KEYS) await expect.poll(() => cluster.put(0, key, key, 'all')).toBe(204);
+    await expect.poll(() => cluster.isReady(0)).toBe(true);
+    const backup = await backUp(cluster.at(0));
+    // A rejected delete may have been partly applied, so the retry can return 404.
+    for (const key of KEYS) {
+      await expect.poll(() => cluster.del(1, key, 'all')).toBeOneOf([204, 404]);
+    }
+    expect(await restore(cluster.at(2), backup)).toMatch(/^200 .*"restored":63,/);
+    for (const key of KEYS) {
+      for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, key)).toBe(key);
+    }
+    // An isolated node may have been demoted, so any write it accepted would be rolled back.
+    for (const n of [0, 1]) await cluster.at(n).freeze();
+    const refused = async (): Promise<boolean> => {
+      const all = await Promise.all(KEYS.map((key) => cluster.put(2, key, 'late')));
+      return all.every((status) => status === 503);
+    };
+    await expect.poll(refused).toBe(true);
+    expect(await restore(cluster.at(2), backup)).toMatch(/^503 .*"UNAVAILABLE"/);
+  });
 
   it('is not restored by a node that has not joined its cluster', async () => {
     const cluster = await TestCluster.prepare();

@@ -41,7 +41,7 @@ export const RPC_PORT_FLAGS = ['--grpc-port', '0', '--thrift-port', '0'] as cons
 const START_TIMEOUT_MS = 90_000;
 const MAIN = packageFile('dist', 'src', 'main.js');
 /** The default of `--threads`. `npm run test:versions` sets it. */
-const THREADS = process.env.TEST_THREADS ?? '1';
+export const THREADS = process.env.TEST_THREADS ?? '1';
 const running = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of running) kill(child);

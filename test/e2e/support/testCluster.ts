@@ -6,9 +6,10 @@
  * others join it with a migration. So tests share a cluster where they can (`TestCluster.shared`).
  */
 import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest';
+import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { freePorts, type NodesJson, startMember } from './cluster.js';
-import type { TestServer } from './server.js';
+import { type TestServer, THREADS } from './server.js';
 
 /** One value for all nodes, or a function of a node's name (`a`, `b`, …) and index. */
 type PerNode<T> = T | ((name: string, n: number) => T);
@@ -22,12 +23,18 @@ interface Options {
 
 type Arguments = [flags?: Flags, count?: number, options?: Options];
 
+/** CI gives only the first node an I/O thread: the others take a quarter less CPU time without. */
+const FURTHER_THREADS = byTier({ quick: THREADS, ci: '0', nightly: THREADS });
+
 const clusters: TestCluster[] = [];
 
 /** Kills the nodes of all clusters. */
 export async function stopClusters(): Promise<void> {
   await Promise.all(clusters.map((cluster) => cluster.stop()));
 }
+
+// Registered on import, and so run after the hooks of the test file.
+afterAll(stopClusters);
 
 /** A cluster of node processes (three by default), addressed by index. */
 export class TestCluster {
@@ -95,7 +102,11 @@ export class TestCluster {
       name,
       this.ports[n] ?? 0,
       join,
-      [...(typeof this.#flags === 'function' ? this.#flags(name, n) : this.#flags), ...flags],
+      [
+        ...['--threads', n === 0 ? THREADS : FURTHER_THREADS],
+        ...(typeof this.#flags === 'function' ? this.#flags(name, n) : this.#flags),
+        ...flags,
+      ],
       typeof environment === 'function' ? environment(name, n) : environment,
     );
     this.#launched.push(launched);

@@ -1,12 +1,20 @@
 /** The short version of `npm run test:cluster`, and checks that the suite can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
+import { byTier } from '../../support/tier.js';
 import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
 import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 
-test.each(SCENARIOS)('a cluster keeps its guarantees: $name', async (scenario) => {
+/** These repeat another scenario: with a log, more often, without its last step, on two nodes. */
+const VARIANTS = ['kill-logged', 'deaths', 'join', 'strong-rolling-2'];
+const scenarios = byTier({
+  ci: SCENARIOS.filter(({ name }) => !VARIANTS.includes(name)),
+  nightly: SCENARIOS,
+});
+
+test.each(scenarios)('a cluster keeps its guarantees: $name', async (scenario) => {
   const amount = { seed, seconds: scenario.small, idleMachine: false };
   const results = await runScenario(scenario, amount);
   if (results === undefined) return;

@@ -11,8 +11,7 @@ import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 const CI_COUNTS: Readonly<Record<string, number>> = {
   torn: 100,
   device: 2,
-  'kill-always': 4,
-  'kill-everysec': 2,
+  'kill-always': 3,
   'kill-encrypted': 2,
   'kill-tier': 2,
 };
@@ -21,7 +20,13 @@ const NIGHTLY_SHARE = 0.34;
 /** A prime, so that the sample does not fall in step with a repeating sequence of calls. */
 const stride = byTier({ ci: 11, nightly: 1 });
 
-const scenarios = SCENARIOS.map((scenario) => {
+/** These repeat another scenario with other settings. */
+const VARIANTS = ['kill-live-tier', 'power-everysec', 'power-never'];
+
+const scenarios = byTier({
+  ci: SCENARIOS.filter(({ name }) => !VARIANTS.includes(name)),
+  nightly: SCENARIOS,
+}).map((scenario) => {
   const nightly = Math.max(scenario.minCount ?? 1, scenario.small * NIGHTLY_SHARE);
   return { ...scenario, count: byTier({ ci: CI_COUNTS[scenario.name] ?? 1, nightly }) };
 });

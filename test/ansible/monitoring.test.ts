@@ -8,8 +8,8 @@ import { parse } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { makeCertificate } from '../e2e/support/certificates.js';
 import { keyOf, SecretFolder } from '../e2e/support/security.js';
-import { type MonitoredCluster, startMonitoredCluster } from './monitoredCluster.js';
-import { startPrometheus } from './prometheus.js';
+import { type MonitoredCluster, startMonitoredCluster } from '../monitoring/monitoredCluster.js';
+import { startPrometheus } from '../monitoring/prometheus.js';
 
 const OTHER_JOB = { job_name: 'other', static_configs: [{ targets: ['127.0.0.1:1'] }] };
 const OTHER_RULES = 'other-rules.yml';
