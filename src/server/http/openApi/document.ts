@@ -11,11 +11,11 @@ import type {
   Parameter,
 } from '../../../protocol/openApi.js';
 import { PROBLEM_MEDIA_TYPE } from '../../../protocol/problem.js';
+import * as responses from '../../../protocol/responseSchemas.js';
 import { textBytes } from '../../../protocol/text.js';
 import { jsonTextReply } from '../replies.js';
 import * as requests from '../requestSchemas.js';
 import { type Body, ENDPOINTS, type Outcome, RESPONSE_HEADERS, TAGS } from './endpoints.js';
-import * as responses from '../../../protocol/responseSchemas.js';
 
 const DESCRIPTION =
   'The REST API of an Orlop node. Any node serves any key. Every GET route also serves HEAD. ' +

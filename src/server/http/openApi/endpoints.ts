@@ -5,10 +5,10 @@ import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
 import type { RouteId } from '../../../protocol/httpRoutes.js';
 import type { Parameter } from '../../../protocol/openApi.js';
+import type * as responses from '../../../protocol/responseSchemas.js';
 import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
 import { DEFAULT_PAGE_ELEMENTS, MAX_PAGE_ELEMENTS } from '../collections.js';
 import type * as requests from '../requestSchemas.js';
-import type * as responses from '../../../protocol/responseSchemas.js';
 
 type SchemaName = keyof (typeof adminRequests & typeof requests & typeof responses);
 
