@@ -6,7 +6,7 @@ import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { makeAuthority, makeCertificate, writeCertificate } from '../e2e/support/certificates.js';
-import { freePorts } from '../e2e/support/cluster.js';
+import { freePorts } from '../e2e/support/ports.js';
 import { keyOf, SecretFolder } from '../e2e/support/security.js';
 import { plainEnvironment, startServer, type TestServer } from '../e2e/support/server.js';
 

@@ -19,14 +19,14 @@ import {
   writeCertificate,
 } from './support/certificates.js';
 import { orlop } from './support/cli.js';
-import { freePorts, type NodesJson } from './support/cluster.js';
+import type { NodesJson } from './support/cluster.js';
 import {
   belowIntermediate,
   INVALID_CLIENT_CERTIFICATES,
   INVALID_SERVER_CERTIFICATES,
 } from './support/invalidCertificates.js';
 import { LISTENER_NAMES } from './support/listeners.js';
-import { freePort } from './support/ports.js';
+import { freePort, freePorts } from './support/ports.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
 
 const PATIENT = { timeoutMs: 60_000, connectTimeoutMs: 60_000 };

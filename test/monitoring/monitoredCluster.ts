@@ -9,7 +9,7 @@ import {
   type TestCertificate,
   writeCertificate,
 } from '../e2e/support/certificates.js';
-import { freePorts } from '../e2e/support/cluster.js';
+import { freePorts } from '../e2e/support/ports.js';
 import { keyOf, type SecretFolder, usersFile } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 

@@ -2,7 +2,7 @@ import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import { freePorts } from '../../e2e/support/cluster.js';
+import { freePorts } from '../../e2e/support/ports.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
 import { browser, copyApplication, type Deployment, startInstance } from './deployment.js';
 

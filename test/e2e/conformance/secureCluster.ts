@@ -12,7 +12,8 @@ import {
   type TestCertificate,
   writeCertificate,
 } from '../support/certificates.js';
-import { freePorts, type NodesJson } from '../support/cluster.js';
+import type { NodesJson } from '../support/cluster.js';
+import { freePorts } from '../support/ports.js';
 import { keyOf, SecretFolder, usersFile } from '../support/security.js';
 import { RPC_PORT_FLAGS, startServer, type TestServer } from '../support/server.js';
 import type { ProtocolAdapter, Target } from './adapter.js';

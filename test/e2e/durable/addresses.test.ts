@@ -7,10 +7,10 @@ import { connect } from '../../../src/client/index.js';
 import { hasIpv6 } from '../../support/ipv6.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
-import { freePorts, type NodesJson } from '../support/cluster.js';
+import type { NodesJson } from '../support/cluster.js';
 import { hasMountNamespaces, withHostsFile } from '../support/mountNamespace.js';
 import { PortForwarder } from '../support/portForwarder.js';
-import { freePort } from '../support/ports.js';
+import { freePort, freePorts } from '../support/ports.js';
 import type { ServerOptions, TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { dnsServer } from '../../support/dnsServer.js';
 import { tempDir } from '../../support/tempDir.js';
-import { fetchNodes, freePorts, NO_IO_THREADS } from '../support/cluster.js';
+import { fetchNodes, NO_IO_THREADS } from '../support/cluster.js';
+import { freePorts } from '../support/ports.js';
 import type { TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 

@@ -7,8 +7,7 @@ import {
   connect,
 } from '../../../src/client/index.js';
 import { orlop } from '../support/cli.js';
-import { freePorts } from '../support/cluster.js';
-import { freePort } from '../support/ports.js';
+import { freePort, freePorts } from '../support/ports.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
 

@@ -1,5 +1,4 @@
 /** Helpers for clusters of node processes that gossip over loopback. */
-import { createSocket } from 'node:dgram';
 import { setTimeout as wait } from 'node:timers/promises';
 import { startServer, type TestServer } from './server.js';
 
@@ -33,21 +32,6 @@ export interface NodesJson {
   readonly nodes: readonly MemberJson[];
   readonly seeds: readonly { address: string; id?: string; self: boolean }[];
   readonly topology?: TopologyJson;
-}
-
-/** Returns UDP ports that were free at the time of the call. */
-export async function freePorts(count: number): Promise<number[]> {
-  const sockets = Array.from({ length: count }, () => createSocket('udp4'));
-  const ports = await Promise.all(
-    sockets.map(
-      (socket) =>
-        new Promise<number>((resolve) => {
-          socket.bind(0, '127.0.0.1', () => resolve(socket.address().port));
-        }),
-    ),
-  );
-  await Promise.all(sockets.map((socket) => new Promise<void>((done) => socket.close(done))));
-  return ports;
 }
 
 /** Starts a cluster node. Does not wait for it to join the cluster. */

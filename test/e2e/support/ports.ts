@@ -9,14 +9,19 @@ const FIRST = 12_000;
 const PER_WORKER = 400;
 const WORKERS = 50;
 
-const worker = Number(process.env.VITEST_POOL_ID ?? process.pid) % WORKERS;
-let allocated = 0;
+// Several runs of Vitest can overlap, and each numbers its workers from 1.
+const worker = (4 * process.ppid + Number(process.env.VITEST_POOL_ID ?? process.pid)) % WORKERS;
+let allocated = process.pid;
 
-/** Returns a free, non-ephemeral TCP port on 127.0.0.1. */
+/** Returns a non-ephemeral port on 127.0.0.1 that is free for TCP and for UDP. */
 export async function freePort(): Promise<number> {
   for (let tried = 0; tried < PER_WORKER; tried++) {
     const port = FIRST + worker * PER_WORKER + (allocated++ % PER_WORKER);
-    if (await isPortFree(port, 'tcp')) return port;
+    if ((await isPortFree(port, 'tcp')) && (await isPortFree(port, 'udp'))) return port;
   }
   throw new Error(`no free port in the block starting at ${FIRST + worker * PER_WORKER}`);
+}
+
+export function freePorts(count: number): Promise<number[]> {
+  return Promise.all(Array.from({ length: count }, freePort));
 }

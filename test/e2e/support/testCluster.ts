@@ -8,7 +8,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest';
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
-import { freePorts, type NodesJson, startMember } from './cluster.js';
+import { type NodesJson, startMember } from './cluster.js';
+import { freePorts } from './ports.js';
 import { type TestServer, THREADS } from './server.js';
 
 /** One value for all nodes, or a function of a node's name (`a`, `b`, …) and index. */
