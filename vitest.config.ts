@@ -86,11 +86,15 @@ function compatProject(name: string, folder: string) {
   return project(name, 300_000, [`test/compat/${folder}/*.test.ts`]);
 }
 
-/** Starts the slowest projects first, so that no worker runs alone for minutes at the end. */
+/**
+ * Starts the slowest files first, so that no worker runs alone for minutes at the end: the fault
+ * suites, and then the projects with the longest timeouts.
+ */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const timeoutMs = ({ project }: TestSpecification): number => project.config.testTimeout;
-    return (await super.sort(files)).sort((a, b) => timeoutMs(b) - timeoutMs(a));
+    const rank = ({ project, moduleId }: TestSpecification): number =>
+      moduleId.includes('/test/faults/') ? Number.MAX_SAFE_INTEGER : project.config.testTimeout;
+    return (await super.sort(files)).sort((a, b) => rank(b) - rank(a));
   }
 }
 

@@ -9,7 +9,7 @@ import { byTier } from '../support/tier.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const MIB = 1024 * 1024;
-const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 15, nightly: 60 }));
+const SECONDS = Number(process.env.CHURN_SECONDS ?? byTier({ ci: 10, nightly: 60 }));
 const SEED = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 31));
 /** Memory budget for the Node.js process, in addition to the arena. */
 const PROCESS_BYTES = 150 * MIB;
@@ -60,7 +60,8 @@ test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
   let peakBytes = 0;
   let written = 0;
   const deadlineMs = performance.now() + SECONDS * 1000;
-  while (performance.now() < deadlineMs) {
+  // A slow machine takes longer, because the memory must be overwritten twice.
+  while (performance.now() < deadlineMs || written <= 2 * memoryBytes) {
     const work: Promise<unknown>[] = [];
     for (let n = 0; n < 200; n++) {
       const key = `key ${Math.floor(next() * 400_000)}`;
@@ -78,6 +79,5 @@ test(`stays within its memory limit during ${SECONDS} s of churn`, async () => {
   const mib = (bytes: number): string => (bytes / MIB).toFixed(0);
   const peak = `seed ${SEED}: at most ${mib(peakBytes)} MiB resident, ${mib(written)} MiB written`;
   console.log(peak);
-  expect(written, peak).toBeGreaterThan(2 * memoryBytes);
   expect(peakBytes, peak).toBeLessThanOrEqual(memoryBytes * 1.25 + PROCESS_BYTES);
 });

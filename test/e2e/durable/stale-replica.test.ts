@@ -60,9 +60,14 @@ it('a node that was offline for over a day does not resurrect deleted keys', asy
       await expect.poll(() => lastContactMs(name)).toBeGreaterThan(sinceMs);
   }
   for (const server of [a, b]) await expect.poll(() => tombstoneCount(server)).toBe('0');
+  // Hints age by the monotonic clock, which has not jumped. So a still has one for the delete, and
+  // would remove the key before c has checked it.
+  await a.stop('SIGTERM');
   const restarted = await cluster.launch(2);
   const dropped = () => /"dropped":(\d+)/.exec(restarted.output())?.[1];
   await expect.poll(dropped).toBe('1');
+  await cluster.launch(0);
+  await cluster.waitUntilReady();
   for (const name of ['a', 'b', 'c']) {
     await expect.poll(() => keyCount(name, restarted)).toBe(1);
   }

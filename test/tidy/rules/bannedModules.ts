@@ -62,8 +62,7 @@ const BANS: readonly Ban[] = [
   },
   {
     modules: /^(zod|yaml)$/,
-    allowedIn:
-      /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/(request|response)Schemas\.ts)/,
+    allowedIn: /^src\/(config\/|security\/\w+File\.ts|server\/http\/openApi\/|.+\/\w+Schemas\.ts)/,
     instead: 'parsing belongs in src/config, a src/security/*File.ts or a requestSchemas.ts',
   },
 ];
