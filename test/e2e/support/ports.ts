@@ -16,7 +16,8 @@ let allocated = process.pid;
 /** Returns a non-ephemeral port on 127.0.0.1 that is free for TCP and for UDP. */
 export async function freePort(): Promise<number> {
   for (let tried = 0; tried < PER_WORKER; tried++) {
-    const port = FIRST + worker * PER_WORKER + (allocated++ % PER_WORKER);
+    // Only even ports, because a node's gossip port defaults to its client port plus one.
+    const port = FIRST + worker * PER_WORKER + ((2 * allocated++) % PER_WORKER);
     if ((await isPortFree(port, 'tcp')) && (await isPortFree(port, 'udp'))) return port;
   }
   throw new Error(`no free port in the block starting at ${FIRST + worker * PER_WORKER}`);
