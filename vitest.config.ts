@@ -69,7 +69,7 @@ function project(name: string, timeoutMs: number, include: string[], exclude: st
   return { test: { name, include, exclude, pool, isolate, expect, tags: TAGS, ...timeouts } };
 }
 
-/** What `npm test` leaves out, so that CI need not run the rest of those files a second time. */
+/** Only the `SLOW` tests, so that CI need not run the rest of their files a second time. */
 function slowProject() {
   const inFolder = (folder: string): string[] =>
     readdirSync(new URL(folder, import.meta.url), { recursive: true, encoding: 'utf8' })

@@ -88,7 +88,7 @@ export abstract class Session {
     return tokenBytes + this.blockedBytes + this.deferredBytes + this.queue.bytes;
   }
 
-  /** What the stages buffer for it, except `forwardedBytes`, which has a budget of its own. */
+  /** The bytes that the stages buffer for it, except `forwardedBytes`, which has its own budget. */
   get pipelineBytes(): number {
     return this.queuedBytes + this.heldBytes;
   }

@@ -30,7 +30,7 @@ export interface ByNode<T> {
 
 type Report<Schema> = DocumentOf<Schema> extends ByNode<infer Entry> ? Omit<Entry, 'node'> : never;
 
-/** What one node reports. */
+/** The reports of one node, by topic. */
 export interface Diagnostics {
   /** The last 15 minutes, or with `?since=TIME_MS` only later samples. */
   readonly history: Report<typeof schemas.History>;

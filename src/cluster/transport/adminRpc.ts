@@ -6,7 +6,7 @@
 import { tryParseJson } from '../../base/json.js';
 import { RPC_TOPICS, type Rpc } from './rpc.js';
 
-/** What a node says to a request for a change; empty if it agrees. */
+/** The response to a request for a change. `refusal` is empty if the node agrees. */
 interface Consent {
   readonly refusal: string;
 }
@@ -14,7 +14,7 @@ interface Consent {
 /**
  * The methods of the cluster's own services; `admin/peerMethods.ts` has those of the layer above.
  * The names are sent on the wire. The types say what a correct peer sends, and nothing here checks
- * them, so whoever receives a value validates what it relies on.
+ * them, so the receiver validates the fields that it uses.
  */
 export interface ClusterMethods {
   join: { args: { readonly hosts: readonly string[]; readonly cluster: string }; result: Consent };
