@@ -64,8 +64,8 @@ it('a node that was offline for over a day does not resurrect deleted keys', asy
   // would remove the key before c has checked it.
   await a.stop('SIGTERM');
   const restarted = await cluster.launch(2);
-  const dropped = () => /"dropped":(\d+)/.exec(restarted.output())?.[1];
-  await expect.poll(dropped).toBe('1');
+  // The first attempt can end incomplete, because c's new port changes the topology under it.
+  await expect.poll(() => restarted.output()).toContain('"dropped":1,');
   await cluster.launch(0);
   await cluster.waitUntilReady();
   for (const name of ['a', 'b', 'c']) {
