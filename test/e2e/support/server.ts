@@ -89,9 +89,10 @@ function isStopped(pid: number): boolean {
   }
 }
 
-/** Returns the current environment without the `ORLOP_*` variables. */
+/** The environment without the `ORLOP_*` variables, and without certificates that slow each start. */
 export function plainEnvironment(): Record<string, string> {
-  const entries = Object.entries(process.env).filter(([name]) => !name.startsWith('ORLOP_'));
+  const isKept = (name: string): boolean => !/^(ORLOP_|NODE_EXTRA_CA_CERTS$)/.test(name);
+  const entries = Object.entries(process.env).filter(([name]) => isKept(name));
   return Object.fromEntries(entries) as Record<string, string>;
 }
 
