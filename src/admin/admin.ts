@@ -98,10 +98,15 @@ export class ClusterAdmin {
     this.#settings = new RebalanceSettings(node, deps.thresholdPercent);
     this.#proposals = new PendingProposals({ view: node.view, timers, propose });
     peerRpcOf(node).serve('stats', () => ({
-      ...deps.stats(),
+      ...this.#ownStats(),
       cluster: node.view.topology?.cluster ?? '',
       topologyVersion: node.view.topology?.version ?? 0,
     }));
+  }
+
+  #ownStats(): NodeStats {
+    const { node, stats } = this.#deps;
+    return { ...stats(), mayForgetCluster: node.mayForgetCluster() };
   }
 
   nodes(): MembersDocument {
@@ -135,7 +140,7 @@ export class ClusterAdmin {
     const others = gossip.members().filter((it) => isPresent(it) && it.id !== view.self);
     const ids = others.map(({ id }) => id);
     const stats = await fetchNodeStats(node, ids);
-    stats.set(view.self, this.#deps.stats());
+    stats.set(view.self, this.#ownStats());
     return { stats, unresponsive: ids.filter((id) => !stats.has(id)) };
   }
 
@@ -172,7 +177,7 @@ export class ClusterAdmin {
   changeNode(request: unknown): Promise<ChangeResult> {
     const change = NodeChangeRequest.safeParse(request).data;
     if (change === undefined) throw badRequest(NODE_CHANGES);
-    if ('address' in change) return this.#addNode(change.address);
+    if ('address' in change) return this.#addNode(change.address, change.discard_strong_keys);
     if ('replaces' in change) return this.#replace(change.replaces, change.id);
     const { id, weight } = change;
     const { target } = this.#deps.node.view.topology ?? {};
@@ -182,9 +187,10 @@ export class ClusterAdmin {
   }
 
   /** Asks the node at `address` to dissolve its one-node cluster and join this one. */
-  async #addNode(address: string): Promise<ChangeResult> {
+  async #addNode(address: string, discardStrongKeys = false): Promise<ChangeResult> {
     if (splitAddress(address) === undefined) throw badRequest(NODE_CHANGES);
-    requireConsent(address, await this.#deps.node.joinService.addNode(address));
+    const { joinService } = this.#deps.node;
+    requireConsent(address, await joinService.addNode(address, discardStrongKeys));
     return pending(`the node at ${address} is joining`);
   }
 

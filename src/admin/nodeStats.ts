@@ -26,6 +26,8 @@ export interface NodeStats {
   readonly topologyVersion?: number;
   /** Whether the node may lack writes that other owners have. */
   readonly recovering?: boolean;
+  /** Whether the node has neither seeds nor a data directory. */
+  readonly mayForgetCluster?: boolean | undefined;
   readonly instanceId?: string | undefined;
   readonly shards?: readonly ShardReport[] | undefined;
   readonly remotes?: readonly RemoteReport[] | undefined;
@@ -62,6 +64,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     memoryBytes,
     uptimeMs,
     recovering: recovering === true,
+    ...(stats.mayForgetCluster === true && { mayForgetCluster: true }),
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),

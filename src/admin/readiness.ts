@@ -98,6 +98,7 @@ export function recoveryReason(
 ): string | undefined {
   if (cluster.isRejoining) return 'this node is demoted until it has caught up';
   if (progress === undefined) return undefined;
+  if (progress.replicaState.isUnconfirmed) return 'this node may belong to another cluster';
   if (cluster.topology !== undefined && cluster.selfIndex < 0)
     return 'this node has been removed from its cluster';
   if (isReceiving(cluster)) return RECEIVING_REASON;

@@ -6,6 +6,10 @@ import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
 export const NodeChangeRequest = z.union([
   z.strictObject({
     address: z.string().describe('`HOST:GOSSIP_PORT` of a standalone node, which then joins.'),
+    discard_strong_keys: z
+      .boolean()
+      .optional()
+      .describe('Required if that node has strong keys, which it then sets aside.'),
   }),
   z.strictObject({ id: z.string(), weight: z.int().min(0).max(MAX_WEIGHT) }),
   z.strictObject({

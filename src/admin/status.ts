@@ -171,6 +171,17 @@ function foreignNodeIssues({ stats, topology }: StatusSources): string[] {
   });
 }
 
+/** Configurations that work now, but cannot be safe. They do not change the overall health. */
+function warningsOf({ stats, topology }: StatusSources): string[] {
+  const members = topology?.target.members ?? [];
+  const unsafe = members.filter(({ id }) => members.length > 1 && stats.get(id)?.mayForgetCluster);
+  return unsafe.map(
+    ({ id }) =>
+      `${id} has neither --join nor --data-dir: if it restarts while no other member can reach ` +
+      'it, it forms a second cluster',
+  );
+}
+
 function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
   if (topology?.lostCopies === undefined || placement === undefined) return [];
   const copies = `${placement.copies} of ${topology.target.replicas} copies`;
@@ -235,6 +246,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
   const issues = issuesOf(sources, availability);
+  const warnings = warningsOf(sources);
   const isMigrating = sources.migrated !== undefined;
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
@@ -255,6 +267,10 @@ export function statusDocument(sources: StatusSources): StatusDocument {
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
     ...(reports.length > 0 && { remotes: statusRemotesOf(reports) }),
-    health: { overall: overallHealth(availability, isMigrating, issues.length), issues },
+    health: {
+      overall: overallHealth(availability, isMigrating, issues.length),
+      issues,
+      ...(warnings.length > 0 && { warnings }),
+    },
   };
 }

@@ -24,7 +24,7 @@ import {
 } from './discovery/discovery.js';
 import { resolveAt, resolveHost, systemResolve, withFailureLog } from './discovery/dns.js';
 import { joinFileSource, readJoinFile } from './discovery/joinFile.js';
-import { isDynamic, loadProvider } from './discovery/loadProvider.js';
+import { loadProvider } from './discovery/loadProvider.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
@@ -42,6 +42,7 @@ import { Rebalancer } from './rebalance/rebalancer.js';
 import type { RollbackRequest, StreamRequest } from './repair/operations.js';
 import type { RecoveryGate } from './repair/rejoin/recoveryGate.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
+import type { RaftGroups } from './strong/raftGroups.js';
 import { AdminRpc } from './transport/adminRpc.js';
 import type { Channel, ChannelStats } from './transport/channel.js';
 import { EncryptedChannel } from './transport/encryptedChannel.js';
@@ -60,6 +61,10 @@ export interface ClusterNode {
   readonly metadata: MetadataService;
   /** Why this node has no cluster yet, for operators. */
   readonly waitReason: () => string | undefined;
+  /** See `Controller`. */
+  readonly foreignNodes: () => readonly string[];
+  /** Whether the node has neither seeds nor a data directory to find its cluster again. */
+  readonly mayForgetCluster: () => boolean;
   readonly view: ClusterView;
   readonly rpc: AdminRpc;
   readonly joinService: JoinService;
@@ -192,8 +197,8 @@ export interface ClusterOptions {
   readonly hasDelivered: (id: string, version: number) => boolean;
   /** Tracks the recovery of writes that this node may have lost. */
   readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
-  /** Whether a Raft group still counts on this node's vote. */
-  readonly isRaftVoter?: (() => boolean) | undefined;
+  /** Absent in simulations without the strong keyspace. */
+  readonly strong?: Pick<RaftGroups, 'isVoter' | 'holdsKeys' | 'savedShards'> | undefined;
   /** Whether the node is ready for clients, as reported to Consul. */
   readonly isReady?: (() => boolean) | undefined;
   /** Called when the key file changes. */
@@ -257,7 +262,7 @@ function createDecommission(
   controller: Controller,
   rpc: AdminRpc,
 ): Decommission {
-  const { view, minThreadVersion, isRaftVoter } = options;
+  const { view, minThreadVersion, strong } = options;
   const hasDelivered = (id: string, version: number): boolean =>
     minThreadVersion() >= version && options.hasDelivered(id, version);
   const isRecovering = (id: string): boolean => options.progress.isPeerRecovering(id);
@@ -267,7 +272,7 @@ function createDecommission(
     controller,
     hasDelivered,
     isRecovering,
-    isRaftVoter,
+    isRaftVoter: () => strong?.isVoter === true,
     timers,
   });
   rpc.serve('leave', () => ({ refusal: decommission.start() ?? '' }));
@@ -280,15 +285,8 @@ function announceShutdown(
   { config, view, runtime: { timers } }: ClusterOptions,
   done: () => void,
 ): void {
-  const { join, joinFile, discovery } = config.cluster;
-  // A node without seeds finds its cluster after a restart only as long as it is a member there.
-  const own = gossip.seeds().flatMap(({ address, self }) => (self ? [address] : []));
-  const hasSeeds =
-    joinFile !== undefined ||
-    isDynamic(discovery) ||
-    join.some((address) => !own.includes(normalizeAddress(address)));
-  if (config.dataDir !== undefined || !hasSeeds) gossip.leave(done);
-  else resign({ gossip, view, controller, timers }, () => gossip.leave(done));
+  if (config.dataDir !== undefined) gossip.leave(done);
+  else resign({ view, controller, timers }, () => gossip.leave(done));
 }
 
 /** A node's gossip, not yet started, on an open channel. */
@@ -375,7 +373,7 @@ function createController(
   hasCaughtUp: (id: string) => boolean,
   options: ClusterOptions,
 ): Controller {
-  const { config, log, view, failed: onFailure, onEmptyState } = options;
+  const { config, log, view, failed: onFailure, onEmptyState, strong, progress } = options;
   const { joinFile } = config.cluster;
   const joinFileSeeds = joinFile === undefined ? [] : readJoinFile(joinFile).addresses;
   return setUpController({
@@ -390,6 +388,9 @@ function createController(
     hasCaughtUp,
     onEmptyState,
     onWaitReason: options.onWaitReason,
+    savedShards: strong?.savedShards,
+    holdsStrongKeys: () => strong?.holdsKeys === true,
+    onUnconfirmed: (isUnconfirmed) => progress.replicaState.setUnconfirmed(isUnconfirmed),
   });
 }
 
@@ -422,8 +423,14 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     adminRpc: rpc,
     clock: options.runtime.clock,
   });
-  const own = endpointOfMember(gossip.self);
-  const joinService = new JoinService({ rpc, view, metadata, discovery, ownAddress: own });
+  const joinService = new JoinService({
+    rpc,
+    view,
+    controller,
+    discovery,
+    ownAddress: endpointOfMember(gossip.self),
+    holdsStrongKeys: () => options.strong?.holdsKeys === true,
+  });
   const decommission = createDecommission(options, controller, rpc);
   const rebalancer = createRebalancer(gossip, controller, options);
   failover = createFailover(gossip, controller, options);
@@ -452,6 +459,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     view,
     metadata,
     waitReason: () => controller.waitReason,
+    foreignNodes: () => controller.foreignNodes,
+    mayForgetCluster: () => !controller.hasSeeds && options.config.dataDir === undefined,
     leave: (done) => announceShutdown(gossip, controller, options, done),
     close,
     rpc,

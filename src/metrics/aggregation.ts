@@ -31,6 +31,7 @@ const LOCAL_ONLY: ReadonlySet<string> = new Set([
   'orlop_cluster_has_majority',
   'orlop_cluster_degraded_partitions',
   'orlop_cluster_lost_copies',
+  'orlop_cluster_foreign_nodes',
 ]);
 const TYPES = ['counter', 'gauge', 'histogram'];
 

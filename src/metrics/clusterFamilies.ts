@@ -128,6 +128,12 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
   const { malformed } = gossip.stats;
   return [
     labelled('gauge', 'orlop_cluster_members', 'Cluster members by gossip state', 'state', states),
+    scalar(
+      'gauge',
+      'orlop_cluster_foreign_nodes',
+      'Running nodes of a second cluster with the same name and key',
+      cluster.foreignNodes().length,
+    ),
     ...topologyFamilies(cluster),
     ...availabilityFamilies(cluster.view),
     probeDurations(cluster),

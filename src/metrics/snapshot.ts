@@ -69,6 +69,8 @@ export interface ClusterSource {
   readonly gossip: Pick<Gossip, 'members' | 'stats' | 'healthScore'>;
   readonly channel: { readonly stats: ChannelStats };
   readonly view: Pick<ClusterView, 'topology' | 'placement' | 'previousPlacement' | 'isAlive'>;
+  /** The ids of the nodes of a second cluster. */
+  readonly foreignNodes: () => readonly string[];
   readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;
   /** Splits made by this node as the controller. */
   readonly splitter: { readonly stats: { readonly size: number; readonly load: number } };

@@ -241,6 +241,7 @@ class RunningNode implements Node {
       storage: raftStorage,
       view: this.#view,
       forwarder: () => this.#thread.forwarder,
+      isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
       onCatchingUp: (isCatchingUp) => {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;
       },
@@ -453,7 +454,7 @@ class RunningNode implements Node {
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
       recoveryGate: replicator.repairs.recoveryGate,
-      isRaftVoter: () => this.#strong.groups.isVoter,
+      strong: this.#strong.groups,
       isReady: () => this.notReadyReason === undefined,
     });
   }

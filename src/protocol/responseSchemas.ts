@@ -313,6 +313,7 @@ export const ClusterStatus = z.object({
   health: z.object({
     overall: string.describe('`healthy`, `rebalancing`, `degraded` or `unavailable`.'),
     issues: strings,
+    warnings: strings.optional().describe('Unsafe configurations; absent if there are none.'),
   }),
 });
 

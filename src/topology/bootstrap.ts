@@ -1,7 +1,6 @@
 /**
- * Cluster bootstrap: the first topology and the seeds that vote on it. Nodes started with the same
- * seed list form one cluster regardless of start order. Bootstrap needs a majority of the list, so
- * it cannot succeed twice. Nodes without such a list use `metadata/bootstrapGate.ts`.
+ * Cluster bootstrap: a node's parameters for it, and the first topology. `metadata/bootstrapGate.ts`
+ * decides when a node may take part.
  */
 
 import { digestOf } from './murmur.js';
@@ -25,12 +24,16 @@ export interface BootstrapSettings {
   readonly shards?: { readonly count: number; readonly generation: number };
 }
 
-/** Settings for nodes that have no fixed seed list in common. Either disables voting by list. */
+/** How a node finds the others and they find it, apart from its seed list. */
 export interface DynamicBootstrap {
-  /** `--bootstrap-expect`: the least number of nodes that bootstrap together. */
+  /** `--bootstrap-expect`: the least number of nodes that bootstrap together, listed or not. */
   readonly expect?: number | undefined;
   /** Whether seeds come from a discovery provider. Without `expect`, the node then only joins. */
   readonly hasDynamicSeeds?: boolean;
+  /** Whether the node keeps its cluster state across restarts. */
+  readonly isDurable?: boolean;
+  /** Whether its gossip port is chosen anew at each start, so that no former peer can find it. */
+  readonly hasRandomPort?: boolean;
 }
 
 /** One node's bootstrap parameters. */
@@ -41,8 +44,6 @@ export interface Bootstrap extends DynamicBootstrap {
   readonly group: string;
   /** This node's seed address. A node that is not a seed only joins an existing cluster. */
   readonly self: string | undefined;
-  /** The seed that formerly standalone nodes join. Joining any seed could split the cluster. */
-  readonly firstSeed: string | undefined;
   /** The cluster id to use if this node's proposal is chosen: 16 hex digits. */
   readonly cluster: string;
   readonly settings: BootstrapSettings;
@@ -61,7 +62,7 @@ export function createBootstrap(
   const seeds = [...new Set(addresses)].sort();
   const text = JSON.stringify([seeds, settings.name, settings.strategy, settings.partitioner]);
   const group = digestOf(new TextEncoder().encode(text));
-  return { seeds, group, self, firstSeed: seeds[0], cluster, settings };
+  return { seeds, group, self, cluster, settings };
 }
 
 /**
@@ -80,6 +81,11 @@ export function withDynamicSettings(bootstrap: Bootstrap, dynamic: DynamicBootst
 /** Whether this node votes in the bootstrap as an entry of its seed list. */
 export function isListedSeed({ self, expect, hasDynamicSeeds }: Bootstrap): boolean {
   return self !== undefined && expect === undefined && !hasDynamicSeeds;
+}
+
+/** Whether this node was given any node to contact. */
+export function hasOtherSeeds({ seeds, self, hasDynamicSeeds }: Bootstrap): boolean {
+  return hasDynamicSeeds === true || seeds.length !== 1 || seeds[0] !== self;
 }
 
 /** The version of a cluster's first topology. */

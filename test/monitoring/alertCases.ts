@@ -127,6 +127,10 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
     firing('an owner was forgotten', 11, CLUSTER, of('a', 'orlop_cluster_lost_copies', '1x11')),
     silent('it is replaced at once', 20, of('a', 'orlop_cluster_lost_copies', '1x5 0x15')),
   ],
+  OrlopSecondCluster: [
+    firing('a node sees one', 2, CLUSTER, of('a', 'orlop_cluster_foreign_nodes', '2x2')),
+    silent('its nodes are stopped at once', 5, of('a', 'orlop_cluster_foreign_nodes', '2 0x4')),
+  ],
   OrlopNodeRecovering: [
     firing('for half an hour', 31, A, of('a', 'orlop_replica_recovering', '1x31')),
     silent('for ten minutes', 40, of('a', 'orlop_replica_recovering', '1x10 0x30')),

@@ -137,6 +137,7 @@ export class FullNode implements Process {
       storage: raft === 'memory' ? volatileStorage() : raft.open(),
       log: SILENT_LOG,
       memoryBytes: config.strongMemoryBytes,
+      isUnconfirmed: () => this.#clusterState.progress.replicaState.isUnconfirmed,
     });
   }
 
@@ -177,7 +178,7 @@ export class FullNode implements Process {
       rekey: () => undefined,
       hasDelivered: (id, version) => failover.hasDelivered(id, version),
       recoveryGate: repairs.recoveryGate,
-      isRaftVoter: () => this.strongGroups?.isVoter === true,
+      strong: this.strongGroups,
     });
   }
 

@@ -10,15 +10,17 @@ import { type Controller, startController } from '../../src/cluster/metadata/con
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
 import { JoinService } from '../../src/cluster/metadata/join.js';
 import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
+import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { AdminRpc } from '../../src/cluster/transport/adminRpc.js';
 import type { DynamicBootstrap } from '../../src/topology/bootstrap.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
-import type { Host } from './host.js';
+import type { Host, Process } from './host.js';
 import { addressOf, createMemberNode, type MemberOptions } from './memberNode.js';
 
 const FILE = 'cluster.memory';
 const COMMIT_INTERVAL_MS = 500;
+const SHARDS = 2;
 
 export interface MetadataNodeOptions extends Partial<MemberOptions>, DynamicBootstrap {
   /** Defaults to the host's disk. */
@@ -26,9 +28,12 @@ export interface MetadataNodeOptions extends Partial<MemberOptions>, DynamicBoot
   readonly strategy?: Strategy;
   readonly replaceAfterMs?: number;
   readonly isRecovering?: (id: string) => boolean;
+  /** The node's strong keyspace, and the view that it follows. */
+  readonly strong?: { readonly groups: RaftGroups; readonly view: ClusterView };
+  readonly onUnconfirmed?: (isUnconfirmed: boolean) => void;
 }
 
-export interface MetadataNode {
+export interface MetadataNode extends Process {
   readonly host: Host;
   readonly gossip: Gossip;
   readonly view: ClusterView;
@@ -61,81 +66,89 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
 }
 
 /** With `hasDynamicSeeds`, `join` stands for the provider's listing. */
-function bootstrapOf({ random }: Host, gossip: Gossip, options: MetadataNodeOptions) {
+function bootstrapOf({ random, clock }: Host, gossip: Gossip, options: MetadataNodeOptions) {
   const { join = [], strategy = 'multi-master', expect, hasDynamicSeeds = false } = options;
+  const { isDurable = false, strong } = options;
   const cluster = Buffer.from(random.bytes(8)).toString('hex');
-  const settings = { name: 'sim', strategy, partitioner: 'hash', replicas: 3 } as const;
+  const shards = { count: strong === undefined ? 0 : SHARDS, generation: clock.nowMs() };
+  const settings = { name: 'sim', strategy, partitioner: 'hash', replicas: 3, shards } as const;
   const seeds = hasDynamicSeeds ? [] : join.length > 0 ? join : undefined;
-  return bootstrapFor(gossip, seeds, cluster, settings, { expect, hasDynamicSeeds });
+  return bootstrapFor(gossip, seeds, cluster, settings, { expect, hasDynamicSeeds, isDurable });
 }
 
 /** Starts a node. Without a join list, it bootstraps a one-node cluster. */
 export function startMetadataNode(host: Host, options: MetadataNodeOptions = {}): MetadataNode {
-  const { join = [], replaceAfterMs = 600_000 } = options;
-  let node: MetadataNode | undefined;
-  host.start(() => {
-    const { gossip, discovery } = createMemberNode(host, { ...options, join });
-    const { clock, timers, random } = host;
-    const view = new ClusterView();
-    view.identify(host.id);
-    watchLiveness(gossip, view);
-    const waitReasons: string[] = [];
-    const recoveringIn: string[] = [];
-    let isRecovering = false;
-    const controller = startController({
-      gossip,
-      bootstrap: bootstrapOf(host, gossip, options),
-      clock,
-      timers,
-      random,
-      store: options.store ?? hardStateStoreOf(host),
-      policy: { replaceAfterMs, hasCaughtUp: () => true },
-      onEmptyState: () => {
-        isRecovering = true;
-      },
-      onTopology: (topology) => {
-        if (isRecovering) recoveringIn.push(topology.cluster);
-        isRecovering = false;
-        view.setTopology(topology);
-      },
-      onRejected: () => undefined,
-      onWaiting: (reason) => waitReasons.push(reason),
-      onFailure: (error) => {
-        throw error;
-      },
-    });
-    view.identify(host.id, controller.metadata.self.instanceId);
-    const adminRpc = new AdminRpc(gossip.rpc);
-    const { metadata } = controller;
-    const joinService = new JoinService({
-      rpc: adminRpc,
-      view,
-      metadata,
-      discovery,
-      ownAddress: addressOf(host),
-    });
-    const decommission = new Decommission({
-      view,
-      controller,
-      timers,
-      hasDelivered: () => true,
-      isRecovering: options.isRecovering ?? (() => false),
-    });
-    timers.every(COMMIT_INTERVAL_MS, () => {
-      const { previous, version = 0 } = view.topology ?? {};
-      if (previous !== undefined && controller.isActive)
-        metadata.propose({ kind: 'commit', version });
-    });
-    node = { host, gossip, view, controller, joinService, decommission, waitReasons, recoveringIn };
-    gossip.start();
-    return {
-      stop: () => {
-        controller.stop();
-        gossip.stop();
-      },
-    };
+  const node = createMetadataNode(host, options);
+  host.start(() => node);
+  return node;
+}
+
+/** Like `startMetadataNode`, for a process that has other parts too. */
+export function createMetadataNode(host: Host, options: MetadataNodeOptions): MetadataNode {
+  const { join = [], replaceAfterMs = 600_000, strong, onUnconfirmed } = options;
+  const { gossip, discovery } = createMemberNode(host, { ...options, join });
+  const { clock, timers, random } = host;
+  const view = strong?.view ?? new ClusterView();
+  view.identify(host.id);
+  watchLiveness(gossip, view);
+  const waitReasons: string[] = [];
+  const recoveringIn: string[] = [];
+  const holdsStrongKeys = (): boolean => strong?.groups.holdsKeys === true;
+  let isRecovering = false;
+  const controller = startController({
+    gossip,
+    bootstrap: bootstrapOf(host, gossip, options),
+    clock,
+    timers,
+    random,
+    store: options.store ?? hardStateStoreOf(host),
+    policy: { replaceAfterMs, hasCaughtUp: () => true },
+    holdsStrongKeys,
+    onUnconfirmed,
+    onEmptyState: () => {
+      isRecovering = true;
+    },
+    onTopology: (topology) => {
+      if (isRecovering) recoveringIn.push(topology.cluster);
+      isRecovering = false;
+      view.setTopology(topology);
+    },
+    onRejected: () => undefined,
+    onWaiting: (reason) => waitReasons.push(reason),
+    onFailure: (error) => {
+      throw error;
+    },
   });
-  return node as unknown as MetadataNode;
+  const { metadata } = controller;
+  view.identify(host.id, metadata.self.instanceId);
+  const joinService = new JoinService({
+    rpc: new AdminRpc(gossip.rpc),
+    view,
+    controller,
+    discovery,
+    holdsStrongKeys,
+    ownAddress: addressOf(host),
+  });
+  const decommission = new Decommission({
+    view,
+    controller,
+    timers,
+    hasDelivered: () => true,
+    isRecovering: options.isRecovering ?? (() => false),
+    isRaftVoter: () => strong?.groups.isVoter === true,
+  });
+  timers.every(COMMIT_INTERVAL_MS, () => {
+    const { previous, version = 0 } = view.topology ?? {};
+    if (previous !== undefined && controller.isActive)
+      metadata.propose({ kind: 'commit', version });
+  });
+  gossip.start();
+  const stop = (): void => {
+    controller.stop();
+    gossip.stop();
+  };
+  const parts = { host, gossip, view, controller, joinService, decommission };
+  return { ...parts, waitReasons, recoveringIn, stop };
 }
 
 /** Formats a node's topology as a cluster id prefix and the member ids: `3f2a a b`. */

@@ -231,15 +231,18 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     expect(fleet.node('a').view.topology?.cluster).toBe(cluster);
   });
 
-  it('all seeds restart together and do not stay apart from the other members', () => {
+  it('all seeds restart together and form no cluster beside the other members', () => {
     const fleet = new Fleet('abc', { seed });
     for (const id of 'de') fleet.start(id, 'abc');
     fleet.expectHealthy('abcde');
     const kept = new Set([...'de'].flatMap((id) => fleet.storedOn(id)));
-    fleet.stop('abc');
+    const { cluster } = fleet.node('d').view.topology as Topology;
+    for (const id of 'abc') fleet.stop(id);
+    fleet.world.run(45_000);
     for (const id of 'abc') fleet.start(id, 'abc');
     fleet.forgetKeysExcept(kept);
     fleet.expectHealthy('abcde');
+    expect(fleet.node('a').view.topology?.cluster).toBe(cluster);
   });
 });
 
@@ -260,7 +263,21 @@ it('a node that is its only seed stays a member, and so rejoins after a restart'
   fleet.expectHealthy('abc');
   fleet.stop('a');
   fleet.start('a', 'a');
+  fleet.until('a has a topology', () => fleet.membersOn('a') !== undefined);
+  expect(fleet.membersOn('a')).toBe('a');
+  const read = { opcode: OP_GET, key: 'key 0' };
+  expect(fleet.send('a', { ...read, level: LEVEL_QUORUM })).toBe(STATUS.UNAVAILABLE);
+  expect(fleet.send('a', { ...read, namespace: NAMESPACE_STRONG })).not.toBe(STATUS.NOT_FOUND);
   fleet.expectHealthy('abc');
+});
+
+it('of two nodes, the one without other seeds resigns, and is found again', () => {
+  const fleet = new Fleet('a', { hasStrongKeys: true });
+  fleet.start('b', 'a');
+  fleet.expectHealthy('ab');
+  fleet.stop('a');
+  fleet.start('a', 'a');
+  fleet.expectHealthy('ab');
 });
 
 it('a node rejects scans while it is recovering or has no majority', () => {

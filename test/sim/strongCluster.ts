@@ -21,7 +21,6 @@ import { type Member, memberOf, type Topology } from '../../src/topology/topolog
 import { ClusterView } from '../../src/topology/view.js';
 import { SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';
-import { addressOf } from './memberNode.js';
 import { RaftDisk } from './raftDisk.js';
 import type { World } from './world.js';
 
@@ -41,11 +40,23 @@ export interface StrongOptions {
 /** Decides whether a datagram with these Raft messages arrives. Forwarded requests have none. */
 export type Filter = (from: string, to: string, messages: readonly Message[]) => boolean;
 
+/** The state that the nodes of one world share. */
+export type StrongPeers = Pick<
+  StrongCluster,
+  'world' | 'options' | 'nodes' | 'seenCalls' | 'lastCall' | 'filter' | 'diskOf'
+>;
+
+/** `port` is for a node that also gossips. */
+export type StrongNodeOptions = Partial<Pick<RaftGroupsDeps, 'log' | 'isUnconfirmed'>> & {
+  readonly port?: number;
+};
+
 export class StrongNode implements Process {
   readonly view = new ClusterView();
   readonly groups: RaftGroups;
-  readonly #cluster: StrongCluster;
+  readonly #cluster: StrongPeers;
   readonly #host: Host;
+  readonly #port: number;
   readonly #send: (endpoint: string, bytes: Uint8Array) => void;
   readonly #submit: SubmitStrong;
   /** By id, for the requests that this node's keyspace has been given. */
@@ -55,13 +66,14 @@ export class StrongNode implements Process {
   readonly #seenCalls: Set<number>;
   #nextId = 0;
 
-  constructor(cluster: StrongCluster, host: Host, instanceId: string) {
+  constructor(cluster: StrongPeers, host: Host, instanceId: string, own: StrongNodeOptions = {}) {
+    this.#port = own.port ?? PORT;
     this.#cluster = cluster;
     this.#host = host;
     this.#seenCalls = cluster.seenCalls;
     const { clock, timers, random, id } = host;
     const { hasDisks = true, memoryBytes = () => 2 ** 26 } = cluster.options;
-    const socket = host.datagrams(PORT);
+    const socket = host.datagrams(this.#port);
     this.#send = socket.send;
     this.view.identify(id, instanceId);
     const keyspace = new StrongKeyspace({
@@ -71,7 +83,8 @@ export class StrongNode implements Process {
       view: this.view,
       forwarder: () => this.#forwarder,
       storage: hasDisks ? cluster.diskOf(id).open() : volatileStorage(),
-      log: SILENT_LOG,
+      log: own.log ?? SILENT_LOG,
+      isUnconfirmed: own.isUnconfirmed,
       memoryBytes: memoryBytes(id),
       retainedBytes: 4096,
     });
@@ -110,7 +123,11 @@ export class StrongNode implements Process {
     const header = Buffer.alloc(HEADER_BYTES, kind);
     header.write(to.instanceId, 1);
     header.writeDoubleLE(call, 17);
-    this.#send(addressOf(this.#cluster.world.host(to.id)), Buffer.concat([header, payload]));
+    this.#send(this.#endpointOf(to.id), Buffer.concat([header, payload]));
+  }
+
+  #endpointOf(id: string): string {
+    return `${this.#cluster.world.host(id).address}:${this.#port}`;
   }
 
   #receive(from: string, bytes: Buffer): void {
@@ -121,7 +138,7 @@ export class StrongNode implements Process {
     else if (bytes[0] === KIND.response) this.#finishCall(call, readerOf(payload));
     else if (!this.#seenCalls.has(call)) {
       this.#seenCalls.add(call);
-      const caller = [...this.#cluster.nodes].find(([, node]) => addressOf(node.#host) === from);
+      const caller = [...this.#cluster.nodes].find(([id]) => this.#endpointOf(id) === from);
       this.submit(payload, (response) => {
         if (caller === undefined || response === undefined) return;
         const [id, { view }] = caller;

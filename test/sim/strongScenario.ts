@@ -49,7 +49,7 @@ const THINK_MS = 60;
 /** A client moves to fresh keys after this time, which keeps the checker's search small. */
 const GROUP_MS = 10_000;
 
-function requestOf(input: Input): Request {
+export function requestOf(input: Input): Request {
   const { op } = input;
   if (op === 'get') return getRequest(input.key, true);
   if (op === 'del') return delRequest(input.key, undefined, false);
@@ -80,7 +80,7 @@ function resultOf({ op }: Read | Write, response: ResponseReader): Result {
   return op === 'set' ? { ok, version } : { ok, version, value: String(readGet(response)) };
 }
 
-function outputOf(input: Input, response: ResponseReader): Output {
+export function outputOf(input: Input, response: ResponseReader): Output {
   if (input.op !== 'txn') return resultOf(input, response);
   const [succeeded, nested] = nestedResponses(response);
   const results = (succeeded ? input.onSuccess : input.onFailure).map((step) => {

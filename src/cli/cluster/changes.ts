@@ -51,13 +51,14 @@ const nodePath = (id: string): string => `${NODES_PATH}/${encodeURIComponent(id)
 /** Adds the standalone node at `address` to the cluster. */
 export async function addNode(
   address: string,
-  flags: ConnectionFlags,
+  flags: ConnectionFlags & { readonly discardStrongKeys?: boolean },
   shell: Shell,
 ): Promise<void> {
   if (!/.:\d{1,5}$/.test(address)) {
     throw new InputError(`"${address}" is not an address: expected HOST:GOSSIP_PORT`);
   }
-  await applyChange(NODES_PATH, { method: 'POST', body: { address } }, flags, shell);
+  const body = { address, discard_strong_keys: flags.discardStrongKeys };
+  await applyChange(NODES_PATH, { method: 'POST', body }, flags, shell);
 }
 
 export async function setWeight(

@@ -107,6 +107,7 @@ function statusText(status: StatusDocument): string {
     ...shardsText(status),
     ...remotesText(status),
     ...health.issues.map((issue) => `! ${issue}`),
+    ...(health.warnings ?? []).map((warning) => `warning: ${warning}`),
   ].join('\n');
 }
 

@@ -79,6 +79,7 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     summary: 'add a standalone node to the cluster',
     description: 'Makes a standalone node dissolve its one-node cluster and join this one.',
     parameters: [['<address>', 'its gossip address, HOST:GOSSIP_PORT']],
+    option: ['--discard-strong-keys', 'add it even if it has strong keys, which it sets aside'],
     run: ([address = ''], flags, shell) => addNode(address, flags, shell),
   },
   {

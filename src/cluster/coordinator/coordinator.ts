@@ -32,6 +32,7 @@ import {
   FLAG_VERSION,
   LEVEL_ALL,
   LEVEL_ONE,
+  LEVEL_QUORUM,
   OP_CHECK_WATERMARK,
   OP_CLEAR,
   OP_SCAN,
@@ -119,6 +120,8 @@ export class Coordinator implements Stage {
     if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may learn of the cluster before this thread does.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
+    if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
+      return rejectBeforeJoin(session, frame, deliver, LEVEL_QUORUM);
     if (isAlone && this.#dispatcher.idle && this.#clears.idle) return frame;
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
     const { tokenState } = session;
@@ -269,18 +272,21 @@ function mustFollow(session: Session, { opcode, at, end }: RequestReader): boole
 /**
  * Rejects requests for keys, and CLEAR, until the topology is known; returns the other requests.
  * Clients reconnect to a restarted node at once, and on its own it would serve reads from partial
- * data and acknowledge `quorum` writes that no other replica receives.
+ * data and acknowledge `quorum` writes that no other replica receives. A one-node cluster
+ * that is unconfirmed rejects only the requests from `fromLevel` up.
  */
 export function rejectBeforeJoin(
   session: Session,
   frame: Uint8Array,
   deliver: (session: Session, responses: Uint8Array) => void,
+  fromLevel = LEVEL_ONE,
 ): Uint8Array | undefined {
   const reader = new RequestReader(frame);
   const rest: Uint8Array[] = [];
   while (reader.next()) {
-    const { id, opcode, at, end } = reader;
-    if (!isRouted(opcode) && opcode !== OP_CLEAR) rest.push(frame.subarray(at, end));
+    const { id, opcode, level, at, end } = reader;
+    if ((!isRouted(opcode) && opcode !== OP_CLEAR) || level < fromLevel)
+      rest.push(frame.subarray(at, end));
     else deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
   }
   // The core reports a malformed remainder.

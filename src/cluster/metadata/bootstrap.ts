@@ -127,5 +127,5 @@ export function bootstrapWaitReason(bootstrap: Bootstrap, gossip: Gossip): strin
       `one${unreachableNote}`
     );
   }
-  return `waiting for a majority of the ${seedList.length} nodes in --join${unreachableNote}`;
+  return `waiting for the ${seedList.length} nodes in --join${unreachableNote}`;
 }

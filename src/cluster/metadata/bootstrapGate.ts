@@ -1,33 +1,36 @@
 /**
- * Decides when, and with which voters, a node with `--bootstrap-expect N` may take part in the
- * bootstrap. There is no agreed seed list, so the voters are the live nodes that gossip knows, and
- * Paxos needs all of them (`consensus.ts`). Two such quorums intersect unless there are two groups
- * of N nodes that do not see each other.
+ * Decides when, and with which voters, a node may take part in a bootstrap. The voters are the live
+ * nodes that have the same bootstrap settings, and Paxos needs all of them (`consensus.ts`). They
+ * must be a majority of their seed list, or as many as `--bootstrap-expect N`. So two quorums
+ * intersect, unless there are two groups of N nodes that do not see each other.
  *
- * The rest of the gate makes that case unlikely. Once a second, the node asks each live peer for
- * its `BootstrapStatus`, as Consul's servers do. The gate is open while
+ * Voters that have lost their state no longer know that their cluster exists. As Consul's servers
+ * do, a node therefore asks the others first (`statusExchange.ts`). The gate is open while
  *
  * - no node is known to be in a cluster,
- * - at least N live nodes expect N, and no node has other bootstrap settings,
+ * - there are enough voters, and no node that matters has other bootstrap settings,
  * - every listed address has responded, or has been silent for a long time, and
- * - the voters see the same live nodes, and have done so for longer than a refresh of discovery.
+ * - the voters see the same live nodes, and have done so for long enough to hear from a cluster.
+ *
+ * A seed with a data directory bootstraps only once in its life, so it can afford to wait for
+ * silent seeds without a limit.
  *
  * Time is counted in ticks, so that a paused process does not take its pause for silence.
  */
 
-import type { Bootstrap } from '../../topology/bootstrap.js';
+import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 import { digestOf } from '../../topology/murmur.js';
 import { REFRESH_INTERVAL_MS } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
 import { type GossipMember, isPresent } from '../membership/member.js';
-import { RPC_TOPICS } from '../transport/rpc.js';
-import { type BootstrapStatus, decodeStatus, describeSettings } from './bootstrapStatus.js';
+import { bootstrapWaitReason } from './bootstrap.js';
+import type { BootstrapStatus } from './bootstrapStatus.js';
+import { LISTEN_TICKS, type StatusExchange } from './statusExchange.js';
 
-/** Ticks of one second for which the live nodes must not change. */
-const STABLE_TICKS = REFRESH_INTERVAL_MS / 1000 + 1;
+/** Ticks of one second after which discovery has listed all nodes that it is going to. */
+const DISCOVERY_TICKS = REFRESH_INTERVAL_MS / 1000 + 1;
 /** Ticks after which a listed address that does not respond is taken for a stale entry. */
 const SILENT_TICKS = 20;
-const RPC_TIMEOUT_MS = 2_000;
 /** Longer lists are abbreviated in a reason. */
 const LISTED_MAX = 5;
 
@@ -51,34 +54,33 @@ function liveNodes(gossip: Gossip): GossipMember[] {
   return live.sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-/** The status that this node reports to others. */
-export function ownStatus(
-  gossip: Gossip,
-  bootstrap: Bootstrap,
-  hasCluster: boolean,
-): BootstrapStatus {
+/** The `view` of this node's status. */
+export function viewDigest(gossip: Gossip): string {
   const bootIds = liveNodes(gossip).map(({ bootId }) => bootId);
-  const view = digestOf(new TextEncoder().encode(bootIds.join()));
-  return { bootId: gossip.self.bootId, hasCluster, view, settings: describeSettings(bootstrap) };
+  return digestOf(new TextEncoder().encode(bootIds.join()));
 }
+
+const idsOf = (nodes: readonly GossipMember[]): string => formatList(nodes.map(({ id }) => id));
+const closed = (reason: string): GateState => ({ voters: [], reason });
 
 export class BootstrapGate {
   readonly #gossip: Gossip;
-  readonly #bootstrap: Bootstrap;
-  readonly #expect: number;
-  /** The latest response of each node, by id. */
-  readonly #statuses = new Map<string, BootstrapStatus>();
+  readonly #exchange: StatusExchange;
   /** Nodes in a cluster. One that goes down stays here until it returns without its cluster. */
   readonly #clusterNodes = new Set<string>();
   /** For how many ticks each listed address has not responded. */
   #silentTicks = new Map<string, number>();
-  #view = '';
+  #own: BootstrapStatus | undefined;
   #stableTicks = 0;
 
-  constructor(gossip: Gossip, bootstrap: Bootstrap, expect: number) {
+  constructor(gossip: Gossip, exchange: StatusExchange) {
     this.#gossip = gossip;
-    this.#bootstrap = bootstrap;
-    this.#expect = expect;
+    this.#exchange = exchange;
+  }
+
+  onStatus({ id, cluster }: BootstrapStatus): void {
+    if (cluster === undefined) this.#clusterNodes.delete(id);
+    else this.#clusterNodes.add(id);
   }
 
   /** Records that gossip carried a topology version from node `id`. */
@@ -90,90 +92,109 @@ export class BootstrapGate {
   }
 
   /** Call once a second while the node has no cluster. */
-  tick(): GateState {
+  tick(bootstrap: Bootstrap, own: BootstrapStatus): GateState {
     const gossip = this.#gossip;
-    const own = ownStatus(gossip, this.#bootstrap, false);
-    this.#statuses.set(gossip.self.id, own);
     const live = liveNodes(gossip);
-    for (const { id } of live) if (id !== gossip.self.id) this.#requestStatus(id);
-    const silent = gossip.silentSeeds();
+    const silent = isListedSeed(bootstrap) ? this.#silentEntries(bootstrap) : gossip.silentSeeds();
     this.#silentTicks = new Map(silent.map((at) => [at, (this.#silentTicks.get(at) ?? 0) + 1]));
     // Without any result from discovery, a lone node knows nothing about other nodes.
     const isIsolated =
       live.length === 1 && gossip.seeds().every(({ endpoints }) => endpoints.length === 0);
-    this.#stableTicks = own.view === this.#view && !isIsolated ? this.#stableTicks + 1 : 0;
-    this.#view = own.view;
-    return this.#evaluate(live, own, isIsolated);
-  }
-
-  #requestStatus(id: string): void {
-    const { rpc } = this.#gossip;
-    rpc.request(id, RPC_TOPICS.bootstrap, new Uint8Array(0), RPC_TIMEOUT_MS, (response) => {
-      const status = response && decodeStatus(response);
-      // Another node may have taken over the address.
-      if (status === undefined || status.bootId !== this.#gossip.member(id)?.bootId) return;
-      this.#statuses.set(id, status);
-      if (status.hasCluster) this.#clusterNodes.add(id);
-      else this.#clusterNodes.delete(id);
-    });
-  }
-
-  #statusOf({ id, bootId }: GossipMember): BootstrapStatus | undefined {
-    const status = this.#statuses.get(id);
-    return status?.bootId === bootId ? status : undefined;
-  }
-
-  #evaluate(live: readonly GossipMember[], own: BootstrapStatus, isIsolated: boolean): GateState {
+    this.#stableTicks = own.view === this.#own?.view && !isIsolated ? this.#stableTicks + 1 : 0;
+    this.#own = own;
     if (this.#clusterNodes.size > 0) {
-      const reason =
+      return closed(
         `a cluster already exists on ${formatList([...this.#clusterNodes].sort())}; waiting for ` +
-        'a majority of its members to admit this node';
-      return { voters: [], reason };
+          'a majority of its members to admit this node',
+      );
     }
+    if (own.settings === '') return closed(bootstrapWaitReason(bootstrap, gossip));
+    if (isIsolated && bootstrap.expect !== undefined)
+      return closed(
+        `waiting for discovery to list any node (--bootstrap-expect ${bootstrap.expect})`,
+      );
+    return this.#conflict(bootstrap, live, own) ?? this.#evaluate(bootstrap, live, own);
+  }
+
+  /** An entry stands for one node, so it does not matter if some of its addresses are silent. */
+  #silentEntries({ seeds: entries }: Bootstrap): string[] {
+    const live = new Set(liveNodes(this.#gossip).map(({ id }) => id));
+    const responding = this.#gossip.seeds().filter(({ id = '' }) => live.has(id));
+    const addresses = entries.map((entry) => entry.slice(1));
+    return addresses.filter((entry) => !responding.some(({ address }) => address === entry));
+  }
+
+  #statusOf(node: GossipMember): BootstrapStatus | undefined {
+    return node === this.#gossip.self ? this.#own : this.#exchange.statusOf(node);
+  }
+
+  /** Nodes with a seed list ignore others that have listed them, and that wait for them in turn. */
+  #conflict(
+    bootstrap: Bootstrap,
+    live: readonly GossipMember[],
+    own: BootstrapStatus,
+  ): GateState | undefined {
+    const listed = this.#gossip.seeds().map(({ id }) => id);
     for (const node of live) {
       const settings = this.#statusOf(node)?.settings ?? '';
       if (settings === '' || settings === own.settings) continue;
+      if (bootstrap.expect === undefined && !listed.includes(node.id)) continue;
       const reason =
         `cannot bootstrap: ${node.id} has ${settings}, but this node has ${own.settings}; ` +
         'restart the nodes whose settings are wrong';
       return { voters: [], reason, isConflict: true };
     }
-    const voters = live.filter((node) => this.#statusOf(node)?.settings === own.settings);
-    const ids = voters.map(({ id }) => id);
-    const reason = isIsolated
-      ? `waiting for discovery to list any node (--bootstrap-expect ${this.#expect})`
-      : this.#waitReason(live, voters);
-    if (reason !== undefined) return { voters: [], reason };
-    return { voters: ids, reason: `bootstrapping a cluster with ${formatList(ids)}` };
+    return undefined;
   }
 
-  #waitReason(live: readonly GossipMember[], voters: readonly GossipMember[]): string | undefined {
-    const idsOf = (nodes: readonly GossipMember[]): string => formatList(nodes.map(({ id }) => id));
-    const unknown = live.filter((node) => this.#statusOf(node) === undefined);
-    const silent = [...this.#silentTicks.keys()];
-    if (voters.length < this.#expect) {
-      const joinOnly = live.filter((node) => this.#statusOf(node)?.settings === '');
-      return [
-        `found ${voters.length} of the ${this.#expect} nodes that --bootstrap-expect requires ` +
-          `(${idsOf(voters)})`,
-        joinOnly.length > 0 && `not counted, as they lack that setting: ${idsOf(joinOnly)}`,
-        silent.length > 0 &&
-          `no node with this cluster's name and key responds at ${formatList(silent)}`,
-      ]
-        .filter(Boolean)
-        .join('; ');
-    }
+  #evaluate(bootstrap: Bootstrap, live: readonly GossipMember[], own: BootstrapStatus): GateState {
+    const { expect, seeds } = bootstrap;
+    const voters = live.filter((node) => this.#statusOf(node)?.settings === own.settings);
+    if (expect === undefined && 2 * voters.length <= seeds.length)
+      return closed(bootstrapWaitReason(bootstrap, this.#gossip));
+    if (expect !== undefined && voters.length < expect)
+      return closed(this.#tooFewReason(expect, live, voters));
     if (voters.every(({ weight }) => weight === 0))
-      return 'all nodes found are standbys; waiting for a node with a weight above 0';
-    const awaited = silent.filter((at) => (this.#silentTicks.get(at) ?? 0) <= SILENT_TICKS);
-    if (awaited.length > 0) {
-      const wait = `waiting up to ${SILENT_TICKS} s for ${formatList(awaited)} to respond`;
-      return `${wait}, in case a cluster runs there`;
+      return closed('all nodes found are standbys; waiting for a node with a weight above 0');
+    const silenceReason = this.#silenceReason(bootstrap);
+    if (silenceReason !== undefined) return closed(silenceReason);
+    const unknown = live.filter((node) => this.#statusOf(node) === undefined);
+    if (unknown.length > 0) return closed(`waiting for ${idsOf(unknown)} to respond`);
+    const ticks = expect === undefined ? LISTEN_TICKS : DISCOVERY_TICKS;
+    const agree = voters.every((node) => this.#statusOf(node)?.view === own.view);
+    if (!agree || this.#stableTicks < ticks) {
+      const wait = `waiting until all have seen the same nodes for ${ticks} s`;
+      return closed(`found ${idsOf(voters)}; ${wait}`);
     }
-    if (unknown.length > 0) return `waiting for ${idsOf(unknown)} to respond`;
-    const agree = voters.every((node) => this.#statusOf(node)?.view === this.#view);
-    if (agree && this.#stableTicks >= STABLE_TICKS) return undefined;
-    const wait = `waiting until all have seen the same nodes for ${STABLE_TICKS} s`;
-    return `found ${idsOf(voters)}; ${wait}`;
+    const reason = `bootstrapping a cluster with ${idsOf(voters)}`;
+    return { voters: voters.map(({ id }) => id), reason };
+  }
+
+  #tooFewReason(
+    expect: number,
+    live: readonly GossipMember[],
+    voters: readonly GossipMember[],
+  ): string {
+    const joinOnly = live.filter((node) => this.#statusOf(node)?.settings === '');
+    const silent = [...this.#silentTicks.keys()];
+    return [
+      `found ${voters.length} of the ${expect} nodes that --bootstrap-expect requires ` +
+        `(${idsOf(voters)})`,
+      joinOnly.length > 0 && `not counted, as they lack that setting: ${idsOf(joinOnly)}`,
+      silent.length > 0 &&
+        `no node with this cluster's name and key responds at ${formatList(silent)}`,
+    ]
+      .filter(Boolean)
+      .join('; ');
+  }
+
+  #silenceReason({ expect, isDurable }: Bootstrap): string | undefined {
+    const hasLimit = expect !== undefined || !isDurable;
+    const silent = [...this.#silentTicks].filter(([, ticks]) => !hasLimit || ticks <= SILENT_TICKS);
+    if (silent.length === 0) return undefined;
+    const limit = hasLimit ? ` up to ${SILENT_TICKS} s` : '';
+    const advice = hasLimit ? '' : '; start it, or remove it from --join on all nodes';
+    const addresses = formatList(silent.map(([address]) => address));
+    return `waiting${limit} for ${addresses} to respond, in case a cluster runs there${advice}`;
   }
 }

@@ -1,15 +1,21 @@
 /**
- * The response on the RPC topic `bootstrap`, whose request is empty. Every node serves it.
+ * A node's report of the cluster that it belongs to. It is both the request and the response on the
+ * RPC topic `bootstrap`, which every node serves.
  *
- *   boot id u64 | has a cluster u8 | view u64 | settings: u32 length, UTF-8
+ *   id | boot id u64 | cluster u64 | rank u16 | has seeds u8 | view u64 | settings: u32 length, UTF-8
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
+import { NO_DIGEST } from '../../topology/topology.js';
 
-/** A node's state, as reported to the nodes that may bootstrap a cluster. */
 export interface BootstrapStatus {
+  readonly id: string;
   readonly bootId: string;
-  readonly hasCluster: boolean;
+  /** Undefined if the node has no cluster, or has dissolved it. */
+  readonly cluster: string | undefined;
+  /** See `rankOf`. */
+  readonly rank: number;
+  readonly hasSeeds: boolean;
   /** Digest of the boot ids of the nodes that it considers alive. */
   readonly view: string;
   /** See `describeSettings`. */
@@ -17,27 +23,50 @@ export interface BootstrapStatus {
 }
 
 const SETTINGS_BYTES_MAX = 256;
+const ESTABLISHED_RANK = 2;
+
+/**
+ * The precedence of a cluster. It is *established* if it has several members or any strong key, and
+ * then never joins another by itself. Of two others, the node that was given seeds does the joining.
+ */
+export function rankOf(members: number, holdsStrongKeys: boolean, hasSeeds: boolean): number {
+  if (members > 1 || holdsStrongKeys) return ESTABLISHED_RANK + members;
+  return hasSeeds ? 0 : 1;
+}
+
+export function isEstablished({ rank }: BootstrapStatus): boolean {
+  return rank >= ESTABLISHED_RANK;
+}
+
+/** The status whose cluster the other nodes should join. All nodes order clusters alike. */
+export function preferredOf(statuses: readonly BootstrapStatus[]): BootstrapStatus | undefined {
+  const byPrecedence = (a: BootstrapStatus, b: BootstrapStatus): number =>
+    b.rank - a.rank || ((a.cluster ?? '') < (b.cluster ?? '') ? -1 : 1);
+  return statuses.filter(({ cluster }) => cluster !== undefined).sort(byPrecedence)[0];
+}
 
 /** The flags that nodes must share to bootstrap together; empty for a node that only joins. */
 export function describeSettings(bootstrap: Bootstrap): string {
-  const { expect, seeds, settings } = bootstrap;
-  if (expect === undefined) {
-    const mayBootstrap = isListedSeed(bootstrap) && seeds.length > 1;
-    return mayBootstrap ? 'a seed list of its own and no --bootstrap-expect' : '';
-  }
+  const { expect, seeds, group, settings } = bootstrap;
   const { replicas, strategy, partitioner, shards } = settings;
-  return (
-    `--bootstrap-expect ${expect} --replicas ${replicas} --strategy ${strategy} ` +
-    `--partitioner ${partitioner} --strong-shards ${shards?.count ?? 0}`
-  );
+  const shared = `--strategy ${strategy} --partitioner ${partitioner}`;
+  if (expect === undefined) {
+    const list = `a --join list of ${seeds.length} (digest ${group.slice(0, 8)})`;
+    return isListedSeed(bootstrap) ? `${list} ${shared}` : '';
+  }
+  const shardCount = `--strong-shards ${shards?.count ?? 0}`;
+  return `--bootstrap-expect ${expect} --replicas ${replicas} ${shared} ${shardCount}`;
 }
 
-export function encodeStatus({ bootId, hasCluster, view, settings }: BootstrapStatus): Uint8Array {
+export function encodeStatus(status: BootstrapStatus): Uint8Array {
   const writer = new FieldWriter();
-  writer.hex64(bootId);
-  writer.u8(Number(hasCluster));
-  writer.hex64(view);
-  writer.block(new TextEncoder().encode(settings));
+  writer.text(status.id);
+  writer.hex64(status.bootId);
+  writer.hex64(status.cluster ?? NO_DIGEST);
+  writer.u16(status.rank);
+  writer.u8(Number(status.hasSeeds));
+  writer.hex64(status.view);
+  writer.block(new TextEncoder().encode(status.settings));
   return writer.toBytes();
 }
 
@@ -45,9 +74,13 @@ export function encodeStatus({ bootId, hasCluster, view, settings }: BootstrapSt
 export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(bytes);
+    const [id, bootId, cluster] = [reader.text(), reader.hex64(), reader.hex64()];
     const status = {
-      bootId: reader.hex64(),
-      hasCluster: reader.u8() !== 0,
+      id,
+      bootId,
+      cluster: cluster === NO_DIGEST ? undefined : cluster,
+      rank: reader.u16(),
+      hasSeeds: reader.u8() !== 0,
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
     };

@@ -8,19 +8,16 @@
  * Paxos whose acceptors are the members of the previous version. By induction there is at most one
  * topology per version, and a minority cannot change anything.
  *
- * Bootstrap is a Paxos instance too. Its acceptors are the seeds, identified by address, and it
- * needs a majority of them, so it cannot succeed twice. The seeds that promised become the first
- * members; the others join later. A node without seeds is its own only seed. With
- * `--bootstrap-expect`, the acceptors are the nodes that `bootstrapGate.ts` has found, identified
- * by id. Proposers may have found different ones, so a quorum is all of them.
+ * Bootstrap is a Paxos instance too. Its acceptors are the nodes that `bootstrapGate.ts` has found,
+ * and they become the first members. Proposers may have found different ones, so a quorum is all of
+ * them.
  *
  * A node that lost its hard state has a new instance id, so it is not an acceptor under its old
  * name until it is readmitted. (During bootstrap no instance ids are known yet, so a diskless seed
  * that restarts counts as a new node. See docs/guides/cluster.md.)
  *
- * A one-node cluster may have to join another cluster: on an operator's request, on meeting one of
- * its seeds, or on learning that it is a member there and lost its state. It first dissolves its
- * own cluster, and discards that topology once it is admitted. That abandons no other member:
+ * A member changes its cluster in only one way: a one-node cluster is told to dissolve itself, and
+ * discards its topology once another cluster has admitted it. That abandons no other member:
  *
  * - Only the sole member of a topology dissolves it. It is the only proposer and the only acceptor
  *   of the next version, and such a round ends within one step, so no later version was chosen.
@@ -28,10 +25,9 @@
  *   hard state, so this holds before the first join request is sent, and after a restart.
  * - If two dissolved nodes ask to join each other, the one with the lower cluster id resumes its
  *   cluster. It has kept its topology and its acceptor state, so to Paxos it was only unavailable.
- *   If a third cluster has admitted it meanwhile, `maySwitchTo` decides where it belongs.
  */
 import { FormatError } from '../../base/fields.js';
-import { INITIAL_VERSION, initialTopology, isListedSeed } from '../../topology/bootstrap.js';
+import { initialTopology } from '../../topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
@@ -56,10 +52,8 @@ import {
   isValidRequest,
   isVoter,
   MAX_PROPOSALS,
-  maySwitchTo,
   type OutgoingMessage,
   proposalsAfter,
-  shouldJoin,
   withoutRemovalsOf,
 } from './consensusState.js';
 import {
@@ -88,7 +82,7 @@ class MetadataConsensus {
 
   effects(): Effects {
     for (let local = this.#loopback.shift(); local !== undefined; local = this.#loopback.shift()) {
-      this.onMessage(this.#voterIdFor(local), local);
+      this.onMessage(this.state.self.id, local);
     }
     const { state } = this;
     const { current } = state.hardState;
@@ -97,17 +91,8 @@ class MetadataConsensus {
     return { state, persist, sends: this.#sends, learned, rejected: this.#rejected };
   }
 
-  /** This node's id as a voter: its address when it bootstraps as a seed, otherwise its id. */
-  #voterIdFor(local: Message): string {
-    const { bootstrap, self, hardState } = this.state;
-    const isBootstrap = 'instance' in local && local.instance.group !== hardState.current?.cluster;
-    const seed = bootstrap !== undefined && isListedSeed(bootstrap) ? bootstrap.self : undefined;
-    return isBootstrap && seed !== undefined ? seed : self.id;
-  }
-
   #send(to: string, message: Message): void {
-    const { self, bootstrap } = this.state;
-    if (to === self.id || to === bootstrap?.self) this.#loopback.push(message);
+    if (to === this.state.self.id) this.#loopback.push(message);
     else this.#sends.push({ to, message });
   }
 
@@ -117,13 +102,14 @@ class MetadataConsensus {
 
   // Learner.
 
-  /** Adopts a newer topology of this cluster, or that of another cluster it may move to. */
+  /** Adopts a newer topology of this cluster, or that of a cluster that has admitted this node. */
   learn(topology: Topology): boolean {
-    const { current } = this.state.hardState;
+    const { hardState } = this.state;
+    const { current } = hardState;
     const isOwnCluster = current?.cluster === topology.cluster;
     if (isOwnCluster && topology.version <= current.version) return false;
     if (!isOwnCluster && !isVoter(this.state, topology)) return false;
-    if (!isOwnCluster && !maySwitchTo(this.state, topology)) return false;
+    if (!isOwnCluster && current !== undefined && !isDissolved(hardState)) return false;
     const proposals = proposalsAfter(this.state, topology);
     const instance = { group: topology.cluster, version: topology.version + 1 };
     this.#updateHardState({ current: topology, instance, acceptor: {}, joinTargets: [] });
@@ -208,8 +194,7 @@ class MetadataConsensus {
   }
 
   #rules({ voters }: Attempt, promisers: readonly Member[]): ProposerRules<EncodedTopology> {
-    const { hardState, bootstrap } = this.state;
-    if (hardState.current !== undefined || bootstrap?.expect === undefined) {
+    if (this.state.hardState.current !== undefined) {
       return {
         isQuorum: (responders) => isMajority(responders, voters),
         change: (found) => found ?? this.#valueToPropose(promisers),
@@ -229,7 +214,7 @@ class MetadataConsensus {
     if (attempt === undefined || !isSamePaxosInstance(attempt.instance, instance)) return;
     if (!attempt.voters.includes(from)) return;
     // A node that has taken over a voter's address must not be counted for both.
-    if (member !== undefined && !from.startsWith('@') && member.id !== from) return;
+    if (member !== undefined && member.id !== from) return;
     const isNewPromise = response.kind === 'promised' && !attempt.round.votes.has(from);
     const promisers =
       isNewPromise && member !== undefined ? [...attempt.promisers, member] : attempt.promisers;
@@ -300,6 +285,8 @@ class MetadataConsensus {
     const { self, hardState } = this.state;
     const { current } = hardState;
     if (current === undefined || !isVoter(this.state, current) || member.id === self.id) return;
+    // A node that another cluster has removed would not accept the admission.
+    if (!dissolved && cluster !== NO_DIGEST && cluster !== current.cluster) return;
     if (isDissolved(hardState)) {
       // Each node dissolved its cluster to join the other's. The lower cluster id survives, which
       // is safe because neither frozen cluster can have admitted the other node. All other joiners
@@ -334,24 +321,6 @@ class MetadataConsensus {
     this.#send(to, { kind: 'join', member: self, dissolved: isDissolved(hardState), cluster });
   }
 
-  /** Adopts a received topology or, if this node is not in it, considers joining its cluster. */
-  #onTopology(from: string, topology: Topology): void {
-    const { hardState, self } = this.state;
-    // Seeds that resigned may restart together. Their cluster does not need their votes to readmit
-    // them, so they must not bootstrap another one.
-    const mayHaveResigned =
-      topology.version > INITIAL_VERSION && memberOf(topology.target, self.id) === undefined;
-    if (hardState.current === undefined && mayHaveResigned)
-      this.state = { ...this.state, attempt: undefined };
-    if (this.learn(topology)) this.proposeNext();
-    else if (hardState.current?.cluster === topology.cluster) return;
-    else if (isDissolved(hardState)) return;
-    else if (maySwitchTo(this.state, topology)) this.#sendJoin(from);
-    else if (shouldJoin(this.state, from, topology)) {
-      this.dissolve(topology.target.members.map(({ id }) => id));
-    }
-  }
-
   #onFetch(from: string, { cluster, version }: Message & { kind: 'fetch' }): void {
     const { current } = this.state.hardState;
     if (current === undefined) return;
@@ -370,7 +339,7 @@ class MetadataConsensus {
         this.#onResponse(from, message);
         break;
       case 'learned':
-        this.#onTopology(from, message.topology);
+        if (this.learn(message.topology)) this.proposeNext();
         break;
       case 'fetch':
         this.#onFetch(from, message);
@@ -381,42 +350,25 @@ class MetadataConsensus {
   }
 
   retry(peers: readonly string[]): void {
-    const { hardState, bootstrap } = this.state;
+    const { hardState } = this.state;
     const { current } = hardState;
     this.state = { ...this.state, attempt: undefined };
     this.proposeNext();
     if (current !== undefined && !isDissolved(hardState) && isVoter(this.state, current)) return;
     this.#proposeBootstrap();
-    const seeds = current === undefined ? (bootstrap?.seeds ?? []) : [];
-    // A dissolved node contacts only its join targets. Other peers may be about to dissolve too,
-    // and joining one of them could form a second cluster.
-    for (const to of isDissolved(hardState)
-      ? hardState.joinTargets
-      : new Set([...peers, ...seeds])) {
-      if (to !== bootstrap?.self) this.#sendJoin(to);
-    }
+    for (const to of new Set([...hardState.joinTargets, ...peers])) this.#sendJoin(to);
   }
 
   #proposeBootstrap(): void {
     const { bootstrap, self } = this.state;
     const voters = bootstrapVoters(this.state);
-    if (bootstrap === undefined || voters.length === 0) return;
     // Any refusal ends a round that needs all voters, so only one of them proposes.
-    if (bootstrap.expect !== undefined && voters[0] !== self.id) return;
+    if (bootstrap === undefined || voters[0] !== self.id) return;
     this.#startRound({ group: bootstrap.group, version: 1 }, voters);
   }
 
   onMembersAlive(ids: readonly string[]): void {
     this.state = withoutRemovalsOf(this.state, ids);
-  }
-
-  onSeedsResolved({ self, firstSeed }: Event & { kind: 'seedsResolved' }): void {
-    const { bootstrap } = this.state;
-    if (bootstrap === undefined) return;
-    this.state = {
-      ...this.state,
-      bootstrap: { ...bootstrap, self: self ?? bootstrap.self, firstSeed },
-    };
   }
 
   dissolve(peers: readonly string[]): void {
@@ -447,9 +399,6 @@ export function consensusStep(state: ConsensusState, event: Event): Effects {
       break;
     case 'alive':
       machine.onMembersAlive(event.ids);
-      break;
-    case 'seedsResolved':
-      machine.onSeedsResolved(event);
       break;
     case 'votersDiscovered':
       machine.state = { ...state, discoveredVoters: event.voters };

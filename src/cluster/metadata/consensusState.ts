@@ -4,24 +4,18 @@
  */
 
 import { tryDecode } from '../../base/fields.js';
-import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
+import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js';
 import type { Ballot } from '../consensus/paxos/ballot.js';
 import type { Round } from '../consensus/paxos/paxos.js';
-import {
-  type EncodedTopology,
-  type HardState,
-  isDissolved,
-  type PaxosInstanceId,
-} from './hardState.js';
+import type { EncodedTopology, HardState, PaxosInstanceId } from './hardState.js';
 import type { Message } from './message.js';
 
 /** A Paxos round that this node is running as the proposer. */
 export interface Attempt {
   readonly instance: PaxosInstanceId;
-  /** Member ids or, during a bootstrap by seed list, seed addresses (`@host:port`). */
   readonly voters: readonly string[];
   readonly round: Round<EncodedTopology>;
   /** The acceptors that have promised, as they describe themselves. */
@@ -35,7 +29,7 @@ export interface ConsensusState {
   readonly hardState: HardState;
   /** The cluster this node may bootstrap with its seeds. */
   readonly bootstrap?: Bootstrap | undefined;
-  /** With `bootstrap.expect`: the sorted ids of the voters, while the bootstrap gate is open. */
+  /** The sorted ids of the voters of the bootstrap, while the bootstrap gate is open. */
   readonly discoveredVoters?: readonly string[];
   /** Ordered changes derived from member liveness. Discarded when the topology changes. */
   readonly reconcileActions: readonly Change[];
@@ -56,8 +50,6 @@ export type Event =
   | { readonly kind: 'retry'; readonly peers: readonly string[] }
   /** These members are alive: cancel pending changes that would remove them. */
   | { readonly kind: 'alive'; readonly ids: readonly string[] }
-  /** Identifies this node and the preferred seed in the seed list. `self` is never unset. */
-  | ({ readonly kind: 'seedsResolved' } & Pick<Bootstrap, 'firstSeed' | 'self'>)
   /** The bootstrap gate has opened with these voters or, if there are none, closed. */
   | { readonly kind: 'votersDiscovered'; readonly voters: readonly string[] }
   /** Dissolves a one-node cluster and sends join requests to `peers`. */
@@ -105,9 +97,7 @@ export function isVoter({ self }: ConsensusState, { target }: Topology): boolean
 
 /** The voters of the bootstrap; empty if this node may not vote in it now. */
 export function bootstrapVoters(state: ConsensusState): readonly string[] {
-  const { bootstrap, hardState, discoveredVoters = [] } = state;
-  if (bootstrap === undefined || hardState.current !== undefined) return [];
-  return isListedSeed(bootstrap) ? bootstrap.seeds : discoveredVoters;
+  return state.hardState.current === undefined ? (state.discoveredVoters ?? []) : [];
 }
 
 /**
@@ -178,62 +168,9 @@ export function excludingSelf(
   return peers.filter((peer) => !own.includes(peer));
 }
 
-/** Whether this node is alone although it was started with other seeds. */
-export function isAloneWithSeeds(state: ConsensusState): boolean {
-  const { bootstrap } = state;
-  if (bootstrap === undefined || !isAlone(state)) return false;
-  return bootstrap.hasDynamicSeeds || bootstrap.seeds.some((entry) => entry !== bootstrap.self);
-}
-
-/**
- * Whether this node, if alone, should join the cluster of `from`: it is a member there and lost its
- * hard state, or its seeds point there. Among one-node clusters it joins only the preferred seed. A
- * two-member cluster has no majority to readmit it, so in that case the other member joins this
- * node instead.
- */
-export function shouldJoin(
-  state: ConsensusState,
-  from: string,
-  { name, target: { members } }: Topology,
-): boolean {
-  const { self, bootstrap, hardState } = state;
-  if (hardState.current?.name !== name) return false;
-  if (members.length > 2 && members.some(({ id }) => id === self.id)) return true;
-  const isFirst =
-    bootstrap?.firstSeed === from || members.map(addressOf)[0] === bootstrap?.firstSeed;
-  return isAloneWithSeeds(state) && (members.length > 1 || isFirst);
-}
-
 /** Whether this node dissolved its cluster in order to join that member. */
 export function isJoinTarget({ hardState }: ConsensusState, member: Member): boolean {
   return (
     hardState.joinTargets.includes(member.id) || hardState.joinTargets.includes(addressOf(member))
   );
-}
-
-/**
- * Whether this node may become a member of another cluster: it has none, it dissolved its own, or
- * its own has no majority without the members that belong to the other one. Those are members that
- * lost their hard state and have a new instance id there, and nodes admitted by both clusters. The
- * latter go to the larger cluster or, on a tie, to the lower cluster id.
- */
-export function maySwitchTo(
-  { self, hardState }: ConsensusState,
-  { target, name, cluster }: Topology,
-): boolean {
-  const { current } = hardState;
-  if (current === undefined || isDissolved(hardState)) return true;
-  if (current.name !== name) return false;
-  const { members } = current.target;
-  const sizeDifference = target.members.length - members.length;
-  const otherWins = sizeDifference > 0 || (sizeDifference === 0 && cluster < current.cluster);
-  const staying = members.filter(({ id, instanceId }) => {
-    const counterpart = memberOf(target, id);
-    // A different instance id there means the member lost its state, unless it is this node.
-    return (
-      counterpart === undefined ||
-      (counterpart.instanceId === instanceId ? !otherWins : id === self.id)
-    );
-  });
-  return 2 * staying.length <= members.length;
 }

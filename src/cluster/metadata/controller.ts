@@ -5,21 +5,34 @@
  *
  * Application state carries only the highest version, and two clusters that meet number their
  * versions independently, so every few seconds a random peer is also polled directly.
+ *
+ * The controller also decides which cluster the node belongs to. A node without other seeds forms a
+ * one-node cluster at once, although it may be a member elsewhere that has lost its state. Until it
+ * has had time to hear from such a cluster, its own is *unconfirmed*: it admits no node, and serves
+ * neither strong keys nor quorums. It dissolves itself for any cluster that takes precedence, unless
+ * it is established (`bootstrapStatus.ts`). Two established clusters are left to the operator.
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
-import type { Bootstrap } from '../../topology/bootstrap.js';
+import { type Bootstrap, hasOtherSeeds } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import type { Gossip } from '../membership/gossip.js';
-import { isPresent, type Seed } from '../membership/member.js';
+import { isPresent } from '../membership/member.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
-import { bootstrapWaitReason, findOwnSeed } from './bootstrap.js';
-import { BootstrapGate, type GateState, ownStatus } from './bootstrapGate.js';
-import { encodeStatus } from './bootstrapStatus.js';
+import { findOwnSeed } from './bootstrap.js';
+import { BootstrapGate, type GateState, viewDigest } from './bootstrapGate.js';
+import {
+  type BootstrapStatus,
+  describeSettings,
+  isEstablished,
+  preferredOf,
+  rankOf,
+} from './bootstrapStatus.js';
 import { type HardStateStore, MetadataService } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
+import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
 import { Successors } from './successors.js';
 
 export interface ControllerDeps extends Runtime {
@@ -29,6 +42,12 @@ export interface ControllerDeps extends Runtime {
   readonly bootstrap: Bootstrap;
   readonly store: HardStateStore;
   readonly policy: ReconcilePolicy;
+  /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
+  readonly holdsStrongKeys?: (() => boolean) | undefined;
+  /** Called when the node's cluster becomes unconfirmed, and when that ends. */
+  readonly onUnconfirmed?: ((isUnconfirmed: boolean) => void) | undefined;
+  /** Called with the ids of its nodes when a second established cluster is seen. */
+  readonly onSecondCluster?: (ids: readonly string[]) => void;
   /** Called when this node has no state for the cluster that it learns of next. */
   readonly onEmptyState?: () => void;
   readonly onTopology: (topology: Topology) => void;
@@ -47,6 +66,12 @@ export interface Controller {
   readonly isActive: boolean;
   /** Why this node has no cluster yet, for operators; undefined once it has one. */
   readonly waitReason: string | undefined;
+  /** Whether this node was given any node to contact. */
+  readonly hasSeeds: boolean;
+  /** The ids of the running nodes of other established clusters, if this one is established. */
+  readonly foreignNodes: readonly string[];
+  /** Dissolves a one-node cluster, whatever it holds, and asks these ids or addresses to admit it. */
+  dissolve(targets: readonly string[]): void;
   /** Stops sending join requests, so that a decommissioned node is not readmitted. */
   suspendJoining(): void;
   resumeJoining(): void;
@@ -58,8 +83,6 @@ const TICK_MS = 1000;
 const FIRST_CONTACT_GRACE_MS = 15_000;
 /** A random peer is polled for a newer topology once in this many ticks. */
 const POLL_EVERY_TICKS = 5;
-/** Ticks that a lone node waits for the first seed before it considers the others. */
-const FIRST_SEED_TIMEOUT_TICKS = 15;
 /** Ticks without a cluster before the first warning. */
 const WARN_AFTER_TICKS = 10;
 const WARN_EVERY_TICKS = 300;
@@ -98,66 +121,170 @@ function decodeAnnouncement(bytes: Uint8Array): { cluster: string; digest: strin
 class GossipController implements Controller {
   readonly metadata: MetadataService;
   readonly #deps: ControllerDeps;
-  readonly #seeds: readonly string[];
+  /** Its `self` is set once this node has found itself among the seeds. */
+  #bootstrap: Bootstrap;
   /** When each member unknown to gossip was first missed, in monotonic milliseconds. */
   readonly #missingSinceMs = new Map<string, number>();
   readonly #successors: Successors;
   readonly #timer;
   #joiningSuspended = false;
   #ticks = 0;
-  /** Whether gossip has shown that a cluster exists. */
-  #clusterExists = false;
-  readonly #gate: BootstrapGate | undefined;
+  readonly #exchange: StatusExchange;
+  readonly #gate: BootstrapGate;
   #gateState: GateState | undefined;
   #reportedReason: string | undefined;
+  /** The tick before which this node's cluster is unconfirmed. */
+  #confirmedAtTick = 0;
+  #isUnconfirmed = false;
+  #seesSecondCluster = false;
 
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
-    const { gossip, bootstrap, timers } = deps;
-    this.#seeds = bootstrap.seeds;
+    const { gossip, bootstrap, timers, store, random, onRejected, onFailure } = deps;
+    this.#bootstrap = bootstrap;
     this.#successors = new Successors(deps.policy.replaceAfterMs);
-    if (bootstrap.expect !== undefined)
-      this.#gate = new BootstrapGate(gossip, bootstrap, bootstrap.expect);
-    const { rpc } = gossip;
     const topic = RPC_TOPICS.metadata;
     let cluster: string | undefined;
     const onTopology = (topology: Topology): void => {
-      // This node may once have been a member of that cluster, but has none of its data.
-      if (cluster !== undefined && cluster !== topology.cluster) deps.onEmptyState?.();
+      if (cluster !== undefined && cluster !== topology.cluster) {
+        // This node may once have been a member of that cluster, but has none of its data.
+        deps.onEmptyState?.();
+        // Its other threads still have the old topology.
+        this.#listen();
+      }
       cluster = topology.cluster;
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
       this.#announce(topology);
       deps.onTopology(topology);
     };
-    const peers = (): string[] => (this.#joiningSuspended ? [] : peersOf(gossip));
-    const { store, random, onRejected, onFailure } = deps;
-    const wiring = { rpc, topic, peers, onTopology, onRejected, onFailure };
+    const wiring = { rpc: gossip.rpc, topic, store, timers, random, onRejected, onFailure };
+    const peers = (): string[] => this.#joinPeers();
+    const mayAdmit = (): boolean => !this.#isUnconfirmed;
     this.metadata = new MetadataService(
-      { store, timers, random, ...wiring },
+      { ...wiring, peers, mayAdmit, onTopology },
       selfOf(deps),
       bootstrap,
     );
-    rpc.serve(RPC_TOPICS.bootstrap, (_from, _body, reply) => {
-      const hasCluster = this.metadata.topology !== undefined;
-      const self = findOwnSeed(this.#seeds, gossip);
-      reply(encodeStatus(ownStatus(gossip, { ...bootstrap, self }, hasCluster)));
+    this.#exchange = new StatusExchange({
+      gossip,
+      random,
+      ownStatus: () => this.#ownStatus(),
+      onStatus: (status) => this.#onStatus(status),
     });
-    gossip.onAppState(topic, (version, bytes, from) => {
+    this.#gate = new BootstrapGate(gossip, this.#exchange);
+    this.#watchGossip();
+    this.#start(onTopology);
+    this.#timer = timers.every(TICK_MS, () => this.#tick());
+  }
+
+  #watchGossip(): void {
+    const { gossip } = this.#deps;
+    gossip.onAppState(RPC_TOPICS.metadata, (version, bytes, from) => {
       const announcement = decodeAnnouncement(bytes);
       if (announcement === undefined) return;
-      this.#clusterExists = true;
-      this.#gate?.onAnnouncement(from);
+      this.#gate.onAnnouncement(from);
       this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onChange((member, before) => {
-      const isBack = before !== undefined && before !== 'alive' && member.state === 'alive';
-      if (isBack) this.metadata.onMemberAlive(member.id);
+      if (before === 'alive' || member.state !== 'alive' || member.id === gossip.self.id) return;
+      if (before !== undefined) this.metadata.onMemberAlive(member.id);
+      const { topology, isAlone } = this.metadata;
+      if (topology === undefined || isAlone) this.#exchange.contact(member.id);
     });
-    const known = this.metadata.topology;
-    if (this.metadata.startedEmpty) deps.onEmptyState?.();
+  }
+
+  #start(onTopology: (topology: Topology) => void): void {
+    const { metadata, hasSeeds } = this;
+    const { gossip, bootstrap, onEmptyState, holdsStrongKeys } = this.#deps;
+    const known = metadata.topology;
+    // A node that has strong keys from running without gossip is a cluster already.
+    const isEstablishedAlone = (known === undefined || metadata.isAlone) && holdsStrongKeys?.();
+    const isOwnSeed = !hasSeeds && bootstrap.expect === undefined;
+    const formsAlone = known === undefined && (isOwnSeed || isEstablishedAlone);
+    const canBeFound = hasSeeds || !bootstrap.hasRandomPort;
+    if ((formsAlone || metadata.isAlone) && !isEstablishedAlone && canBeFound) this.#listen();
+    this.#updateConfirmation();
+    if (metadata.startedEmpty) onEmptyState?.();
     if (known !== undefined) onTopology(known);
-    this.metadata.start();
-    this.#timer = timers.every(TICK_MS, () => this.#tick());
+    metadata.start();
+    if (formsAlone) metadata.setDiscoveredVoters([gossip.self.id]);
+  }
+
+  get hasSeeds(): boolean {
+    return hasOtherSeeds(this.#bootstrap);
+  }
+
+  #ownStatus(): BootstrapStatus {
+    const { gossip, holdsStrongKeys } = this.#deps;
+    const { topology, isAlone, isDissolved } = this.metadata;
+    const { hasSeeds } = this;
+    const members = topology?.target.members.length ?? 0;
+    // A node that was removed has a cluster of other members, so it counts as established.
+    const isBound = topology !== undefined && (!isAlone || holdsStrongKeys?.() === true);
+    return {
+      id: gossip.self.id,
+      bootId: gossip.self.bootId,
+      cluster: isDissolved ? undefined : topology?.cluster,
+      rank: isDissolved ? 0 : rankOf(members, isBound, hasSeeds),
+      hasSeeds,
+      view: viewDigest(gossip),
+      settings: topology === undefined ? describeSettings(this.#bootstrap) : '',
+    };
+  }
+
+  #onStatus(status: BootstrapStatus): void {
+    const { metadata } = this;
+    this.#gate.onStatus(status);
+    if (status.cluster === undefined || status.cluster === metadata.topology?.cluster) return;
+    if (metadata.topology === undefined) metadata.setDiscoveredVoters([]);
+    if (!metadata.isAlone || metadata.isDissolved) return;
+    const own = this.#ownStatus();
+    if (!isEstablished(own) && preferredOf([own, status]) === status) this.dissolve([status.id]);
+  }
+
+  dissolve(targets: readonly string[]): void {
+    // At once, because the event may have to wait for the disk.
+    this.#listen();
+    this.metadata.dissolve(targets);
+  }
+
+  #listen(): void {
+    this.#confirmedAtTick = this.#ticks + LISTEN_TICKS;
+    this.#updateConfirmation();
+  }
+
+  #updateConfirmation(): void {
+    const isUnconfirmed = this.#ticks < this.#confirmedAtTick || this.metadata.isDissolved;
+    if (isUnconfirmed === this.#isUnconfirmed) return;
+    this.#isUnconfirmed = isUnconfirmed;
+    this.#deps.onUnconfirmed?.(isUnconfirmed);
+  }
+
+  /** The nodes to ask for admission. They are of one cluster, because two could both agree. */
+  #joinPeers(): string[] {
+    const { topology, isDissolved, joinTargets } = this.metadata;
+    if (this.#joiningSuspended) return [];
+    if (topology !== undefined && !isDissolved) return peersOf(this.#deps.gossip);
+    const statuses = this.#exchange.current;
+    const targets = statuses.filter(({ id }) => joinTargets.includes(id));
+    const others = isDissolved ? statuses.filter(isEstablished) : statuses;
+    const { cluster = '' } = preferredOf(targets.length > 0 ? targets : others) ?? {};
+    return statuses.filter((status) => status.cluster === cluster).map(({ id }) => id);
+  }
+
+  get foreignNodes(): string[] {
+    const { cluster } = this.metadata.topology ?? {};
+    const foreign = this.#exchange.current.filter(
+      (status) => isEstablished(status) && status.cluster !== cluster,
+    );
+    if (foreign.length === 0 || !isEstablished(this.#ownStatus())) return [];
+    return foreign.map(({ id }) => id).sort();
+  }
+
+  #reportSecondCluster(): void {
+    const ids = this.foreignNodes;
+    if (ids.length > 0 && !this.#seesSecondCluster) this.#deps.onSecondCluster?.(ids);
+    this.#seesSecondCluster = ids.length > 0;
   }
 
   #announce(topology: Topology): void {
@@ -169,15 +296,18 @@ class GossipController implements Controller {
   }
 
   #tick(): void {
-    this.metadata.resolveSeeds(findOwnSeed(this.#seeds, this.#deps.gossip), this.#preferredSeed());
+    const { seeds, self } = this.#bootstrap;
+    this.#bootstrap = { ...this.#bootstrap, self: findOwnSeed(seeds, this.#deps.gossip) ?? self };
     const { topology, isMember } = this.metadata;
     const tick = this.#ticks++;
+    this.#exchange.tick(topology);
+    this.#updateConfirmation();
     if (topology === undefined) {
       this.#tickWithoutCluster(tick);
       return;
     }
     if (tick % POLL_EVERY_TICKS === 0) this.#pollRandomPeer();
-    if (this.metadata.isAlone) this.#pollPreferredSeed();
+    this.#reportSecondCluster();
     if (!isMember) return;
     if (!this.#joiningSuspended) this.#updateOwnEntry(topology);
     const { gossip, clock, policy } = this.#deps;
@@ -190,11 +320,10 @@ class GossipController implements Controller {
   }
 
   #tickWithoutCluster(tick: number): void {
-    this.#gateState = this.#gate?.tick();
-    if (this.#gateState !== undefined) this.metadata.setDiscoveredVoters(this.#gateState.voters);
-    const reason = this.waitReason ?? '';
-    if (reason !== this.#reportedReason)
-      this.#deps.onWaitReason?.(reason, this.#gateState?.isConflict ?? false);
+    this.#gateState = this.#gate.tick(this.#bootstrap, this.#ownStatus());
+    const { voters, reason, isConflict = false } = this.#gateState;
+    this.metadata.setDiscoveredVoters(voters);
+    if (reason !== this.#reportedReason) this.#deps.onWaitReason?.(reason, isConflict);
     this.#reportedReason = reason;
     if (tick % WARN_EVERY_TICKS === WARN_AFTER_TICKS) this.#deps.onWaiting?.(reason);
   }
@@ -203,30 +332,6 @@ class GossipController implements Controller {
     const peers = peersOf(this.#deps.gossip);
     const peer = peers[this.#deps.random.below(Math.max(1, peers.length))];
     if (peer !== undefined) this.metadata.fetchTopology(peer);
-  }
-
-  /** A one-node cluster may have to join its preferred seed. */
-  #pollPreferredSeed(): void {
-    const first = this.#preferredSeed();
-    if (first !== undefined && peersOf(this.#deps.gossip).includes(first))
-      this.metadata.fetchTopology(first);
-  }
-
-  /**
-   * The seed that one-node clusters merge into: the first in the list or, after a timeout, the
-   * first that is alive. A node that is still alone after a second timeout skips itself.
-   */
-  #preferredSeed(): string | undefined {
-    if (this.#ticks < FIRST_SEED_TIMEOUT_TICKS) return this.#seeds[0];
-    const { gossip } = this.#deps;
-    const isAvailable = ({ id, self }: Seed): boolean => {
-      const member = id === undefined ? undefined : gossip.member(id);
-      return self
-        ? this.#ticks < 2 * FIRST_SEED_TIMEOUT_TICKS
-        : member !== undefined && isPresent(member);
-    };
-    const available = gossip.seeds().filter(isAvailable);
-    return this.#seeds.find((entry) => available.some(({ address }) => entry === `@${address}`));
   }
 
   /** Proposes an update if this node restarted with another address or zone. */
@@ -257,11 +362,7 @@ class GossipController implements Controller {
 
   get waitReason(): string | undefined {
     if (this.metadata.topology !== undefined) return undefined;
-    if (this.#gate !== undefined) return this.#gateState?.reason ?? 'looking for other nodes';
-    // Do not give bootstrap advice here: a second cluster would be a mistake.
-    if (this.#clusterExists)
-      return 'a cluster already exists; waiting for a majority of its members to admit this node';
-    return bootstrapWaitReason(this.#deps.bootstrap, this.#deps.gossip);
+    return this.#gateState?.reason ?? 'looking for other nodes';
   }
 
   get isActive(): boolean {

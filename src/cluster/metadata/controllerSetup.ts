@@ -18,12 +18,13 @@ import { isDynamic } from '../discovery/loadProvider.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { bootstrapFor, ignoredSettings } from './bootstrap.js';
-import { type Controller, startController } from './controller.js';
+import { type Controller, type ControllerDeps, startController } from './controller.js';
 import { decodeHardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
 import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
 
-export interface ControllerSetupDeps {
+export interface ControllerSetupDeps
+  extends Pick<ControllerDeps, 'holdsStrongKeys' | 'onUnconfirmed'> {
   readonly gossip: Gossip;
   readonly config: Config;
   readonly runtime: Runtime;
@@ -31,6 +32,8 @@ export interface ControllerSetupDeps {
   readonly hardStateStore?: HardStateStore | undefined;
   /** The addresses in the join file. */
   readonly joinFileSeeds: readonly string[];
+  /** The number of shards of the strong keys that the node brings along, if it has any. */
+  readonly savedShards?: number | undefined;
   readonly log: Logger;
   readonly view: ClusterView;
   /** Metadata consensus has stopped because of a fatal error. */
@@ -43,6 +46,9 @@ export interface ControllerSetupDeps {
   readonly hasCaughtUp: (id: string) => boolean;
 }
 
+const SECOND_CLUSTER_MESSAGE =
+  'a second cluster has the same name and key; clients of the two can hold the same lock';
+
 /** The configured seeds or, without any, this node alone. */
 function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const { gossip, joinFileSeeds, config, runtime } = deps;
@@ -51,12 +57,18 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const isAlone =
     others.length === 0 && joinFile === undefined && config.cluster.discovery === undefined;
   const id = Buffer.from(runtime.random.bytes(8)).toString('hex');
-  const shards = { count: config.cluster.strongShards, generation: runtime.clock.nowMs() };
+  const count = deps.savedShards ?? config.cluster.strongShards;
+  const shards = { count, generation: runtime.clock.nowMs() };
   const settings = { name, strategy, partitioner, replicas, shards };
   const { bootstrapExpect, discovery } = config.cluster;
   // A single node with nowhere to look for others has nothing to wait for.
   const expect = isAlone && bootstrapExpect === 1 ? undefined : bootstrapExpect;
-  const dynamic = { expect, hasDynamicSeeds: isDynamic(discovery) };
+  const dynamic = {
+    expect,
+    hasDynamicSeeds: isDynamic(discovery),
+    isDurable: config.dataDir !== undefined,
+    hasRandomPort: (config.cluster.gossipPort ?? config.port) === 0,
+  };
   return bootstrapFor(gossip, isAlone ? undefined : others, id, settings, dynamic);
 }
 
@@ -150,6 +162,9 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
       bootstrap: configuredBootstrap(deps),
       store: deps.hardStateStore ?? storeFor(config),
       policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp },
+      holdsStrongKeys: deps.holdsStrongKeys,
+      onUnconfirmed: deps.onUnconfirmed,
+      onSecondCluster: (nodes) => log.error({ nodes }, SECOND_CLUSTER_MESSAGE),
       onEmptyState: deps.onEmptyState,
       onTopology: (topology) => {
         logTopology(topology, gossip.self.id, log);

@@ -2,7 +2,7 @@
  * Adds a running one-node cluster to this cluster. The node receives the addresses of the members,
  * dissolves its own cluster and sends join requests to those members only. A member of a larger
  * cluster declines. So does a node that is already joining another cluster, because it may have
- * been admitted there without knowing it yet.
+ * been admitted there without knowing it yet, and one with strong keys, unless told to discard them.
  */
 
 import { endpointOf, parseHostPort } from '../../base/hosts.js';
@@ -10,13 +10,14 @@ import { isMemberId } from '../../base/memberId.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
+import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
-import type { MetadataService } from './metadataService.js';
 
 export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
   readonly view: ClusterView;
-  readonly metadata: MetadataService;
+  readonly controller: Pick<Controller, 'metadata' | 'dissolve'>;
+  readonly holdsStrongKeys?: (() => boolean) | undefined;
   readonly discovery: Discovery;
   /** This node's gossip address. */
   readonly ownAddress: string;
@@ -48,7 +49,7 @@ export class JoinService {
    * Asks the node with gossip address `address` to join. Resolves to an empty string if it accepts,
    * to the reason if it declines, and to undefined on timeout.
    */
-  async addNode(address: string): Promise<string | undefined> {
+  async addNode(address: string, discardStrongKeys = false): Promise<string | undefined> {
     const { rpc, discovery, view, ownAddress } = this.#deps;
     const plain = normalizeAddress(address);
     if (plain === ownAddress) return "that is this node's own address";
@@ -60,7 +61,8 @@ export class JoinService {
       `@${endpointOf(host, gossipPort)}`,
     ]);
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
-    const response = await rpc.call(`@${plain}`, 'join', { hosts, cluster: this.#cluster });
+    const request = { hosts, cluster: this.#cluster, discardStrongKeys };
+    const response = await rpc.call(`@${plain}`, 'join', request);
     const { refusal } = response ?? {};
     // Otherwise any node started at that address later would be drawn into this cluster's gossip.
     if (refusal !== '') discovery.remove(plain);
@@ -72,8 +74,9 @@ export class JoinService {
   }
 
   #onJoinRequest(request: unknown): string {
-    const { metadata, discovery, view } = this.#deps;
-    const { cluster } = (request ?? {}) as { cluster?: unknown };
+    const { controller, discovery, view, holdsStrongKeys } = this.#deps;
+    const { metadata } = controller;
+    const { cluster, discardStrongKeys } = (request ?? {}) as Record<string, unknown>;
     const hosts = parseTargets(request);
     if (hosts.length === 0) return 'the request lists no members to join';
     if (cluster === this.#cluster && this.#cluster !== '') return '';
@@ -84,8 +87,14 @@ export class JoinService {
     if (pending.length > 0 && !hosts.some((host) => pending.includes(host))) {
       return 'the node is already joining another cluster and is waiting to be admitted';
     }
+    if (pending.length === 0 && discardStrongKeys !== true && holdsStrongKeys?.()) {
+      return (
+        'the node has strong keys or locks, which it would lose: add the other node to it ' +
+        'instead, or confirm with "orlop cluster add --discard-strong-keys"'
+      );
+    }
     discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
-    metadata.dissolve(hosts);
+    if (metadata.isAlone) controller.dissolve(hosts);
     return '';
   }
 }

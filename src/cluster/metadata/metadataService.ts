@@ -20,7 +20,6 @@ import {
   type Event,
   initialState,
   isAlone,
-  isAloneWithSeeds,
   isVoter,
 } from './consensusState.js';
 import { decodeHardState, emptyHardState, encodeHardState, isDissolved } from './hardState.js';
@@ -47,6 +46,8 @@ export interface MetadataServiceDeps {
   readonly random: Random;
   /** Ids or addresses of the nodes to send join requests to. */
   readonly peers: () => readonly string[];
+  /** Whether this node may propose to admit others now. Default: always. */
+  readonly mayAdmit?: () => boolean;
   readonly onTopology: (topology: Topology) => void;
   readonly onRejected: (change: Change, reason: string) => void;
   /** The service has stopped: storage failed, or a peer has a conflicting topology. */
@@ -56,10 +57,8 @@ export interface MetadataServiceDeps {
 const RPC_TIMEOUT_MS = 1000;
 /** Mean retry interval; the actual delay is jittered. */
 const RETRY_MS = 1000;
-/** For this many retries, a lone node that may still join its seeds admits no new members. */
-const ADMISSION_DELAY_RETRIES = 5;
-/** Events that recur anyway, and so are not replayed after a rollback. */
-const RECURRING_EVENTS: readonly Event['kind'][] = ['message', 'retry', 'reconcile'];
+/** Events that are not replayed after a rollback: they recur, or their reason may have passed. */
+const RECURRING_EVENTS: readonly Event['kind'][] = ['message', 'retry', 'reconcile', 'dissolve'];
 
 interface QueuedEvent {
   readonly event: Event;
@@ -76,7 +75,6 @@ export class MetadataService {
   readonly #deferred: QueuedEvent[] = [];
   /** Whether the node started without a topology. */
   readonly startedEmpty: boolean;
-  #retries = 0;
   #saving = false;
   #stopped = false;
   #timer: Timer | undefined;
@@ -112,12 +110,11 @@ export class MetadataService {
 
   /** Starts serving requests, and bootstraps or joins a cluster if necessary. */
   start(): void {
-    const { rpc, topic } = this.#deps;
+    const { rpc, topic, mayAdmit } = this.#deps;
     rpc.serve(topic, (id, body, reply) => {
       const message = tryDecodeMessage(body);
       if (message === undefined) return;
-      const isNew = message.kind === 'join' && !message.dissolved;
-      if (isNew && this.#retries < ADMISSION_DELAY_RETRIES && isAloneWithSeeds(this.#state)) return;
+      if (message.kind === 'join' && !this.isDissolved && mayAdmit?.() === false) return;
       this.#enqueue({ event: { kind: 'message', from: id, message }, requester: { id, reply } });
     });
     if (this.#hasPendingWork()) this.#retry();
@@ -151,16 +148,16 @@ export class MetadataService {
     return isAlone(this.#state);
   }
 
-  /** Records which seed is this node, if known, and which seed it should join. */
-  resolveSeeds(self: string | undefined, first: string | undefined): void {
-    const { bootstrap } = this.#state;
-    if (bootstrap?.firstSeed === first && (self ?? bootstrap?.self) === bootstrap?.self) return;
-    this.#enqueue({ event: { kind: 'seedsResolved', self, firstSeed: first } });
+  /** Whether this node has dissolved its one-node cluster, and waits to be admitted to another. */
+  get isDissolved(): boolean {
+    return isDissolved(this.#state.hardState);
   }
 
-  /** Sets the voters of a bootstrap with `expect`. With none, this node does not vote in it. */
+  /** Sets the voters of the bootstrap. With none, this node does not vote in it. */
   setDiscoveredVoters(voters: readonly string[]): void {
+    const wasClosed = (this.#state.discoveredVoters ?? []).length === 0;
     this.#enqueue({ event: { kind: 'votersDiscovered', voters } });
+    if (wasClosed && voters.length > 0) this.#retry();
   }
 
   /** Requests a newer topology from `peer`, an id or an address. */
@@ -202,11 +199,8 @@ export class MetadataService {
   /** Handles a topology version gossiped by `from`, and fetches the topology if it is newer. */
   onAnnouncement(cluster: string, version: number, digest: string, from: string): void {
     const { current } = this.#state.hardState;
-    if (current === undefined || this.#stopped) return;
-    if (current.cluster !== cluster) {
-      // A node that lost its hard state may turn out to be a member of that cluster.
-      if (this.isAlone) this.fetchTopology(from);
-    } else if (version === current.version && digest !== topologyDigest(current)) {
+    if (current?.cluster !== cluster || this.#stopped) return;
+    if (version === current.version && digest !== topologyDigest(current)) {
       this.#fail(new Error(`${from} has a conflicting topology version ${version}`));
     } else if (version > current.version) {
       this.#send(from, { kind: 'fetch', cluster, version: current.version });
@@ -217,7 +211,6 @@ export class MetadataService {
     if (this.#stopped) return;
     const delayMs = RETRY_MS / 2 + this.#deps.random.below(RETRY_MS);
     this.#timer = this.#deps.timers.after(delayMs, () => {
-      this.#retries++;
       for (const pending of this.#deferred.splice(0)) this.#enqueue(pending);
       if (this.#hasPendingWork()) this.#retry();
       this.#schedule();

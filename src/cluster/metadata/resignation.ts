@@ -6,10 +6,7 @@
  */
 import type { Timers } from '../../base/timers.js';
 import { validateChange } from '../../topology/change.js';
-import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { Gossip } from '../membership/gossip.js';
-import type { Seed } from '../membership/member.js';
 import type { Controller } from './controller.js';
 
 const POLL_MS = 50;
@@ -17,26 +14,18 @@ const POLL_MS = 50;
 const TIMEOUT_MS = 2_000;
 
 export interface ResignationDeps {
-  readonly gossip: Pick<Gossip, 'seeds'>;
   readonly view: ClusterView;
-  readonly controller: Pick<Controller, 'metadata' | 'suspendJoining'>;
+  readonly controller: Pick<Controller, 'metadata' | 'hasSeeds' | 'suspendJoining'>;
   readonly timers: Timers;
 }
 
-/**
- * Seeds that restart together bootstrap a new cluster. It merges with the old one only if they are
- * still members there, or if the old one has a single member left.
- */
-function risksSecondCluster(seeds: readonly Seed[], members: readonly Member[]): boolean {
-  const nonSeeds = members.filter(({ id }) => !seeds.some((seed) => seed.id === id));
-  return seeds.some(({ self }) => self) && nonSeeds.length > 1;
-}
-
-function canResign({ gossip, view, controller }: ResignationDeps): boolean {
+function canResign({ view, controller }: ResignationDeps): boolean {
   const { topology, self } = view;
   if (topology === undefined || !controller.metadata.isMember) return false;
   const { members } = topology.target;
-  if (risksSecondCluster(gossip.seeds(), members)) return false;
+  // Without seeds, a node is found again as a member or as a seed of the others. So it stays a
+  // member wherever the others can readmit it.
+  if (!controller.hasSeeds && members.length > 2) return false;
   const hasMajority = 2 * members.filter(({ id }) => view.isAlive(id)).length > members.length;
   return hasMajority && validateChange(topology, { kind: 'remove', id: self }) === undefined;
 }

@@ -8,6 +8,7 @@
  *    4 CATCHING_UP     may have missed read-modify-writes run elsewhere (`CatchUpGate`)
  *    8 REJOINING       has not completed its first repair since it started
  *   16 STARTING        may not know yet which members are alive; not reported to peers
+ *   32 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
  *
  * The main thread stores a heartbeat so that any thread can detect a process pause.
  */
@@ -16,6 +17,7 @@ const GRACE_EXCEEDED = 2;
 const CATCHING_UP = 4;
 const REJOINING = 8;
 const STARTING = 16;
+const UNCONFIRMED = 32;
 
 const FLAGS = 0;
 const HEARTBEAT = 1;
@@ -37,7 +39,7 @@ export class ReplicaState {
 
   /** The flags reported to peers; 0 for a healthy replica. */
   get flags(): number {
-    return Atomics.load(this.#words, FLAGS) & ~STARTING;
+    return Atomics.load(this.#words, FLAGS) & ~(STARTING | UNCONFIRMED);
   }
 
   /**
@@ -59,6 +61,15 @@ export class ReplicaState {
 
   get isStarting(): boolean {
     return this.#has(STARTING);
+  }
+
+  /** Whether this node must serve neither strong keys nor any level above `one`. */
+  get isUnconfirmed(): boolean {
+    return this.#has(UNCONFIRMED);
+  }
+
+  setUnconfirmed(isUnconfirmed: boolean): void {
+    this.#set(UNCONFIRMED, isUnconfirmed);
   }
 
   /** Whether this node may have lost writes that it acknowledged. */

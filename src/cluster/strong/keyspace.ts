@@ -110,7 +110,8 @@ export class StrongKeyspace {
     if (request.isDone) return;
     const { replicas } = this.groups;
     const replica = replicas[request.slot % replicas.length];
-    if (replica === undefined || !this.#tryRoute(request, replica)) this.#retryLater(request);
+    const mayServe = replica !== undefined && !this.#deps.isUnconfirmed?.();
+    if (!mayServe || !this.#tryRoute(request, replica)) this.#retryLater(request);
   }
 
   /** Returns false if no node can take the request now. */

@@ -1,17 +1,21 @@
 /** Opens the Raft file of a node's data directory. */
 import { join } from 'node:path';
+import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
+import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { SystemAppendFile } from '../../persistence/disk/appendFile.js';
+import { replaceFile } from '../../persistence/disk/atomicFile.js';
 import { type Device, readWholeFile, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
+import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import { STATE_FILE_NAME } from '../metadata/stateFile.js';
 import { FileStorage, readRaftFile } from './storage.js';
 
-/** Separate, so that a member that runs standalone for a while keeps its votes and its log. */
 export const CLUSTER_RAFT_FILE = 'cluster.raft';
-const STANDALONE_RAFT_FILE = 'standalone.raft';
+const SET_ASIDE_FOLDER = 'set-aside';
 
 /**
  * A node without its Raft file has forgotten its votes and acknowledgements, so it must not be the
@@ -29,6 +33,27 @@ export function dropIdentityWithoutRaftFile(
   device.syncFolder(folder);
 }
 
+/** See `RaftStorage.setAside`. Throws on an I/O error. */
+function writeBackup(
+  dumps: readonly Uint8Array[],
+  folder: string,
+  keys: DataKeys,
+  { clock, random }: Runtime,
+): string {
+  const nowMs = clock.nowMs();
+  const chunks: Uint8Array[] = [];
+  const collect = (bytes: Uint8Array): void => void chunks.push(Buffer.from(bytes));
+  const writer = new BackupWriter(random.bytes(SALT_BYTES), nowMs, collect, keys);
+  for (const dump of dumps)
+    for (const set = new RequestReader(dump); set.next(); ) writer.putStrong(dump, set, nowMs);
+  writer.finish();
+  systemDevice.makeFolder(folder);
+  // Several shards can be reset within a millisecond.
+  const name = `strong-${nowMs}-${systemDevice.list(folder).length}.orlop`;
+  replaceFile(systemDevice, folder, name, Buffer.concat(chunks));
+  return join(folder, name);
+}
+
 /**
  * Call it with the directory locked, and before the cluster state is read. Returns undefined
  * without a data directory. Throws `InputError` if the file is corrupt or its key is missing.
@@ -38,22 +63,22 @@ export function openRaftStorage(
   runtime: Runtime,
   log: Logger,
 ): FileStorage | undefined {
-  const { dataDir: folder, dataKeys = [], cluster } = config;
+  const { dataDir: folder, dataKeys = [] } = config;
   if (folder === undefined) return undefined;
-  const [name, otherName] = cluster.gossipEnabled
-    ? [CLUSTER_RAFT_FILE, STANDALONE_RAFT_FILE]
-    : [STANDALONE_RAFT_FILE, CLUSTER_RAFT_FILE];
-  if (cluster.gossipEnabled) dropIdentityWithoutRaftFile(systemDevice, folder, log);
-  const names = systemDevice.list(folder);
-  if (names.includes(otherName) && !names.includes(name)) {
-    const message =
-      'the node has changed between standalone and clustered; strong keys stay behind';
-    log.warn({ file: otherName }, message);
-  }
+  dropIdentityWithoutRaftFile(systemDevice, folder, log);
   const keys = new DataKeys(dataKeys);
-  const path = join(folder, name);
-  const recovered = names.includes(name)
+  const path = join(folder, CLUSTER_RAFT_FILE);
+  const recovered = systemDevice.list(folder).includes(CLUSTER_RAFT_FILE)
     ? readRaftFile(readWholeFile(systemDevice, path), keys, path)
     : new Map();
-  return new FileStorage({ ...runtime, file: new SystemAppendFile(path), keys, log }, recovered);
+  const setAside = (dumps: readonly Uint8Array[]): string | undefined => {
+    try {
+      return writeBackup(dumps, join(folder, SET_ASIDE_FOLDER), keys, runtime);
+    } catch (error) {
+      log.error({ reason: messageOf(error) }, 'failed to save the strong keys that are dropped');
+      return undefined;
+    }
+  };
+  const file = new SystemAppendFile(path);
+  return new FileStorage({ ...runtime, file, keys, log, setAside }, recovered);
 }

@@ -10,11 +10,12 @@ import { nodeOfRaftId, raftIdOf, wantedVoters } from '../../topology/shards.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Role } from '../consensus/raft/raft.js';
-import { initialState, type PersistentState } from '../consensus/raft/types.js';
+import { initialState } from '../consensus/raft/types.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { type GroupView, nextConfiguration, nextLeader } from './membership.js';
 import { Replica } from './replica.js';
-import type { RaftStorage } from './storage.js';
+import { inheritedState, isSelfContained, replay } from './savedReplicas.js';
+import type { RaftStorage, SavedReplica } from './storage.js';
 import type { StrongRequest } from './strongRequest.js';
 import { decodeRaftRequest, type NodeState, RaftTransport } from './transport.js';
 
@@ -28,6 +29,8 @@ export interface RaftGroupsDeps extends Runtime {
   readonly memoryBytes: number;
   /** See `RaftDeps`. */
   readonly retainedBytes?: number | undefined;
+  /** While this returns true, the node may belong to another cluster, and requests wait. */
+  readonly isUnconfirmed?: (() => boolean) | undefined;
   /** Called whenever `isCatchingUp` changes. */
   readonly onCatchingUp?: ((isCatchingUp: boolean) => void) | undefined;
 }
@@ -71,10 +74,6 @@ const TRANSFER_INTERVAL_MS = 10_000;
 const LEADERLESS_GRACE_MS = 3_000;
 const HAND_OVER_TIMEOUT_MS = 3_000;
 const HAND_OVER_POLL_MS = 5;
-
-function hasCommands({ snapshot, entries }: PersistentState): boolean {
-  return snapshot.data.length > 0 || entries.some(({ data }) => data.length > 0);
-}
 
 export class RaftGroups {
   readonly #deps: RaftGroupsDeps;
@@ -139,6 +138,22 @@ export class RaftGroups {
     return this.#members;
   }
 
+  /** Whether this node would lose keys or locks in another cluster. */
+  get holdsKeys(): boolean {
+    return this.savedShards !== undefined || this.#replicas.some(({ holdsKeys }) => holdsKeys);
+  }
+
+  /**
+   * Until the node has a topology: the number of saved shards, if they have keys and need no other
+   * node. A cluster that the node forms by itself, with as many shards, takes these keys over.
+   */
+  get savedShards(): number | undefined {
+    const { recovered } = this.#deps.storage;
+    const hasKeys = (saved: SavedReplica): boolean => replay(saved).keys > 0;
+    const isKept = isSelfContained(recovered) && [...recovered.values()].some(hasKeys);
+    return isKept ? recovered.size : undefined;
+  }
+
   #stateOf(id: string): NodeState {
     return this.#states.get(id) ?? 'running';
   }
@@ -156,11 +171,16 @@ export class RaftGroups {
     for (const id of this.#states.keys())
       if (!this.#members.has(id) && id !== this.#id) this.#states.delete(id);
     const old = this.#replicas;
-    this.#replicas = (topology.shards ?? []).map(({ generation }, shard) => {
+    const { shards = [] } = topology;
+    const mayInherit = this.savedShards === shards.length;
+    this.#replicas = shards.map(({ generation }, shard) => {
       const known = isNewCluster ? undefined : old[shard];
-      return known?.generation === generation ? known : this.#createReplica(topology, shard);
+      if (known?.generation === generation) return known;
+      return this.#createReplica(topology, shard, mayInherit);
     });
-    for (const replica of old) if (!this.#replicas.includes(replica)) this.#discard(replica);
+    const replaced = old.filter((replica) => !this.#replicas.includes(replica));
+    this.#setAside([...storage.recovered.values(), ...replaced.map(({ capture }) => capture())]);
+    for (const replica of replaced) replica.stop();
     storage.recovered.clear();
     storage.track(this.#replicas.map(({ capture }) => capture));
     if (isNewCluster || !wasMember) {
@@ -171,17 +191,18 @@ export class RaftGroups {
     for (const replica of this.#replicas) this.scheduleFlush(replica);
   }
 
-  #createReplica({ cluster, shards = [] }: Topology, shard: number): Replica {
+  /** Takes the shard's saved state out of the storage's `recovered`, if it can be used. */
+  #createReplica({ cluster, shards = [] }: Topology, shard: number, mayInherit: boolean): Replica {
     const { storage, view, memoryBytes } = this.#deps;
     const { generation = 0, founder } = shards[shard] ?? {};
     const id = this.#id;
+    const isFounder = founder === view.instanceId;
     const saved = storage.recovered.get(shard);
     const isOwn = saved?.cluster === cluster && saved.generation === generation && saved.id === id;
-    if (saved !== undefined && !isOwn && hasCommands(saved.state)) {
-      const message = 'dropped saved strong keys: the shard was reset, or the node is a new member';
-      this.#deps.log.warn({ shard, generation: saved.generation }, message);
-    }
-    const state = isOwn ? saved.state : initialState(founder === view.instanceId ? id : undefined);
+    const inherits = mayInherit && isFounder && saved !== undefined && saved.cluster !== cluster;
+    if (isOwn || inherits) storage.recovered.delete(shard);
+    const first = inherits ? inheritedState(saved, id) : initialState(isFounder ? id : undefined);
+    const state = isOwn ? saved.state : first;
     const replica = new Replica(
       {
         ...this.#deps,
@@ -199,13 +220,15 @@ export class RaftGroups {
     return replica;
   }
 
-  #discard(replica: Replica): void {
-    const { shard, generation, machine } = replica;
-    replica.stop();
-    if (machine.keys === 0) return;
-    const message =
-      'dropped strong keys: the shard was reset, or the node has joined another cluster';
-    this.#deps.log.warn({ shard, generation, keys: machine.keys }, message);
+  /** Only an operator's command replaces a replica that has keys. */
+  #setAside(replicas: readonly SavedReplica[]): void {
+    const { storage, log } = this.#deps;
+    const machines = replicas.map(replay).filter(({ keys }) => keys > 0);
+    if (machines.length === 0) return;
+    const file = storage.setAside(machines.map((machine) => machine.dump()));
+    const keys = machines.reduce((sum, machine) => sum + machine.keys, 0);
+    const message = 'dropped strong keys: their shards were reset, or the node is a new member';
+    log.warn({ keys, savedTo: file }, message);
   }
 
   /** A node that is alone in its cluster and in all its groups needs no timer. */

@@ -12,7 +12,15 @@ import { STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
-import { type Outcome, StateMachine, TIME_BYTES, timeOf, valueBytesOf } from './stateMachine.js';
+import { replay } from './savedReplicas.js';
+import {
+  type Outcome,
+  StateMachine,
+  TIME_BYTES,
+  timeOf,
+  valueBytesOf,
+  WALL_CLOCK_AT,
+} from './stateMachine.js';
 import type { RaftStorage, SavedReplica } from './storage.js';
 import type { StrongRequest } from './strongRequest.js';
 import type { RaftTransport } from './transport.js';
@@ -106,6 +114,12 @@ export class Replica {
     return this.#machine;
   }
 
+  /** Whether the replica has keys, or will have once its log is applied. */
+  get holdsKeys(): boolean {
+    if (this.#machine.keys > 0) return true;
+    return this.#appliedIndex < this.raft.log.lastIndex && replay(this.capture()).keys > 0;
+  }
+
   /** Whether this replica leads, and waits for entries to be committed. */
   get isReplicating(): boolean {
     const { leader, commitIndex, log } = this.raft;
@@ -157,6 +171,7 @@ export class Replica {
     const command = new Uint8Array(this.#slab.buffer, this.#slabAt, size);
     const timeMs = this.#deps.clock.monotonicMs() + this.#clockOffsetMs();
     this.#slab.setFloat64(this.#slabAt, timeMs, true);
+    this.#slab.setFloat64(this.#slabAt + WALL_CLOCK_AT, Math.floor(this.#deps.clock.nowMs()), true);
     this.#slabAt += size;
     command.set(request, TIME_BYTES);
     this.#deps.scheduleFlush(this);

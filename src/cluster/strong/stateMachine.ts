@@ -2,9 +2,13 @@
  * The keys of one shard. All replicas apply the same commands in the same order, so nothing here
  * may depend on the node: not on its clock, its memory or its settings.
  *
- * A command is the *cluster time* of its entry (f64 milliseconds, as in LogCabin) followed by one
- * request in the wire format, or by nothing if it only advances the time. Keys expire only while a
- * command is applied.
+ * A command is the *cluster time* of its entry (f64 milliseconds, as in LogCabin) and the leader's
+ * wall clock (f64 Unix milliseconds), followed by one request in the wire format, or by nothing if
+ * it only advances the time. Keys expire only while a command is applied.
+ *
+ * A version is the highest wall clock in the log so far, plus the log index. The index makes it
+ * grow. The clock keeps it comparable with the versions of other groups: after a reset, a move to
+ * another cluster, or a token from a cluster that should not have existed, later tokens are higher.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
@@ -47,6 +51,8 @@ interface Item extends Expiring {
   readonly encoding: number;
   /** The log index of the write. */
   readonly index: number;
+  /** The highest wall clock up to that entry. */
+  readonly wallMs: number;
 }
 
 /** The outcome of one operation. */
@@ -66,12 +72,13 @@ interface Step {
   readonly outcome: Outcome;
 }
 
-/** The size of the time that starts a command. */
-export const TIME_BYTES = 8;
+/** The size of the two times that start a command or a snapshot. */
+export const TIME_BYTES = 16;
+export const WALL_CLOCK_AT = 8;
 /** The approximate memory of an item besides its key and value. */
 const ITEM_OVERHEAD_BYTES = 160;
-/** In a snapshot: index f64, expiry f64, encoding u8, key length u16, value length u32. */
-const ITEM_HEADER_BYTES = 23;
+/** Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock f64. */
+const ITEM_HEADER_BYTES = 31;
 /** The values that one transaction may return. Copying them blocks the main thread. */
 const MAX_RETURNED_BYTES = 4 * 1024 * 1024;
 const MAX_COUNTER_BYTES = 20;
@@ -110,6 +117,10 @@ class Operations extends RequestReader {
     return this.#buffer.readDoubleLE(0);
   }
 
+  get wallMs(): number {
+    return this.#buffer.readDoubleLE(WALL_CLOCK_AT);
+  }
+
   get keyText(): string {
     return this.#buffer.toString('latin1', this.keyAt, this.valueAt);
   }
@@ -140,20 +151,21 @@ export function valueBytesOf({ returned, branch }: Outcome): number {
 }
 
 export class StateMachine {
-  readonly #versionBase: bigint;
   readonly #items = new Map<string, Item>();
   readonly #expiries = new ExpiryQueue<Item>();
   #bytes = 0;
   #timeMs = 0;
+  #wallMs: number;
   /** The log index of the command being applied. */
   #index = 0;
 
   /** Starts from a snapshot made by `serialize`, or from an empty one. */
   constructor(generation: number, snapshot: Uint8Array) {
-    this.#versionBase = firstVersionAt(generation);
+    this.#wallMs = generation;
     if (snapshot.length === 0) return;
     const bytes = asBuffer(snapshot);
     this.#timeMs = bytes.readDoubleLE(0);
+    this.#wallMs = Math.max(generation, bytes.readDoubleLE(WALL_CLOCK_AT));
     for (let at = TIME_BYTES; at < bytes.length; ) {
       const [index, expiryMs] = [bytes.readDoubleLE(at), bytes.readDoubleLE(at + 8)];
       const encoding = bytes.readUInt8(at + 16);
@@ -161,22 +173,25 @@ export class StateMachine {
       const end = valueAt + bytes.readUInt32LE(at + 19);
       const key = bytes.toString('latin1', at + ITEM_HEADER_BYTES, valueAt);
       const value = bytes.toString('latin1', valueAt, end);
-      this.#replace(key, { key, value, encoding, index, expiryMs, queueIndex: 0 });
+      const wallMs = bytes.readDoubleLE(at + 23);
+      this.#replace(key, { key, value, encoding, index, wallMs, expiryMs, queueIndex: 0 });
       at = end;
     }
   }
 
-  /** The time, then the header, key and value of each item. */
+  /** The times, then the header, key and value of each item. */
   serialize(): Uint8Array {
     const itemBytes = this.#bytes - this.keys * (ITEM_OVERHEAD_BYTES - ITEM_HEADER_BYTES);
     const bytes = Buffer.alloc(TIME_BYTES + itemBytes);
     let at = bytes.writeDoubleLE(this.#timeMs, 0);
-    for (const { key, value, encoding, index, expiryMs } of this.#items.values()) {
+    at = bytes.writeDoubleLE(this.#wallMs, at);
+    for (const { key, value, encoding, index, wallMs, expiryMs } of this.#items.values()) {
       at = bytes.writeDoubleLE(index, at);
       at = bytes.writeDoubleLE(expiryMs, at);
       at = bytes.writeUInt8(encoding, at);
       at = bytes.writeUInt16LE(key.length, at);
       at = bytes.writeUInt32LE(value.length, at);
+      at = bytes.writeDoubleLE(wallMs, at);
       at += bytes.write(key, at, 'latin1');
       at += bytes.write(value, at, 'latin1');
     }
@@ -207,6 +222,7 @@ export class StateMachine {
     this.#index = index;
     const operation = cursor.load(command, TIME_BYTES);
     this.#timeMs = operation.timeMs;
+    this.#wallMs = Math.max(this.#wallMs, operation.wallMs);
     while (this.nextExpiryMs <= this.#timeMs)
       this.#replace((this.#expiries.peek() as Item).key, undefined);
     if (command.length === TIME_BYTES) return undefined;
@@ -247,7 +263,8 @@ export class StateMachine {
   }
 
   #store(key: string, value: string, encoding: number, expiryMs: number): Item {
-    const item = { key, value, encoding, index: this.#index, expiryMs, queueIndex: 0 };
+    const index = this.#index;
+    const item = { key, value, encoding, index, wallMs: this.#wallMs, expiryMs, queueIndex: 0 };
     this.#replace(key, item);
     return item;
   }
@@ -257,8 +274,8 @@ export class StateMachine {
     return ttlMs === undefined ? NEVER : this.#timeMs + Number(ttlMs);
   }
 
-  #versionOf({ index }: Item): bigint {
-    return this.#versionBase + BigInt(index);
+  #versionOf({ index, wallMs }: Item): bigint {
+    return firstVersionAt(wallMs) + BigInt(index);
   }
 
   /** The status for the first of the operation's conditions that fails, or `OK`. */

@@ -47,6 +47,11 @@ export interface RaftStorage {
   whenSynced(callback: () => void): void;
   /** Starts writing what has been saved. */
   flush(): void;
+  /**
+   * Keeps the keys of replicas that are being replaced, given as `StateMachine.dump` does. Returns
+   * the path of a backup file that is durable by then, or undefined if none could be written.
+   */
+  setAside(dumps: readonly Uint8Array[]): string | undefined;
 }
 
 /** For a node without a data directory, whose Raft ids end with its process. */
@@ -60,6 +65,7 @@ export function volatileStorage(): RaftStorage {
     saveUpdate: nothing,
     whenSynced: (callback) => callback(),
     flush: nothing,
+    setAside: () => undefined,
   };
 }
 
@@ -150,6 +156,7 @@ export interface FileStorageDeps {
   readonly random: Random;
   readonly timers: Timers;
   readonly log: Logger;
+  readonly setAside?: RaftStorage['setAside'];
   /** The size below which the file is not rewritten. Default: 4 MiB. */
   readonly minRewriteBytes?: number | undefined;
 }
@@ -209,6 +216,10 @@ export class FileStorage implements RaftStorage {
     stateUpdateCodec.write(writer, update);
     this.#records.push(Buffer.from(writer.view()));
     this.#waitingUpdateBytes += writer.length;
+  }
+
+  setAside(dumps: readonly Uint8Array[]): string | undefined {
+    return this.#deps.setAside?.(dumps);
   }
 
   whenSynced(callback: () => void): void {

@@ -1,11 +1,13 @@
 /** Sets up the strong keyspace of a real node, which may be standalone, and shuts it down. */
 import type { Config } from '../../config/config.js';
 import { createBootstrap, initialTopology } from '../../topology/bootstrap.js';
+import { nodeOfRaftId } from '../../topology/shards.js';
 import { NO_DIGEST } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
 import { type ConnectStrong, StrongKeyspace } from './keyspace.js';
 import type { RaftGroups, RaftGroupsDeps } from './raftGroups.js';
-import { type FileStorage, volatileStorage } from './storage.js';
+import { isSelfContained } from './savedReplicas.js';
+import { type FileStorage, type SavedReplica, volatileStorage } from './storage.js';
 
 export interface StrongServiceDeps extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes'> {
   readonly config: Config;
@@ -13,21 +15,32 @@ export interface StrongServiceDeps extends Omit<RaftGroupsDeps, 'storage' | 'mem
   readonly storage: FileStorage | undefined;
 }
 
-/** A standalone node has no topology, so its groups get a private one with a single member. */
-function standaloneView({ config, storage, clock }: StrongServiceDeps): ClusterView {
+/**
+ * A standalone node has no topology, so its groups get a private one with a single member. That
+ * member is the one of the saved replicas, so the keys stay when gossip is turned on or off.
+ */
+function standaloneView({ config, storage, clock, log }: StrongServiceDeps): ClusterView {
   const { cluster: name, strategy, strongShards } = config.cluster;
-  const saved = [...(storage?.recovered.values() ?? [])];
-  const shards = {
-    count: saved.length || strongShards,
-    generation: saved[0]?.generation ?? clock.nowMs(),
-  };
-  const settings = { name, strategy, partitioner: 'hash', replicas: 1, shards } as const;
-  const address = { host: 'localhost', port: 1, gossipPort: 1, zone: '' };
-  const self = { id: 'standalone', instanceId: NO_DIGEST, ...address, weight: 1, demoted: false };
-  const topology = initialTopology(createBootstrap([], undefined, NO_DIGEST, settings), [self]);
   const view = new ClusterView();
-  view.identify(self.id, self.instanceId);
-  if (topology !== undefined) view.setTopology(topology);
+  const saved = storage?.recovered ?? new Map<number, SavedReplica>();
+  if (saved.size > 0 && !isSelfContained(saved)) {
+    const message =
+      'this node is a member of a cluster, but gossip is disabled; strong keys are unavailable';
+    log.error({}, message);
+    return view;
+  }
+  const { cluster = NO_DIGEST, id: raftId = `standalone/${NO_DIGEST}` } = saved.get(0) ?? {};
+  const id = nodeOfRaftId(raftId);
+  const instanceId = raftId.slice(id.length + 1);
+  const settings = { name, strategy, partitioner: 'hash', replicas: 1 } as const;
+  const address = { host: 'localhost', port: 1, gossipPort: 1, zone: '' };
+  const self = { id, instanceId, ...address, weight: 1, demoted: false };
+  const topology = initialTopology(createBootstrap([], undefined, cluster, settings), [self]);
+  const shards = Array.from({ length: saved.size || strongShards }, (_, shard) => {
+    return { generation: saved.get(shard)?.generation ?? clock.nowMs(), founder: instanceId };
+  });
+  view.identify(id, instanceId);
+  if (topology !== undefined) view.setTopology({ ...topology, shards });
   return view;
 }
 

@@ -17,7 +17,10 @@ interface Consent {
  * them, so the receiver validates the fields that it uses.
  */
 export interface ClusterMethods {
-  join: { args: { readonly hosts: readonly string[]; readonly cluster: string }; result: Consent };
+  join: {
+    args: { hosts: readonly string[]; cluster: string; discardStrongKeys: boolean };
+    result: Consent;
+  };
   leave: { args: null; result: Consent };
   /** The output of `encodeLoads`. */
   ranges: { args: null; result: object };

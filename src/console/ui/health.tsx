@@ -13,7 +13,9 @@ const STATES: Readonly<Record<string, readonly [Tone, summary: string]>> = {
 
 const STALE = ['neutral', 'Its present state is unknown.'] as const;
 
-export function Health({ health: { overall, issues } }: { health: StatusDocument['health'] }) {
+export function Health({ health }: { health: StatusDocument['health'] }) {
+  const { overall, warnings = [] } = health;
+  const issues = [...health.issues, ...warnings.map((warning) => `Warning: ${warning}`)];
   const isCurrent = useStore(isConnected);
   const [tone, summary] = (isCurrent ? STATES[overall] : STALE) ?? ['warn', ''];
   return (

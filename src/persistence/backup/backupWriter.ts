@@ -3,6 +3,8 @@
  * checksummed blocks, only `put` and `strongPut` records, and a footer that marks it complete.
  */
 
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { FLAG_TTL } from '../../protocol/wire.js';
 import type { DeviceFile } from '../disk/device.js';
 import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
@@ -86,6 +88,15 @@ export class BackupWriter {
     file.bytes.set(value, keyAt + key.length);
     file.appendReserved(size);
     if (file.pendingBytes >= SEND_BYTES) file.flush();
+  }
+
+  /** Copies a strong key from the SET request in `frame` that `set` is at. Its TTL starts `nowMs`. */
+  putStrong(frame: Uint8Array, set: RequestReader, nowMs: number): void {
+    const { encoding, keyAt, valueAt, end } = set;
+    const ttlMs = set.field(FLAG_TTL);
+    const expiryMs = ttlMs === undefined ? 0 : nowMs + Number(ttlMs);
+    const fields = { kind: 'strongPut', encoding, version: 0n, expiryMs } as const;
+    this.put(fields, frame.subarray(keyAt, valueAt), frame.subarray(valueAt, end));
   }
 
   /** Copies the item at the cursor, which is from another backup. */

@@ -13,7 +13,6 @@ import { STATUS, statusName } from '../../protocol/status.js';
 import {
   FLAG_CURSOR,
   FLAG_NO_VALUE,
-  FLAG_TTL,
   NAMESPACE_STRONG,
   OP_DUMP_SHARD,
 } from '../../protocol/wire.js';
@@ -102,11 +101,7 @@ export class ShardCopier {
         this.#snapshot = undefined;
         break;
       }
-      const { encoding, keyAt, valueAt, end } = keys;
-      const ttlMs = keys.field(FLAG_TTL);
-      const expiryMs = ttlMs === undefined ? 0 : this.#receivedMs + Number(ttlMs);
-      const fields = { kind: 'strongPut', encoding, version: 0n, expiryMs } as const;
-      this.#writer.put(fields, bytes.subarray(keyAt, valueAt), bytes.subarray(valueAt, end));
+      this.#writer.putStrong(bytes, keys, this.#receivedMs);
     }
     return true;
   }

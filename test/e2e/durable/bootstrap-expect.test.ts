@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { dnsServer } from '../../support/dnsServer.js';
 import { tempDir } from '../../support/tempDir.js';
 import { fetchNodes, NO_IO_THREADS } from '../support/cluster.js';
+import { expectContents, writeContents } from '../support/contents.js';
 import { freePorts } from '../support/ports.js';
 import type { TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
@@ -59,9 +60,7 @@ it('forms one cluster, which survives new addresses and grows from three to six'
   await expect.poll(() => a.output()).toContain(reason);
   const first = [a, b, await start('c', 4)];
   const cluster = await waitForCluster(first);
-  const headers = { 'orlop-level': 'quorum' };
-  const put = { method: 'PUT', headers, body: 'kept' };
-  await expect.poll(async () => (await fetch(`${a.httpUrl}/v1/keys/k`, put)).ok).toBe(true);
+  const token = await writeContents(a);
 
   await Promise.all(first.map((server) => server.stop()));
   hosts.now = [];
@@ -71,8 +70,7 @@ it('forms one cluster, which survives new addresses and grows from three to six'
 
   const added = await Promise.all([start('d', 6), start('e', 7), start('f', 8)]);
   expect(await waitForCluster([...moved, ...added])).toBe(cluster);
-  const read = async () => (await fetch(`${added[0].httpUrl}/v1/keys/k`, { headers })).text();
-  await expect.poll(read).toBe('kept');
+  await expectContents(added[0], token);
 });
 
 it('logs an error on each node if they expect different numbers', async () => {

@@ -101,48 +101,45 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   });
 });
 
-it.for(['cluster.raft', 'standalone.raft'])(
-  '%s keeps strong keys through kill -9 and a key rotation',
-  async (fileName) => {
-    const [oldKey, newKey] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
-    const [users, token] = [join(temp.root, 'users.yaml'), keyOf('root')];
-    writeFileSync(users, usersFile({ root: ['admin'] }), { mode: 0o600 });
-    // A node with users but no cluster key runs without gossip.
-    const clusterKey =
-      fileName === 'cluster.raft' ? ['--cluster-key', oldKey.toString('base64')] : [];
-    const flags = ['--data-dir', temp.dataDir, '--fsync', 'never', '--users-file', users];
-    const restart = (...keys: Buffer[]): Promise<TestServer> =>
-      start(...flags, ...clusterKey, ...keyFlags(temp.root, keys));
-    let lastVersion = 0n;
-    const writeAndKill = async (server: TestServer): Promise<void> => {
-      const client = connectTo(server, token);
-      await expectFilled(client);
-      const { version = 0n } = await client.strong.setWithMeta('deleted', 1, { ifAbsent: true });
-      expect(version).toBeGreaterThan(lastVersion);
-      lastVersion = version;
-      expect(await client.strong.del('deleted')).toBe(true);
-      await server.stop('SIGKILL');
-      const names = readdirSync(temp.dataDir);
-      const leaks = (name: string) => readFileSync(join(temp.dataDir, name)).includes('known');
-      expect(names).toContain(fileName);
-      expect(names.filter(leaks)).toEqual([]);
-    };
-    const first = await restart(oldKey);
-    await fill(connectTo(first, token));
-    await writeAndKill(first);
-    const second = await restart(newKey, oldKey);
-    await expect.poll(second.output).toContain('key rotation complete');
-    await writeAndKill(second);
-    const third = await restart(newKey);
-    const headers = { authorization: `Bearer ${token}` };
-    const backup = await fetch(`${third.httpUrl}/cache/backup`, { method: 'POST', headers });
-    const reader = new BackupReader(Infinity, () => {}, new DataKeys([newKey]));
-    reader.push(new Uint8Array(await backup.arrayBuffer()));
-    reader.finish();
-    expect(reader.items).toBe(KEYS.length);
-    await writeAndKill(third);
-  },
-);
+it('keeps strong keys through kill -9, a key rotation, and with gossip on or off', async () => {
+  const [oldKey, newKey] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
+  const [users, token] = [join(temp.root, 'users.yaml'), keyOf('root')];
+  writeFileSync(users, usersFile({ root: ['admin'] }), { mode: 0o600 });
+  // A node with users but no cluster key runs without gossip.
+  const gossip = ['--cluster-key', oldKey.toString('base64'), '--strong-shards', '3'];
+  const flags = ['--data-dir', temp.dataDir, '--fsync', 'never', '--users-file', users];
+  const restart = (keys: Buffer[], ...more: string[]): Promise<TestServer> =>
+    start(...flags, ...more, ...keyFlags(temp.root, keys));
+  let lastVersion = 0n;
+  const writeAndKill = async (server: TestServer): Promise<void> => {
+    const client = connectTo(server, token);
+    await expectFilled(client);
+    const { version = 0n } = await client.strong.setWithMeta('deleted', 1, { ifAbsent: true });
+    expect(version).toBeGreaterThan(lastVersion);
+    lastVersion = version;
+    expect(await client.strong.del('deleted')).toBe(true);
+    await server.stop('SIGKILL');
+    const names = readdirSync(temp.dataDir);
+    const leaks = (name: string) => readFileSync(join(temp.dataDir, name)).includes('known');
+    expect(names).toContain('cluster.raft');
+    expect(names.filter(leaks)).toEqual([]);
+  };
+  const first = await restart([oldKey]);
+  await fill(connectTo(first, token));
+  await writeAndKill(first);
+  const second = await restart([newKey, oldKey], ...gossip);
+  await expect.poll(second.output).toContain('key rotation complete');
+  await writeAndKill(second);
+  const third = await restart([newKey]);
+  const headers = { authorization: `Bearer ${token}` };
+  const backup = await fetch(`${third.httpUrl}/cache/backup`, { method: 'POST', headers });
+  const reader = new BackupReader(Infinity, () => {}, new DataKeys([newKey]));
+  reader.push(new Uint8Array(await backup.arrayBuffer()));
+  reader.finish();
+  expect(reader.items).toBe(KEYS.length);
+  await writeAndKill(third);
+  await writeAndKill(await restart([newKey], ...gossip));
+});
 
 it('a corrupt Raft file stops the start, and without one the node is a new member', async () => {
   const restart = (): Promise<TestServer> => start('--data-dir', temp.dataDir);
@@ -174,7 +171,7 @@ it('a corrupt Raft file stops the start, and without one the node is a new membe
 
   await second.stop();
   rmSync(join(temp.dataDir, 'cluster.memory'));
-  await expect.poll((await restart()).output).toContain('dropped saved strong keys');
+  expect(await connectTo(await restart()).strong.get('known key 0')).toBe(1);
 });
 
 it('any node backs up all shards, and leaves some out only if asked', async () => {

@@ -30,14 +30,15 @@ async function waitForTopology(
 describe('nodes with the same seed list', () => {
   it('bootstrap one cluster regardless of start order', async () => {
     const nodes = await TestCluster.prepare(NO_IO_THREADS);
-    const c = await nodes.launch(2);
+    // With data directories, the wait for a silent seed has no end that a slow machine could miss.
+    const c = await nodes.launch(2, nodes.ports, ['--data-dir', tempDir()]);
     await wait(1_500);
     expect(await fetchTopology(c)).toBeUndefined();
     expect((await fetch(`${c.httpUrl}/readyz`)).status).toBe(503);
-    const b = await nodes.launch(1);
-    const { cluster } = await waitForTopology([b, c], 'b c');
-    const a = await nodes.launch(0);
-    expect((await waitForTopology([a, b, c], 'a b c')).cluster).toBe(cluster);
+    const b = await nodes.launch(1, nodes.ports, ['--data-dir', tempDir()]);
+    const readiness = async () => (await fetch(`${b.httpUrl}/readyz`)).text();
+    await expect.poll(readiness).toContain('in case a cluster runs there');
+    await waitForTopology([await nodes.launch(0), b, c], 'a b c');
     // A node may have the topology shortly before it reports ready.
     await nodes.waitUntilReady();
   });

@@ -97,7 +97,7 @@ export class TestCluster {
     join: readonly number[] = this.ports,
     flags: readonly string[] = [],
   ): Promise<TestServer> {
-    const name = 'abcdef'.charAt(n);
+    const name = 'abcdefgh'.charAt(n);
     const { environment = {} } = this.#options;
     const launched = startMember(
       name,

@@ -72,6 +72,14 @@ groups:
           summary: "Each key of {{ $labels.cluster }} lacks {{ $value }} of its copies."
           runbook_url: docs/guides/runbook.md#orloptoofewowners
 
+      - alert: OrlopSecondCluster
+        expr: max by (cluster) (orlop_cluster_foreign_nodes) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two separate clusters are named {{ $labels.cluster }}."
+          runbook_url: docs/guides/runbook.md#orlopsecondcluster
+
       - alert: OrlopNodeRecovering
         expr: orlop_replica_recovering == 1
         for: 30m

@@ -149,6 +149,16 @@ export class ConsensusWorld {
     const hardState = this.#mutant.restored?.(persisted) ?? persisted;
     host.newest = 0;
     host.state = initialState(this.#memberOf(host), hardState, bootstrap);
+    if (host.isSeed)
+      this.applyEvent(host, { kind: 'votersDiscovered', voters: this.#voters(host) });
+  }
+
+  /** Stands in for the bootstrap gate: any majority of the seeds, with `proposer` first. */
+  #voters(proposer: Host): string[] {
+    const others = this.hosts.filter((host) => host.isSeed && host !== proposer);
+    const absent = this.#random.below(Math.floor(others.length / 2) + 1);
+    for (let n = 0; n < absent; n++) others.splice(this.#random.below(others.length), 1);
+    return [proposer, ...others].map(({ id }) => id);
   }
 
   /** Stops a node and, if `wipe` is set, erases its disk. */

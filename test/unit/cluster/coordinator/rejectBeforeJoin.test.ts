@@ -8,7 +8,16 @@ import { encodeRequest } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { OP_CLEAR, OP_GET, OP_INCR, OP_PING, OP_SET } from '../../../../src/protocol/wire.js';
+import {
+  LEVEL_ALL,
+  LEVEL_ONE,
+  LEVEL_QUORUM,
+  OP_CLEAR,
+  OP_GET,
+  OP_INCR,
+  OP_PING,
+  OP_SET,
+} from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 
 class NullSession extends Session {
@@ -42,4 +51,13 @@ test('returns nothing for a frame with only requests for keys', () => {
   const writer = new FrameWriter();
   encodeRequest(writer, { id: 1, opcode: OP_GET, key: 'key' });
   expect(rejectBeforeJoin(new NullSession(CLIENT), writer.frame(), () => {})).toBeUndefined();
+});
+
+test('lets requests below a given level pass', () => {
+  const writer = new FrameWriter();
+  for (const level of [LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM])
+    encodeRequest(writer, { id: level, opcode: OP_GET, key: 'key', level });
+  const rest = rejectBeforeJoin(new NullSession(CLIENT), writer.frame(), () => {}, LEVEL_QUORUM);
+  const reader = new RequestReader(rest ?? new Uint8Array(0));
+  expect([reader.next(), reader.id, reader.next()]).toEqual([true, LEVEL_ONE, false]);
 });

@@ -248,7 +248,6 @@ describe('one-node clusters restarted with a common join list', () => {
 describe('members that restart without hard state or a join list', () => {
   test.each([
     [3, 1],
-    [3, 2],
     [5, 2],
   ])('are readmitted: cluster of %i, %i wiped', (count, lost) => {
     for (const seed of SEEDS) {
@@ -264,9 +263,64 @@ describe('members that restart without hard state or a join list', () => {
       sim.world.run(30_000);
       const all = sim.hosts.map(({ id }) => id).join(' ');
       expect(sim.seen, `seed ${seed}`).toEqual([expect.stringMatching(` ${all}$`)]);
-      if (2 * lost < count) expect(sim.seen[0]).toMatch(new RegExp(`^${before}`));
+      expect(sim.seen[0]).toMatch(new RegExp(`^${before}`));
       const cluster = sim.nodes[0]?.view.topology?.cluster;
-      if (2 * lost < count) expect(sim.nodes[0]?.recoveringIn).toContain(cluster);
+      expect(sim.nodes[0]?.recoveringIn).toContain(cluster);
     }
+  });
+});
+
+describe('seeds', () => {
+  /** Starts the first two of three seeds. */
+  function startMajority(isDurable: boolean) {
+    const sim = new TestCluster(1, 3);
+    const options = { join: sim.hosts.map(addressOf), isDurable };
+    for (const host of sim.hosts.slice(0, 2)) sim.nodes.push(startMetadataNode(host, options));
+    return { sim, options };
+  }
+
+  test('without data directories wait 20 s for a silent one, and then form a cluster', () => {
+    const { sim } = startMajority(false);
+    sim.world.run(19_000);
+    expect(sim.nodes[0]?.controller.waitReason).toMatch(/^waiting up to 20 s for 10.0.0.3:7701/);
+    sim.world.run(6_000);
+    expect(sim.seen).toEqual([expect.stringMatching(/ n1 n2$/)]);
+  });
+
+  test('with data directories wait for all, and join the cluster that the last one has', () => {
+    const { sim, options } = startMajority(true);
+    const last = sim.hosts[2] as Host;
+    sim.world.run(120_000);
+    expect(sim.nodes[0]?.controller.waitReason).toMatch(/^waiting for 10.0.0.3:7701 to respond/);
+    const { view } = startMetadataNode(last);
+    sim.world.run(20);
+    last.crash(false);
+    sim.nodes.push(startMetadataNode(last, options));
+    sim.world.run(15_000);
+    expect(sim.seen).toEqual([`${view.topology?.cluster.slice(0, 4)} n1 n2 n3`]);
+  });
+
+  test('that have lost their state do not bootstrap beside a survivor', () => {
+    const sim = new TestCluster(1, 3);
+    const join = sim.hosts.map(addressOf);
+    sim.start(0, () => ({ join }));
+    sim.world.run(10_000);
+    const [before] = sim.seen;
+    for (const [at, host] of sim.hosts.slice(0, 2).entries()) {
+      host.crash(true);
+      sim.nodes[at] = startMetadataNode(host, { join });
+    }
+    sim.world.run(60_000);
+    expect(sim.seen).toEqual(['none', before]);
+    expect(sim.nodes[0]?.controller.waitReason).toMatch(/^a cluster already exists on n3;/);
+  });
+
+  test('with different lists report that, and form no cluster', () => {
+    const sim = new TestCluster(1, 3);
+    sim.start(0, (at) => ({ join: sim.hosts.slice(0, at === 0 ? 2 : 3).map(addressOf) }));
+    sim.world.run(30_000);
+    expect(sim.seen).toEqual(['none']);
+    const reason = /^cannot bootstrap: n1 has a --join list of 2 .* has a --join list of 3 /;
+    expect(sim.nodes[1]?.controller.waitReason).toMatch(reason);
   });
 });

@@ -21,7 +21,6 @@ import {
 } from '../../../../src/cluster/metadata/message.js';
 import { createBootstrap } from '../../../../src/topology/bootstrap.js';
 import { applyChange } from '../../../../src/topology/change.js';
-import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const SETTINGS = {
@@ -42,7 +41,7 @@ function alone(id: string, n: number): ConsensusState {
   const address = `@${id}:7701`;
   const list = createBootstrap([address], address, cluster, SETTINGS);
   const empty = initialState(member(id), emptyHardState(hexId(n)), list);
-  return consensusStep(empty, { kind: 'retry', peers: [] }).state;
+  return consensusStep({ ...empty, discoveredVoters: [id] }, { kind: 'retry', peers: [] }).state;
 }
 
 /** Delivers the messages of `first`, and all that they cause, until none are left. */
@@ -271,60 +270,27 @@ test('a pending admission is dropped when the topology changes', () => {
   expect(receive(pending, { kind: 'learned', topology }).proposals).toEqual([]);
 });
 
-test('if two clusters admit the same node, the smaller one yields', () => {
-  const small = firstTopology(['b', 'new'].map((id) => member(id)));
-  const large = { ...firstTopology(['a', 'c', 'new'].map((id) => member(id))), cluster: hexId(7) };
-  const receiveTopology = (id: string, current: Topology, topology: Topology): Effects => {
-    const { instanceId } = member(id);
-    const state = initialState(member(id), { ...emptyHardState(instanceId), current });
-    const message = { kind: 'learned', topology } as const;
-    return consensusStep(state, { kind: 'message', from: 'x', message });
+test('a member keeps its cluster, whatever another one has decided', () => {
+  const current = firstTopology(['b', 'new'].map((id) => member(id)));
+  const topology = {
+    ...firstTopology(['a', 'c', 'new'].map((id) => member(id))),
+    cluster: hexId(7),
   };
-  expect(receiveTopology('new', small, large).learned).toEqual(large);
-  expect(receiveTopology('b', small, large).sends).toMatchObject([
-    { to: 'x', message: { kind: 'join' } },
-  ]);
-  for (const id of ['a', 'new']) {
-    expect(receiveTopology(id, large, small)).toMatchObject({ persist: false, sends: [] });
+  for (const me of [member('b'), member('new')]) {
+    const state = initialState(me, { ...emptyHardState(me.instanceId), current });
+    const message = { kind: 'learned', topology } as const;
+    const effects = consensusStep(state, { kind: 'message', from: 'a', message });
+    expect(effects).toMatchObject({ persist: false, sends: [] });
   }
 });
 
-test('proposals do not carry over to another cluster', () => {
-  const current = firstTopology(['b', 'new'].map((id) => member(id)));
-  const other = { ...firstTopology(['a', 'c', 'new'].map((id) => member(id))), cluster: hexId(7) };
-  const me = member('new');
-  const idle = initialState(me, { ...emptyHardState(me.instanceId), current });
-  const change = { kind: 'setWeight', id: 'new', weight: 2 } as const;
-  const { state } = consensusStep(idle, { kind: 'propose', change });
-  const message = { kind: 'learned', topology: other } as const;
-  const effects = consensusStep(state, { kind: 'message', from: 'a', message });
-  expect(effects).toMatchObject({ learned: other, sends: [], state: { proposals: [] } });
-});
-
-describe('a node whose cluster lost the hard state of a majority', () => {
-  test('joins the cluster that the other nodes bootstrapped again', () => {
-    const old = firstTopology([1, 2, 3].map((n) => member(`n${n}`, { instanceId: hexId(n) })));
-    const rebuilt = {
-      ...firstTopology([4, 5].map((n) => member(`n${n - 2}`, { instanceId: hexId(n) }))),
-      cluster: 'abababababababab',
-    };
-    const memory = { ...emptyHardState(hexId(1)), current: old };
-    const state = initialState(member('n1'), memory);
-    const event = { kind: 'message', from: 'n2' } as const;
-    const message = { kind: 'learned', topology: rebuilt } as const;
-    const effects = consensusStep(state, { ...event, message });
-    expect(effects.sends).toMatchObject([{ to: 'n2', message: { kind: 'join' } }]);
-    const members = [member('n1', { instanceId: hexId(1) }), ...rebuilt.target.members];
-    const listed = { ...rebuilt, version: 2, target: { ...rebuilt.target, members } };
-    const withSelf = { kind: 'learned', topology: listed } as const;
-    expect(consensusStep(state, { ...event, message: withSelf }).learned).toEqual(listed);
-    const single = {
-      ...rebuilt,
-      target: { ...rebuilt.target, members: rebuilt.target.members.slice(1) },
-    };
-    const few = { kind: 'learned', topology: single } as const;
-    expect(consensusStep(state, { ...event, message: few }).sends).toEqual([]);
-    const otherName = { kind: 'learned', topology: { ...rebuilt, name: 'other' } } as const;
-    expect(consensusStep(state, { ...event, message: otherName }).sends).toEqual([]);
-  });
+test('a node that another cluster has removed is not admitted', () => {
+  const message = {
+    kind: 'join',
+    member: member('b'),
+    dissolved: false,
+    cluster: hexId(7),
+  } as const;
+  const effects = consensusStep(alone('a', 1), { kind: 'message', from: 'b', message });
+  expect(effects).toMatchObject({ persist: false, sends: [] });
 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import type { Timer, Timers } from '../../../../src/base/timers.js';
+import { decodeMessage } from '../../../../src/cluster/metadata/message.js';
 import {
   type HardStateStore,
   MetadataService,
@@ -140,6 +141,7 @@ class TestNode {
     const me = member(id, { host: id, instanceId: boot.toString(16).padStart(16, '0') });
     this.metadata = new MetadataService(deps, me, founding);
     this.metadata.start();
+    if (list.includes(id)) this.metadata.setDiscoveredVoters(list);
   }
 
   get ids(): string[] {
@@ -233,7 +235,9 @@ describe('MetadataService', () => {
     const store = new SlowStore(network);
     const node = new TestNode(network, 'a', ['a', 'b'], store, 1);
     const prepared: number[] = [];
-    network.services.set('b', () => void prepared.push(store.saves));
+    network.services.set('b', (_, body) => {
+      if (decodeMessage(body).kind === 'request') prepared.push(store.saves);
+    });
     network.run(3000);
     expect(prepared.length).toBeGreaterThan(0);
     expect(Math.min(...prepared)).toBeGreaterThan(0);

@@ -22,8 +22,8 @@ import { checkProperty } from '../../../support/seed.js';
 
 const FILE = 'test/unit/cluster/strong/stateMachine.test.ts';
 
-function command(timeMs: number, request?: Request): Uint8Array {
-  const time = new Uint8Array(Float64Array.of(timeMs).buffer);
+function command(timeMs: number, request?: Request, wallMs = 0): Uint8Array {
+  const time = new Uint8Array(Float64Array.of(timeMs, wallMs).buffer);
   return request === undefined ? time : Buffer.concat([time, requestFrame(request)]);
 }
 
@@ -113,6 +113,19 @@ describe('the state machine of a shard', () => {
     expect([copy.keys, copy.nextExpiryMs]).toEqual([2, 120]);
     copy.apply(4, command(120));
     expect([copy.keys, copy.nextExpiryMs]).toEqual([1, Number.POSITIVE_INFINITY]);
+  });
+
+  it('issues versions that follow the wall clock, and grow when it goes back', () => {
+    const set = setRequest('lock', '', undefined, true);
+    const versionAt = (machine: StateMachine, index: number, wallMs: number): bigint => {
+      const outcome = machine.apply(index, command(0, set, wallMs)) ?? { status: -1 };
+      return machine.responseFor(0, set.opcode, set.flags ?? 0, outcome).version ?? 0n;
+    };
+    const older = new StateMachine(1_000, new Uint8Array(0));
+    const wrongToken = versionAt(new StateMachine(5_000, new Uint8Array(0)), 2, 5_000);
+    const next = versionAt(older, 2, 5_001);
+    expect(next).toBeGreaterThan(wrongToken);
+    expect(versionAt(new StateMachine(1_000, older.serialize()), 3, 2_000)).toBeGreaterThan(next);
   });
 
   it('undoes a transaction whose increment fails, with the versions and TTLs', () => {
