@@ -8,6 +8,9 @@
 export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'no-rejoin': 26,
   'bootstrap-beside-cluster': 11,
+  'silent-seed-ignored': 4,
+  'strong-keys-abandoned': 2,
+  'unconfirmed-cluster-serves': 1,
   'migration-committed-early': 1,
   'acknowledged-early': 1,
   'dot-by-node-name': 1,

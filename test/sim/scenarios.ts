@@ -3,6 +3,7 @@ import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runMembership } from './membershipScenario.js';
+import { runOperator } from './operatorScenario.js';
 import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runReplication } from './replicationScenario.js';
@@ -25,6 +26,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   raft: runRaft,
   strong: runStrong,
   'strong-cases': runStrongCases,
+  operator: runOperator,
 };
 
 /** Looks up a scenario. Throws a `RangeError` for an unknown name. */

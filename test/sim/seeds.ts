@@ -14,6 +14,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   replication: byTier({ ci: 2, nightly: 40 }),
   raft: byTier({ ci: 6, nightly: 300 }),
   strong: byTier({ ci: 4, nightly: 200 }),
+  operator: byTier({ ci: 12, nightly: 200 }),
   combined: byTier({ ci: 2, nightly: 60 }),
   siblings: byTier({ ci: 2, nightly: 30 }),
 };
