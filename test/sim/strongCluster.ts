@@ -82,7 +82,9 @@ export class StrongNode implements Process {
   }
 
   readonly #forwarder: NonNullable<ReturnType<RaftGroupsDeps['forwarder']>> = {
-    canReach: ({ id, instanceId }) => this.#cluster.nodes.get(id)?.view.instanceId === instanceId,
+    canReach: ({ id, instanceId }) =>
+      this.#cluster.nodes.get(id)?.view.instanceId === instanceId &&
+      !this.#cluster.isLinkFailed(this.#host.id, id),
     sendOneWay: (member, frame) => {
       const { messages = [] } = decodeRaftRequest(frame.subarray(REQUEST_HEADER_BYTES)) ?? {};
       const passes = this.#cluster.filter(
@@ -186,6 +188,8 @@ export class StrongCluster {
   lastCall = 0;
   topology: Topology;
   filter: Filter = () => true;
+  /** Whether a node knows that it cannot reach another one that is running. */
+  isLinkFailed: (from: string, to: string) => boolean = () => false;
   /** How long a node takes to learn of a topology change; infinite to withhold it. */
   topologyDelayMs: (id: string) => number = () => 0;
   readonly #disks = new Map<string, RaftDisk>();

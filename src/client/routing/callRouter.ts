@@ -12,6 +12,8 @@ export interface CallRouter {
   nowMs(): number;
   /** The next node to try for `key` (any node without a key), or undefined if none is eligible. */
   pick(key: Key | undefined, intent: Intent, tried: readonly Peer[]): Peer | undefined;
+  /** Makes `pick` prefer `peer` for a strong key for some time. */
+  rememberLeader(key: Key, peer: Peer): void;
   /** Queues a call until a node becomes available. */
   park(parked: ParkedCall): void;
 }

@@ -189,10 +189,19 @@ export class RoutedCall implements ParkedCall {
       if (this.#isTooLateToRetry) this.#reject(this.#lastError);
       else this.dispatch(this.#router.nowMs());
     } else if (status >= FIRST_ERROR && this.#mayBeApplied) this.#reject(errorOfStatus(status));
-    else this.call.settle(0, response);
+    else {
+      if (this.#lastError instanceof UnavailableError) this.#rememberLeader(attempt.peer);
+      this.call.settle(0, response);
+    }
   }
 
-  /** A node waits for a leader before it refuses a strong request, so a late attempt times out. */
+  /** Voters are tried in the order in which they prefer to lead, so the first to serve leads. */
+  #rememberLeader(peer: Peer): void {
+    const { key, namespace } = this.request;
+    if (namespace === NAMESPACE_STRONG && key !== undefined) this.#router.rememberLeader(key, peer);
+  }
+
+  /** A node may wait for a leader before it refuses a strong request: a late attempt times out. */
   get #isTooLateToRetry(): boolean {
     if (this.request.namespace !== NAMESPACE_STRONG || this.#attempts.size > 0) return false;
     return this.call.deadlineMs - this.#router.nowMs() < this.call.timeoutMs * MIN_RETRY_SHARE;

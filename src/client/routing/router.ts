@@ -165,6 +165,7 @@ export class Router implements CallRouter, PeerOwner {
   pick(key: Key | undefined, intent: Intent, tried: readonly Peer[]): Peer | undefined {
     // Open connections accept no more calls, and one opened now would leak.
     if (this.closed) return undefined;
+    if (intent === 'strong') this.#routingTable.expireLeaders(this.nowMs());
     const route = key === undefined ? [] : this.#routingTable.routeOf(key, intent);
     let best: Peer | undefined;
     let bestRank: number = RANK.down;
@@ -184,6 +185,10 @@ export class Router implements CallRouter, PeerOwner {
     const forwarder = this.#anyPeer(RANK.ready, tried);
     if (forwarder !== undefined || bestRank === RANK.connecting) return forwarder ?? best;
     return this.#anyPeer(RANK.connecting, tried) ?? best;
+  }
+
+  rememberLeader(key: Key, { id }: Peer): void {
+    if (id !== undefined) this.#routingTable.rememberLeader(key, id, this.nowMs());
   }
 
   /** The node that `pick` prefers for `key`, whatever its health. Throws for a lone surrogate. */

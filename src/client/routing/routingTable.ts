@@ -29,6 +29,9 @@ type OwnerIntent = Exclude<Intent, 'strong'>;
 const SCRATCH_BYTES = 1024;
 const scratch = new Uint8Array(SCRATCH_BYTES);
 
+/** After this time the preferred leaders are tried again, because they take their shards back. */
+const REMEMBER_LEADERS_MS = 30_000;
+
 /** A layout with its lazily computed placement. */
 class OwnerMap {
   readonly #layout: Layout;
@@ -74,6 +77,8 @@ export class RoutingTable {
   #routes: Readonly<Record<OwnerIntent, Routes>> = { read: [], write: [], list: [] };
   /** By shard of the strong keyspace, computed on first use. */
   #voters: readonly (readonly Member[])[] | undefined;
+  /** The monotonic time at which `#voters` returns to the preferred order, if it has left it. */
+  #leadersExpiryMs = Number.POSITIVE_INFINITY;
 
   /** `zone` is the client's zone, or empty for no preference. */
   constructor(zone = '') {
@@ -100,7 +105,7 @@ export class RoutingTable {
     this.#target = new OwnerMap(target, partitioner);
     this.#previous = previous === undefined ? undefined : new OwnerMap(previous, partitioner);
     this.#routes = { read: [], write: [], list: [] };
-    this.#voters = undefined;
+    this.#forgetLeaders();
     return true;
   }
 
@@ -134,6 +139,25 @@ export class RoutingTable {
     this.#voters ??= wantedVoters(this.#topology as Topology);
     const slot = slotOf(typeof key === 'string' ? textBytes(key) : key);
     return this.#voters[slot % this.#voters.length] ?? [];
+  }
+
+  /** Puts a voter first for the shard of `key`, and for those that share its voters and leader. */
+  rememberLeader(key: Key, leaderId: string, nowMs: number): void {
+    const voters = this.#votersOf(key);
+    this.#voters = this.#voters?.map((others) => {
+      const isSameGroup = others.every((member) => voters.includes(member));
+      return isSameGroup ? moveToEnd(others, ({ id }) => id !== leaderId) : others;
+    });
+    this.#leadersExpiryMs = Math.min(this.#leadersExpiryMs, nowMs + REMEMBER_LEADERS_MS);
+  }
+
+  expireLeaders(nowMs: number): void {
+    if (nowMs >= this.#leadersExpiryMs) this.#forgetLeaders();
+  }
+
+  #forgetLeaders(): void {
+    this.#voters = undefined;
+    this.#leadersExpiryMs = Number.POSITIVE_INFINITY;
   }
 
   #jointRoute(

@@ -8,7 +8,8 @@
  *            otherwise ─▶ forward to a member of the group, which may forward once more
  *
  * A request is tried again only while it is certain to have had no effect, so a write runs at most
- * once. Only the node that received it from the client waits and retries.
+ * once. Only the node that received it from the client waits and retries, and not if it knows that
+ * it is cut off from the majority of the shard's voters.
  */
 import { slotOf } from '../../base/slot.js';
 import type { Timer } from '../../base/timers.js';
@@ -168,8 +169,27 @@ export class StrongKeyspace {
   }
 
   #retryLater(request: StrongRequest): void {
-    if (request.hops > 0) request.fail();
+    if (request.hops > 0 || this.#isCutOff(request)) request.fail();
     else this.#waiting.push(request);
+  }
+
+  /**
+   * Whether too few voters are in reach for waiting to help. Gossip and the link must agree: a node
+   * that has just started has heard no gossip yet, and a link may be about to reconnect.
+   */
+  #isCutOff({ slot }: StrongRequest): boolean {
+    const { groups } = this;
+    const { view, forwarder } = this.#deps;
+    const replica = groups.replicas[slot % groups.replicas.length];
+    // Outside the group, a node knows only the wanted voters, which may not be the actual ones yet.
+    if (replica === undefined || !(replica.raft.isVoter || view.isInMinority)) return false;
+    const { raft, shard } = replica;
+    const voters = raft.isVoter ? raft.log.configuration.voters : groups.wantedIn(shard);
+    const lost = voters.filter((id) => {
+      const member = id === raft.id ? undefined : groups.members.get(id);
+      return member && !view.isAlive(member.id) && forwarder()?.canReach(member) === false;
+    });
+    return lost.length > 0 && 2 * lost.length >= voters.length;
   }
 
   #poll(): void {
