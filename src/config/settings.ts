@@ -188,7 +188,7 @@ const limits = {
     defaultValue: () => 16_384,
     format: String,
     placeholder: 'number',
-    help: 'maximum number of open connections',
+    help: 'maximum number of open client connections',
   } satisfies Setting<number>,
   'strong-memory': {
     schema: sizeField(MIB, GIB),

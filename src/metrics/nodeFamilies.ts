@@ -112,7 +112,7 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
   const counter = (name: string, help: string, value: number): Family =>
     scalar('counter', name, help, value);
   return [
-    scalar('gauge', 'orlop_connections', 'Open WebSocket and RPC connections', connections),
+    scalar('gauge', 'orlop_connections', 'Open connections of clients', connections),
     counter('orlop_connections_opened_total', 'Connections accepted', sums.opened),
     counter('orlop_connections_closed_total', 'Connections closed', sums.closed),
     labelled(

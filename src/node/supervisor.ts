@@ -280,13 +280,14 @@ export class Supervisor {
     });
   }
 
-  /** Subtracts a dead thread's open connections from the node's total. */
+  /** Subtracts a dead thread's open connections and sockets from the node's totals. */
   #releaseConnections(lane: number): void {
     const counters = this.#deps.sharedState.counters(lane);
     const opened = counters[COUNTER.opened] ?? 0;
     const open = opened - (counters[COUNTER.closed] ?? 0);
     if (open > 0) this.#deps.sharedState.removeConnections(open);
     counters[COUNTER.closed] = opened;
+    this.#deps.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
   }
 
   /** Drains every thread for at most `drainMs`, closing the connections in `scope`. */

@@ -1,9 +1,9 @@
 /**
  * The memory that all threads of a node share besides the arena: the node's lifecycle state, the
- * number of open connections, the counter of the siblings' dots, and one block of counters per lane
- * that only its thread writes.
+ * numbers of open connections and sockets, the counter of the siblings' dots, and one block of
+ * counters per lane that only its thread writes.
  *
- *    0            4             8            16       24                   576
+ *    0            4             8            16       28                   576
  *   +------------+-------------+------------+--------+--------------------+-----------------+ …
  *   | state      | connections | last dot   | flags, | wait reason        | lane 0 counters |
  *   | i32 atomic | i32 atomic  | u64 atomic | counts | i32 length, UTF-8  | f64 each        |
@@ -27,8 +27,9 @@ const CONNECTIONS = 1;
 const LAST_DOT_AT = 8;
 const RAFT_CATCHING_UP = 4;
 const SCRIPT_FLUSHES = 5;
-const WAIT_REASON_LENGTH = 6;
-const WAIT_REASON_AT = 28;
+const SOCKETS = 6;
+const WAIT_REASON_LENGTH = 7;
+const WAIT_REASON_AT = 32;
 const HEADER_BYTES = 576;
 
 /** The per-thread counters and gauges, in storage order. */
@@ -36,6 +37,7 @@ export const COUNTER_NAMES = [
   'opened',
   'closed',
   'rejected',
+  'sockets',
   'closedText',
   'closedTooBig',
   'closedMalformed',
@@ -179,7 +181,7 @@ export class SharedState {
     Atomics.add(this.#words, SCRIPT_FLUSHES, 1);
   }
 
-  /** Open connections across all threads. */
+  /** Open connections of clients across all threads. */
   get connections(): number {
     return Atomics.load(this.#words, CONNECTIONS);
   }
@@ -193,6 +195,17 @@ export class SharedState {
 
   removeConnections(count: number): void {
     Atomics.sub(this.#words, CONNECTIONS, count);
+  }
+
+  /** Accepted sockets across all threads. */
+  get sockets(): number {
+    return Atomics.load(this.#words, SOCKETS);
+  }
+
+  /** Returns the new total. The lane's own count is kept for the case that its thread dies. */
+  addSockets(lane: number, count: number): number {
+    increment(this.counters(lane), COUNTER.sockets, count);
+    return Atomics.add(this.#words, SOCKETS, count) + count;
   }
 
   /** Counts from 1 in each run, across all threads and keys. */

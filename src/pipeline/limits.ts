@@ -15,9 +15,9 @@ export interface ThreadBudget extends SessionMemoryLimits {
 export interface Limits {
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
-  /** Open connections of the node, across all threads. */
+  /** Open connections of clients, across all threads and ports. Peers and HTTP do not count. */
   readonly maxConnections: number;
-  /** Open sockets per thread, including HTTP sockets and those that have sent nothing yet. */
+  /** Accepted sockets of any kind, across all threads and ports. */
   readonly maxSockets: number;
   /** Queued request bytes per connection. */
   readonly maxPipelinedBytes: number;
@@ -55,8 +55,12 @@ const THREAD_FILES = 24;
 const TIER_FILES = 64;
 /** Allowed regardless of the open file limit. */
 const MIN_SOCKETS = 16;
-/** WebSockets may not take all sockets, so that health checks still get through. */
-const WEBSOCKETS_SHARE = 7 / 8;
+/** The share of the sockets that is kept for peers, health checks and administrators. */
+export const RESERVED_SHARE = 1 / 8;
+
+export function maxClientSockets(maxSockets: number): number {
+  return Math.floor(maxSockets * (1 - RESERVED_SHARE));
+}
 
 function socketBudget({ tierBytes }: Config, threads: number, openFiles: number): number {
   const threadFiles = THREAD_FILES + (tierBytes === undefined ? 0 : TIER_FILES);
@@ -83,8 +87,8 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
   return {
     maxValueBytes: config.maxValueBytes,
     maxFrameBytes: maxFrameBytes(config.maxValueBytes),
-    maxConnections: Math.min(config.maxConnections, Math.floor(sockets * WEBSOCKETS_SHARE)),
-    maxSockets: Math.ceil(sockets / Math.max(1, threads)),
+    maxConnections: Math.min(config.maxConnections, maxClientSockets(sockets)),
+    maxSockets: sockets,
     maxPipelinedBytes: config.maxPipelinedBytes,
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,

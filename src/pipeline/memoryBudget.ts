@@ -2,6 +2,7 @@
  * The memory budget of requests that wait for other nodes. Such a request has left its session's
  * queue, so without this accounting one frame could make a node allocate without bound.
  */
+import { BACKUP } from '../security/principal.js';
 import type { Session } from './session.js';
 
 /** A session's budget as a multiple of its request queue limit: response values count too. */
@@ -36,7 +37,8 @@ export class MemoryReservation {
     const extra = REQUEST_OVERHEAD_BYTES + bytes - this.#bytes;
     if (extra <= 0 || this.#isClosed) return true;
     if (this.#session.forwardedBytes + extra > this.#maxBytes) return false;
-    if (this.#session.memory?.tryReserve(extra) === false) return false;
+    const isClient = !this.#session.isPeer && this.#session.principal !== BACKUP;
+    if (this.#session.memory?.tryReserve(extra, isClient) === false) return false;
     this.#session.forwardedBytes += extra;
     this.#bytes += extra;
     return true;

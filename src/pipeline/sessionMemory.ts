@@ -24,8 +24,10 @@ export interface Evictable {
 
 /** Sessions are measured whenever this share of the limit has been added to their buffers. */
 const CHECK_SHARE = 1 / 8;
-/** Above this share of the limit, clients are delayed. The rest is for peers and for values. */
+/** Above this share of the limit, clients are delayed. The rest is for values. */
 const DELAY_SHARE = 1 / 2;
+/** Peers and backups may exceed the limit by this share, so that clients cannot shut them out. */
+const RESERVED_SHARE = 1 / 4;
 /** A session with less than this is never delayed, so that a busy one cannot starve it. */
 const MIN_SESSION_BYTES = 32 * 1024;
 
@@ -47,8 +49,9 @@ export class SessionMemory {
   }
 
   /** Reserves memory for a request that waits for other nodes, if there is enough. */
-  tryReserve(bytes: number): boolean {
-    if (this.#reservedBytes + bytes > this.#limits.waitingBytes) return false;
+  tryReserve(bytes: number, isClient: boolean): boolean {
+    const maxBytes = this.#limits.waitingBytes * (isClient ? 1 : 1 + RESERVED_SHARE);
+    if (this.#reservedBytes + bytes > maxBytes) return false;
     this.#reservedBytes += bytes;
     return true;
   }

@@ -46,9 +46,11 @@ import { PubSubService } from '../services/pubsub/pubSubService.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
+import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
 import type { ExchangeHost, HttpExchange, Reply, RequestHead } from './http/exchange.js';
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
+import { TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
 import { buildPipeline } from './stages.js';
 import { listClients } from './websocket/clientList.js';
@@ -100,6 +102,7 @@ const CLOSE_IDLE_FILES_MS = 10_000;
 export class ServerThread implements ExchangeHost {
   readonly router: HttpRouter;
   readonly limits: Limits;
+  readonly reserve: ConnectionReserve;
   readonly lane: StoreLane;
   readonly counters: ThreadCounters;
   readonly clock: Clock;
@@ -135,6 +138,8 @@ export class ServerThread implements ExchangeHost {
     this.view = cluster;
     this.progress = clusterState?.progress;
     this.counters = sharedState.counters(lane.index);
+    const countRejection = (): void => this.count('rejected');
+    this.reserve = new ConnectionReserve({ ...deps, lane: lane.index, countRejection });
     this.access = this.#createAccessControl();
     this.forwarder =
       clusterState &&
@@ -198,6 +203,7 @@ export class ServerThread implements ExchangeHost {
       progress: clusterState?.progress,
       cluster,
       access: this.access,
+      reserve: this.reserve,
     });
   }
 
@@ -258,6 +264,7 @@ export class ServerThread implements ExchangeHost {
 
   readonly #tick = (): void => {
     this.#timeouts.tick(this.pipeline.sessions);
+    this.reserve.tick();
     this.#refreshPrincipals(this.clock.nowMs());
   };
 
@@ -318,11 +325,17 @@ export class ServerThread implements ExchangeHost {
     request: RequestHead,
     claimsToBePeer: boolean,
   ): { initiator: Initiator } | { reply: Reply } {
-    const access = this.access;
+    const { access, reserve } = this;
+    reserve.onRequest(request);
+    const mayBePeer = this.#mayBePeer(claimsToBePeer);
+    if (reserve.isInUse && !mayBePeer) {
+      this.count('rejected');
+      return { reply: TOO_MANY_CONNECTIONS };
+    }
     if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
       return { reply: BAD_ORIGIN };
     if (access === undefined) return { initiator: request.remoteEndpoint().address };
-    if (claimsToBePeer && this.#deps.clusterState !== undefined) {
+    if (mayBePeer) {
       const endpoint = request.remoteEndpoint();
       const refusal = access.admitPeer(endpoint);
       return refusal ? { reply: refusalReply(refusal) } : { initiator: endpoint.address };
@@ -331,6 +344,10 @@ export class ServerThread implements ExchangeHost {
     if (caller instanceof Refusal) return { reply: refusalReply(caller) };
     const refusal = access.checkConnectionCap(caller);
     return refusal ? { reply: refusalReply(refusal) } : { initiator: caller };
+  }
+
+  #mayBePeer(claimsToBePeer: boolean): boolean {
+    return claimsToBePeer && this.#deps.clusterState !== undefined;
   }
 
   get sharedState(): SharedState {
@@ -343,11 +360,16 @@ export class ServerThread implements ExchangeHost {
   }
 
   /** Accepts a socket, or closes it if the node is draining or at a connection limit. */
-  open(socket: Socket, initiator: Initiator = ''): Connection | undefined {
-    const { sharedState, limits, clock } = this.#deps;
+  open(socket: Socket, initiator: Initiator = '', claimsToBePeer = false): Connection | undefined {
+    const { sharedState, limits } = this.#deps;
     if (this.isDraining) {
       socket.end(CLOSE_GOING_AWAY, closeReason(CLOSE_GOING_AWAY));
       return undefined;
+    }
+    if (this.#mayBePeer(claimsToBePeer)) {
+      const connection = this.#openSession(socket, initiator);
+      this.reserve.addUnprovenPeer(connection, socket);
+      return connection;
     }
     if (!sharedState.tryAddConnection(limits.maxConnections)) {
       this.count('rejected');
@@ -362,8 +384,15 @@ export class ServerThread implements ExchangeHost {
       return undefined;
     }
     this.count('opened');
-    const connection = new Connection(this.#connectionDeps, socket, clock.monotonicMs(), initiator);
+    const connection = this.#openSession(socket, initiator);
     if (release !== undefined) connection.onRelease(release);
+    connection.onRelease(() => this.#countClosed());
+    return connection;
+  }
+
+  #openSession(socket: Socket, initiator: Initiator): Connection {
+    const nowMs = this.clock.monotonicMs();
+    const connection = new Connection(this.#connectionDeps, socket, nowMs, initiator);
     this.pipeline.open(connection);
     return connection;
   }
@@ -371,18 +400,25 @@ export class ServerThread implements ExchangeHost {
   /** Must be called exactly once per connection, when its socket has closed. */
   close(connection: Connection): void {
     connection.onClose();
-    this.removeConnection();
   }
 
   /** Counts a connection of another port. False if the node is draining or at its limit. */
   tryAddConnection(): boolean {
     if (this.isDraining) return false;
-    const isAdded = this.#deps.sharedState.tryAddConnection(this.limits.maxConnections);
+    const hasSocket = this.reserve.tryAddClientSocket();
+    const isAdded = hasSocket && this.sharedState.tryAddConnection(this.limits.maxConnections);
+    if (hasSocket && !isAdded) this.reserve.removeSocket();
     this.count(isAdded ? 'opened' : 'rejected');
     return isAdded;
   }
 
+  /** Undoes `tryAddConnection`. */
   removeConnection(): void {
+    this.reserve.removeSocket();
+    this.#countClosed();
+  }
+
+  #countClosed(): void {
     this.count('closed');
     this.#deps.sharedState.removeConnections(1);
   }

@@ -27,6 +27,8 @@ export interface Reply {
   readonly headers: readonly (readonly [name: string, value: string])[];
   /** Copied before `respond` returns, so it may be a view on shared memory. */
   readonly body: string | Uint8Array;
+  /** The reply does not wait for the request's body, and the connection is closed after it. */
+  readonly closesConnection?: boolean;
 }
 
 /** The thread that serves an exchange. */

@@ -97,3 +97,6 @@ export function statusLine(status: number): string {
 export function copyReply(reply: Reply): Reply {
   return typeof reply.body === 'string' ? reply : { ...reply, body: reply.body.slice() };
 }
+
+/** For a client whose socket is in the reserve of peers, health checks and administrators. */
+export const TOO_MANY_CONNECTIONS = statusReply('BUSY', 'too many connections');

@@ -34,10 +34,16 @@ import { BackupRoutes } from './backupRoutes.js';
 import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import { whoAmIReply } from './diagnosticRoutes.js';
-import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
+import type { HttpExchange, Reply, RequestHead, RouteHandlers } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
-import { errorReply, jsonReply, methodNotAllowed, statusReply } from './replies.js';
+import {
+  errorReply,
+  jsonReply,
+  methodNotAllowed,
+  statusReply,
+  TOO_MANY_CONNECTIONS,
+} from './replies.js';
 
 export interface HttpRouterDeps {
   readonly pipeline: Pipeline;
@@ -52,6 +58,8 @@ export interface HttpRouterDeps {
   readonly random: Random;
   /** Absent if every client may do everything. */
   readonly access: AccessControl | undefined;
+  /** The thread's `ConnectionReserve`. */
+  readonly reserve: { readonly isInUse: boolean; onRequest(request: RequestHead): void };
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
   readonly handleAdmin: AdminHandler;
@@ -99,13 +107,15 @@ export class HttpRouter {
   }
 
   handle(exchange: HttpExchange): void {
-    const { access } = this.#deps;
+    const { access, reserve } = this.#deps;
+    reserve.onRequest(exchange);
     const routes = routesAt(exchange.path);
     const caller = access && admitRequest(access, exchange);
     const { method, headers } = exchange;
     const isListed = this.#corsOrigins.includes(headers.origin);
     const rejection = access?.requiresCredentials ? undefined : checkOrigin(headers, isListed);
     if (caller instanceof Refusal) this.#reply(exchange, refusalReply(caller));
+    else if (reserve.isInUse && !routes.some(mayUseReserve)) this.#refuseClient(exchange);
     // A preflight request never has credentials.
     else if (isListed && method === 'OPTIONS') this.#reply(exchange, PREFLIGHT_REPLY);
     else if (routes.some(isPublic)) this.#route(exchange, routes, UNAUTHENTICATED);
@@ -117,6 +127,11 @@ export class HttpRouter {
       if (!(login instanceof Promise)) done(login);
       else if (!this.#pendingLogins.tryWait(exchange, login, done)) done(access.refuseBusy(caller));
     }
+  }
+
+  #refuseClient(exchange: HttpExchange): void {
+    increment(this.#deps.counters, COUNTER.rejected);
+    this.#reply(exchange, TOO_MANY_CONNECTIONS);
   }
 
   /** Ends the backups and restores whose credentials or permissions are gone. */
@@ -204,7 +219,11 @@ export class HttpRouter {
     return reason && errorReply(503, reason.code, reason.message);
   }
 
-  #reply(exchange: HttpExchange, reply: Reply): void {
+  #reply(exchange: HttpExchange, given: Reply): void {
+    // Only a request that has proved its permission keeps a socket in the reserve.
+    const closesConnection =
+      this.#deps.reserve.isInUse && (given.status >= 400 || routesAt(exchange.path).some(isPublic));
+    const reply = closesConnection ? { ...given, closesConnection } : given;
     this.#count(exchange, reply.status);
     if (this.#corsOrigins.length === 0) exchange.respond(reply);
     else {
@@ -218,6 +237,11 @@ export class HttpRouter {
     const counter = COUNTER.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
     increment(this.#deps.counters, counter);
   }
+}
+
+function mayUseReserve({ id, category }: HttpRoute): boolean {
+  const isProbe = id === 'getLiveness' || id === 'getReadiness';
+  return isProbe || category === 'monitor' || category === 'admin';
 }
 
 /** Probes and monitoring go on until the node has stopped. */

@@ -60,3 +60,12 @@ test('requests that wait for other nodes share one limit', () => {
   first?.close();
   expect([reserve(all[1]), reserve(all[0])]).toEqual([expect.any(MemoryReservation), undefined]);
 });
+
+test('clients cannot take all the memory for requests that wait', () => {
+  const [client, peer] = open(2).all;
+  peer.connection.principal = PEER;
+  const reserve = ({ connection }: ConnectionHarness) =>
+    MemoryReservation.open(connection, { length: 0 }, 1_000_000) !== undefined;
+  while (reserve(client));
+  expect([reserve(peer), reserve(client)]).toEqual([true, false]);
+});

@@ -133,7 +133,8 @@ export class NodeExchange implements HttpExchange {
     this.#request.resume();
     // node:http sends asynchronously, and the caller may reuse its buffer before then.
     const copy = copyReply(reply);
-    this.#body.whenRead(() => this.#send(copy));
+    if (reply.closesConnection) this.#send(copy);
+    else this.#body.whenRead(() => this.#send(copy));
   }
 
   #send(reply: Reply): void {
@@ -141,6 +142,7 @@ export class NodeExchange implements HttpExchange {
     this.#ended = true;
     const { body } = reply;
     const headers = new Map(reply.headers);
+    if (reply.closesConnection) headers.set('connection', 'close');
     const bodyless = reply.status === 204 || reply.status === 304;
     if (!bodyless) headers.set('content-length', String(Buffer.byteLength(body)));
     this.#writeHead(reply.status, [...headers]);

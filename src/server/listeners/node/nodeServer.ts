@@ -80,14 +80,19 @@ export class NodeServer {
     });
   }
 
-  /** Serves a newly accepted socket, or closes it if the thread has too many. */
+  /** Serves a newly accepted socket, or closes it if the node has too many. */
   serve(socket: Socket): void {
-    if (this.#open.size >= this.#thread.limits.maxSockets) {
+    const { reserve } = this.#thread;
+    if (!reserve.addSocket(() => socket.remoteAddress ?? '')) {
+      reserve.removeSocket();
       socket.destroy();
       return;
     }
     this.#open.add(socket);
-    socket.once('close', () => this.#open.delete(socket));
+    socket.once('close', () => {
+      this.#open.delete(socket);
+      reserve.removeSocket();
+    });
     if (this.#tls === undefined) this.#server.emit('connection', socket);
     else this.#tls.accept(socket);
   }
@@ -129,9 +134,10 @@ export class NodeServer {
       this.#ignoreUpgrade(request, stream, head);
       return;
     }
+    const claimsToBePeer = PEER_LINK_HEADER in headers;
     const admission = this.#thread.admit(
       { headers: headersOf(request), remoteEndpoint: () => remoteEndpointOf(request) },
-      PEER_LINK_HEADER in headers,
+      claimsToBePeer,
     );
     if ('reply' in admission) {
       rejectUpgrade(stream, admission.reply);
@@ -139,7 +145,9 @@ export class NodeServer {
       rejectUpgrade(stream, NO_SUBPROTOCOL);
     } else {
       this.#sockets.handleUpgrade(request, stream as Socket, head, (socket) => {
-        this.#guard(() => this.#onOpen(socket, stream as Socket, admission.initiator));
+        this.#guard(() =>
+          this.#onOpen(socket, stream as Socket, admission.initiator, claimsToBePeer),
+        );
       });
     }
   }
@@ -160,14 +168,14 @@ export class NodeServer {
     this.#server.emit('connection', stream);
   }
 
-  #onOpen(socket: WebSocket, stream: Socket, initiator: Initiator): void {
+  #onOpen(socket: WebSocket, stream: Socket, initiator: Initiator, claimsToBePeer: boolean): void {
     const guard = this.#guard;
     const thread = this.#thread;
     // The 'close' event follows any error, but an 'error' without a listener would be thrown.
     socket.on('error', () => {});
     const maxBuffered = maxUnreadBytes(thread.limits);
     const adapter = new NodeSocket(socket, stream, thread.timers, maxBuffered);
-    const connection = thread.open(adapter, initiator);
+    const connection = thread.open(adapter, initiator, claimsToBePeer);
     if (connection === undefined) return;
     stream.on('drain', () => guard(() => connection.onDrain()));
     socket.on('pong', () => {

@@ -12,6 +12,7 @@ export interface UwsSocket extends Socket {
   /** Set when the socket opens; undefined if the connection was rejected. */
   connection: Connection | undefined;
   readonly initiator: Initiator;
+  readonly claimsToBePeer: boolean;
 }
 
 /** Valid only until the request handler returns. */
@@ -51,7 +52,7 @@ export interface UwsResponse {
   resume(): void;
   close(): UwsResponse;
   upgrade(
-    userData: { connection: undefined; initiator: Initiator },
+    userData: { connection: undefined; initiator: Initiator; claimsToBePeer: boolean },
     key: string,
     protocol: string,
     extensions: string,

@@ -8,6 +8,7 @@ import { type Limits, maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
+import type { Reply } from '../../http/exchange.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type {
@@ -19,7 +20,7 @@ import type {
   UwsSocket,
 } from './binding.js';
 import { createSslApp } from './sslApp.js';
-import { headersOf, remoteEndpointOf, UwsExchange } from './uwsExchange.js';
+import { addressOf, headersOf, remoteEndpointOf, UwsExchange } from './uwsExchange.js';
 
 /**
  * uWebSockets.js drops a connection without a close code if a message exceeds its limit. Its limit
@@ -41,18 +42,21 @@ function upgrade(
     headers: headersOf(request),
     remoteEndpoint: () => remoteEndpointOf(response, request),
   };
-  const admission = thread.admit(head, request.getHeader(PEER_LINK_HEADER) !== '');
+  const claimsToBePeer = request.getHeader(PEER_LINK_HEADER) !== '';
+  const admission = thread.admit(head, claimsToBePeer);
+  const reject = (reply: Reply): void =>
+    new UwsExchange(response, request, thread).respond({ ...reply, closesConnection: true });
   if ('reply' in admission) {
-    new UwsExchange(response, request, thread).respond(admission.reply);
+    reject(admission.reply);
     return;
   }
   if (!offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
-    new UwsExchange(response, request, thread).respond(NO_SUBPROTOCOL);
+    reject(NO_SUBPROTOCOL);
     return;
   }
   const key = request.getHeader('sec-websocket-key');
   response.upgrade(
-    { connection: undefined, initiator: admission.initiator },
+    { connection: undefined, initiator: admission.initiator, claimsToBePeer },
     key,
     SUBPROTOCOL,
     '',
@@ -70,11 +74,7 @@ function idleSeconds({ frameTimeoutMs }: Limits): number {
 }
 
 /** The handlers must not throw: an exception inside uWebSockets.js kills the process. */
-function createBehavior(
-  binding: UwsBinding,
-  thread: ServerThread,
-  onClose: () => void,
-): UwsBehavior {
+function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior {
   const { maxFrameBytes } = thread.limits;
   return {
     compression: binding.DISABLED,
@@ -88,7 +88,7 @@ function createBehavior(
       thread.guard(() => upgrade(thread, response, request, context)),
     open: (socket) =>
       thread.guard(() => {
-        socket.connection = thread.open(socket, socket.initiator);
+        socket.connection = thread.open(socket, socket.initiator, socket.claimsToBePeer);
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.connection?.onDrain()),
@@ -96,7 +96,7 @@ function createBehavior(
       if (socket.connection !== undefined) socket.connection.active = true;
     },
     close: (socket) => {
-      onClose();
+      thread.reserve.removeSocket();
       thread.guard(() => onSocketClose(thread, socket));
     },
   };
@@ -127,15 +127,14 @@ function onSocketClose(thread: ServerThread, socket: UwsSocket): void {
 }
 
 /**
- * The apps of one thread, which share its socket limit. An app cannot change its certificate, so
- * each reload adds one, and the earlier ones keep serving their open sockets.
+ * The apps of one thread. An app cannot change its certificate, so each reload adds one, and the
+ * earlier ones keep serving their open sockets.
  */
 export class ThreadApps {
   readonly #binding: UwsBinding;
   readonly #thread: ServerThread;
   /** uWebSockets.js frees an app only with its thread, so there is no gain in closing one early. */
   readonly #apps: UwsApp[] = [];
-  #sockets = 0;
 
   constructor(binding: UwsBinding, thread: ServerThread) {
     this.#binding = binding;
@@ -147,10 +146,10 @@ export class ThreadApps {
     const [binding, thread] = [this.#binding, this.#thread];
     const app = tls === undefined ? binding.App() : createSslApp(binding, tls);
     this.#apps.push(app);
-    const behavior = createBehavior(binding, thread, () => this.#sockets--);
+    const behavior = createBehavior(binding, thread);
     const count = (response: UwsResponse, change: number): void => {
-      this.#sockets += change;
-      if (change > 0 && this.#sockets > thread.limits.maxSockets) response.close();
+      if (change < 0) thread.reserve.removeSocket();
+      else if (!thread.reserve.addSocket(() => addressOf(response))) response.close();
     };
     return app
       .filter(count)

@@ -39,9 +39,13 @@ function forwardedForOf(request: UwsRequest): string {
   return values.join(',');
 }
 
+export function addressOf(response: UwsResponse): string {
+  return Buffer.from(response.getRemoteAddressAsText()).toString();
+}
+
 export function remoteEndpointOf(response: UwsResponse, request: UwsRequest): RemoteEndpoint {
   return {
-    address: Buffer.from(response.getRemoteAddressAsText()).toString(),
+    address: addressOf(response),
     certificate: response.getX509Certificate?.() ?? '',
     forwardedFor: () => forwardedForOf(request),
   };
@@ -171,8 +175,11 @@ export class UwsExchange implements HttpExchange {
     if (this.#ended) return;
     this.#abortCallbacks = [];
     this.#setPaused(false);
-    const stable = this.#body.isRead ? reply : copyReply(reply);
-    this.#body.whenRead(() => this.#send(stable));
+    if (this.#body.isRead || reply.closesConnection) this.#send(reply);
+    else {
+      const copy = copyReply(reply);
+      this.#body.whenRead(() => this.#send(copy));
+    }
   }
 
   #send(reply: Reply): void {
@@ -184,7 +191,9 @@ export class UwsExchange implements HttpExchange {
   #write(reply: Reply): void {
     const response = this.#response;
     this.#writeHead(reply);
-    if (this.method === 'HEAD') response.endWithoutBody(Buffer.byteLength(reply.body));
+    const closes = reply.closesConnection === true;
+    if (this.method === 'HEAD') response.endWithoutBody(Buffer.byteLength(reply.body), closes);
+    else if (closes) response.end(reply.body, true);
     else if (reply.status === 204 || reply.status === 304) response.endWithoutBody();
     else this.#writeBody(typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body);
   }

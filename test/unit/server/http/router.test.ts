@@ -30,6 +30,7 @@ function createRouter() {
     pipeline: { call: execute, submit: execute, open, flush() {} },
     guard: (work: () => void) => work(),
     handleAdmin: execute,
+    reserve: { isInUse: false, onRequest() {} },
     sharedState: {},
     counters: [],
   } as unknown as HttpRouterDeps);

@@ -13,7 +13,8 @@ test('a message that the pipeline keeps with `slice` does not retain the whole r
     receive = (bytes) => resolve(bytes.slice());
   });
   const listener = new NodeListener({
-    limits: { maxFrameBytes: 1024, maxSockets: 1, maxBackpressureBytes: 1024 },
+    limits: { maxFrameBytes: 1024, maxBackpressureBytes: 1024 },
+    reserve: { addSocket: () => true, removeSocket() {} },
     timers: systemTimers,
     guard: (work: () => void) => work(),
     admit: () => ({ origin: '' }),
