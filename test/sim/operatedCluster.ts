@@ -44,6 +44,7 @@ export class OperatedCluster implements StrongPeers {
   readonly nodes = new Map<string, StrongNode>();
   readonly seenCalls = new Set<number>();
   readonly filter: Filter = () => true;
+  readonly isLinkFailed = (_from: string, to: string): boolean => !this.nodes.has(to);
   lastCall = 0;
   readonly running = new Map<Host, OperatedNode>();
   /** The ids of the nodes that have dropped strong keys. */
