@@ -77,6 +77,10 @@ max-value: 16mb
 # second at most. never: the operating system decides when to flush.
 fsync: everysec
 
+# refuse: a node with a full disk rejects writes. continue: it discards its data log, and caches in
+# memory only until it is restarted.
+# on-disk-full: refuse
+
 # Size at which a data log file is rotated.
 # data-file-size: 64mb
 

@@ -20,6 +20,8 @@ export interface NodeStats {
   readonly uptimeMs: number;
   /** How a wrong clock currently impairs the node, if it does. */
   readonly clockIssue?: string | undefined;
+  /** How a full or failed disk currently impairs the node, if it does. */
+  readonly diskIssue?: string | undefined;
   /** Set in a peer's response: its cluster id, or empty if it has no cluster. */
   readonly cluster?: string;
   /** Set in a peer's response: its topology version, or 0 if it has no cluster. */
@@ -52,7 +54,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
   const stats = (response ?? {}) as Partial<NodeStats>;
   const { keys, memoryBytes, uptimeMs, cluster, topologyVersion, recovering, clockIssue } = stats;
   if (!isCount(keys) || !isCount(memoryBytes) || !isCount(uptimeMs)) return undefined;
-  const { instanceId = '', shards = [], remotes } = stats;
+  const { instanceId = '', shards = [], remotes, diskIssue } = stats;
   if (typeof instanceId !== 'string' || !Array.isArray(shards) || !shards.every(isShardReport))
     return undefined;
   return {
@@ -65,6 +67,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),
+    ...(typeof diskIssue === 'string' && { diskIssue }),
     ...(Array.isArray(remotes) && { remotes: remotes.filter(isRemoteReport) }),
   };
 }

@@ -21,6 +21,9 @@ export interface ShardView {
 /** Several election timeouts, so that a split vote on a busy machine is not reported. */
 const STALLED_MS = 10_000;
 
+/** A shard rejects the write that would exceed its quota, so it seldom reaches all of it. */
+const FULL_PERCENT = 90;
+
 /** Best first. A deposed leader that does not know it yet has a lower term than its successor. */
 function compareReports(a: ShardReport, b: ShardReport): number {
   return (
@@ -82,6 +85,17 @@ export function nameShards(shards: readonly number[]): string {
   return `${shards.length === 1 ? 'shard' : 'shards'} ${shards.join(', ')}`;
 }
 
+function quotaIssues(views: readonly ShardView[]): string[] {
+  const full = views
+    .filter(({ report }) => report && 100 * report.bytes > FULL_PERCENT * report.quotaBytes)
+    .map(({ shard }) => shard);
+  if (full.length === 0) return [];
+  return [
+    `over ${FULL_PERCENT} % of the quota is used in ${nameShards(full)}: strong writes that do ` +
+      'not fit get NO_SPACE; delete strong keys or raise --strong-memory',
+  ];
+}
+
 /** The health issues of the shards. An ordinary election is not one. */
 export function shardIssues(views: readonly ShardView[]): string[] {
   const causes = {
@@ -90,8 +104,9 @@ export function shardIssues(views: readonly ShardView[]): string[] {
       'the strong keys with "orlop cluster reset-shard all"',
     stalled: 'a majority of the voters is running; check their disks and the links between them',
   } as const;
-  return (['no majority', 'stalled'] as const).flatMap((state) => {
+  const leaderIssues = (['no majority', 'stalled'] as const).flatMap((state) => {
     const shards = shardsIn(views, state);
     return shards.length === 0 ? [] : [`no leader in ${nameShards(shards)}: ${causes[state]}`];
   });
+  return [...leaderIssues, ...quotaIssues(views)];
 }

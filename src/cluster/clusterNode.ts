@@ -176,8 +176,8 @@ export interface ClusterOptions {
   readonly log: Logger;
   /** Kept up to date by the cluster services. */
   readonly view: ClusterView;
-  /** Tells whether this node or a peer may have lost acknowledged writes. */
-  readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering'>;
+  /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
+  readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering' | 'isReadOnly'>;
   /** The node has no state for its cluster, so any data it once held may be lost. */
   readonly onEmptyState: () => void;
   /** Called when the reason why the node has no cluster changes. */
@@ -246,6 +246,7 @@ function createFailover(gossip: Gossip, controller: Controller, options: Cluster
     rpc: gossip.rpc,
     topic: RPC_TOPICS.failover,
     isMember: () => controller.metadata.isMember,
+    isReadOnly: () => options.progress.replicaState.isReadOnly,
     isController: () => controller.isActive,
     onEvent: (event, version, rolledBack) => log.info({ version, rolledBack }, event),
   });
@@ -388,6 +389,7 @@ function createController(
     view,
     onFailure,
     hasCaughtUp,
+    isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
     onEmptyState,
     onWaitReason: options.onWaitReason,
   });

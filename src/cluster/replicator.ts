@@ -51,6 +51,8 @@ export interface ReplicatorDeps
   readonly clearBaseline?: ClearBaselineStore | undefined;
   readonly lastContact?: LastContactStore | undefined;
   readonly shutdownMarker?: ShutdownMarker | undefined;
+  /** Whether the disk had no space for the latest topology. */
+  readonly hasUnsavedTopology?: () => boolean;
   /** Absent without remote clusters. */
   readonly createRemotes?: ((parts: ReplicationParts) => RemoteClusters) | undefined;
 }
@@ -137,6 +139,7 @@ export class Replicator {
       clearVersion: () => this.#clusterClear.version,
       onPeerClearVersion: (version) => this.#clusterClear.onPeerVersion(version),
       isReadOnly: () => store.isRejectingWrites,
+      hasUnsavedTopology: deps.hasUnsavedTopology,
       isEmpty: store.stats().items === 0,
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,

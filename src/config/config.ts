@@ -35,6 +35,10 @@ export type ProtocolPorts = { readonly [Name in PortProtocol]?: number };
 export const FSYNC_POLICIES = ['always', 'everysec', 'never'] as const;
 export type FsyncPolicy = (typeof FSYNC_POLICIES)[number];
 
+/** On a full disk, a node rejects writes, or abandons its data log and continues in memory. */
+export const DISK_FULL_POLICIES = ['refuse', 'continue'] as const;
+export type DiskFullPolicy = (typeof DISK_FULL_POLICIES)[number];
+
 /** Replication strategies: writes go to any owner, to the primary, or to the chain's head. */
 export const STRATEGIES = ['multi-master', 'primary-replica', 'chain'] as const;
 export type Strategy = (typeof STRATEGIES)[number];
@@ -262,6 +266,7 @@ export interface Config {
   /** Directory of the data log. Without it, nothing is persisted. */
   readonly dataDir?: string;
   readonly fsync: FsyncPolicy;
+  readonly onDiskFull: DiskFullPolicy;
   /** Size at which a data log file is rotated. */
   readonly dataFileBytes: number;
   /** Keys for encryption at rest; the first one encrypts new data. */

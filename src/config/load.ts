@@ -216,6 +216,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     maxValueBytes: values['max-value'],
     ...optional('dataDir', values['data-dir']),
     fsync: values.fsync,
+    onDiskFull: values['on-disk-full'],
     dataFileBytes: values['data-file-size'],
     ...(keyFile === undefined ? {} : { dataKeys: readKeyFile(keyFile) }),
     ...optional('tierBytes', values.tier),

@@ -8,6 +8,7 @@ import { formatSizeExactly, GIB, MIB } from '../base/sizes.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
+  DISK_FULL_POLICIES,
   FSYNC_POLICIES,
   LISTENERS,
   LOG_FORMATS,
@@ -141,6 +142,13 @@ const data = {
     placeholder: 'when',
     help: `when writes are synced to disk: ${FSYNC_POLICIES.join(', ')}`,
   } satisfies Setting<(typeof FSYNC_POLICIES)[number]>,
+  'on-disk-full': {
+    schema: choiceField(DISK_FULL_POLICIES),
+    defaultValue: () => 'refuse',
+    format: String,
+    placeholder: 'action',
+    help: 'on a full disk: refuse writes, or continue in memory and discard the data log',
+  } satisfies Setting<(typeof DISK_FULL_POLICIES)[number]>,
   'data-file-size': {
     schema: sizeField(MIB, GIB),
     defaultValue: () => 64 * MIB,

@@ -153,8 +153,14 @@ function checkKeys(values: Values): void {
 }
 
 function checkFsync(values: Values): void {
-  if (values.fsync !== 'always' || values['data-dir'] !== undefined) return;
-  throw new InputError('fsync always requires a data log. Set data-dir.');
+  if (values.fsync !== 'always') return;
+  if (values['data-dir'] === undefined)
+    throw new InputError('fsync always requires a data log. Set data-dir.');
+  if (values['on-disk-full'] === 'refuse') return;
+  throw new InputError(
+    'fsync always keeps every acknowledged write, but on-disk-full continue discards the data ' +
+      'log. Change one of them.',
+  );
 }
 
 /** Compaction works on whole files, so a tier must span several. */

@@ -341,6 +341,18 @@ function dataLogFamilies({ log, store }: Snapshot): Family[] {
   ];
 }
 
+function diskFamilies({ log }: MetricSources): Family[] {
+  const space = log?.diskSpace?.();
+  if (space === undefined) return [];
+  const gauge = (name: string, help: string, value: number): Family =>
+    scalar('gauge', `orlop_disk_${name}_bytes`, help, value);
+  return [
+    gauge('size', 'Size of the file system of the data directory', space.sizeBytes),
+    gauge('free', 'Free space on the file system of the data directory', space.freeBytes),
+    gauge('reserved', 'Free space below which the disk counts as full', space.reservedBytes),
+  ];
+}
+
 function tierFamilies({ store, sums, tiered }: Snapshot, shared: SharedState): Family[] {
   if (!tiered) return [];
   const { tier } = store;
@@ -374,6 +386,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
     ...dataLogFamilies(snapshot),
+    ...diskFamilies(sources),
     ...logOutputFamilies(sources),
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),

@@ -10,6 +10,7 @@ import type { ReplicationProgress } from '../cluster/replication/replicationProg
 import type { RaftGroups } from '../cluster/strong/raftGroups.js';
 import type { ChannelStats } from '../cluster/transport/channel.js';
 import type { FsyncPolicy } from '../config/config.js';
+import type { LogDiskSpace } from '../persistence/dataLog.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
 import {
   COUNTER,
@@ -48,7 +49,7 @@ export interface MetricSources {
   readonly clocks?:
     | Pick<
         ReplicationProgress,
-        'skewMs' | 'isSkewExceeded' | 'futureWritesRejected' | 'replicaState'
+        'skewMs' | 'isSkewExceeded' | 'futureWritesRejected' | 'replicaState' | 'isReadOnly'
       >
     | undefined;
   /** Replication state. Undefined on a standalone node. */
@@ -79,6 +80,9 @@ export interface LogSource {
   readonly fsync: FsyncPolicy;
   /** Set if the disk tier is enabled. */
   readonly tier?: object | undefined;
+  /** See `DataLog.issue`. */
+  readonly issue?: string | undefined;
+  diskSpace?(): LogDiskSpace | undefined;
 }
 
 /** A node's counters at approximately one point in time. */
@@ -103,7 +107,7 @@ export interface LogSnapshot {
 }
 
 /** Names of the data log states, indexed by state number. */
-export const LOG_STATES = ['running', 'full', 'failed', 'closed', 'short'] as const;
+export const LOG_STATES = ['running', 'full', 'failed', 'closed', 'short', 'abandoned'] as const;
 
 function snapshotOf({ walState, fsync }: LogSource): LogSnapshot {
   const stats = WAL_COUNTERS.map((name) => [name, walState.counter(name)] as const);

@@ -102,7 +102,7 @@ export class AdminService {
 
   #stats(): StatsDocument {
     const { cluster, clocks } = this.#sources;
-    const incomplete = cluster && incompleteReason(clocks?.replicaState, cluster.view);
+    const incomplete = cluster && incompleteReason(clocks, cluster.view);
     return { ...statsDocument(this.#sources), incomplete };
   }
 
@@ -114,7 +114,7 @@ export class AdminService {
   readonly nodeStats = (): NodeStats => {
     const { store, uptimeMs } = takeSnapshot(this.#sources);
     const keys = Math.max(0, store.items - store.tombstones);
-    const { cluster, clocks, strong } = this.#sources;
+    const { cluster, clocks, strong, log } = this.#sources;
     const state = clocks?.replicaState;
     const recovering =
       state !== undefined && cluster !== undefined && isBehind(state, cluster.view);
@@ -125,6 +125,7 @@ export class AdminService {
     };
     const remotes = this.#replicator?.remotes?.reports();
     const memoryBytes = store.memory.usedBytes;
-    return { keys, memoryBytes, uptimeMs, recovering, clockIssue, remotes, ...raft };
+    const diskIssue = log?.issue;
+    return { keys, memoryBytes, uptimeMs, recovering, clockIssue, diskIssue, remotes, ...raft };
   };
 }

@@ -76,7 +76,7 @@ export class DiagnosticsService {
       slowlogThresholdMs: config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
       inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
-      incompleteReason: () => incompleteReason(progress?.replicaState, view),
+      incompleteReason: () => incompleteReason(progress, view),
       rpc: () => this.#rpc,
     });
   }
@@ -97,7 +97,7 @@ export class DiagnosticsService {
       clock: systemClock,
       startedMs: this.#startedMs,
       scan: (await this.load()).keyList,
-      incompleteReason: () => incompleteReason(progress?.replicaState, view),
+      incompleteReason: () => incompleteReason(progress, view),
       replication: progress && forwarder && { progress, forwarder },
       rpc: () => this.#rpc,
       gossipMembers: () => this.#cluster?.gossip.members() ?? [],

@@ -74,6 +74,7 @@ export async function openStore(
   const dataLog = DataLog.open({
     folder,
     fsync: config.fsync,
+    onDiskFull: config.onDiskFull,
     fileBytes: config.dataFileBytes,
     device: encryptedDevice(keys),
     tierBytes: config.tierBytes,

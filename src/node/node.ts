@@ -497,6 +497,7 @@ class RunningNode implements Node {
       clearBaseline: clearBaselineStoreOf(this.#config),
       lastContact: lastContactStoreOf(this.#config),
       shutdownMarker: shutdownMarkerOf(this.#config),
+      hasUnsavedTopology: () => this.#cluster?.metadata.hasUnsavedTopology ?? false,
     });
   }
 

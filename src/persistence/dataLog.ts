@@ -3,29 +3,32 @@
  * and replays the log, then starts the log thread and the compactor.
  *
  *   opened ──recover──▶ recovered ──start──▶ running ⇄ full
- *                                               └──▶ failed           then closed
+ *                                               └──▶ failed or abandoned    then closed
  */
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
 import type { Runtime } from '../base/runtime.js';
-import type { FsyncPolicy } from '../config/config.js';
+import type { DiskFullPolicy, FsyncPolicy } from '../config/config.js';
 import type { Store } from '../store/store.js';
 import { Compactor, type WalControl } from './compaction/compactor.js';
-import type { Device } from './disk/device.js';
+import { type Device, type DiskSpace, diskSpaceOf } from './disk/device.js';
 import { NO_KEYS } from './disk/encryption.js';
 import type { TierSource } from './format/location.js';
 import { encodeManifest } from './format/manifest.js';
 import type { Jobs } from './jobs.js';
 import { type OpenedLog, openFolder, toFolderError } from './recovery/open.js';
 import { type RecoveryResult, recover } from './recovery/recovery.js';
+import { logFilesIn } from './wal/abandonedLog.js';
+import { reserveBytes } from './wal/diskReserve.js';
 import type { WalThreadCommand, WalThreadMessage, WalThreadOptions } from './wal/groupCommit.js';
-import { FAILED, readOnlyStatusFor, WalState } from './wal/walState.js';
+import { ABANDONED, FAILED, readOnlyStatusFor, WalState } from './wal/walState.js';
 
 export interface DataLogDeps extends Runtime {
   readonly folder: string;
   readonly fsync: FsyncPolicy;
+  readonly onDiskFull: DiskFullPolicy;
   readonly fileBytes: number;
   /** Log space in bytes for evicted values, if the disk tier is enabled. */
   readonly tierBytes?: number | undefined;
@@ -39,6 +42,11 @@ export interface DataLogStartOptions {
   readonly lane: number;
   /** The lane for reporting value locations to the store, if the disk tier is enabled. */
   readonly tierLane: number | undefined;
+}
+
+export interface LogDiskSpace extends DiskSpace {
+  /** The part of the free space that is kept for compaction. */
+  readonly reservedBytes: number;
 }
 
 const THREAD_FILE = ['dist', 'workers', 'log.js'] as const;
@@ -56,6 +64,9 @@ export class DataLog {
   #nextId = 1;
   #hasExited = false;
   #loadedShare = 0;
+  #issue: string | undefined;
+  /** The removal of an abandoned log's files. */
+  #removal: Promise<void> | undefined;
   /** Whether the log was closed with every write persisted. */
   #closedCleanly = false;
   /** Resolves when the log thread has exited. */
@@ -71,6 +82,8 @@ export class DataLog {
   static open(deps: DataLogDeps): DataLog {
     const opened = openFolder(deps, deps.folder);
     const { folder, logger } = deps;
+    if (opened.wasAbandoned)
+      logger.warn({ folder }, 'discarded the data log that was abandoned on a full disk');
     if (opened.truncated !== undefined) {
       logger.warn({ folder, ...opened.truncated }, 'truncated the torn tail of a log file');
     }
@@ -88,6 +101,19 @@ export class DataLog {
   /** The encryption keys, active key first. Empty if the log is unencrypted. */
   get secrets(): readonly Uint8Array[] {
     return (this.#deps.device.keys ?? NO_KEYS).secrets;
+  }
+
+  /** How the disk currently impairs this node, if it does. Follows the node's name. */
+  get issue(): string | undefined {
+    return this.#issue;
+  }
+
+  /** Undefined if the file system does not report its size. */
+  diskSpace(): LogDiskSpace | undefined {
+    const { folder, fileBytes } = this.#deps;
+    const space = diskSpaceOf(folder);
+    const reservedBytes = reserveBytes(this.walState.counter('logBytes'), fileBytes);
+    return space && { ...space, reservedBytes };
   }
 
   /** Recovery progress, from 0 to 1. */
@@ -133,7 +159,7 @@ export class DataLog {
    * lanes.
    */
   async start(store: Store, { jobs, lane, tierLane }: DataLogStartOptions): Promise<void> {
-    const { folder, fsync, fileBytes } = this.#deps;
+    const { folder, fsync, onDiskFull, fileBytes } = this.#deps;
     this.#jobs = jobs;
     this.#store = store;
     const { port1, port2 } = new MessageChannel();
@@ -143,6 +169,7 @@ export class DataLog {
       folder,
       manifest: encodeManifest(this.#opened.manifest),
       fsync,
+      onDiskFull,
       fileBytes,
       secrets: this.secrets,
       existingBytes: this.#opened.files.reduce((sum, { bytes }) => sum + bytes, 0),
@@ -211,23 +238,45 @@ export class DataLog {
     if (message.kind === 'rotate-done') this.#resolveRequest(message.id, message.rotation);
     else if (message.kind === 'install-done') this.#resolveRequest(message.id, message.done);
     else if (message.kind === 'failed') this.#fail(message.reason);
+    else if (message.kind === 'abandoned') this.#onAbandoned(message.reason);
     else if (message.kind === 'full') {
       const { reason } = message;
+      this.#issue = `rejects writes: the disk of ${folder} is full (${reason})`;
       logger.error(
         { folder, reason },
         'log disk is full; rejecting writes until space is available',
       );
-    } else if (message.kind === 'space')
+    } else if (message.kind === 'space') {
+      this.#issue = undefined;
       logger.info({ folder }, 'log disk has space again; accepting writes');
-    else if (message.kind === 'closed') {
+    } else if (message.kind === 'closed') {
       this.#closedCleanly = message.clean;
-      if (!message.clean)
+      if (!message.clean && this.walState.status !== ABANDONED)
         logger.error({ folder }, 'log closed uncleanly; the latest writes may be lost');
     }
   }
 
+  #onAbandoned(reason: string): void {
+    const { logger, folder, tierBytes } = this.#deps;
+    this.#issue = `caches in memory only until it is restarted: the disk of ${folder} was full`;
+    const message = 'log disk is full; abandoned the data log and continuing in memory';
+    logger.error({ folder, reason }, message);
+    // The disk tier keeps reading its values, which are found by version and so are never stale.
+    if (tierBytes !== undefined) return;
+    this.#removal = this.#removeFiles().catch((error) =>
+      logger.warn({ folder, reason: messageOf(error) }, 'failed to remove the abandoned data log'),
+    );
+  }
+
+  /** Frees the space for the Raft log and the cluster state, which cannot be abandoned. */
+  async #removeFiles(): Promise<void> {
+    await this.#compactor?.stop();
+    await this.#jobs?.remove(logFilesIn(this.#deps.device, this.#deps.folder));
+  }
+
   #fail(reason: string): void {
     const { logger, folder } = this.#deps;
+    this.#issue = `rejects writes: the disk of ${folder} has failed (${reason})`;
     this.#store?.rejectWrites(readOnlyStatusFor(FAILED));
     this.walState.status = FAILED;
     const message = 'log I/O failed; rejecting writes until the node is restarted';
@@ -245,6 +294,7 @@ export class DataLog {
     this.walState.wake();
     await this.#exited;
     this.#thread?.commands.close();
+    await this.#removal;
     await this.#jobs?.close();
     if (this.#closedCleanly) onCleanClose?.();
     this.#opened.lock.release();

@@ -72,6 +72,8 @@ export class Arena {
   readonly handle: ArenaHandle;
   /** A core instance without a lane, used to read counters and constants. */
   readonly #core: Core;
+  /** Kept, because the coordinator reads it for each frame. */
+  #readOnlyStatus: Int32Array | undefined;
   readonly #counters: BigUint64Array;
 
   private constructor(handle: ArenaHandle, core: Core) {
@@ -221,8 +223,12 @@ export class Arena {
   }
 
   get isRejectingWrites(): boolean {
-    const words = new Uint32Array(this.handle.memory.buffer);
-    return Atomics.load(words, this.constant('H_READ_ONLY_STATUS') / 4) !== 0;
+    this.#readOnlyStatus ??= new Int32Array(
+      this.handle.memory.buffer,
+      this.constant('H_READ_ONLY_STATUS'),
+      1,
+    );
+    return Atomics.load(this.#readOnlyStatus, 0) !== 0;
   }
 }
 

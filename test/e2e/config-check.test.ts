@@ -23,6 +23,7 @@ it.each([
   ['memory: lots', 'memory: '],
   ['memroy: 1gb', 'unknown key "memroy"'],
   ['fsync: always', 'Set data-dir'],
+  ['fsync: always\ndata-dir: /data\non-disk-full: continue', 'Change one of them'],
   ['auth-token-file: /nonexistent/token', 'token file /nonexistent/token'],
   [`cluster-key: ${SECRET}`, 'cluster-key: '],
   [`port: 1\nauth-token: ${SECRET}: x`, 'at line 2'],

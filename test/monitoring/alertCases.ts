@@ -43,6 +43,15 @@ const leader = (node: string, shard: number, values: string): Series =>
 const logState = (state: string, values: string): Series =>
   of('a', 'orlop_log_state', values, `state="${state}"`);
 const diskFull = (values: string): Series => of('a', 'orlop_log_full_total', values);
+const diskSpace = (free: string, reserved: string): Series[] => [
+  of('a', 'orlop_disk_size_bytes', '100x10'),
+  of('a', 'orlop_disk_free_bytes', free),
+  of('a', 'orlop_disk_reserved_bytes', reserved),
+];
+const shardUse = (node: string, bytes: string): Series[] => [
+  of(node, 'orlop_strong_bytes', bytes, 'shard="0"'),
+  of(node, 'orlop_strong_quota_bytes', '100x5', 'shard="0"'),
+];
 const rejected = (values: string): Series =>
   of('a', 'orlop_replication_future_writes_rejected_total', values);
 const evictions = (values: string): Series =>
@@ -193,7 +202,17 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
     silent('an election', 5, TWO_SHARDS, leader('a', 0, '1x5'), leader('a', 1, '1 0 1x3')),
     silent('no strong keyspace', 5, of('a', 'orlop_strong_shards', '0x5')),
   ],
+  OrlopShardFull: [
+    firing('on two replicas', 2, CLUSTER, ...shardUse('a', '95x2'), ...shardUse('b', '95x2')),
+    silent('below the limit', 5, ...shardUse('a', '89x5')),
+  ],
+  OrlopDiskSpaceLow: [
+    firing('little space beyond the reserve', 6, A, ...diskSpace('24x6', '10x6')),
+    silent('enough space', 10, ...diskSpace('26x10', '10x10')),
+    silent('during a compaction', 10, ...diskSpace('30 12 12 30x7', '10x10')),
+  ],
   OrlopDiskFull: [
+    firing('the log was abandoned', 2, A, logState('abandoned', '0 1 1')),
     firing('full', 3, A, logState('full', '0 1x3'), diskFull('0 1x3')),
     firing(
       'alternating between short and full',

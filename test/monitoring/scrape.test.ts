@@ -91,7 +91,9 @@ interface Alert {
 
 async function firingAlerts(): Promise<Alert[]> {
   const { alerts } = await prometheus.get<{ alerts: Alert[] }>('alerts');
-  return alerts.filter(({ state }) => state === 'firing');
+  // The free space is that of the machine that runs the test.
+  const own = alerts.filter(({ labels }) => labels.alertname !== 'OrlopDiskSpaceLow');
+  return own.filter(({ state }) => state === 'firing');
 }
 
 async function firingNames(): Promise<unknown[]> {

@@ -13,6 +13,8 @@ interface Write {
 
 /** The disk of a simulated host. It holds small files that are replaced atomically. */
 export class Disk {
+  /** While set, the cluster state cannot be saved. */
+  isFull = false;
   readonly #scheduler: Scheduler;
   readonly #random: Random;
   readonly #files = new Map<string, Uint8Array>();

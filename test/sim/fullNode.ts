@@ -116,6 +116,7 @@ export class FullNode implements Process {
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
+      hasUnsavedTopology: () => this.#cluster.metadata.hasUnsavedTopology,
     });
     this.#strong?.start();
     this.#cluster = this.#startCluster();

@@ -9,7 +9,10 @@ import { bootstrapFor } from '../../src/cluster/metadata/bootstrap.js';
 import { type Controller, startController } from '../../src/cluster/metadata/controller.js';
 import { Decommission } from '../../src/cluster/metadata/decommission.js';
 import { JoinService } from '../../src/cluster/metadata/join.js';
-import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
+import {
+  type HardStateStore,
+  StateStoreFullError,
+} from '../../src/cluster/metadata/metadataService.js';
 import { AdminRpc } from '../../src/cluster/transport/adminRpc.js';
 import type { DynamicBootstrap } from '../../src/topology/bootstrap.js';
 import type { Strategy } from '../../src/topology/topology.js';
@@ -45,7 +48,10 @@ export interface MetadataNode {
 export function hardStateStoreOf({ disk }: Host): HardStateStore {
   return {
     load: () => disk.read(FILE),
-    save: (bytes, done) => disk.write(FILE, bytes, () => done()),
+    save: (bytes, done) => {
+      if (disk.isFull) done(new StateStoreFullError('the disk is full'));
+      else disk.write(FILE, bytes, () => done());
+    },
   };
 }
 

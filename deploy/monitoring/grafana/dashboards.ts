@@ -291,9 +291,10 @@ const NODE: Layout = {
       ),
     ],
     'Data log (with data-dir)': [
-      panel('Size', 'bytes', 'The log files, and the bytes that wait to be written.', {
+      panel('Size', 'bytes', 'The log files, the unwritten bytes, and the free space.', {
         files: node.value('orlop_log_bytes'),
         pending: node.value('orlop_log_pending_bytes'),
+        free: node.value('orlop_disk_free_bytes'),
       }),
       panel('Disk writes', 'Bps', 'New records, and those that compaction copies.', {
         records: node.rate('orlop_log_written_bytes_total'),

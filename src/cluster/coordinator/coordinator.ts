@@ -36,6 +36,7 @@ import {
   OP_CLEAR,
   OP_SCAN,
 } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
 import { membersOf } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
@@ -50,7 +51,9 @@ import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'onSessionIdle'>,
     Pick<ReadYourWritesDeps, 'clearVersion'> {
-  readonly store: ClockChecksDeps['store'] & CoordinatedClearDeps['store'];
+  readonly store: ClockChecksDeps['store'] &
+    CoordinatedClearDeps['store'] &
+    Pick<Store, 'isRejectingWrites'>;
   readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** Samples client requests for load-based range splitting. */
   readonly sampler?: RequestSampler | undefined;
@@ -115,11 +118,13 @@ export class Coordinator implements Stage {
         ? this.#routeEach(session, rest, true)
         : this.#routeFrame(session, rest);
     }
-    const { progress, deliver } = this.#deps;
+    const { progress, store, deliver } = this.#deps;
     if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may learn of the cluster before this thread does.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
     if (isAlone && this.#dispatcher.idle && this.#clears.idle) return frame;
+    // The main thread may take half a second to notice.
+    if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
     const { tokenState } = session;
     if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, frame))

@@ -38,6 +38,7 @@ import {
   countedOwners,
   LOCAL_WITH_LEVEL,
   type Route,
+  readingOwner,
   routeMultiMaster,
   routePrimary,
 } from './routing.js';
@@ -267,7 +268,7 @@ export class Dispatcher {
     if (view.hasPrimaries) return routePrimary(view, progress, request);
     // The common case of `routeMultiMaster`, without hashing the key again after each wait.
     const { level, isRead, opcode, flags } = request;
-    const isPlain = isRead || !(isReadModifyWrite(opcode, flags) || progress.isSkewExceeded);
+    const isPlain = isRead || !(isReadModifyWrite(opcode, flags) || progress.cannotWrite);
     const mayRunOnAnyOwner = isPlain && !request.session.routesToLeader;
     if (level !== 'one' && mayRunOnAnyOwner && this.#ownerSets.ofRequest(request).isHeld)
       return LOCAL_WITH_LEVEL;
@@ -342,12 +343,11 @@ export class Dispatcher {
    * nodes that executed them. Returns true if it has taken over the read.
    */
   #readWithToken(request: KeyRequest): boolean {
-    const { view, readYourWrites } = this.#deps;
+    const { view, progress, readYourWrites } = this.#deps;
     const { tokenState } = request.session;
     if (tokenState === undefined || view.hasPrimaries) return false;
     const { key, level } = request;
-    const [holder] = this.#reachable(view.candidatesFor('read', key));
-    const base = view.holds(key) ? view.memberOf(view.self) : holder;
+    const base = readingOwner({ view, progress, reachable: this.#reachable }, key);
     if (base === undefined) return false;
     const { ids, lost } = readYourWrites.requiredNodes(tokenState, base.id);
     if (ids.size === 0 && !lost) return false;
@@ -430,16 +430,13 @@ export class Dispatcher {
     return this.#streamSample;
   }
 
-  /** Whether enough owners are reachable, and connected for replication. */
+  /** Whether enough owners are reachable, and can acknowledge replicated writes. */
   #isWritable(owners: OwnerSet, level: ConsistencyLevel): boolean {
     const { isWritable } = this.#streams;
     const known = isWritable.get(owners);
     if (known?.[level] !== undefined) return known[level];
     const { view, progress } = this.#deps;
-    const connected = this.#reachable(owners.peers).filter(({ id }) => {
-      const row = progress.rowOf(id);
-      return row !== undefined && progress.isConnected(row);
-    });
+    const connected = this.#reachable(owners.peers).filter(({ id }) => progress.canAcknowledge(id));
     const has = (id: string): boolean => id === view.self || connected.some((m) => m.id === id);
     const isMet = isLevelMet(owners.groups, level, has);
     isWritable.set(owners, { ...known, [level]: isMet });

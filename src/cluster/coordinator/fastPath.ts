@@ -55,7 +55,7 @@ export function isLocalFrame(
   ownsAll: boolean,
 ): boolean {
   const { view, progress } = deps;
-  if (routesToLeader) {
+  if (routesToLeader || progress.replicaState.isReadOnly) {
     detectTimeJumps(deps);
     return false;
   }

@@ -9,6 +9,10 @@
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
  * level. A read that might miss the client's own writes goes to the primary.
+ *
+ * A node with a wrong clock leaves writes to the other owners. So does a read-only node, whose disk
+ * is full or has failed, and since it misses those writes, it leaves them the reads too. If no
+ * other owner can take over, its store serves the reads and rejects the writes with their cause.
  */
 
 import type { Session } from '../../pipeline/session.js';
@@ -50,8 +54,13 @@ export function routeMultiMaster(
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
-  if (isSkewedWrite && session.isPeer) return UNAVAILABLE;
-  const isEligible = ({ id }: Member): boolean => !isSkewedWrite || id !== view.self;
+  const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
+  const hasWritableOwner = (): boolean =>
+    deps.reachable(view.candidatesFor('read', key)).some(({ id }) => !isReadOnly(id));
+  const isEligible = ({ id }: Pick<Member, 'id'>): boolean =>
+    !(isSkewedWrite && id === view.self) && !(isReadOnly(id) && hasWritableOwner());
+  const mayRunHere = isEligible({ id: view.self });
+  if (!mayRunHere && session.isPeer) return UNAVAILABLE;
   if (session.routesToLeader || isReadModifyWrite(opcode, flags)) {
     return routeToCounterLeader(
       deps,
@@ -59,9 +68,20 @@ export function routeMultiMaster(
       view.candidatesFor('read', key).filter(isEligible),
     );
   }
-  if (session.isPeer || (!isSkewedWrite && view.holds(key))) return LOCAL_WITH_LEVEL;
+  if (session.isPeer || (mayRunHere && view.holds(key))) return LOCAL_WITH_LEVEL;
   const role = isRead(opcode) ? 'read' : 'write';
   return { kind: 'forward', targets: view.candidatesFor(role, key).filter(isEligible) };
+}
+
+/** The owner to which `routeMultiMaster` sends a plain read, if any is reachable. */
+export function readingOwner(
+  { view, progress, reachable }: MultiMasterDeps,
+  key: Uint8Array,
+): Member | undefined {
+  const owners = reachable(view.candidatesFor('read', key));
+  const writable = owners.filter(({ id }) => !progress.isReadOnly(id, view.self));
+  const eligible = writable.length > 0 ? writable : owners;
+  return eligible.find(({ id }) => id === view.self) ?? eligible[0];
 }
 
 /** Routes a read-modify-write to the first live owner that is not catching up. */
@@ -94,6 +114,15 @@ export function routePrimary(
 ): Route {
   const { session, opcode, key } = request;
   const role = isRead(opcode) ? 'read' : 'write';
+  const { isReadOnly, hasOldTopology } = progress.replicaState;
+  // This node is about to be demoted, or has been and could not save that topology. Either way it
+  // does not know its successor, so it tries each owner; those without the role refuse.
+  if (role === 'write' ? isReadOnly : hasOldTopology) {
+    const targets = view
+      .chainOf(key)
+      .filter(({ id }) => view.isAlive(id) && !progress.isReadOnly(id, view.self));
+    if (targets.length > 0) return session.isPeer ? UNAVAILABLE : { kind: 'forward', targets };
+  }
   const isChain = view.topology?.strategy === 'chain';
   const { token, unmet = [] } = session.tokenState ?? {};
   // The tail of a chain has every acknowledged write, but another replica may not.
@@ -128,12 +157,8 @@ function forwardTo(
 function routeChainWrite(view: ClusterView, progress: ReplicationProgress, key: Uint8Array): Route {
   // Evaluated lazily, so that a node demoted in the meantime is not waited for.
   const owners = (): OwnerGroups => [view.chainOf(key).map(({ id }) => id)];
-  const isConnected = (id: string): boolean => {
-    if (id === view.self) return true;
-    const row = progress.rowOf(id);
-    return row !== undefined && progress.isConnected(row);
-  };
-  const isIntact = owners().flat().every(isConnected);
+  const canAcknowledge = (id: string): boolean => id === view.self || progress.canAcknowledge(id);
+  const isIntact = owners().flat().every(canAcknowledge);
   return isIntact ? { kind: 'chain', owners } : UNAVAILABLE;
 }
 

@@ -8,12 +8,11 @@ import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_SCAN } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
-import { missingWritesReason } from '../replication/completeness.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { missingWritesReason, type ReplicaStates } from '../replication/completeness.js';
 
 export interface ScanCheckDeps {
   readonly view: ClusterView;
-  readonly progress: Pick<ReplicationProgress, 'replicaState'>;
+  readonly progress: ReplicaStates;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
 }
 
@@ -23,8 +22,7 @@ export function rejectIncompleteScans(
   session: Session,
   frame: Uint8Array,
 ): Uint8Array | undefined {
-  if (session.isPeer || missingWritesReason(progress.replicaState, view) === undefined)
-    return frame;
+  if (session.isPeer || missingWritesReason(progress, view) === undefined) return frame;
   const reader = new RequestReader(frame);
   const rest: Uint8Array[] = [];
   let from = 0;

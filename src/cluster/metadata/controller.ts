@@ -240,9 +240,10 @@ class GossipController implements Controller {
 
   /** A member that gossip has never seen counts as dead since it was first missed. */
   #liveness({ target }: Topology, nowMs: number): Map<string, Liveness> {
-    const liveness = new Map<string, Liveness>(
-      this.#deps.gossip.members().map((member) => [member.id, member]),
-    );
+    const { gossip, policy } = this.#deps;
+    const liveness = new Map<string, Liveness>();
+    for (const { id, state, sinceMs } of gossip.members())
+      liveness.set(id, { state, sinceMs, isReadOnly: policy.isReadOnly?.(id) ?? false });
     for (const { id } of target.members) {
       if (liveness.has(id)) {
         this.#missingSinceMs.delete(id);

@@ -41,6 +41,8 @@ export interface ControllerSetupDeps {
   readonly onWaitReason?: ((reason: string) => void) | undefined;
   /** Whether a demoted member has caught up with the in-sync owners. */
   readonly hasCaughtUp: (id: string) => boolean;
+  /** Whether a member's disk keeps it from taking writes. */
+  readonly isReadOnly?: (id: string) => boolean;
 }
 
 /** The configured seeds or, without any, this node alone. */
@@ -149,7 +151,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
       ...deps.runtime,
       bootstrap: configuredBootstrap(deps),
       store: deps.hardStateStore ?? storeFor(config),
-      policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp },
+      policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },
       onEmptyState: deps.onEmptyState,
       onTopology: (topology) => {
         logTopology(topology, gossip.self.id, log);

@@ -78,6 +78,7 @@ export class MetadataService {
   readonly startedEmpty: boolean;
   #retries = 0;
   #saving = false;
+  #hasUnsavedTopology = false;
   #stopped = false;
   #timer: Timer | undefined;
 
@@ -108,6 +109,11 @@ export class MetadataService {
   get isMember(): boolean {
     const { current } = this.#state.hardState;
     return current !== undefined && isVoter(this.#state, current);
+  }
+
+  /** Whether this node has rolled back a newer topology because its disk is full. */
+  get hasUnsavedTopology(): boolean {
+    return this.#hasUnsavedTopology;
   }
 
   /** Starts serving requests, and bootstraps or joins a cluster if necessary. */
@@ -260,6 +266,7 @@ export class MetadataService {
     this.#deps.store.save(encodeHardState(effects.state.hardState), (error) => {
       this.#saving = false;
       if (this.#stopped) return;
+      if (effects.learned !== undefined) this.#hasUnsavedTopology = error !== undefined;
       if (error instanceof StateStoreFullError) this.#rollBack(pending, before);
       else if (error !== undefined) return this.#fail(error);
       else this.#runEffects(effects, pending);

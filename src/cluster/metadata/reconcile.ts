@@ -9,6 +9,9 @@
  * a restart moves no data. After that a standby takes over its weight or, without one, the other
  * members share its partitions. Under strategies with primaries, a member that is down is also
  * demoted immediately. `resignation.ts` and `successors.ts` remove some stopped members earlier.
+ *
+ * A read-only member, whose disk is full or has failed, is demoted too. It cannot save a proposal,
+ * so it is the controller only if all live members are read-only.
  */
 import type { Change } from '../../topology/change.js';
 import { hasPrimaries } from '../../topology/roles.js';
@@ -19,6 +22,8 @@ export interface Liveness {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** When the state last changed, on the monotonic clock. */
   readonly sinceMs: number;
+  /** Whether the member last reported that its disk keeps it from taking writes. */
+  readonly isReadOnly?: boolean;
 }
 
 export interface ReconcilePolicy {
@@ -26,6 +31,8 @@ export interface ReconcilePolicy {
   readonly replaceAfterMs: number;
   /** Whether a demoted member has caught up with the in-sync owners. */
   readonly hasCaughtUp: (id: string) => boolean;
+  /** The source of `Liveness.isReadOnly`. */
+  readonly isReadOnly?: ((id: string) => boolean) | undefined;
 }
 
 /** Liveness by member id. Members that gossip has not seen yet are absent. */
@@ -36,9 +43,13 @@ const isAlive = (liveness: LivenessMap, { id }: Member): boolean => {
   return state === 'alive' || state === 'suspect';
 };
 
+const isReadOnly = (liveness: LivenessMap, { id }: Member): boolean =>
+  liveness.get(id)?.isReadOnly === true;
+
 /** The id of the controller according to this view of liveness. */
 export function controllerOf(topology: Topology, liveness: LivenessMap): string | undefined {
-  return topology.target.members.find((member) => isAlive(liveness, member))?.id;
+  const alive = topology.target.members.filter((member) => isAlive(liveness, member));
+  return (alive.find((member) => !isReadOnly(liveness, member)) ?? alive[0])?.id;
 }
 
 const isDown = (liveness: LivenessMap, { id }: Member): boolean => {
@@ -78,15 +89,23 @@ function replacements(
   });
 }
 
+/** A read-only member still serves reads, so it keeps its roles if it may be a key's last owner. */
 function failoverChanges(
   members: readonly Member[],
+  replicas: number,
   liveness: LivenessMap,
   policy: ReconcilePolicy,
 ): Change[] {
+  const owners = members.filter(({ weight }) => weight > 0);
+  const impaired = owners.filter(
+    (member) => member.demoted || isDown(liveness, member) || isReadOnly(liveness, member),
+  );
+  const hasSuccessors = impaired.length < Math.min(replicas, owners.length);
   return members.flatMap((member): Change[] => {
     const { id, demoted } = member;
     const state = liveness.get(id)?.state;
-    if (isDown(liveness, member) && !demoted) return [{ kind: 'setDemoted', id, demoted: true }];
+    const hasFailed = isDown(liveness, member) || (hasSuccessors && isReadOnly(liveness, member));
+    if (hasFailed && !demoted) return [{ kind: 'setDemoted', id, demoted: true }];
     const canPromote = demoted && state === 'alive' && policy.hasCaughtUp(id);
     return canPromote ? [{ kind: 'setDemoted', id, demoted: false }] : [];
   });
@@ -113,7 +132,7 @@ export function reconcile(
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
   const primaries = hasPrimaries(topology.strategy) ? membersOf(topology) : [];
   return [
-    ...failoverChanges(primaries, liveness, policy),
+    ...failoverChanges(primaries, replicas, liveness, policy),
     ...replacements(lost, standbys, replicas, ownerCount),
   ];
 }

@@ -41,6 +41,8 @@ export interface FailoverDeps {
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
   /** Whether this node is a member with its hard state intact. */
   readonly isMember: () => boolean;
+  /** Whether this node's disk keeps it from taking writes. */
+  readonly isReadOnly: () => boolean;
   readonly isController: () => boolean;
   /** Scans another node's keys and pulls those that are missing or older here. */
   readonly stream: (request: StreamRequest) => void;
@@ -119,7 +121,7 @@ export class Failover {
   /** Whether it has caught up at least once since it started. */
   #hasEverCaughtUp = false;
   #catchingUp = false;
-  /** Incremented when a topology change invalidates the catch-up in progress. */
+  /** Incremented when the catch-up in progress becomes invalid. */
   #generation = 0;
   #retryAtTick = 0;
   #ticks = 0;
@@ -138,13 +140,15 @@ export class Failover {
     deps.view.onTopology(() => {
       const { topology } = deps.view;
       this.#confirmedPeers.clear();
-      if (!preservesCatchUp(before, topology)) {
-        this.#caughtUp = false;
-        this.#generation++;
-      }
+      if (!preservesCatchUp(before, topology)) this.#invalidateCatchUp();
       before = topology;
       this.#timer.resume();
     });
+  }
+
+  #invalidateCatchUp(): void {
+    this.#caughtUp = false;
+    this.#generation++;
   }
 
   start(): void {
@@ -182,12 +186,13 @@ export class Failover {
   }
 
   #tick(): void {
-    const { view, isController } = this.#deps;
+    const { view, isController, isReadOnly } = this.#deps;
     const { topology } = view;
     this.#ticks++;
     if (topology === undefined) return;
     if (!view.isConfirmed) this.#confirm(topology);
-    if (view.isDemoted) this.#startCatchUp(topology);
+    if (isReadOnly()) this.#invalidateCatchUp();
+    else if (view.isDemoted) this.#startCatchUp(topology);
     if (this.#ticks % POLL_EVERY_TICKS === 0 && isController()) this.#pollDemoted(topology);
   }
 

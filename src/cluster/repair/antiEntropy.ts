@@ -27,7 +27,7 @@ import type { Batch, SendBatch } from './batches.js';
 import { CommitRepair } from './commitRepair.js';
 import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
 import type { RollbackRequest, StreamRequest } from './operations.js';
-import { CatchUpGate } from './rejoin/catchUpGate.js';
+import { CatchUpGate, type CatchUpGateDeps } from './rejoin/catchUpGate.js';
 import { RecoveryGate, type ShutdownMarker } from './rejoin/recoveryGate.js';
 import { rollBackDivergentWrites } from './rejoin/rollback.js';
 import { type LastContactStore, StaleReplicaCheck } from './rejoin/staleReplicaCheck.js';
@@ -36,7 +36,9 @@ import { RepairHandler } from './repairHandler.js';
 import { type RepairReport, runRepairSession } from './repairSession.js';
 import { type StreamDeps, streamFrom } from './streaming.js';
 
-export interface RepairSchedulerDeps extends Runtime {
+export interface RepairSchedulerDeps
+  extends Runtime,
+    Pick<CatchUpGateDeps, 'isReadOnly' | 'hasUnsavedTopology'> {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
   readonly log: Logger;
@@ -51,8 +53,6 @@ export interface RepairSchedulerDeps extends Runtime {
   readonly clearVersion: () => bigint;
   /** Called with the latest CLEAR version that a peer knows. */
   readonly onPeerClearVersion?: (version: bigint) => void;
-  /** Whether the store currently rejects writes, in which case repair could apply nothing. */
-  readonly isReadOnly: () => boolean;
   /** Whether the node started with no keys. */
   readonly isEmpty: boolean;
   /** Absent without a data directory. */

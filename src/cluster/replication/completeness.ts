@@ -5,6 +5,9 @@
 import { type Layout, memberOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicaState } from './replicaState.js';
+import type { ReplicationProgress } from './replicationProgress.js';
+
+export type ReplicaStates = Pick<ReplicationProgress, 'replicaState' | 'isReadOnly'>;
 
 export const NO_MAJORITY_REASON = 'this node cannot reach a majority of the members';
 export const RECEIVING_REASON = 'this node is still receiving its partitions';
@@ -29,20 +32,29 @@ export function isBehind(state: ReplicaState, view: ClusterView): boolean {
   return state.isRecovering || (state.isRejoining && !view.hasPrimaries);
 }
 
-/** Why this node may lack writes to the partitions that it holds, if it may. */
-export function missingWritesReason(state: ReplicaState, view: ClusterView): string | undefined {
-  if (view.topology === undefined) return 'this node has not joined a cluster yet';
-  if (view.isInMinority) return NO_MAJORITY_REASON;
-  return isBehind(state, view) ? 'this node is recovering' : undefined;
+/** Whether this node is read-only, while other owners may be taking the writes for its keys. */
+function isBypassed(states: ReplicaStates, view: ClusterView): boolean {
+  if (!states.replicaState.isReadOnly) return false;
+  const { copies = 0, members = [] } = view.placement ?? {};
+  const writable = members.filter(({ id }) => !states.isReadOnly(id, view.self));
+  return copies > 1 && writable.some(({ id, weight }) => weight > 0 && view.isAlive(id));
 }
 
-/** Why this node's keys may be incomplete, if they may be. A standalone node has no `state`. */
+/** Why this node may lack writes to the partitions that it holds, if it may. */
+export function missingWritesReason(states: ReplicaStates, view: ClusterView): string | undefined {
+  if (view.topology === undefined) return 'this node has not joined a cluster yet';
+  if (view.isInMinority) return NO_MAJORITY_REASON;
+  if (isBypassed(states, view)) return 'the disk of this node is full or has failed';
+  return isBehind(states.replicaState, view) ? 'this node is recovering' : undefined;
+}
+
+/** Why this node's keys may be incomplete, if they may be. A standalone node has no `states`. */
 export function incompleteReason(
-  state: ReplicaState | undefined,
+  states: ReplicaStates | undefined,
   view: ClusterView,
 ): string | undefined {
-  if (state === undefined) return undefined;
-  const reason = missingWritesReason(state, view);
+  if (states === undefined) return undefined;
+  const reason = missingWritesReason(states, view);
   if (reason !== undefined) return reason;
   if (view.memberOf(view.self) === undefined) return 'this node is not a member of its cluster';
   if (view.isDemoted) return 'this node is demoted until it has caught up';

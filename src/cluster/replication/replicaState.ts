@@ -8,6 +8,8 @@
  *    4 CATCHING_UP     may have missed read-modify-writes run elsewhere (`CatchUpGate`)
  *    8 REJOINING       has not completed its first repair since it started
  *   16 STARTING        may not know yet which members are alive; not reported to peers
+ *   32 READ_ONLY       its disk is full or has failed, so it misses writes (`CatchUpGate`)
+ *   64 OLD_TOPOLOGY    the disk had no space for the latest topology; implies READ_ONLY
  *
  * The main thread stores a heartbeat so that any thread can detect a process pause.
  */
@@ -16,6 +18,8 @@ const GRACE_EXCEEDED = 2;
 const CATCHING_UP = 4;
 const REJOINING = 8;
 const STARTING = 16;
+const READ_ONLY = 32;
+const OLD_TOPOLOGY = 64;
 
 const FLAGS = 0;
 const HEARTBEAT = 1;
@@ -26,6 +30,9 @@ export const MAX_PAUSE_MS = 2_000;
 /** Whether a replica with these flags is excluded from quorum reads. */
 export const hasRecoveringFlags = (flags: number): boolean =>
   (flags & (LOST_WRITES | GRACE_EXCEEDED)) !== 0;
+
+/** Whether requests should avoid a replica with these flags because of its disk. */
+export const hasReadOnlyFlag = (flags: number): boolean => (flags & READ_ONLY) !== 0;
 
 export class ReplicaState {
   readonly #words: Int32Array<SharedArrayBuffer>;
@@ -69,6 +76,25 @@ export class ReplicaState {
   /** Whether this node was offline for longer than the tombstone grace period. */
   get isGraceExceeded(): boolean {
     return this.#has(GRACE_EXCEEDED);
+  }
+
+  /** Whether this node's disk keeps it from taking writes. */
+  get isReadOnly(): boolean {
+    return this.#has(READ_ONLY);
+  }
+
+  /** Whether this node may have lost its roles in a topology that it could not save. */
+  get hasOldTopology(): boolean {
+    return this.#has(OLD_TOPOLOGY);
+  }
+
+  /** Any thread may set the flag, but only the main thread clears it. */
+  setReadOnly(isReadOnly: boolean): void {
+    this.#set(READ_ONLY, isReadOnly);
+  }
+
+  setOldTopology(isOld: boolean): void {
+    this.#set(OLD_TOPOLOGY, isOld);
   }
 
   setLostWrites(lost: boolean): void {

@@ -28,7 +28,7 @@
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
-import { hasRecoveringFlags, ReplicaState } from './replicaState.js';
+import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
 const WAKE_COUNT = 1;
@@ -196,6 +196,11 @@ export class ReplicationProgress {
   /** Whether the clock skew exceeds the limit, in which case this node rejects writes. */
   get isSkewExceeded(): boolean {
     return Math.abs(this.skewMs) > this.maxSkewMs;
+  }
+
+  /** Whether this node's clock or disk keeps it from executing writes. */
+  get cannotWrite(): boolean {
+    return this.isSkewExceeded || this.replicaState.isReadOnly;
   }
 
   /** Counts a replicated write rejected for its future timestamp, and wakes the clock monitor. */
@@ -381,6 +386,17 @@ export class ReplicationProgress {
   /** Whether a peer last reported that it is recovering. */
   isPeerRecovering(id: string): boolean {
     return hasRecoveringFlags(this.#peerState(id));
+  }
+
+  /** Whether the disk of member `id` keeps it from taking writes. `self` is this node's id. */
+  isReadOnly(id: string, self: string): boolean {
+    return id === self ? this.replicaState.isReadOnly : hasReadOnlyFlag(this.#peerState(id));
+  }
+
+  /** Whether a peer is connected for replication, and can store the writes that it is sent. */
+  canAcknowledge(id: string): boolean {
+    const row = this.rowOf(id);
+    return row !== undefined && this.isConnected(row) && !hasReadOnlyFlag(this.#peerState(id));
   }
 
   #peerState(id: string): number {

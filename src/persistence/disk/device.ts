@@ -97,21 +97,29 @@ const FOLDER_MODE = 0o700;
 /** Errors from file systems that cannot sync a folder, such as VM shared folders. */
 const SYNC_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EINVAL', 'ENOTSUP']);
 
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly sizeBytes: number;
+}
+
+/** The space on a folder's file system; undefined if unknown. */
+export function diskSpaceOf(folder: string): DiskSpace | undefined {
+  try {
+    const { bavail, bsize, blocks } = statfsSync(folder);
+    // Some file systems report no size.
+    return blocks === 0 ? undefined : { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+  } catch {
+    // A real problem will surface on the next write.
+    return undefined;
+  }
+}
+
 /** The real file system. */
 export const systemDevice: Device = {
   makeFolder(folder) {
     mkdirSync(folder, { recursive: true, mode: FOLDER_MODE });
   },
-  freeBytes(folder) {
-    try {
-      const { bavail, bsize, blocks } = statfsSync(folder);
-      // Some file systems report no size.
-      return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
-    } catch {
-      // A real problem will surface on the next write.
-      return Number.POSITIVE_INFINITY;
-    }
-  },
+  freeBytes: (folder) => diskSpaceOf(folder)?.freeBytes ?? Number.POSITIVE_INFINITY,
   list(folder) {
     try {
       return readdirSync(folder);
@@ -166,15 +174,17 @@ export function removeFiles(device: Device, paths: readonly string[]): void {
   }
 }
 
-/** Out of disk space, quota, or file descriptors. */
-const EXHAUSTION_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE']);
+/** Whether an error is a lack of disk space or quota. */
+export function isOutOfSpace(error: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes(codeOf(error) ?? '');
+}
 
 /**
  * Whether an error is a transient lack of disk space or file descriptors. Only `open` can run out
  * of descriptors, so that error never puts written data in doubt.
  */
 export function isResourceExhausted(error: unknown): boolean {
-  return EXHAUSTION_CODES.has(codeOf(error) ?? '');
+  return isOutOfSpace(error) || ['EMFILE', 'ENFILE'].includes(codeOf(error) ?? '');
 }
 
 /** Formats a read error as a damage reason. */

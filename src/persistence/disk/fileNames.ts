@@ -6,9 +6,11 @@ import { TEMP_SUFFIX } from './atomicFile.js';
 export const MANIFEST = 'MANIFEST';
 /** The temporary file used while replacing the manifest. */
 export const MANIFEST_TEMP = `${MANIFEST}${TEMP_SUFFIX}`;
+/** The manifest of a log that misses writes and must never be loaded (`wal/abandonedLog.ts`). */
+export const MANIFEST_ABANDONED = `${MANIFEST}.abandoned`;
 /** Empty file, locked by the process that uses the folder. */
 export const LOCK = 'LOCK';
-/** Empty file that exists while the folder may be missing acknowledged writes. */
+/** A file that exists while the folder may be missing acknowledged writes. */
 export const UNCLEAN_SHUTDOWN_MARKER = 'cluster.gap';
 
 /** Not `.log`, so that log rotation and cleanup tools leave these files alone. */

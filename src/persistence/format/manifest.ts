@@ -17,6 +17,7 @@
 
 import { join } from 'node:path';
 import { codeOf } from '../../base/errors.js';
+import type { Random } from '../../base/random.js';
 import { replaceFile } from '../disk/atomicFile.js';
 import { type Device, readWholeFile } from '../disk/device.js';
 import { MANIFEST, parseFileNumber } from '../disk/fileNames.js';
@@ -46,6 +47,10 @@ export interface Manifest {
 
 const MANIFEST_PATTERN = /^(\{.*\})\ncrc32c ([0-9a-f]{8})\n$/;
 const NODE_ID_PATTERN = new RegExp(`^[0-9a-f]{${NODE_ID_BYTES * 2}}$`);
+
+export function emptyManifest(random: Random): Manifest {
+  return { node: random.bytes(NODE_ID_BYTES), next: 1, floor: 0n, files: [] };
+}
 
 export function encodeManifest({ node, next, floor, files }: Manifest): string {
   const nodeText = Buffer.from(node).toString('hex');

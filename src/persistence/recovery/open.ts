@@ -9,13 +9,19 @@ import { NO_KEYS } from '../disk/encryption.js';
 import { LOCK, logFileName, logPath, MANIFEST_TEMP } from '../disk/fileNames.js';
 import { type FolderLock, lockFolder } from '../disk/lock.js';
 import { LogDamageError } from '../format/damage.js';
-import { FILE_HEADER_BYTES, type FileHeader, NODE_ID_BYTES } from '../format/fileHeader.js';
+import { FILE_HEADER_BYTES, type FileHeader } from '../format/fileHeader.js';
 import { readFooter } from '../format/fileScan.js';
 import type { Footer } from '../format/footer.js';
 import type { Manifest, ManifestFile } from '../format/manifest.js';
-import { findOrphanFiles, readManifest, replaceManifest } from '../format/manifest.js';
+import {
+  emptyManifest,
+  findOrphanFiles,
+  readManifest,
+  replaceManifest,
+} from '../format/manifest.js';
 import { findMismatch, readHeader } from '../format/manifestCheck.js';
 import { type FileReport, verifyFile } from '../format/verify.js';
+import { discardAbandoned, isAbandoned } from '../wal/abandonedLog.js';
 
 const REWRITE_CHUNK_BYTES = 1 << 20;
 
@@ -40,6 +46,8 @@ export interface OpenedLog {
   readonly truncated:
     | { readonly name: string; readonly offset: number; readonly bytes: number }
     | undefined;
+  /** Whether the log is empty because the previous run had abandoned it. */
+  readonly wasAbandoned: boolean;
   /** Names of the orphaned files that were removed. */
   readonly removed: readonly string[];
   /** The highest number of a file that does not use the active key, or 0. */
@@ -85,6 +93,8 @@ export function openLockedFolder(
   { device, random }: OpenDeps,
   folder: string,
 ): Omit<OpenedLog, 'folder' | 'lock'> {
+  const wasAbandoned = isAbandoned(device, folder);
+  if (wasAbandoned) discardAbandoned(device, random, folder);
   let manifest = readManifest(device, folder) ?? createManifest(device, random, folder);
   const removed = removeOrphans(device, folder, manifest);
   const found = manifest.files.map((file) => checkHeader(device, folder, file, manifest));
@@ -108,6 +118,7 @@ export function openLockedFolder(
     manifest,
     files,
     truncated: describeTruncation(tail),
+    wasAbandoned,
     removed,
     staleUpTo: Math.max(0, ...stale),
   };
@@ -139,7 +150,7 @@ function createManifest(device: Device, random: Random, folder: string): Manifes
       `${folder} holds other files (${named}) and no log. Use a dedicated data directory`,
     );
   }
-  const manifest = { node: random.bytes(NODE_ID_BYTES), next: 1, floor: 0n, files: [] };
+  const manifest = emptyManifest(random);
   replaceManifest(device, folder, manifest);
   return manifest;
 }

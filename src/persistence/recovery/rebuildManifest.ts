@@ -7,15 +7,21 @@ import { type FileHeader, NODE_ID_BYTES } from '../format/fileHeader.js';
 import type { Manifest } from '../format/manifest.js';
 import { readManifest } from '../format/manifest.js';
 import { readHeader } from '../format/manifestCheck.js';
+import { isAbandoned } from '../wal/abandonedLog.js';
 
 /**
  * Returns the manifest on disk, or a rebuilt one with the reason in `problem`. Throws `InputError`
- * if the folder holds no log.
+ * if the folder holds no log, or an abandoned one.
  */
 export function readOrRebuildManifest(
   device: Device,
   folder: string,
 ): { manifest: Manifest; problem: string | undefined } {
+  if (isAbandoned(device, folder)) {
+    throw new InputError(
+      `the log in ${folder} was abandoned on a full disk; the next start discards it`,
+    );
+  }
   try {
     const manifest = readManifest(device, folder);
     if (manifest !== undefined) return { manifest, problem: undefined };

@@ -17,7 +17,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import type { Random } from '../../base/random.js';
-import type { FsyncPolicy } from '../../config/config.js';
+import type { DiskFullPolicy, FsyncPolicy } from '../../config/config.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
@@ -34,6 +34,7 @@ export interface WalThreadOptions {
   /** The encoded manifest, as it is on disk. */
   readonly manifest: string;
   readonly fsync: FsyncPolicy;
+  readonly onDiskFull?: DiskFullPolicy | undefined;
   readonly fileBytes: number;
   readonly existingBytes: number;
   /** Encryption keys; empty if the log is unencrypted. */
@@ -117,7 +118,7 @@ class GroupCommitLoop {
   #batchPollMs = BATCH_POLL_MS;
 
   constructor(options: WalThreadOptions, deps: WalThreadDeps) {
-    const { folder, fsync, fileBytes, existingBytes, tierLane } = options;
+    const { folder, fsync, onDiskFull, fileBytes, existingBytes, tierLane } = options;
     const { device, clock, random, notify } = deps;
     const store = Store.attach(options.store);
     const feeds = store.openAllFeeds();
@@ -134,6 +135,7 @@ class GroupCommitLoop {
       feeds,
       walState,
       fsync,
+      onDiskFull,
       fileBytes,
       existingBytes,
       locator,

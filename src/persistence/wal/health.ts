@@ -3,6 +3,7 @@
  * `WalState`, to the store as a read-only status, and to the main thread as an event.
  */
 import {
+  ABANDONED,
   CLOSED,
   FAILED,
   FULL,
@@ -16,6 +17,7 @@ import {
 export type WalHealthEvent =
   | { readonly kind: 'full'; readonly reason: string }
   | { readonly kind: 'space' }
+  | { readonly kind: 'abandoned'; readonly reason: string }
   | { readonly kind: 'failed'; readonly reason: string };
 
 export interface WalHealthDeps {
@@ -48,6 +50,11 @@ export class WalHealth {
     return this.#status === FAILED;
   }
 
+  /** Whether writes are accepted without being logged, which is permanent. */
+  get abandoned(): boolean {
+    return this.#status === ABANDONED;
+  }
+
   /** Rejects new writes. `blocked` means that accepted writes cannot be written either. */
   markFull(reason: string, blocked: boolean): void {
     const status = blocked ? FULL : LOW_SPACE;
@@ -62,6 +69,12 @@ export class WalHealth {
     if (!this.full) return;
     this.#transition(RUNNING);
     this.#deps.notify({ kind: 'space' });
+  }
+
+  markAbandoned(reason: string): void {
+    if (!this.full) this.#deps.walState.add('diskFullEvents', 1);
+    this.#transition(ABANDONED);
+    this.#deps.notify({ kind: 'abandoned', reason });
   }
 
   markFailed(reason: string): void {

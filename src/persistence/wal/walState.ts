@@ -24,17 +24,20 @@ export const FAILED = 2;
 export const CLOSED = 3;
 /** Disk space is low: new writes are rejected, but accepted ones are still written. */
 export const LOW_SPACE = 4;
+/** The disk was full: writes are accepted but not logged until the node is restarted. */
+export const ABANDONED = 5;
 
 export type WalStatus =
   | typeof RUNNING
   | typeof FULL
   | typeof FAILED
   | typeof CLOSED
-  | typeof LOW_SPACE;
+  | typeof LOW_SPACE
+  | typeof ABANDONED;
 
 /** The response status with which writes are rejected, or 0 if they are accepted. */
 export function readOnlyStatusFor(status: WalStatus): number {
-  if (status === RUNNING) return 0;
+  if (status === RUNNING || status === ABANDONED) return 0;
   return status === FULL || status === LOW_SPACE ? STATUS.DISK_FULL : STATUS.DISK_FAILED;
 }
 

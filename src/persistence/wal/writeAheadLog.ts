@@ -10,7 +10,8 @@
  * - Out of disk space or file descriptors: unwritten data stays buffered, the feeds are not drained
  *   further, and each later commit retries. Writes are rejected meanwhile; reads continue.
  *   Rejection starts before the disk is completely full, which leaves space for published records
- *   and for compaction.
+ *   and for compaction. With `on-disk-full continue`, a lack of space ends logging instead, and the
+ *   feeds are discarded from then on (`abandonedLog.ts`).
  * - A failed write or sync leaves the contents on disk unknown. After a failed sync, even with
  *   ENOSPC, the kernel may drop the dirty pages and report success next time ("fsyncgate"). The
  *   writer therefore fails permanently and reports nothing more as durable.
@@ -23,14 +24,15 @@ import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { formatSize } from '../../base/sizes.js';
-import type { FsyncPolicy } from '../../config/config.js';
+import type { DiskFullPolicy, FsyncPolicy } from '../../config/config.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import { type Device, isResourceExhausted } from '../disk/device.js';
+import { type Device, isOutOfSpace, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
 import { LogFile } from '../format/logFile.js';
 import type { Manifest } from '../format/manifest.js';
 import { replaceManifest } from '../format/manifest.js';
 import type { Locator } from '../tier/locator.js';
+import { markAbandoned } from './abandonedLog.js';
 import { reserveBytes } from './diskReserve.js';
 import { WalHealth, type WalHealthDeps, type WalHealthEvent } from './health.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
@@ -54,6 +56,8 @@ export interface WalWriterDeps extends WalHealthDeps {
   /** One per lane of each arena. */
   readonly feeds: readonly FeedReader[];
   readonly fsync: FsyncPolicy;
+  /** Default: `refuse`. */
+  readonly onDiskFull?: DiskFullPolicy | undefined;
   /** File size at which the log rotates. */
   readonly fileBytes: number;
   /** Total size of the files from earlier runs. */
@@ -143,6 +147,7 @@ export class WalWriter {
   /** Runs one group commit. Returns the number of record bytes drained. Never throws. */
   commit(): number {
     if (this.failed) return 0;
+    if (this.#health.abandoned) return this.#discardFeeds();
     try {
       const drainedBytes = this.#commit();
       this.#checkDiskSpace();
@@ -153,6 +158,12 @@ export class WalWriter {
     } finally {
       this.#updateCounters();
     }
+  }
+
+  #discardFeeds(): number {
+    const bytes = this.#publishedBytes();
+    for (const feed of this.#deps.feeds) feed.skip();
+    return bytes;
   }
 
   /** Drains all feeds, then rotates if the file has reached its size or `forceRotate` is set. */
@@ -289,9 +300,9 @@ export class WalWriter {
     });
   }
 
-  /** Runs `work`. Returns false if the disk is full or the log has failed. */
+  /** Runs `work`. Returns false if the disk is full or the log has ended. */
   #attempt(work: () => boolean): boolean {
-    if (this.failed || this.#health.blocked) return false;
+    if (this.failed || this.#health.blocked || this.#health.abandoned) return false;
     try {
       return work();
     } catch (error) {
@@ -302,7 +313,30 @@ export class WalWriter {
     }
   }
 
+  /** Returns false if the log could not be marked, in which case writes must be rejected. */
+  #abandon(reason: string): boolean {
+    const { device, folder } = this.#deps;
+    try {
+      if (!markAbandoned(device, folder)) return false;
+    } catch (error) {
+      this.#health.markFailed(messageOf(error));
+      return true;
+    }
+    // An open file would keep its space after it is removed. Its contents no longer matter.
+    for (const file of [this.#file, this.#next]) {
+      try {
+        file?.close();
+      } catch {
+        // Network file systems report the lack of space again.
+      }
+    }
+    this.#health.markAbandoned(reason);
+    return true;
+  }
+
   #handleError(error: unknown): void {
+    const mayAbandon = this.#deps.onDiskFull === 'continue' && isOutOfSpace(error);
+    if (mayAbandon && this.#abandon(messageOf(error))) return;
     const isTransient = isResourceExhausted(error) && !this.#file.syncFailed;
     if (isTransient) this.#health.markFull(messageOf(error), true);
     else this.#health.markFailed(messageOf(error));
@@ -321,6 +355,9 @@ export class WalWriter {
       return;
     }
     const reason = `the last ${formatSize(reserve)} of the disk are reserved for compaction`;
+    // The commit in progress has to end before its file is closed.
+    if (this.#deps.onDiskFull === 'continue')
+      throw Object.assign(new Error(reason), { code: 'ENOSPC' });
     this.#health.markFull(reason, false);
   }
 
@@ -331,6 +368,10 @@ export class WalWriter {
 
   #updateCounters(): void {
     const { walState } = this.#deps;
+    if (this.#health.abandoned) {
+      for (const gauge of ['pendingBytes', 'files', 'logBytes'] as const) walState.set(gauge, 0);
+      return;
+    }
     walState.set('pendingBytes', this.#file.pendingBytes + this.#publishedBytes());
     walState.set('files', this.#manifest.files.length);
     walState.set('logBytes', this.#finishedBytes + this.#file.length);
@@ -358,6 +399,7 @@ export class WalWriter {
    */
   close(): boolean {
     while (!this.failed && !this.#health.blocked && this.commit() > 0);
+    if (this.#health.abandoned) return false;
     if (this.failed || this.#health.blocked) {
       this.#file.close();
       return false;

@@ -120,7 +120,7 @@ export class BackupRoutes {
   #backupRefusal(options: readonly string[]): Reply | undefined {
     if (['keys', 'strong', 'incomplete'].some((option) => options.includes(option)))
       return undefined;
-    const reason = incompleteReason(this.#deps.progress?.replicaState, this.#deps.cluster);
+    const reason = incompleteReason(this.#deps.progress, this.#deps.cluster);
     if (reason === undefined) return undefined;
     const hint = 'use another node, or accept that with --incomplete (?incomplete over HTTP)';
     return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);

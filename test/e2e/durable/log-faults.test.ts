@@ -1,5 +1,6 @@
 /** Disk failures, injected into system calls with strace. */
 
+import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
@@ -94,6 +95,31 @@ describe('a full disk', () => {
     await stopNode(server);
     const again = await startServer({ flags: ['--data-dir', temp.dataDir] });
     expect((await http(again, '/v1/keys/key')).body).toBe('1000');
+    await again.stop();
+  });
+
+  it('ends only the log with on-disk-full continue, and a restart returns nothing old', async () => {
+    const server = await startFaulty(
+      'pwrite64:error=ENOSPC:when=12+',
+      '--on-disk-full',
+      'continue',
+    );
+    const put = async (body: string): Promise<number> =>
+      (await http(server, '/v1/keys/key', { method: 'PUT', body })).status;
+    while ((await http(server, '/v1/stats')).json().log.state === 'running')
+      expect(await put('old')).toBe(204);
+    expect([await put('new'), (await http(server, '/v1/keys/key')).body]).toEqual([204, 'new']);
+    const metrics = (await http(server, '/metrics')).body;
+    expect(metrics).toMatch(/^orlop_log_state\{state="abandoned"\} 1$/m);
+    expect(metrics).toMatch(/^orlop_disk_free_bytes [1-9]/m);
+    await expect
+      .poll(async () => (await http(server, '/cache/cluster/status')).json().health.issues)
+      .toContainEqual(expect.stringContaining(`the disk of ${temp.dataDir} was full`));
+    await expect.poll(() => readdirSync(temp.dataDir).join()).not.toContain('.orlop');
+    process.kill((await http(server, '/v1/stats')).json().server.pid, 'SIGKILL');
+    await server.exited;
+    const again = await startServer({ flags: ['--data-dir', temp.dataDir] });
+    expect((await http(again, '/v1/keys/key')).status).toBe(404);
     await again.stop();
   });
 });

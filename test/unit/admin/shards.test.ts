@@ -39,6 +39,13 @@ describe('the view of a shard', () => {
     expect(views.map(statusShardOf)).toEqual([{ shard: 0, ...group, ...size }]);
   });
 
+  test('is an issue above nine tenths of the quota', () => {
+    const issuesAt = (bytes: number): string[] =>
+      shardIssues(viewsOf(node('a', { isLeader: true, leader: 'a', bytes, quotaBytes: 100 })));
+    expect(issuesAt(90)).toEqual([]);
+    expect(issuesAt(91)).toEqual([expect.stringMatching(/quota .* shard 0: .*--strong-memory/)]);
+  });
+
   const long = { leaderlessMs: 60_000 };
   const lost = [expect.stringMatching(/^no leader in shard 0: .*reset-shard/)];
   test.each([

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { type NodeStats, parseNodeStats } from '../../../src/admin/nodeStats.js';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
 import { applyChange, type Change } from '../../../src/topology/change.js';
@@ -32,6 +33,14 @@ function sourcesOf(
 const all = ['a', 'b', 'c'].map((id) => memberView(id));
 
 describe('cluster status', () => {
+  test('names a node that reports a problem with its disk', () => {
+    const diskIssue = 'rejects writes: the disk of /data is full';
+    const report = parseNodeStats({ keys: 0, memoryBytes: 0, uptimeMs: 0, diskIssue });
+    const stats = new Map([['b', report as NodeStats]]);
+    const { health } = statusDocument(sourcesOf(three, all, { stats }));
+    expect(health).toEqual({ overall: 'degraded', issues: [`b ${diskIssue}`] });
+  });
+
   test('shows a remote cluster as the worst placed node sees it, and stays healthy', () => {
     const totals = { sentWrites: 0, rejectedWrites: 0, resyncs: 0, resyncedItems: 0 };
     const statsOf = (state: 'replicating' | 'degraded', connected: number, lagMs: number) => ({

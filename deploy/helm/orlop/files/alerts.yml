@@ -117,12 +117,34 @@ groups:
           summary: "{{ $value }} shards of {{ $labels.cluster }} have no leader."
           runbook_url: docs/guides/runbook.md#orlopshardwithoutleader
 
+      # A shard rejects the write that would exceed its quota, so it seldom reaches all of it.
+      - alert: OrlopShardFull
+        expr: |
+          count by (cluster) (
+            max by (cluster, shard) (orlop_strong_bytes / orlop_strong_quota_bytes) > 0.9
+          )
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} shards of {{ $labels.cluster }} use over 90 % of their quota."
+          runbook_url: docs/guides/runbook.md#orlopshardfull
+
   - name: orlop-node
     rules:
+      - alert: OrlopDiskSpaceLow
+        expr: (orlop_disk_free_bytes - orlop_disk_reserved_bytes) / orlop_disk_size_bytes < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The disk of {{ $labels.instance }} of {{ $labels.cluster }} has
+            {{ $value | humanizePercentage }} of its space left.
+          runbook_url: docs/guides/runbook.md#orlopdiskspacelow
+
       # The counter reveals a disk that fills up and is freed again between scrapes.
       - alert: OrlopDiskFull
         expr: |
-          max without (state) (orlop_log_state{state=~"short|full"}) == 1
+          max without (state) (orlop_log_state{state=~"short|full|abandoned"}) == 1
           or increase(orlop_log_full_total[5m]) > 0
         for: 1m
         labels: {severity: critical}

@@ -3,10 +3,11 @@
  * Another owner may have run them in its place, and continuing from the old local value would
  * overwrite those results.
  *
- * The node is catching up after startup, after a process pause, and after being cut off from most
- * of the cluster, until it has repaired from every live member. Meanwhile the next owner runs
- * read-modify-writes. If all owners are catching up the coordinator ignores the flag, so requests
- * are delayed only just after startup, while the live members are unknown.
+ * The node is catching up after startup, after a process pause, after being cut off from most of
+ * the cluster, and after its disk has made it read-only, until it has repaired from every live
+ * member. Meanwhile the next owner runs read-modify-writes. If all owners are catching up the
+ * coordinator ignores the flag, so requests are delayed only just after startup, while the live
+ * members are unknown.
  */
 import type { Clock } from '../../../base/clock.js';
 import { membersOf } from '../../../topology/topology.js';
@@ -19,6 +20,10 @@ export interface CatchUpGateDeps {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
   readonly clock: Clock;
+  /** Whether the store currently rejects writes, in which case repair could apply nothing. */
+  readonly isReadOnly: () => boolean;
+  /** Whether the disk had no space for the latest topology. */
+  readonly hasUnsavedTopology?: (() => boolean) | undefined;
 }
 
 /** For this long after startup, gossip may not have found any live member yet. */
@@ -67,13 +72,23 @@ export class CatchUpGate {
     // A suspended machine shows only on the wall clock, so check both clocks.
     const wasPaused = this.#state.detectPause(clock.nowMs()) || nowMs - this.#tickMs > MAX_PAUSE_MS;
     this.#tickMs = nowMs;
-    if (wasPaused || view.isInMinority) {
+    const wasReadOnly = this.#state.isReadOnly;
+    if (wasPaused || wasReadOnly || view.isInMinority) {
       this.#sinceMs = nowMs;
       this.#repairedFrom.clear();
       this.#state.setCatchingUp(true);
     }
+    this.#checkDisk();
     this.#state.heartbeat(clock.nowMs());
     if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
+  }
+
+  /** Runs after CATCHING_UP is set, so that no thread finds both flags clear in between. */
+  #checkDisk(): void {
+    const { isReadOnly, hasUnsavedTopology } = this.#deps;
+    const isOld = hasUnsavedTopology?.() ?? false;
+    this.#state.setOldTopology(isOld);
+    this.#state.setReadOnly(isOld || isReadOnly());
   }
 
   #evaluate(nowMs: number): void {

@@ -1,6 +1,6 @@
 /**
- * The unclean-shutdown marker: an empty file, `cluster.gap`, that exists while the data directory
- * may be missing acknowledged writes.
+ * The unclean-shutdown marker: a file, `cluster.gap`, that exists while the data directory may be
+ * missing acknowledged writes.
  */
 import { join } from 'node:path';
 import type { Config } from '../../../config/config.js';

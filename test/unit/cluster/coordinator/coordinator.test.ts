@@ -101,7 +101,12 @@ function withoutStore(timers: ManualTimers) {
     callLocalFrame: () => expect.fail('unexpected local read'),
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     clearVersion: () => 0n,
-    store: { highestVersion: 0n, clearVersion: 0n, observeVersion: () => {} },
+    store: {
+      highestVersion: 0n,
+      clearVersion: 0n,
+      isRejectingWrites: false,
+      observeVersion: () => {},
+    },
   };
 }
 

@@ -33,6 +33,7 @@ function start(
     minThreadVersion: () => known(view.topology?.version ?? 0),
     hasDelivered: () => true,
     isMember: () => true,
+    isReadOnly: () => false,
     isController: () => false,
     stream: ({ source, done }) => {
       streamed.push(source);

@@ -10,7 +10,7 @@ function reasonIn(topology: Topology, self: string): string | undefined {
   const view = new ClusterView();
   view.identify(self);
   view.setTopology(topology);
-  return incompleteReason(ReplicationProgress.create(1).replicaState, view);
+  return incompleteReason(ReplicationProgress.create(1), view);
 }
 
 test('a node is incomplete unless it holds partitions', () => {

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { FsyncPolicy } from '../../../../src/config/config.js';
+import type { DiskFullPolicy, FsyncPolicy } from '../../../../src/config/config.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
@@ -20,6 +20,7 @@ import { headerOf, newFolder } from './files.js';
 export interface LogRigOptions {
   readonly lanes?: number;
   readonly fsync?: FsyncPolicy;
+  readonly onDiskFull?: DiskFullPolicy;
   readonly fileBytes?: number;
   readonly feedBytes?: number;
   readonly device?: Device;
@@ -63,6 +64,7 @@ export class LogRig {
         feeds: this.feeds,
         walState: this.walState,
         fsync: options.fsync ?? 'always',
+        onDiskFull: options.onDiskFull,
         fileBytes: options.fileBytes ?? 1 << 30,
         existingBytes: 0,
         locator: options.locator,
