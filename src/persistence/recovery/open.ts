@@ -95,8 +95,9 @@ export function openLockedFolder(
 ): Omit<OpenedLog, 'folder' | 'lock'> {
   const wasAbandoned = isAbandoned(device, folder);
   if (wasAbandoned) discardAbandoned(device, random, folder);
-  let manifest = readManifest(device, folder) ?? createManifest(device, random, folder);
-  const removed = removeOrphans(device, folder, manifest);
+  const known = readManifest(device, folder);
+  const removed = known === undefined ? [] : removeOrphans(device, folder, known);
+  let manifest = known ?? createManifest(device, random, folder);
   const found = manifest.files.map((file) => checkHeader(device, folder, file, manifest));
   const tail = verifyTail(device, folder, manifest);
   if (tail !== undefined) manifest = truncateTail(device, folder, manifest, tail);

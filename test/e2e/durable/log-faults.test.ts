@@ -98,7 +98,7 @@ describe('a full disk', () => {
     await again.stop();
   });
 
-  it('ends only the log with on-disk-full continue, and a restart returns nothing old', async () => {
+  it('with on-disk-full continue, accepts writes and loads nothing after a crash', async () => {
     const server = await startFaulty(
       'pwrite64:error=ENOSPC:when=12+',
       '--on-disk-full',

@@ -1,5 +1,6 @@
 /** Compaction with the disk tier, which moves disk-only values between files. */
 import { expect, test } from 'vitest';
+import type { DiskFullPolicy } from '../../../../src/config/config.js';
 import type { Compactor, CompactorDeps } from '../../../../src/persistence/compaction/compactor.js';
 import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
@@ -20,7 +21,10 @@ const VALUES = 8000;
 const longValue = (n: number): string => `${n} `.padEnd(1000, 'z');
 
 /** Opens a tiered log that holds more values than fit in memory. */
-function openTiered(device: Device): { log: LogRig; compactor: Compactor } {
+function openTiered(
+  device: Device,
+  onDiskFull?: DiskFullPolicy,
+): { log: LogRig; compactor: Compactor } {
   const tier = { minValueBytes: 256, stubs: 10_000 };
   const lanes = 3;
   const sizes = { memoryBytes: 6 * MIB, segmentBytes: 16_384, maxValueBytes: 65_536 };
@@ -32,7 +36,7 @@ function openTiered(device: Device): { log: LogRig; compactor: Compactor } {
     nowMs: () => rig.nowMs,
   });
   const fileBytes = 3 * MIB;
-  const log = new LogRig({ lanes, rig, locator, device, fileBytes, fsync: 'never' });
+  const log = new LogRig({ lanes, rig, locator, device, fileBytes, fsync: 'never', onDiskFull });
   for (let n = 0; n < VALUES; n++) {
     rig.set(`key ${n}`, longValue(n));
     if (n % 50 === 0) log.writer.commit();
@@ -122,3 +126,21 @@ test('the output file never exceeds the range that a location can address', asyn
   expect(batchSizes[0]).toBeGreaterThan(1);
   expect(batchSizes[0]).toBeLessThan((2 ** 32 * 8) / GIB);
 });
+
+test('an abandoned log serves its disk-only values until they are overwritten', async () => {
+  const device = new FaultyDevice(systemDevice);
+  const { log, compactor } = openTiered(device, 'continue');
+  device.plan = ({ name }) => (name === 'write' ? { code: 'ENOSPC' } : undefined);
+  expect(await compactor.compact()).toBe(false);
+  expect(log.events.at(-1)).toMatchObject({ kind: 'abandoned' });
+  expect(await countReadable(log)).toBeGreaterThan(0.9 * VALUES);
+  // These do not fit in memory either, and their eviction must not uncover the old values.
+  for (let n = 0; n < VALUES; n++) {
+    expect(log.rig.set(`key ${n}`, longValue(-n - 1)).status).toBe(STATUS.OK);
+    if (n % 50 === 0) log.writer.commit();
+  }
+  for (let n = 0; n < VALUES; n++) {
+    const [message] = log.rig.send(encodeFrame([{ op: OP.GET, key: Buffer.from(`key ${n}`) }]));
+    expect([message !== undefined, pendingReadsOf(log.rig.lane)]).toEqual([true, []]);
+  }
+}, 60_000);

@@ -20,7 +20,7 @@ import { headerOf, newFolder } from './files.js';
 export interface LogRigOptions {
   readonly lanes?: number;
   readonly fsync?: FsyncPolicy;
-  readonly onDiskFull?: DiskFullPolicy;
+  readonly onDiskFull?: DiskFullPolicy | undefined;
   readonly fileBytes?: number;
   readonly feedBytes?: number;
   readonly device?: Device;
