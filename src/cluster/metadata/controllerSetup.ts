@@ -44,6 +44,8 @@ export interface ControllerSetupDeps
   readonly onWaitReason?: ((reason: string) => void) | undefined;
   /** Whether a demoted member has caught up with the in-sync owners. */
   readonly hasCaughtUp: (id: string) => boolean;
+  /** Whether a member's disk keeps it from taking writes. */
+  readonly isReadOnly?: (id: string) => boolean;
 }
 
 const SECOND_CLUSTER_MESSAGE =
@@ -161,10 +163,10 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
       ...deps.runtime,
       bootstrap: configuredBootstrap(deps),
       store: deps.hardStateStore ?? storeFor(config),
-      policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp },
       holdsStrongKeys: deps.holdsStrongKeys,
       onUnconfirmed: deps.onUnconfirmed,
       onSecondCluster: (nodes) => log.error({ nodes }, SECOND_CLUSTER_MESSAGE),
+      policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },
       onEmptyState: deps.onEmptyState,
       onTopology: (topology) => {
         logTopology(topology, gossip.self.id, log);

@@ -76,6 +76,7 @@ export class MetadataService {
   /** Whether the node started without a topology. */
   readonly startedEmpty: boolean;
   #saving = false;
+  #hasUnsavedTopology = false;
   #stopped = false;
   #timer: Timer | undefined;
 
@@ -106,6 +107,11 @@ export class MetadataService {
   get isMember(): boolean {
     const { current } = this.#state.hardState;
     return current !== undefined && isVoter(this.#state, current);
+  }
+
+  /** Whether this node has rolled back a newer topology because its disk is full. */
+  get hasUnsavedTopology(): boolean {
+    return this.#hasUnsavedTopology;
   }
 
   /** Starts serving requests, and bootstraps or joins a cluster if necessary. */
@@ -253,6 +259,7 @@ export class MetadataService {
     this.#deps.store.save(encodeHardState(effects.state.hardState), (error) => {
       this.#saving = false;
       if (this.#stopped) return;
+      if (effects.learned !== undefined) this.#hasUnsavedTopology = error !== undefined;
       if (error instanceof StateStoreFullError) this.#rollBack(pending, before);
       else if (error !== undefined) return this.#fail(error);
       else this.#runEffects(effects, pending);
