@@ -1,14 +1,14 @@
 /**
  * Value fingerprints distinguish different values of a key with the same version, which arise when
- * two nodes write it concurrently in the same millisecond. Anti-entropy detects the difference by
- * the fingerprint, and MERGE picks the winner.
+ * two nodes write it in the same millisecond, or touch the same version. Anti-entropy detects the
+ * difference by the fingerprint, and MERGE picks the winner.
  *
- * A fingerprint covers the kind, the length and the first bytes of the value; reading whole values
- * would dominate the cost of repair. The bytes are left out for values that may be only on disk.
- * The expiry is left out too.
+ * A fingerprint covers the expiry, the kind, the length and the first bytes of the value; reading
+ * whole values would dominate the cost of repair. The bytes are left out for values that may be
+ * only on disk.
  */
 import { tierMinBytes } from "../base/layout";
-import { itemInlineAt, itemKind } from "../memory/item";
+import { itemExpiryMs, itemInlineAt, itemKind } from "../memory/item";
 import { isAlive, isPaged, valueLength } from "../memory/itemStatus";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isStub, stubLength } from "../memory/stub";
@@ -27,7 +27,7 @@ function mix(sum: u64, word: u64): u64 {
 export function valueFingerprint(item: u32): u32 {
   if (!isAlive(item)) return 0;
   const length = isStub(item) ? stubLength(item) : valueLength(item);
-  let sum = mix(u64(length), u64(itemKind(item)));
+  let sum = mix(mix(u64(length), u64(itemKind(item))), itemExpiryMs(item));
   if (tierMinBytes == 0 || length < tierMinBytes) {
     const inlineAt = itemInlineAt(item);
     const at = isPaged(item) ? load<u32>(inlineAt + PAGE_LIST_HEADER) : inlineAt;

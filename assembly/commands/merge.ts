@@ -17,10 +17,10 @@ import {
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import {
-  compareValue, isExpiredForPeers, isLease, isPrematureTombstone, valueLength as lengthOf,
+  compareValue, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { isStub, setLocation, stubLength } from "../memory/stub";
-import { recordMerged } from "../memory/version";
+import { nowMs, recordMerged } from "../memory/version";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
@@ -104,15 +104,15 @@ function isNewer(version: u64, tombstone: u32, item: u32): bool {
   if (version != storedVersion) return version > storedVersion;
   // Peers hold a lease as an ordinary tombstone, and repair may send that copy back.
   if (isLease(item)) return false;
-  // A peer whose clock is behind may still send a value that has expired here.
-  if (isExpiredForPeers(item)) {
-    return tombstone != 0 || expiryMs() == 0 || isPrematureTombstone(item);
-  }
+  // A peer whose clock is behind may still send a value that has expired here. One that is alive
+  // was touched on two nodes at once, or expired here by a clock that has since been set back.
+  if (isExpiredForPeers(item)) return tombstone != 0 || expiryMs() == 0 || expiryMs() > nowMs;
   const storedTombstone = itemFlags(item) & ITEM_TOMBSTONE;
   if (tombstone != storedTombstone) return tombstone != 0;
   const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));
   const storedExpiry = itemExpiryMs(item);
-  if (expiry != storedExpiry) return expiry > storedExpiry;
+  // An expiry of 0 (never) wraps around to the maximum.
+  if (expiry != storedExpiry) return expiry - 1 > storedExpiry - 1;
   if (kind() != itemKind(item)) return kind() > itemKind(item);
   const length = isStub(item) ? stubLength(item) : lengthOf(item);
   if (valueLength != length) return valueLength > length;

@@ -2,14 +2,13 @@
 import { COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from "../base/counters";
 import { FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH } from "../base/wire";
 import { isStub } from "../memory/stub";
+import { versionOfTouch } from "../memory/version";
 import { checkConditions } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
 import { respondStatus, respondWrite } from "./response";
-import {
-  NO_MEMORY, WRITTEN, beginWrite, current, lookUp, nextVersion, rewrite, written,
-} from "./write";
+import { NO_MEMORY, WRITTEN, beginWrite, current, lookUp, rewrite, written } from "./write";
 
 export function touch(hash: u64): u32 {
   beginWrite();
@@ -26,7 +25,7 @@ export function touch(hash: u64): u32 {
       return DONE;
     }
     if (isStub(current)) return awaitValue(current);
-    const result = rewrite(hash, nextVersion(hash), expiryMs());
+    const result = rewrite(hash, versionOfTouch(current), expiryMs());
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;
     count(COUNTER_TOUCH_OK);

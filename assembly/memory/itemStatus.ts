@@ -121,12 +121,6 @@ export function isExpiredForPeers(item: u32): bool {
   return isExpiryTombstone(item) || (isExpired(item) && needsExpiryTombstone(item));
 }
 
-/** Whether an expiry tombstone was created early, by a clock that has since been set back. */
-@inline
-export function isPrematureTombstone(item: u32): bool {
-  return isExpiryTombstone(item) && itemExpiryMs(item) > nowMs + TOMBSTONE_GRACE_MS;
-}
-
 /** The version of an item as reported to peers. */
 export function replicatedVersion(item: u32): u64 {
   return itemVersion(item) - u64(isExpiredForPeers(item));

@@ -10,10 +10,9 @@ import {
   allocate, bump, chargeCursor, commitItem, hasSpace, survivorReserve, undoAllocation,
 } from "./allocator";
 import {
-  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_LOCATED, ITEM_MERGED, ITEM_PAGED, ITEM_SHORT_VALUE_MAX,
-  ITEM_UNLINKED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags, itemInlineAt,
-  itemInlineLength, itemKeyAt, itemKeyLength, itemKind, itemVersion, lifetimeFor, locationBytes,
-  writeItemHeader,
+  ITEM_ALIGN, ITEM_HEADER_BYTES, ITEM_LOCATED, ITEM_PAGED, ITEM_SHORT_VALUE_MAX, ITEM_UNLINKED,
+  STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags, itemInlineAt, itemInlineLength,
+  itemKeyAt, itemKeyLength, itemKind, itemVersion, lifetimeFor, locationBytes, writeItemHeader,
 } from "./item";
 import { fillPages, pageListBytes, pagesFor, releasePages, takePages } from "./pages";
 import { blockingEpoch } from "./segment";
@@ -128,11 +127,14 @@ export function buildSimpleItem(
   return item;
 }
 
-/** Builds a live copy of `old` with a new version and expiry. The copy shares its pages. */
+/**
+ * Builds a live copy of `old` with a new version and expiry. The copy shares its pages. It keeps
+ * ITEM_MERGED, because the version of a touch can still be below the floor.
+ */
 export function buildCopy(old: u32, pool: u32, version: u64, expiryMs: u64, policyState: u32): u32 {
   const keyLength = itemKeyLength(old);
   const inlineLength = itemInlineLength(old);
-  const flags = (itemFlags(old) & ~(ITEM_MERGED | ITEM_UNLINKED)) | STATE_LIVE;
+  const flags = (itemFlags(old) & ~ITEM_UNLINKED) | STATE_LIVE;
   const inlineBytes = itemBytesFor(keyLength, inlineLength);
   const item = reserve(pool, inlineBytes + locationBytes(flags));
   if (item == 0) return 0;

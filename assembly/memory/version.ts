@@ -11,6 +11,10 @@
  * replay would lose the newer write. Keeping a version per removed key would cost too much, so the
  * arena has FLOORS version floors, striped by hash. A removal first raises its floor to the removed
  * version. An insert takes max(clock, floor + 1) and rechecks the floor before it commits.
+ *
+ * With replication, a touch copies a value that another node may have replaced or deleted already.
+ * It therefore takes old + 1 whatever the clock shows, and other writes add REPLICATED_STEP instead
+ * of 1, so that they win over the touches of the item that they replace.
  */
 import {
   FLOORS, H_CLEAR_VERSION, H_OBSERVED_VERSION, L_NOW, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt,
@@ -26,6 +30,12 @@ export const CLEAR_VERSION_MAX: u64 = u64.MAX_VALUE - (1 << 53);
 /** Masks the low bits of a version that span 64 ms. */
 const FLOOR_SPAN: u64 = (1 << (22 + 6)) - 1;
 
+/**
+ * Exceeds the number of touches that a write must win over if its clock has not passed the version
+ * that it replaces. It leaves 4096 writes of a key per millisecond, more than can be replicated.
+ */
+const REPLICATED_STEP: u64 = 1024;
+
 /** The current time in Unix ms, supplied by the host. */
 export let nowMs: u64 = 0;
 /** The lowest version allowed at the current time. */
@@ -34,6 +44,13 @@ export let clockVersion: u64 = 0;
 export let clearVersion: u64 = 0;
 /** The floor read by the last `readFloor` of a merged item. */
 let mergedFloor: u64 = 0;
+/** The least by which a write raises the version. */
+let step: u64 = 1;
+
+@inline
+export function setReplicated(isReplicated: bool): void {
+  step = isReplicated ? REPLICATED_STEP : 1;
+}
 
 /** Sets the time for subsequent operations, and publishes it for concurrent clears. */
 export function setClock(now: u64): void {
@@ -106,7 +123,16 @@ export function readFloor(item: u32, hash: u64): void {
 export function versionAfter(item: u32): u64 {
   const merged = (itemFlags(item) & ITEM_MERGED) != 0;
   const old = merged ? max<u64>(itemVersion(item), mergedFloor) : itemVersion(item);
-  return recordIssued(max<u64>(clockVersion, max<u64>(old, clearVersion) + 1));
+  return recordIssued(max<u64>(clockVersion, max<u64>(old, clearVersion) + step));
+}
+
+/**
+ * The version for changing only the expiry of `item`, which is alive. A node without replication
+ * uses its clock, so that recovery counts the item as recently written.
+ */
+@inline
+export function versionOfTouch(item: u32): u64 {
+  return step == 1 ? versionAfter(item) : recordIssued(itemVersion(item) + 1);
 }
 
 /**
@@ -121,7 +147,7 @@ export function versionOfFill(lease: u32): u64 {
 /** The version for inserting a key that has no entry. */
 @inline
 export function versionOfInsert(hash: u64): u64 {
-  return recordIssued(max<u64>(clockVersion, max<u64>(floorVersion(hash), clearVersion) + 1));
+  return recordIssued(max<u64>(clockVersion, max<u64>(floorVersion(hash), clearVersion) + step));
 }
 
 @inline

@@ -34,7 +34,7 @@ import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
-import { floorVersion } from "../memory/version";
+import { floorVersion, setReplicated } from "../memory/version";
 import { entryItem, find, foundEntry } from "./table";
 
 export const RECORD_FILLER: u32 = 0;
@@ -70,6 +70,7 @@ export function readFeedConsumers(): void {
   batchConsumers = consumers;
   feedEnabled = consumers != 0;
   replicating = (consumers & FEED_PEERS) != 0;
+  setReplicated(replicating);
 }
 
 /** Whether writes are replicated, as of the start of this batch. */

@@ -24,7 +24,7 @@ import { type Update, type UpdateDeps, updateOf } from './siblings/siblingWrites
 import type { Deliver, Stage } from './stage.js';
 
 export interface ComputedWritesDeps extends CallRunnerDeps {
-  readonly store: Pick<Store, 'clearVersion' | 'geometry' | 'arenaOf'>;
+  readonly store: Pick<Store, 'clearVersion' | 'geometry' | 'arenaOf' | 'isPublishing'>;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
   readonly deliver: Deliver;

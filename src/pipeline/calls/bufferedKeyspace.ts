@@ -29,6 +29,7 @@ export interface KeyspaceOptions {
 
 export interface Entry extends Write {
   item: Item | undefined;
+  stored?: StoredItem | undefined;
   /** Of the stored item: 0n if there is none, undefined if the key was written without a read. */
   version: bigint | undefined;
   isWritten: boolean;
@@ -147,6 +148,7 @@ export class BufferedKeyspace implements Keyspace {
     }
     this.#charge(sizeOf(stored));
     entry.item = stored;
+    entry.stored = stored;
     entry.version = stored?.version ?? 0n;
     return entry;
   }

@@ -25,19 +25,24 @@ import { callCommandOf } from '../../redis/scripting/evalCommands.js';
 import { LOCAL_WRITER } from '../../security/principal.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
 import { LaneTrap, type StoreLane } from '../../store/lane.js';
-import type { Store } from '../../store/store.js';
 import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
 import { type CallView, PreparedCall } from './preparedCall.js';
-import { itemOf, MUST_WAIT, StoreAccess, type StoredItem } from './storeAccess.js';
+import {
+  type AccessedStore,
+  itemOf,
+  MUST_WAIT,
+  StoreAccess,
+  type StoredItem,
+} from './storeAccess.js';
 
 export interface CallRunnerDeps {
   readonly executor: Executor;
   readonly lane: StoreLane;
-  readonly store: Pick<Store, 'arenaOf' | 'geometry'>;
+  readonly store: AccessedStore;
   readonly view: CallView;
   readonly clock: Clock;
   readonly timers: Timers;

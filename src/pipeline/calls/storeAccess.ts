@@ -11,6 +11,8 @@ import { takePendingReads } from '../../store/pendingReads.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Store } from '../../store/store.js';
 
+export type AccessedStore = Pick<Store, 'arenaOf' | 'geometry' | 'isPublishing'>;
+
 export interface StoredItem extends Item {
   readonly version: bigint;
 }
@@ -22,6 +24,8 @@ export interface Write {
   readonly key: Buffer;
   /** Undefined deletes the key. */
   readonly item: Item | undefined;
+  /** The item that was read from the store, if any. */
+  readonly stored?: StoredItem | undefined;
 }
 
 /** The core had to wait for memory, the feed or the gate, and did nothing. */
@@ -45,11 +49,11 @@ export function itemOf(response: ResponseReader): StoredItem {
 
 export class StoreAccess {
   readonly #lanes: readonly Lane[];
-  readonly #store: Pick<Store, 'arenaOf' | 'geometry'>;
+  readonly #store: AccessedStore;
   readonly #frame = new FrameWriter();
   readonly #response = new ResponseReader();
 
-  constructor({ arenaLanes }: StoreLane, store: Pick<Store, 'arenaOf' | 'geometry'>) {
+  constructor({ arenaLanes }: StoreLane, store: AccessedStore) {
     this.#lanes = arenaLanes;
     this.#store = store;
   }
@@ -103,7 +107,7 @@ export class StoreAccess {
    * Returns the status or `MUST_WAIT`. With a `version`, 0n for an absent key, it returns
    * VERSION_MISMATCH if the key has changed.
    */
-  write({ key, item }: Write, version: bigint | undefined, nowMs: number): number {
+  write({ key, item, stored }: Write, version: bigint | undefined, nowMs: number): number {
     const request: Request = { id: 0, opcode: wire.OP_DELETE, key, version: version ?? 0n };
     let flags = version === undefined ? 0 : wire.FLAG_VERSION;
     if (item !== undefined) {
@@ -113,6 +117,16 @@ export class StoreAccess {
       request.encoding = item.kind;
       request.value = item.value;
       request.expiryMs = item.expiryMs ?? 0;
+      // A write builds a new value, so this one changes only the expiry. It gets the version of a
+      // TOUCH (`assembly/memory/version.ts`). That command would wait for a value that is on disk.
+      const isTouch = item.value === stored?.value && item.kind === stored.kind;
+      if (isTouch && this.#store.isPublishing('peers')) {
+        if (version !== undefined) flags |= wire.FLAG_CURSOR;
+        flags |= wire.FLAG_VERSION;
+        request.opcode = wire.OP_MERGE;
+        request.cursor = stored.version;
+        request.version = stored.version + 1n;
+      }
     }
     request.flags = flags;
     const lane = this.#laneOf(key);

@@ -9,7 +9,7 @@ export class CallAborted extends Error {
 export interface Item {
   /** The encoding byte: an `ENCODING_…` for a string, or a `TYPE_…` of `wire.ts`. */
   readonly kind: number;
-  /** Must not be modified: a write builds a new value. */
+  /** Must not be modified: a write builds a new value. Storing the same one again is a touch. */
   readonly value: Uint8Array;
   /** Unix milliseconds; undefined if the item does not expire. */
   readonly expiryMs: number | undefined;

@@ -46,7 +46,7 @@ describeStores('an item that expires with replication on', (open) => {
     expect(peek(rig, 'key')).toEqual({ ...gone, watermark: 0n });
     const older = { op: OP.MERGE, key: 'key', value: 'old', flags: FLAG.VERSION };
     expect(rig.call({ ...older, version: version - 1n }).status).toBe(STATUS.EXISTS);
-    expect(rig.call({ ...older, version, expiryMs: rig.nowMs + 5 }).status).toBe(STATUS.EXISTS);
+    expect(rig.call({ ...older, version, expiryMs: rig.nowMs }).status).toBe(STATUS.EXISTS);
     rig.nowMs += DAY_MS - 1;
     expect(sweep(rig)).toBe(0);
     expect(rig.get('key')).toBeUndefined();
@@ -54,6 +54,15 @@ describeStores('an item that expires with replication on', (open) => {
     expect(sweep(rig)).toBe(1);
     expect(rig.store.stats()).toMatchObject({ items: 0, tombstones: 0, expired: 1 });
     expect(peek(rig, 'key')).toMatchObject({ version: undefined, watermark: version });
+  });
+
+  test('is replaced by a copy of the same version that another node has touched for longer', () => {
+    const rig = openReplicated(open);
+    const { version = 0n } = rig.set('key', 'v', { ttlMs: 10 });
+    rig.nowMs += 10;
+    sweep(rig);
+    rig.call({ op: OP.MERGE, key: 'key', value: 'v', version, expiryMs: rig.nowMs + 5 });
+    expect(rig.meta('key')).toMatchObject({ version, ttlMs: 5 });
   });
 
   test('is not replicated, since every owner expires it locally', () => {

@@ -24,6 +24,30 @@ describeBuilds('touch', (open) => {
     expect(rig.meta('key').version).toBe(touched.version);
   });
 
+  test('with replication takes the next version, and a write skips those of 1000 touches', () => {
+    const rig = open({ feedBytes: 1024 * 1024 });
+    rig.store.publish(true, 'peers');
+    const { version = 0n } = rig.set('key', 'value');
+    const { version: overwritten = 0n } = rig.set('key', 'value');
+    expect(overwritten).toBeGreaterThan(version + 1000n);
+    rig.nowMs += DAY_MS;
+    const touched = rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 10, flags: FLAG.WITH_META });
+    expect(touched).toMatchObject({ version: overwritten + 1n, ttlMs: 10 });
+    expect(rig.set('key', 'other', { version: overwritten }).status).toBe(STATUS.VERSION_MISMATCH);
+  });
+
+  test('of an outdated copy leaves later writes above a version that was dropped', () => {
+    const rig = open({ feedBytes: 1024 * 1024 });
+    rig.store.publish(true, 'peers');
+    const { version: dropped = 0n } = rig.set('key', 'new');
+    rig.call({ op: OP.DELETE, key: 'key', flags: FLAG.PEEK, version: dropped });
+    rig.nowMs -= 100;
+    rig.call({ op: OP.MERGE, key: 'key', value: 'old', version: BigInt(rig.nowMs) << 22n });
+    rig.call({ op: OP.TOUCH, key: 'key' });
+    expect(rig.meta('key').version).toBeLessThan(dropped);
+    expect(rig.set('key', 'newest').version).toBeGreaterThan(dropped);
+  });
+
   test('without a TTL removes the expiry', () => {
     const rig = open();
     rig.set('key', 'value', { ttlMs: 100 });

@@ -1,0 +1,158 @@
+/** A command that changes only the expiry, on a node that has missed another node's write. */
+import { describe, expect, it } from 'vitest';
+import type { Request } from '../../src/protocol/request.js';
+import { STATUS } from '../../src/protocol/status.js';
+import * as wire from '../../src/protocol/wire.js';
+import { callRequest } from '../support/calls.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+
+type Command = Omit<Request, 'id'>;
+
+const IDS = ['a', 'b', 'c'];
+const CONVERGE_MS = 8 * SECOND_MS;
+const HOUR_MS = 3600 * SECOND_MS;
+
+const call = (...commands: (string | string[])[]): Command => callRequest(0, commands);
+const set = (key: string, value: string): Command => ({
+  opcode: wire.OP_SET,
+  flags: wire.FLAG_TTL,
+  ttlMs: HOUR_MS,
+  key,
+  value,
+});
+const touch = (key: string, ttlMs?: number): Command =>
+  ttlMs === undefined
+    ? { opcode: wire.OP_TOUCH, key }
+    : { opcode: wire.OP_TOUCH, flags: wire.FLAG_TTL, ttlMs, key };
+
+/** Sends a command that must succeed. Real time passes too, because calls load their code. */
+async function run(cluster: ScriptedCluster, id: string, command: Command): Promise<void> {
+  let outcome: string | undefined;
+  cluster.node(id).send(command, (response) => {
+    outcome = `${response.status} ${Buffer.from(response.body())}`;
+  });
+  const step = (): string | undefined => {
+    for (let ms = 0; outcome === undefined && ms < 20; ms++) cluster.world.run(1);
+    return outcome;
+  };
+  await expect.poll(step, { timeout: 30_000, interval: 5 }).toBeDefined();
+  expect(outcome).toMatch(/^0 (?!-|:0)/);
+}
+
+/** Node a is the counter leader of the key. */
+function start() {
+  const cluster = new ScriptedCluster(...IDS);
+  cluster.world.run(CONVERGE_MS);
+  const key = `{${cluster.keyWithOwners(...IDS)}}`;
+  const split = (): void => {
+    cluster.world.run(50);
+    cluster.cut('a', ['b', 'c']);
+    for (const id of ['b', 'c']) cluster.node(id).view.setDown(['a']);
+  };
+  const heal = (): void => {
+    cluster.world.network.heal();
+    for (const id of IDS) cluster.node(id).view.setDown([]);
+    cluster.world.run(CONVERGE_MS);
+  };
+  const values = (): string[] => IDS.map((id) => cluster.node(id).peek(key).value);
+  return { cluster, key, split, heal, values };
+}
+
+describe.each<[string, (key: string) => Command]>([
+  ['touch', (key) => touch(key, HOUR_MS)],
+  ['EXPIRE', (key) => call(['expire', key, '100'])],
+  ['PERSIST', (key) => call(['persist', key])],
+  ['GETEX', (key) => call(['getex', key, 'EX', '100'])],
+  ['a call with two keys', (key) => call(['pexpire', key, '100000'], ['set', `${key}2`, 'v'])],
+  ['a script', (key) => call(['eval', "return redis.call('expire', KEYS[1], 100)", '1', key])],
+])('%s', (_, touchOf) => {
+  it('is replicated, but loses to an earlier delete or write that its node has missed', async () => {
+    const { cluster, key, split, heal, values } = start();
+    await run(cluster, 'a', set(key, 'old'));
+    const { version } = cluster.node('a').peek(key);
+    await run(cluster, 'a', touchOf(key));
+    cluster.world.run(50);
+    expect(cluster.node('b').peek(key)).toMatchObject({ value: 'old', version: version + 1n });
+    for (const [write, value] of [
+      [{ opcode: wire.OP_DELETE, key }, ''],
+      [set(key, 'new'), 'new'],
+    ] as const) {
+      await run(cluster, 'a', set(key, 'old'));
+      split();
+      await run(cluster, 'b', { ...write, level: wire.LEVEL_QUORUM });
+      cluster.world.run(50);
+      await run(cluster, 'a', touchOf(key));
+      heal();
+      expect(values()).toEqual([value, value, value]);
+    }
+  });
+});
+
+it('EXPIRE does not bring back a collection, but a write of one does', async () => {
+  const { cluster, key, split, heal } = start();
+  for (const [commands, nodes] of [
+    [[['expire', key, '100']], []],
+    [
+      [
+        ['hset', key, 'g', '2'],
+        ['expire', key, '100'],
+      ],
+      IDS,
+    ],
+  ] as [string[][], string[]][]) {
+    await run(cluster, 'a', call(['hset', key, 'f', '1']));
+    split();
+    await run(cluster, 'b', { opcode: wire.OP_DELETE, key });
+    cluster.world.run(50);
+    await run(cluster, 'a', call(...commands));
+    heal();
+    expect(cluster.nodesWith(key)).toEqual(nodes);
+  }
+});
+
+it('many touches lose to a delete by a clock that is behind the value', () => {
+  const { cluster, key, split, heal } = start();
+  cluster.world.host('b').skewMs = -400;
+  cluster.call('a', set(key, 'old'));
+  split();
+  expect(cluster.call('b', { opcode: wire.OP_DELETE, key }).status).toBe(STATUS.OK);
+  cluster.callAll('a', new Array(1000).fill(touch(key, HOUR_MS)));
+  heal();
+  expect(cluster.nodesWith(key)).toEqual([]);
+});
+
+it('a touch does not undo a clear', () => {
+  const { cluster, key, split, heal } = start();
+  cluster.call('a', set(key, 'old'));
+  split();
+  expect(cluster.call('b', { opcode: wire.OP_CLEAR }).status).toBe(STATUS.OK);
+  cluster.world.run(50);
+  expect(cluster.call('a', touch(key)).status).toBe(STATUS.OK);
+  heal();
+  expect(cluster.nodesWith(key)).toEqual([]);
+});
+
+it.each([
+  [100, 3 * HOUR_MS],
+  [2 * HOUR_MS, 3 * HOUR_MS],
+  [2 * HOUR_MS, undefined],
+])('of touches on two nodes, for %s and %s ms, repair keeps the longer', (shortMs, longMs) => {
+  const { cluster, key, split, heal } = start();
+  cluster.call('a', set(key, 'old'));
+  split();
+  cluster.call('a', touch(key, shortMs));
+  cluster.call('b', touch(key, longMs));
+  cluster.world.run(SECOND_MS);
+  // A restart loses the queued writes.
+  for (const id of IDS) cluster.start(id);
+  heal();
+  const hours: unknown[] = [];
+  for (const id of IDS) {
+    cluster.node(id).send({ opcode: wire.OP_GET, flags: wire.FLAG_WITH_META, key }, (response) => {
+      const ttlMs = response.ttlMs();
+      hours.push([response.status, ttlMs && Math.round(ttlMs / HOUR_MS)]);
+    });
+  }
+  cluster.world.run(SECOND_MS);
+  expect(hours).toEqual(IDS.map(() => [STATUS.OK, longMs && 3]));
+});
