@@ -668,9 +668,9 @@ export class Client<V = unknown> {
   }
 }
 
-function sessionOf({ session }: Settings): SessionTracker | undefined {
+function sessionOf({ session, isSessionImplied }: Settings): SessionTracker | undefined {
   if (session === false) return undefined;
-  return new SessionTracker(session === true ? '' : session);
+  return new SessionTracker(session === true ? '' : session, isSessionImplied);
 }
 
 /** Creates a client with the given clock, timers and sockets. Throws `InvalidArgumentError`. */

@@ -118,7 +118,8 @@ export interface ClientOptions<V = unknown> {
   readonly retryWrites?: boolean | undefined;
   /**
    * Enables read-your-writes consistency across the nodes of a cluster. Pass `true`, or a
-   * `client.session.token` to continue an earlier session. Default: true only with `nearCache`.
+   * `client.session.token` to continue an earlier session. Default: none, except that `nearCache`
+   * has one whose reads go on without the writes that only a dead node has.
    */
   readonly session?: boolean | string | undefined;
   /**
@@ -156,6 +157,8 @@ export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defau
   readonly token: string | CredentialsProvider;
   readonly onEvent: EventListener | undefined;
   readonly nearCache?: NearCacheSettings | undefined;
+  /** The `session` option was not given. */
+  readonly isSessionImplied: boolean;
 };
 
 const DEFAULTS = {
@@ -178,7 +181,7 @@ const DEFAULTS = {
   session: false,
   zone: '',
   cluster: '',
-} as const satisfies Settings | Omit<Settings, 'token' | 'onEvent'>;
+} as const satisfies Settings | Omit<Settings, 'token' | 'onEvent' | 'isSessionImplied'>;
 
 const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
   .filter(([, value]) => typeof value === 'number')
@@ -238,6 +241,7 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
     // After a failover, the near cache could otherwise fill from a node that lacks an own write.
     session: nearCache !== undefined,
     ...withoutUndefined(options),
+    isSessionImplied: options.session === undefined,
     nearCache,
     token,
     onEvent: options.onEvent,

@@ -10,7 +10,7 @@ import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { SessionToken } from '../protocol/sessionToken.js';
 import { STATUS } from '../protocol/status.js';
-import { OP_SESSION } from '../protocol/wire.js';
+import { FLAG_BEST_EFFORT, OP_SESSION } from '../protocol/wire.js';
 
 /** The request id of SESSION on every connection. */
 export const SESSION_ID = 0xffff_fffe;
@@ -33,9 +33,11 @@ export class SessionTracker implements ReadYourWritesSession {
   readonly #token = new SessionToken();
   /** Incremented whenever a watermark advances. */
   #revision = 0;
+  readonly #flags: number;
 
   /** `token` continues an earlier session. Throws `InvalidArgumentError` if it is malformed. */
-  constructor(token = '') {
+  constructor(token = '', isBestEffort = false) {
+    this.#flags = isBestEffort ? FLAG_BEST_EFFORT : 0;
     if (token !== '') this.merge(token);
   }
 
@@ -65,7 +67,12 @@ export class SessionTracker implements ReadYourWritesSession {
     const nextRequest = (): Request | undefined => {
       if (!enabled || sentRevision === this.#revision) return undefined;
       sentRevision = this.#revision;
-      return { id: SESSION_ID, opcode: OP_SESSION, value: this.#token.encode() };
+      return {
+        id: SESSION_ID,
+        opcode: OP_SESSION,
+        flags: this.#flags,
+        value: this.#token.encode(),
+      };
     };
     const reset = (supported: boolean): void => {
       enabled = supported;

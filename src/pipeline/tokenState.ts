@@ -13,6 +13,8 @@ export class TokenState {
   /** Frames held while the watermarks are checked. */
   waiting: Uint8Array[] | undefined;
   waitingBytes = 0;
+  /** See `FLAG_BEST_EFFORT`. */
+  isBestEffort = false;
 
   constructor(id: number, token: SessionToken) {
     this.id = id;

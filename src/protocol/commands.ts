@@ -4,6 +4,7 @@
  * classified in one place. Commands between nodes (such as FENCE) are not listed.
  */
 import {
+  FLAG_BEST_EFFORT,
   FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_EXACT,
@@ -216,7 +217,7 @@ export const COMMANDS: readonly Command[] = [
   }),
   command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
   command(OP_WATCH_TOPOLOGY, 'watch_topology', { handler: 'service', flags: FLAG_VERSION }),
-  command(OP_SESSION, 'session', { handler: 'service', value: true }),
+  command(OP_SESSION, 'session', { handler: 'service', flags: FLAG_BEST_EFFORT, value: true }),
   command(OP_PUBLISH, 'publish', {
     handler: 'service',
     category: 'write',

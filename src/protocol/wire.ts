@@ -179,6 +179,8 @@ export const FLAG_PATTERN = FLAG_IF_ABSENT;
 export const FLAG_SHARDED = FLAG_IF_PRESENT;
 /** The bit of `FLAG_IF_ABSENT` in WATCH and UNWATCH: the key is a whole key, not a prefix. */
 export const FLAG_EXACT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
+export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in a GET: return the absolute expiry along with the remaining TTL. */

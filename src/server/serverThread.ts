@@ -418,7 +418,10 @@ export class ServerThread implements ExchangeHost {
     const code = this.pipeline.done && !this.#failed ? CLOSE_GOING_AWAY : CLOSE_OUTCOME_UNKNOWN;
     this.ports?.close();
     if (scope === 'all') this.endAll(code);
-    else this.#end(code, ({ isPeer }) => !isPeer);
+    else {
+      this.#end(code, ({ isPeer }) => !isPeer);
+      if (!this.#failed) await this.pipeline.prepareStop();
+    }
   }
 
   #isDrained(): boolean {

@@ -300,6 +300,10 @@ export class DataNode implements Process {
     return this.#replicator.hintBytes;
   }
 
+  prepareStop(): Promise<void> {
+    return this.#pipeline.prepareStop();
+  }
+
   stop(): void {
     this.#sweepTimer.cancel();
     this.#replicator.stop();

@@ -1,7 +1,5 @@
-/**
- * Read-your-writes across restarts: a watermark of a node's current run covers its earlier runs.
- */
-import { expect, it } from 'vitest';
+/** Read-your-writes when the node that took a write restarts or is declared dead. */
+import { describe, expect, it } from 'vitest';
 import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_SET } from '../../src/protocol/wire.js';
@@ -82,3 +80,76 @@ it("an old run's watermark does not block reads once a new run has one", () => {
   cluster.cut('b', ['a', 'c']);
   expect(send('b', OP_GET, 'before')).toBe(STATUS.OK);
 });
+
+describe.each(['multi-master', 'primary-replica'] as const)(
+  'a is declared dead: %s',
+  (strategy) => {
+    const OTHERS = ['b', 'c', 'd'];
+
+    /** The key belongs to a, b and c. The session's reads go to each of the other nodes. */
+    function start() {
+      const cluster = new ScriptedCluster('a', ...OTHERS);
+      cluster.useStrategy(strategy);
+      cluster.world.run(CONVERGE_MS);
+      const token = new SessionToken();
+      const key = cluster.keyWithOwners('a', 'b', 'c');
+      const write = (value: string, through = 'a'): void =>
+        expect(cluster.call(through, { opcode: OP_SET, key, value }, token).status).toBe(STATUS.OK);
+      const declareDead = (): void => {
+        cluster.cut('a', OTHERS);
+        for (const id of OTHERS) cluster.node(id).view.setDown(['a']);
+        if (strategy === 'multi-master') return;
+        cluster.changeTopology({ kind: 'setDemoted', id: 'a', demoted: true });
+        for (const { view } of cluster.nodes.values()) view.confirm(view.topology?.version ?? 0);
+      };
+      const reads = (): (string | number)[] =>
+        OTHERS.map((id) => {
+          const { status, value } = cluster.call(id, { opcode: OP_GET, key }, token);
+          return status === STATUS.OK ? value : status;
+        });
+      write('old');
+      cluster.world.run(SECOND_MS);
+      return { cluster, write, declareDead, reads };
+    }
+
+    it('reads fail while only a has the write', () => {
+      const { cluster, write, declareDead, reads } = start();
+      cluster.cut('a', OTHERS);
+      write('new');
+      declareDead();
+      cluster.world.run(CONVERGE_MS);
+      expect(reads()).toEqual(OTHERS.map(() => STATUS.UNAVAILABLE));
+      // With primaries, the write is rolled back when a returns.
+      if (strategy !== 'multi-master') return;
+      cluster.world.network.heal();
+      for (const id of OTHERS) cluster.node(id).view.setDown([]);
+      cluster.world.run(CONVERGE_MS);
+      expect(reads()).toEqual(['new', 'new', 'new']);
+    });
+
+    it.each(['a', 'd'])('reads see a write through %s that only c has received', (through) => {
+      const { cluster, write, declareDead, reads } = start();
+      cluster.cut('a', ['b']);
+      write('new', through);
+      cluster.world.run(SECOND_MS);
+      declareDead();
+      expect(reads()).toEqual(['new', 'new', 'new']);
+    });
+
+    it('reads see the last writes before a shutdown', async () => {
+      const { cluster, write, declareDead, reads } = start();
+      write('newer');
+      write('newest');
+      let isPrepared = false;
+      void cluster
+        .node('a')
+        .prepareStop()
+        .then(() => {
+          isPrepared = true;
+        });
+      for (let ms = 0; !isPrepared && ms < SECOND_MS; ms++) await cluster.world.run(1);
+      declareDead();
+      expect(reads()).toEqual(['newest', 'newest', 'newest']);
+    });
+  },
+);

@@ -66,7 +66,7 @@ describe.each<[string, (key: string) => Command]>([
   ['a call with two keys', (key) => call(['pexpire', key, '100000'], ['set', `${key}2`, 'v'])],
   ['a script', (key) => call(['eval', "return redis.call('expire', KEYS[1], 100)", '1', key])],
 ])('%s', (_, touchOf) => {
-  it('is replicated, but loses to an earlier delete or write that its node has missed', async () => {
+  it('is replicated, but loses to a delete or write that its node has missed', async () => {
     const { cluster, key, split, heal, values } = start();
     await run(cluster, 'a', set(key, 'old'));
     const { version } = cluster.node('a').peek(key);

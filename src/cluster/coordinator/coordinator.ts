@@ -251,6 +251,10 @@ export class Coordinator implements Stage {
     return this.#deps.forwarder.idle && this.#dispatcher.idle && this.#clears.idle;
   }
 
+  prepareStop(): Promise<void> {
+    return this.readYourWrites.prepareStop();
+  }
+
   stop(): void {
     this.#unsubscribe();
     this.readYourWrites.stop();

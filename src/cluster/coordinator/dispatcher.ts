@@ -339,25 +339,36 @@ export class Dispatcher {
 
   /**
    * If the serving replica may lack writes that the client's token covers, also reads from the
-   * nodes that executed them. Returns true if it has taken over the read.
+   * nodes that executed them, or from witnesses. Returns true if it has taken over the read.
    */
   #readWithToken(request: KeyRequest): boolean {
     const { view, readYourWrites } = this.#deps;
     const { tokenState } = request.session;
-    if (tokenState === undefined || view.hasPrimaries) return false;
-    const { key, level } = request;
-    const [holder] = this.#reachable(view.candidatesFor('read', key));
-    const base = view.holds(key) ? view.memberOf(view.self) : holder;
+    // The tail of a chain has every acknowledged write.
+    if (tokenState === undefined || view.topology?.strategy === 'chain') return false;
+    const { key, level, deadlineMs } = request;
+    const owners = this.#reachable(view.candidatesFor('read', key));
+    const base = owners.find(({ id }) => id === view.self) ?? owners[0];
     if (base === undefined) return false;
-    const { ids, lost } = readYourWrites.requiredNodes(tokenState, base.id);
-    if (ids.size === 0 && !lost) return false;
+    const { ids, unreachable, lost } = readYourWrites.requiredNodes(tokenState, base.id);
+    // So has a primary, unless it has replaced an issuer.
+    if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return false;
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return true;
     if (lost) for (const { id } of this.#reachable(view.route(key))) ids.add(id);
     ids.add(base.id);
     const groups = level === 'one' ? [[base]] : view.groupsOf(key);
     // A node that restarted during the read may have responded without its earlier writes.
     const isValid = (): boolean => lost || !readYourWrites.requiredNodes(tokenState, base.id).lost;
-    this.#readFromOwners(request, { groups, required: ids }, isValid);
+    const peers = owners.filter(({ id }) => id !== view.self);
+    const { topology } = view;
+    readYourWrites.findWitnesses(unreachable, peers, deadlineMs, (witnesses) => {
+      if (view.topology !== topology) this.#resume(request);
+      else if (witnesses === undefined) this.#reject(request, STATUS.UNAVAILABLE);
+      else {
+        const required = new Set([...ids, ...witnesses]);
+        this.#readFromOwners(request, { groups, required }, isValid);
+      }
+    });
     return true;
   }
 

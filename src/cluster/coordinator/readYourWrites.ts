@@ -14,8 +14,12 @@
  *                      └─ not reached: reads also go to the issuing nodes (`dispatcher.ts`),
  *                         and writes wait until this node's clock has passed the watermarks
  *
- * A watermark of an ended run (its node restarted, is down or was removed) can never be reached.
- * Writes lost with that run stay lost; reads then query all live owners.
+ * An issuer that is unreachable may still have the writes, even if gossip has declared it dead. A
+ * read then needs a witness instead, an owner that is known to have reached the watermark, and
+ * fails without one. `watermarkAnnouncer.ts` lets the owners find that out in advance.
+ *
+ * A watermark of an ended run (its node restarted or was removed) can never be reached. Writes lost
+ * with that run stay lost; reads then query all live owners.
  */
 import { versionTimeMs } from '../../base/versionTime.js';
 import { acknowledgesWrite } from '../../pipeline/responses.js';
@@ -37,8 +41,10 @@ import {
   watermarkRequest,
   watermarkResponse,
 } from '../replication/watermarkCheck.js';
+import { sendWithFailover } from './hedgedRequest.js';
 import { ProgressPoller } from './progressPoller.js';
-import type { ReplicaAccess } from './quorumRead.js';
+import { canReach, type ReplicaAccess } from './quorumRead.js';
+import { WatermarkAnnouncer } from './watermarkAnnouncer.js';
 
 export interface ReadYourWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
   readonly deliver: (session: Session, responses: Uint8Array) => void;
@@ -53,6 +59,16 @@ export interface ReadYourWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
 /** `ended`: the issuing run is gone, so the watermark can never be reached. */
 export type WatermarkStatus = 'met' | 'pending' | 'ended';
 
+/** The nodes that a read must include, besides the owner that serves it. */
+export interface RequiredNodes {
+  /** The reachable issuers. */
+  readonly ids: Set<string>;
+  /** The watermarks of unreachable issuers. Each needs a witness. */
+  readonly unreachable: readonly Watermark[];
+  /** Whether an issuing run has ended. */
+  readonly lost: boolean;
+}
+
 interface PendingCheck {
   readonly session: Session;
   readonly id: number;
@@ -62,6 +78,8 @@ interface PendingCheck {
 
 /** How long a frame is held for watermark checks. */
 const WAIT_MS = 100;
+/** How long a peer may take to respond to an announcement, which includes its own check. */
+const ANNOUNCE_MS = 500;
 /** How many ended runs are remembered. */
 const MAX_ENDED_RUNS = 1024;
 
@@ -85,19 +103,34 @@ export function skewDelayMs(
 
 export class ReadYourWrites {
   readonly #deps: ReadYourWritesDeps;
-  /** By peer id, the latest round of that peer known to be applied here. */
+  /** By peer id, its run at the last connect. */
+  readonly #runs = new Map<string, string>();
+  /** This thread's cache of `ReplicationProgress.reachedRound`, by peer id. */
   readonly #reached = new Map<string, { readonly run: string; readonly round: number }>();
   /** Keyed by `runKeyOf`. */
   readonly #endedRuns = new Set<string>();
   #pendingChecks: PendingCheck[] = [];
   readonly #poller: ProgressPoller;
+  readonly #announcer: WatermarkAnnouncer;
 
   constructor(deps: ReadYourWritesDeps) {
     this.#deps = deps;
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#poll() });
+    this.#announcer = new WatermarkAnnouncer({
+      ...deps,
+      ask: (member, watermark, done) =>
+        this.#sendCheck(
+          member,
+          watermark,
+          (response) => done(response?.status === STATUS.OK),
+          deps.clock.monotonicMs() + ANNOUNCE_MS,
+        ),
+    });
     deps.forwarder.onRun = (id, run) => {
-      const known = this.#reached.get(id)?.run ?? run;
+      const known = this.#runs.get(id) ?? run;
+      this.#runs.set(id, run);
       if (known !== run) this.#markEnded({ id, run: known });
+      this.#announcer.onConnected(id);
     };
   }
 
@@ -111,31 +144,71 @@ export class ReadYourWrites {
   }
 
   statusOf(watermark: Watermark): WatermarkStatus {
-    const { id, run, round } = watermark;
-    const reached = this.#reached.get(id);
-    if (reached?.run === run && reached.round >= round) return 'met';
+    if (this.#hasReached(watermark)) return 'met';
     if (this.#hasEnded(watermark)) return 'ended';
-    return id === this.#deps.view.self ? 'met' : 'pending';
+    return watermark.id === this.#deps.view.self ? 'met' : 'pending';
   }
 
-  /** Whether the run that issued the watermark can no longer be queried. */
+  #hasReached({ id, run, round }: Watermark): boolean {
+    const cached = this.#reached.get(id);
+    if (cached?.run === run && cached.round >= round) return true;
+    const { progress } = this.#deps;
+    const row = progress.rowOf(id);
+    const reached = row === undefined ? 0 : progress.reachedRound(row, run);
+    if (reached === 0) return false;
+    this.#reached.set(id, { run, round: reached });
+    return reached >= round;
+  }
+
+  /** Whether the run that issued the watermark is over. A failure detector cannot tell that. */
   #hasEnded({ id, run }: Watermark): boolean {
     const { view, progress } = this.#deps;
     if (id === view.self) return run !== progress.runId;
-    const gone = this.#endedRuns.has(runKeyOf({ id, run })) || !view.isAlive(id);
-    return gone || view.memberOf(id) === undefined;
+    return this.#endedRuns.has(runKeyOf({ id, run })) || view.memberOf(id) === undefined;
   }
 
   /**
-   * The nodes that must be read in addition to `base`: the issuers of the watermarks that it has
-   * not reached. A remote base's progress is unknown, so all watermarks count then. `lost` is set
-   * if an issuing run has ended.
+   * Goes by the watermarks that `base` has not reached. A remote base's progress is unknown, so all
+   * watermarks count then.
    */
-  requiredNodes({ token, unmet }: TokenState, base: string): { ids: Set<string>; lost: boolean } {
-    const watermarks = base === this.#deps.view.self ? unmet : this.#effectiveWatermarks(token);
-    const gone = watermarks.filter((watermark) => this.#hasEnded(watermark));
-    const ids = watermarks.filter((watermark) => !gone.includes(watermark)).map(({ id }) => id);
-    return { ids: new Set(ids), lost: gone.length > 0 };
+  requiredNodes({ token, unmet, isBestEffort }: TokenState, base: string): RequiredNodes {
+    const { view } = this.#deps;
+    const required = { ids: new Set<string>(), unreachable: [] as Watermark[], lost: false };
+    for (const watermark of base === view.self ? unmet : this.#effectiveWatermarks(token)) {
+      const issuer = view.memberOf(watermark.id);
+      const isLost = this.#hasEnded(watermark) || (isBestEffort && !view.isAlive(watermark.id));
+      if (issuer === undefined || isLost) required.lost = true;
+      else if (canReach(this.#deps, issuer)) required.ids.add(issuer.id);
+      else required.unreachable.push(watermark);
+    }
+    return required;
+  }
+
+  /**
+   * Finds for each watermark one of `owners` that has reached it. Calls back with their ids, or
+   * with `undefined` if there is none for some watermark. `deadlineMs` is monotonic.
+   */
+  findWitnesses(
+    [watermark, ...others]: readonly Watermark[],
+    owners: readonly Member[],
+    deadlineMs: number,
+    done: (ids: readonly string[] | undefined) => void,
+  ): void {
+    if (watermark === undefined) done([]);
+    else if (owners.length === 0) done(undefined);
+    else {
+      sendWithFailover({
+        targets: owners,
+        timers: this.#deps.timers,
+        hedgeMs: WAIT_MS,
+        send: (owner, callback) => this.#sendCheck(owner, watermark, callback, deadlineMs),
+        shouldRetry: (response) => response?.status !== STATUS.OK,
+        done: (response, { id }) => {
+          if (response?.status !== STATUS.OK) done(undefined);
+          else this.findWitnesses(others, owners, deadlineMs, (ids) => done(ids && [id, ...ids]));
+        },
+      });
+    }
   }
 
   /** Appends a token update to a message that acknowledges writes. */
@@ -147,6 +220,7 @@ export class ReadYourWrites {
     const { currentWatermark } = this;
     token.record(currentWatermark);
     tokenState.token.record(currentWatermark);
+    this.#announcer.onIssued(currentWatermark);
     const writer = new FrameWriter(responses.length + 256);
     writer.data(responses);
     const response = { id: tokenState.id, opcode: OP_SESSION, status: STATUS.OK };
@@ -162,7 +236,8 @@ export class ReadYourWrites {
     }
     tokenState.unmet = this.#unmetOf(tokenState);
     const unreached = tokenState.unmet.filter(
-      (watermark) => this.statusOf(watermark) === 'pending',
+      (watermark) =>
+        this.statusOf(watermark) === 'pending' && this.#deps.view.isAlive(watermark.id),
     );
     if (unreached.length === 0) return false;
     tokenState.waiting = [];
@@ -255,7 +330,7 @@ export class ReadYourWrites {
     if (result === undefined || row === undefined) return;
     // Writes dropped from the stream, or lost with an earlier run, must arrive by repair first.
     if (!progress.isRepaired(row, watermark.run, result.generation)) progress.requestRepair(row);
-    else this.#reached.set(watermark.id, { run: watermark.run, round: result.ackedRound });
+    else progress.raiseReachedRound(row, watermark.run, result.ackedRound);
   }
 
   #markEnded(watermark: Pick<Watermark, 'id' | 'run'>): void {
@@ -279,13 +354,17 @@ export class ReadYourWrites {
     this.#sendCheck(member, undefined, callback, deadlineMs);
   }
 
-  /** Handles CHECK_WATERMARK: a peer asks whether it has reached a watermark of this node. */
+  /** Handles a peer's CHECK_WATERMARK. */
   handleCheck(session: Session, reader: RequestReader, frame: Uint8Array): void {
-    const { clock, progress } = this.#deps;
+    const { clock, progress, view } = this.#deps;
     const { id } = reader;
     const check = session.isPeer ? decodeWatermarkRequest(reader, frame) : undefined;
     if (check === undefined) {
-      this.#reject(session, id, session.isPeer ? STATUS.BAD_REQUEST : STATUS.FORBIDDEN);
+      this.#respond(session, id, session.isPeer ? STATUS.BAD_REQUEST : STATUS.FORBIDDEN);
+      return;
+    }
+    if (check.watermark !== undefined && check.watermark.id !== view.self) {
+      this.#confirm(session, id, check.watermark, check.id);
       return;
     }
     const deadlineMs = clock.monotonicMs() + reader.deadlineMs;
@@ -294,7 +373,19 @@ export class ReadYourWrites {
     this.#poller.start();
   }
 
-  #reject(session: Session, id: number, status: number): void {
+  /** Tells the peer `from` whether this node has reached a watermark of another node. */
+  #confirm(session: Session, id: number, watermark: Watermark, from: string): void {
+    const respond = (): void => {
+      const status = this.#hasReached(watermark) ? STATUS.OK : STATUS.UNAVAILABLE;
+      if (session.slot >= 0) this.#respond(session, id, status);
+    };
+    // An issuer that announces a watermark is reachable, even if it has left to shut down.
+    const canCheck = from === watermark.id || this.#deps.view.isAlive(watermark.id);
+    if (canCheck && this.statusOf(watermark) === 'pending') this.#checkAll([watermark], respond);
+    else respond();
+  }
+
+  #respond(session: Session, id: number, status: number): void {
     this.#deps.deliver(session, responseMessage({ id, opcode: OP_CHECK_WATERMARK, status }));
   }
 
@@ -313,14 +404,14 @@ export class ReadYourWrites {
     const { watermark, runId } = check;
     if (session.slot < 0) return true;
     if (watermark !== undefined && watermark.run !== progress.runId) {
-      this.#reject(session, id, STATUS.NOT_FOUND);
+      this.#respond(session, id, STATUS.NOT_FOUND);
       return true;
     }
     if (
       watermark !== undefined &&
       check.topologyVersion < (this.#deps.view.topology?.version ?? 0)
     ) {
-      this.#reject(session, id, STATUS.UNAVAILABLE);
+      this.#respond(session, id, STATUS.UNAVAILABLE);
       return true;
     }
     const row = progress.rowOf(check.id);
@@ -328,21 +419,26 @@ export class ReadYourWrites {
     const known = row !== undefined && progress.runIdOf(row) === runId;
     if (watermark !== undefined && !(known && ackedRound >= watermark.round)) {
       if (nowMs < deadlineMs) return false;
-      this.#reject(session, id, STATUS.TIMEOUT);
+      this.#respond(session, id, STATUS.TIMEOUT);
       return true;
     }
     // Read after `ackedRound`, so that writes dropped before that round are visible.
     const generation = known ? progress.generation(row) : -1;
-    const response = watermarkResponse(id, {
-      generation,
-      ackedRound,
-      current: this.currentWatermark,
-    });
+    const current = this.currentWatermark;
+    // The peer has forwarded a write, and puts this watermark into the client's token.
+    if (watermark === undefined) this.#announcer.onIssued(current);
+    const response = watermarkResponse(id, { generation, ackedRound, current });
     this.#deps.deliver(session, responseMessage(response));
     return true;
   }
 
+  /** Lets the peers confirm this node's watermarks before it stops. */
+  prepareStop(): Promise<void> {
+    return this.#announcer.flush();
+  }
+
   stop(): void {
+    this.#announcer.stop();
     this.#poller.stop();
   }
 }

@@ -7,7 +7,7 @@ import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { readToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_SESSION } from '../../protocol/wire.js';
+import { FLAG_BEST_EFFORT, OP_SESSION } from '../../protocol/wire.js';
 
 export const tokenService: Service = {
   opcodes: [OP_SESSION],
@@ -25,5 +25,6 @@ function adoptToken(session: Session, request: RequestReader): number {
   if (token === undefined) return STATUS.BAD_REQUEST;
   if (session.tokenState === undefined) session.tokenState = new TokenState(request.id, token);
   else session.tokenState.renew(request.id, token);
+  session.tokenState.isBestEffort = (request.flags & FLAG_BEST_EFFORT) !== 0;
   return STATUS.OK;
 }

@@ -9,7 +9,8 @@
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
- *           96 repair requested i32 | 100 peer's state flags i32 | 128 position u32 per feed
+ *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
+ *           128 position u32 per feed
  *
  * There is one feed per lane and arena. A position means that the peer has applied every write up
  * to there for the keys it owns. The stream generation increases when writes for a peer are
@@ -23,7 +24,8 @@
  * For read-your-writes, the round is a single position over all feeds: a write acknowledged during
  * round n is on every owner that has acknowledged round n + 1. Rounds restart with each run id. The
  * repaired generation covers the opposite direction: it is the peer's stream generation up to which
- * this node has repaired all writes that the peer dropped.
+ * this node has repaired all writes that the peer dropped. The reached round is the peer's latest
+ * round that this node is known to have completely.
  */
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
@@ -56,6 +58,9 @@ const REPAIRED_GENERATION = 3;
 const ID_AT = 16;
 const PEER_RUN_ID_AT = 80;
 const ACKED_ROUND_AT = 88;
+const REACHED_ROUND_AT = 104;
+/** The bits above hold part of the run id, because a thread may store a round of an ended run. */
+const ROUND_BITS = 44;
 const REPAIR_REQUESTED = 24;
 const PEER_STATE = 25;
 /** Placeholder for an unknown run id. */
@@ -369,6 +374,7 @@ export class ReplicationProgress {
     if (before === runId) return;
     if (before !== NO_RUN_ID) this.markDropped(row);
     this.setRepairedGeneration(row, NO_GENERATION);
+    Atomics.store(this.#longs, this.#longAt(row, REACHED_ROUND_AT), 0n);
     Atomics.store(this.#longs, this.#longAt(row, PEER_RUN_ID_AT), BigInt(`0x${runId}`));
     this.#changed.notify();
   }
@@ -406,6 +412,21 @@ export class ReplicationProgress {
     Atomics.store(this.#words, this.#at(row) + REPAIRED_GENERATION, generation);
   }
 
+  /** The latest round of a peer's run that this node is known to have completely, or 0. */
+  reachedRound(row: number, runId: string): number {
+    const word = Atomics.load(this.#longs, this.#longAt(row, REACHED_ROUND_AT));
+    return this.runIdOf(row) === runId ? roundIn(word, runId) : 0;
+  }
+
+  raiseReachedRound(row: number, runId: string, round: number): void {
+    const at = this.#longAt(row, REACHED_ROUND_AT);
+    for (;;) {
+      const word = Atomics.load(this.#longs, at);
+      if (roundIn(word, runId) >= round) return;
+      if (Atomics.compareExchange(this.#longs, at, word, roundWord(runId, round)) === word) return;
+    }
+  }
+
   /** Asks the scheduler for a repair from this peer because a read is waiting for it. */
   requestRepair(row: number): void {
     Atomics.store(this.#words, this.#at(row) + REPAIR_REQUESTED, 1);
@@ -441,6 +462,16 @@ export class ReplicationProgress {
     Atomics.store(this.#words, this.#at(row) + CONNECTED, connected ? 1 : 0);
     this.#changed.notify();
   }
+}
+
+function roundWord(runId: string, round: number): bigint {
+  return BigInt.asUintN(64, BigInt(`0x${runId}`) << BigInt(ROUND_BITS)) | BigInt(round);
+}
+
+/** The round in a `roundWord`, or 0 if that belongs to another run. */
+function roundIn(word: bigint, runId: string): number {
+  const round = Number(BigInt.asUintN(ROUND_BITS, word));
+  return word === roundWord(runId, round) ? round : 0;
 }
 
 function hexOf(long: bigint): string {

@@ -1,10 +1,11 @@
 /**
  * The CHECK_WATERMARK exchange behind read-your-writes. A node asks a peer: "have I applied your
  * writes up to this watermark?" The peer responds once that is true, or at the deadline. Without a
- * watermark it responds at once with its current one.
+ * watermark it responds at once with its current one. With the watermark of any other node, the
+ * question is "have you applied these writes?", and the response has only a status.
  *
  *   request   key: requester's id | VERSION: its run id | CURSOR: its topology version
- *             value: a token with at most one watermark, the peer's
+ *             value: a token with at most one watermark
  *   response  VERSION: stream generation | CURSOR: acknowledged round
  *             value: a token with the peer's current watermark
  */

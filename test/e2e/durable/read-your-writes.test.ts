@@ -119,6 +119,15 @@ describe('read-your-writes', () => {
     await reader.set('key 0', 'mine');
     writer.session?.merge(reader.session?.token ?? '');
     expect(await writer.get('key 0')).toBe('mine');
+    // Reads succeed without a once it has confirmed to another owner that the writes have arrived.
+    const readsWithoutA = async (): Promise<boolean> => {
+      await reader.get('key 1');
+      await a.freeze();
+      const value = await reader.get('key 1', { timeoutMs: 2000 }).catch(() => undefined);
+      if (value === undefined) a.process.kill('SIGCONT');
+      return value === 1;
+    };
+    await expect.poll(readsWithoutA).toBe(true);
     await a.stop('SIGKILL');
     await waitForView(b, 'a dead, b alive, c alive');
     expect(await reader.get('key 1')).toBe(1);

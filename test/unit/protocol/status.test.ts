@@ -65,7 +65,7 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
   test('opcodes and their allowed flags', () => {
     // Pub/sub and watch are services, and give two bits another meaning.
     const flags = named('FLAG_').filter(
-      ([name]) => !['PATTERN', 'SHARDED', 'EXACT'].includes(name),
+      ([name]) => !['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT'].includes(name),
     );
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;

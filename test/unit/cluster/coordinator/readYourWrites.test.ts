@@ -17,12 +17,13 @@ import type { LinkFactory } from '../../../../src/cluster/transport/peerLink.js'
 import { Services } from '../../../../src/pipeline/services.js';
 import { Session } from '../../../../src/pipeline/session.js';
 import { TokenState } from '../../../../src/pipeline/tokenState.js';
+import { requestFrame } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { readToken, SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { OP_GET, OP_SET } from '../../../../src/protocol/wire.js';
+import { FLAG_BEST_EFFORT, OP_GET, OP_SESSION, OP_SET } from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { bytesOf, fieldOf, hex, vectorsOf } from '../../protocol/support/vectors.js';
@@ -299,12 +300,44 @@ describe('a frame with a token', () => {
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     await expect.poll(() => b.resumed.length).toBe(1);
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(false);
-    expect(b.readYourWrites.requiredNodes(tokenState, 'b')).toEqual({ ids: new Set(), lost: true });
-    token.clear();
+    expect(b.readYourWrites.requiredNodes(tokenState, 'b')).toEqual({
+      ids: new Set(),
+      unreachable: [],
+      lost: true,
+    });
+  });
+
+  test('does not wait for a node that is declared dead, and reads then need a witness', () => {
+    const { b, client, token, tokenState } = rig();
     token.record(watermarkOfA(5));
     b.view.setDown(['a']);
-    expect(b.readYourWrites.hold(client, tokenState, frame(3))).toBe(false);
-    expect(b.readYourWrites.requiredNodes(tokenState, 'b').lost).toBe(true);
+    expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(false);
+    expect(b.readYourWrites.requiredNodes(tokenState, 'b')).toEqual({
+      ids: new Set(),
+      unreachable: [watermarkOfA(5)],
+      lost: false,
+    });
+    const value = token.encode();
+    services.request(
+      client,
+      requestFrame({ id: 9, opcode: OP_SESSION, flags: FLAG_BEST_EFFORT, value }),
+    );
+    expect(b.readYourWrites.requiredNodes(tokenState, 'b')).toMatchObject({
+      unreachable: [],
+      lost: true,
+    });
+  });
+
+  test('is not held for a round that another thread has confirmed for the same run', () => {
+    const { b, rowOfA } = rig();
+    const otherThread = new ReplicationProgress(b.progress.buffer);
+    otherThread.raiseReachedRound(rowOfA, RUN_A, 5);
+    otherThread.raiseReachedRound(rowOfA, RUN_A, 4);
+    expect(b.readYourWrites.statusOf(watermarkOfA(5))).toBe('met');
+    expect(b.readYourWrites.statusOf(watermarkOfA(6))).toBe('pending');
+    b.progress.setPeerRunId(rowOfA, RUN_B);
+    otherThread.raiseReachedRound(rowOfA, RUN_A, 7);
+    expect(b.readYourWrites.statusOf(watermarkOfA(1, RUN_B))).toBe('pending');
   });
 
   test('is not held for a local watermark; too many held frames overflow', () => {
