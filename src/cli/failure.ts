@@ -7,7 +7,9 @@ import {
   OrlopError,
   TimeoutError,
 } from '../protocol/errors.js';
+import { type Context, warn } from './context.js';
 import { EXIT, type ExitCode } from './exitCodes.js';
+import { jsonText } from './formatValue.js';
 
 export interface Failure {
   readonly exitCode: ExitCode;
@@ -41,6 +43,14 @@ function toExitCode(error: OrlopError): ExitCode {
   if (error instanceof InvalidArgumentError) return EXIT.usage;
   const connectionErrors = [TimeoutError, DisconnectedError, ClosedError];
   return connectionErrors.some((kind) => error instanceof kind) ? EXIT.connection : EXIT.server;
+}
+
+export function printFailure(
+  { code, message }: Omit<Failure, 'exitCode'>,
+  asJson: boolean,
+  context: Context,
+): void {
+  warn(context, asJson ? jsonText({ error: { code, message } }) : `orlop: ${message}`);
 }
 
 export function classifyError(error: unknown): Failure {

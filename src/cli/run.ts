@@ -3,13 +3,12 @@ import { CommanderError } from 'commander';
 import { InputError } from '../base/errors.js';
 import { type Context, type Shell, warn } from './context.js';
 import { EXIT, type ExitCode } from './exitCodes.js';
-import { classifyError } from './failure.js';
-import { jsonText } from './formatValue.js';
+import { classifyError, printFailure } from './failure.js';
 import { buildProgram, wantsJson } from './program.js';
 
 function reportError(error: unknown, asJson: boolean, context: Context): ExitCode {
-  const { exitCode, code, message } = classifyError(error);
-  warn(context, asJson ? jsonText({ error: { code, message } }) : `orlop: ${message}`);
+  const { exitCode, ...failure } = classifyError(error);
+  printFailure(failure, asJson, context);
   if (exitCode === EXIT.internal && error instanceof Error) warn(context, error.stack ?? '');
   return exitCode;
 }

@@ -51,6 +51,18 @@ function exitBySignal(signal: Signal | 'SIGKILL', context: Context): void {
   if (process.pid === 1) context.exit(128 + constants.signals[signal]);
 }
 
+/** Until the returned function is called, runs `report` before a signal ends the process. */
+export function beforeExitBySignal(report: (signal: Signal) => void, context: Context): () => void {
+  const onSignal = (signal: Signal): void => {
+    report(signal);
+    exitBySignal(signal, context);
+  };
+  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, onSignal);
+  return () => {
+    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, onSignal);
+  };
+}
+
 /** Closes the node, and kills the process if that takes too long. */
 async function close(
   node: RunningNode,

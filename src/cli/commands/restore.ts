@@ -1,15 +1,21 @@
 /** `orlop restore`: verifies a backup and sends its items to a node in batches. */
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
+import { codeOf, InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
+import { sleep, systemTimers } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
-import { isFile, readBackup } from '../backup/readBackup.js';
+import { BusyError, OrlopError, TimeoutError } from '../../protocol/errors.js';
+import { isPartialRestoreMessage, partialRestoreMessage } from '../../protocol/partialRestore.js';
+import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
+import { printFailure } from '../failure.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromNode } from '../nodeHttp.js';
+import { beforeExitBySignal } from '../shutdown.js';
 import { loadDataKeys } from './backup.js';
 
 interface RestoreFlags extends ConnectionFlags {
@@ -28,6 +34,8 @@ Examples:
 Keys that are not in the backup are left unchanged. A file is verified before anything is sent;
 piped input is verified as it arrives. A node with too little memory evicts items as usual.
 
+An interrupted restore leaves the items written so far. To finish it, run the same command again.
+
 A standalone node keeps no tombstones, so --merge also restores keys deleted since the backup. If
 the node has a data log, those keys may disappear again on restart. Without --merge they persist.
 
@@ -36,6 +44,9 @@ the backup has a TTL, so that a restore never takes a lock from its holder.`;
 
 /** Size of one restore request. The node serves other clients between requests. */
 const BATCH_BYTES = 512 * 1024;
+/** Together longer than a node waits for the rest of an interrupted restore. */
+const BUSY_RETRIES = 80;
+const BUSY_RETRY_MS = 250;
 
 /** Sends items in batches, each encoded as a complete backup. */
 class Batcher {
@@ -86,6 +97,94 @@ function formatOutcome({ items, restored, older, expired, refused }: Outcome): s
   return [`${restored} of ${items} items restored`, ...others].join('; ');
 }
 
+/** Whether the node may have written items of a request that failed with `error`. */
+function mayHaveWritten(error: unknown): boolean {
+  if (!(error instanceof OrlopError)) return false;
+  const isReset = ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'].includes(codeOf(error.cause) ?? '');
+  const isFromProxy = /^HTTP_50[24]$/.test(error.code);
+  const isTimeout = error instanceof TimeoutError;
+  return isReset || isFromProxy || isTimeout || isPartialRestoreMessage(error.message);
+}
+
+/** Sends a backup to a node, and tells the user how to finish if that ends early. */
+class Upload {
+  readonly #source: BackupFile;
+  readonly #flags: RestoreFlags;
+  readonly #isPiped: boolean;
+  readonly #total = { items: 0, restored: 0, older: 0, expired: 0, refused: 0 };
+  #isInFlight = false;
+
+  constructor(source: BackupFile, flags: RestoreFlags, isPiped: boolean) {
+    this.#source = source;
+    this.#flags = flags;
+    this.#isPiped = isPiped;
+  }
+
+  async run(): Promise<Outcome> {
+    const batcher = new Batcher((body) => this.#send(body));
+    const stopListening = beforeExitBySignal((it) => this.#onSignal(it), this.#source.shell);
+    try {
+      await readBackup(
+        this.#source,
+        (record) => batcher.add(record),
+        () => batcher.flush(BATCH_BYTES),
+      );
+      await batcher.flush(0);
+      return this.#total;
+    } catch (error) {
+      // The error keeps its class, which decides the exit code.
+      if (error instanceof Error && (this.#total.items > 0 || mayHaveWritten(error)))
+        error.message = this.#describe(error.message, this.#remedyFor(error));
+      throw error;
+    } finally {
+      stopListening();
+    }
+  }
+
+  /** Waits while the node runs another restore, which may be the rest of an interrupted one. */
+  async #send(body: Uint8Array): Promise<void> {
+    const path = this.#flags.merge ? '/cache/restore?merge' : '/cache/restore';
+    const request = { method: 'POST', body };
+    this.#isInFlight = true;
+    for (let retries = 0; this.#isInFlight; retries++) {
+      try {
+        const outcome = await fetchFromNode(path, this.#flags, this.#source.shell, request);
+        for (const name of OUTCOMES) this.#total[name] += Number(outcome[name]);
+        this.#isInFlight = false;
+      } catch (error) {
+        const isTaken = error instanceof BusyError && !mayHaveWritten(error);
+        if (!isTaken || retries === BUSY_RETRIES) throw error;
+        await sleep(systemTimers, BUSY_RETRY_MS);
+      }
+    }
+  }
+
+  #onSignal(signal: string): void {
+    const reason = `interrupted by ${signal}`;
+    const isPartial = this.#isInFlight || this.#total.items > 0;
+    const message = isPartial
+      ? this.#describe(reason, this.#repetition)
+      : `${reason}; nothing was restored`;
+    printFailure({ code: 'INTERRUPTED', message }, this.#flags.json === true, this.#source.shell);
+  }
+
+  #describe(reason: string, remedy: string): string {
+    return partialRestoreMessage(reason, this.#total.restored, remedy);
+  }
+
+  get #repetition(): string {
+    const input = this.#isPiped ? ', with the whole backup as its input' : '';
+    return `run the same command again${input}`;
+  }
+
+  #remedyFor(error: Error): string {
+    if (error instanceof InputError) return 'restore an intact copy of the whole backup';
+    const first =
+      error instanceof TimeoutError ? 'check the node or raise --timeout' : 'remove the cause';
+    return `${first}, then ${this.#repetition}`;
+  }
+}
+
 async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise<void> {
   const source = { file, keys: loadDataKeys(flags), shell };
   if (flags.check) {
@@ -98,19 +197,9 @@ async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise
     else print(shell, `${file} is valid: ${items} items${strongText}`);
     return;
   }
-  if (await isFile(file)) await readBackup(source);
-  const total = { items: 0, restored: 0, older: 0, expired: 0, refused: 0 };
-  const path = flags.merge ? '/cache/restore?merge' : '/cache/restore';
-  const batcher = new Batcher(async (body) => {
-    const outcome = await fetchFromNode(path, flags, shell, { method: 'POST', body });
-    for (const name of OUTCOMES) total[name] += Number(outcome[name]);
-  });
-  await readBackup(
-    source,
-    (record) => batcher.add(record),
-    () => batcher.flush(BATCH_BYTES),
-  );
-  await batcher.flush(0);
+  const isPiped = !(await isFile(file));
+  if (!isPiped) await readBackup(source);
+  const total = await new Upload(source, flags, isPiped).run();
   print(shell, flags.json ? jsonText(total) : formatOutcome(total));
 }
 

@@ -3,8 +3,9 @@ import { useContext } from 'react';
 import { systemClock } from '../../base/clock.js';
 import { systemTimers } from '../../base/timers.js';
 import type { StatusNode } from '../../protocol/clusterDocuments.js';
+import { partialRestoreMessage } from '../../protocol/partialRestore.js';
 import { NODES_PATH } from '../api/clusterPaths.js';
-import { postJson, request, requestJson } from '../api/http.js';
+import { ApiError, postJson, request, requestJson } from '../api/http.js';
 import { UserContext, useDenial } from '../api/permissions.js';
 import { formatBytes, formatCount, plural } from '../format.js';
 import { Action } from '../ui/action.tsx';
@@ -15,6 +16,9 @@ import { Notice } from '../ui/states.tsx';
 const REBALANCE_PATH = '/cache/cluster/rebalance';
 const BACKUP_PATH = '/cache/backup';
 const RESTORE_PATH = '/cache/restore';
+const RESTORE_AGAIN = 'restore the same file again, here or with orlop restore.';
+/** A lost connection, the listener's limit on the duration of a request, and a proxy's errors. */
+const NO_RESPONSE_STATUSES = [0, 408, 502, 504];
 /** Time for the browser to start a download, after which the data may be released. */
 const DOWNLOAD_START_MS = 60_000;
 
@@ -115,7 +119,12 @@ async function uploadBackup(form: FormData): Promise<string> {
   type Counts = Record<'items' | 'restored' | 'older' | 'expired' | 'refused', number>;
   const path = form.has('merge') ? `${RESTORE_PATH}?merge` : RESTORE_PATH;
   const body = form.get('file') as File;
-  const counts = await requestJson<Counts>(path, { method: 'POST', body, isTransfer: true });
+  const options = { method: 'POST', body, isTransfer: true };
+  const counts = await requestJson<Counts>(path, options).catch((error: unknown) => {
+    // Any response of the node itself says whether the restore is partial.
+    if (error instanceof ApiError && !NO_RESPONSE_STATUSES.includes(error.status)) throw error;
+    throw new ApiError(0, partialRestoreMessage('The node did not respond', 0, RESTORE_AGAIN));
+  });
   const skipped = (['older', 'expired', 'refused'] as const)
     .filter((reason) => counts[reason] > 0)
     .map((reason) => `, ${formatCount(counts[reason])} ${reason}`);

@@ -13,6 +13,8 @@
  * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its
  * old lease would free the lock while the current holder still counts on it.
  *
+ * A restore is idempotent, so one that has failed is finished by sending the whole backup again.
+ *
  * Pausing alone is not enough: a socket that always has more data keeps being read within one event
  * loop iteration, which leaves no time to execute anything. Excess input is therefore spilled to a
  * `Spool` on disk. `orlop restore` sends a backup in parts that are too small to need it.
@@ -20,7 +22,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { codeOf, messageOf } from '../../base/errors.js';
-import type { Timers } from '../../base/timers.js';
+import type { Timer, Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import { Spool } from '../../persistence/backup/spool.js';
@@ -30,6 +32,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { partialRestoreMessage } from '../../protocol/partialRestore.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -53,6 +56,9 @@ import { STRONG_DEADLINE_MS } from './strongShards.js';
 
 const RETRY_DELAY_MS = 10;
 const MAX_RETRIES = 300;
+/** A client that vanishes without closing its connection must not block the next restore. */
+const IDLE_TIMEOUT_MS = 15_000;
+const SEND_AGAIN = 'remove the cause and send the whole backup again';
 const RESP_ERROR = '-'.charCodeAt(0);
 
 /** Transient statuses, with the error message to report when the retries run out. */
@@ -134,6 +140,9 @@ export class Restore extends Session {
   /** The error that stopped parsing. Items before it are still restored. */
   #parseError: string | undefined;
   #ended = false;
+  #hasSubmitted = false;
+  /** Runs while the restore waits for more of the body. */
+  #idleTimer: Timer | undefined;
   #restored = 0;
   #older = 0;
   #expired = 0;
@@ -163,12 +172,13 @@ export class Restore extends Session {
   stop(
     failure: RestoreFailure = { status: 'BAD_REQUEST', message: 'the client disconnected' },
   ): void {
-    this.#end(failure);
+    this.#fail(failure.status, failure.message);
   }
 
   #end(result: RestoreSummary | RestoreFailure): void {
     if (this.#ended) return;
     this.#ended = true;
+    this.#idleTimer?.cancel();
     this.#spool?.close();
     const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
     for (const writer of [this.#writer, ...frames]) this.#deps.buffers.release(writer);
@@ -176,10 +186,9 @@ export class Restore extends Session {
     this.#deps.done(result);
   }
 
-  #fail(status: StatusName, reason: string): void {
-    const before =
-      this.#restored === 0 ? '' : `; ${this.#restored} items were restored before that`;
-    this.#end({ status, message: `${reason}${before}` });
+  #fail(status: StatusName, reason: string, remedy = SEND_AGAIN): void {
+    const partial = partialRestoreMessage(reason, this.#restored, remedy);
+    this.#end({ status, message: this.#hasSubmitted ? partial : reason });
   }
 
   /** Consumes a chunk of the request body. */
@@ -210,7 +219,11 @@ export class Restore extends Session {
       work(this.#spool);
     } catch (error) {
       const reason = 'the body arrives faster than it is restored and cannot be spooled';
-      this.#fail('TOO_LARGE', `${reason} (${codeOf(error)}): use orlop restore`);
+      this.#fail(
+        'TOO_LARGE',
+        `${reason} (${codeOf(error)}): use orlop restore`,
+        'restore the whole backup that way',
+      );
     }
     return !this.#ended;
   }
@@ -280,8 +293,14 @@ export class Restore extends Session {
 
   /** Reads more of the body only while no work is pending. */
   #updateFlow(): void {
-    if (this.#ready.length > 0 || this.#frame !== undefined || this.#isSpooled) this.#flow?.pause();
-    else this.#flow?.resume();
+    this.#idleTimer?.cancel();
+    if (this.#ready.length > 0 || this.#frame !== undefined || this.#isSpooled) {
+      this.#flow?.pause();
+      return;
+    }
+    const expire = (): void => this.#fail('TIMEOUT', 'the rest of the body did not arrive');
+    this.#idleTimer = this.#deps.timers.after(IDLE_TIMEOUT_MS, expire);
+    this.#flow?.resume();
   }
 
   /** Submits the next frame, or ends the restore if there is none left. */
@@ -293,7 +312,8 @@ export class Restore extends Session {
     this.#frame = this.#ready.shift();
     this.#retries = 0;
     if (this.#frame !== undefined) this.#execute(this.#frame, 0);
-    else if (this.#parseError !== undefined) this.#fail('BAD_REQUEST', this.#parseError);
+    else if (this.#parseError !== undefined)
+      this.#fail('BAD_REQUEST', this.#parseError, 'send an intact copy of the whole backup');
     else if (this.#isSpooled) this.#deps.timers.soon(() => this.#submitIfIdle());
     else if (this.#bodyComplete) this.#finish();
     else this.#updateFlow();
@@ -318,6 +338,7 @@ export class Restore extends Session {
       this.#fail('UNAVAILABLE', rejection);
       return;
     }
+    this.#hasSubmitted = true;
     this.#pendingResponses = requests - first;
     this.#retryFrom = Number.POSITIVE_INFINITY;
     pipeline.submit(this, requestsFrom(writer.frame(), first));

@@ -159,7 +159,8 @@ describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', SLOW, ({ flags
     const reply = await fetch(`${server.httpUrl}/cache/restore`, { method: 'POST', body: bytes });
     expect(reply.status).toBe(400);
     const [, count] =
-      /damaged at offset \d+.*; (\d+) items were restored before/.exec(await reply.text()) ?? [];
+      /damaged at offset \d+.*; .* partial, with at least (\d+) items/.exec(await reply.text()) ??
+      [];
     const keys = new Set<string>();
     for await (const key of client.scan()) keys.add(key);
     expect(keys.size).toBeGreaterThan(300);

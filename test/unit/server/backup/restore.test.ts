@@ -66,6 +66,43 @@ test.each([
   expect(results).toEqual([{ items: 4, restored, older: 0, expired: 0, refused }]);
 });
 
+describe('an interrupted restore', () => {
+  const backup = backupOf(Array(60_000).fill(1));
+  const half = backup.subarray(0, backup.length >> 1);
+  const remedy = 'To finish it, remove the cause and send the whole backup again';
+  const message = expect.stringMatching(`is partial, with at least \\d+ items restored. ${remedy}`);
+
+  test('is reported as partial when access ends', () => {
+    const { restore, timers, results } = setUp();
+    restore.push(half, false);
+    timers.runUntilIdle();
+    restore.stop({ status: 'UNAUTHENTICATED', message: 'access has ended' });
+    expect(results).toEqual([{ status: 'UNAUTHENTICATED', message }]);
+  });
+
+  test('may be partial as soon as items are in flight, and not before', () => {
+    const [idle, writing] = [setUp(), setUp()];
+    writing.restore.push(half, false);
+    for (const { restore } of [idle, writing]) restore.stop();
+    expect([...idle.results, ...writing.results]).toMatchObject([
+      { message: 'the client disconnected' },
+      { message: `the client disconnected; the restore may be partial. ${remedy}` },
+    ]);
+  });
+
+  test('ends if its client goes silent, so that it does not block the next one', () => {
+    const { restore, timers, results } = setUp();
+    for (const chunk of [half.subarray(0, 1000), half.subarray(1000)]) {
+      restore.push(chunk, false);
+      timers.runUntilIdle();
+      timers.advance(10_000);
+    }
+    expect(results).toEqual([]);
+    timers.advance(10_000);
+    expect(results).toEqual([{ status: 'TIMEOUT', message }]);
+  });
+});
+
 describe('a body that arrives faster than it is restored', () => {
   const ITEMS = 60_000;
   const CHUNK_BYTES = 100_001;
@@ -91,7 +128,10 @@ describe('a body that arrives faster than it is restored', () => {
   });
 
   test('is checked for truncation', () => {
-    const message = expect.stringContaining(`the footer is missing; ${ITEMS} items were restored`);
+    const message = expect.stringContaining(
+      `the footer is missing; the restore is partial, with at least ${ITEMS} items restored. ` +
+        'To finish it, send an intact copy of the whole backup',
+    );
     expect(flood(backup.subarray(0, -8))).toEqual([{ status: 'BAD_REQUEST', message }]);
   });
 
