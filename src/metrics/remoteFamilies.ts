@@ -18,7 +18,11 @@ export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
     family('up', '1 if this node is connected to the remote cluster and may resync', (it) =>
       Number(it.connected > 0 && it.state !== 'separated'),
     ),
-    family('lag_seconds', 'Age of the oldest undelivered write', (it) => it.lagMs / MS_PER_S),
+    family(
+      'lag_seconds',
+      'Age of the oldest undelivered write or outstanding resync',
+      (it) => it.lagMs / MS_PER_S,
+    ),
     family('lag_records', 'Writes queued for the slowest remote node', (it) => it.lagRecords),
     family('writes_total', 'Local writes passed to the remote cluster', (it) => it.sentWrites),
     family('rejected_total', 'Writes that a remote node rejected', (it) => it.rejectedWrites),

@@ -301,7 +301,7 @@ export const ClusterStatus = z.object({
     ...fields(int.nullable(), 'term commit_index keys bytes quota_bytes'),
   }),
   // The worst state and the fewest connections of any local node, the queued writes of all, and
-  // the age of the oldest. They do not affect `health`.
+  // the longest lag. They do not affect `health`.
   remotes: listOf({
     name: string,
     state: z.enum(REMOTE_STATES),

@@ -19,7 +19,7 @@ import { Forwarder } from '../transport/forwarder.js';
 import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
 import { Resync, type ResyncDeps } from './resync.js';
-import { resyncBitOf, resyncRequest } from './resyncRequest.js';
+import { resyncRequest } from './resyncRequest.js';
 import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
 
 export interface RemoteClusterDeps
@@ -44,6 +44,7 @@ export interface RemoteReport {
   readonly connected: number;
   /** Of the member that is furthest behind. */
   readonly lagRecords: number;
+  /** The age of the oldest undelivered write, or of this node's oldest outstanding resync. */
   readonly lagMs: number;
   /** Totals since the node started. */
   readonly sentWrites: number;
@@ -74,7 +75,7 @@ export class RemoteCluster {
   readonly #limits: OutboxLimits;
   /** Set before the links are opened, so that each starts with its final share of the memory. */
   #memberCount = 0;
-  /** The monotonic time of the first write that was made while no member was known. */
+  /** The monotonic time of the oldest write that is queued for no member. */
   #behindSinceMs: number | undefined;
   #sentWrites = 0;
   #rejectedWrites = 0;
@@ -130,6 +131,7 @@ export class RemoteCluster {
         known.member = member;
         continue;
       }
+      this.#inheritLag(known);
       known.stop();
       this.#topologyWatch.remove(known);
       this.#members.delete(id);
@@ -142,6 +144,13 @@ export class RemoteCluster {
     this.#routes.fill(undefined);
   }
 
+  /** The writes that a former member has not received are missing from its successor, too. */
+  #inheritLag(former: RemoteMember): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    const lagMs = former.lagMs(nowMs);
+    if (lagMs > 0) this.#behindSinceMs = Math.min(this.#behindSinceMs ?? nowMs, nowMs - lagMs);
+  }
+
   #open(member: Member): RemoteMember {
     const { localName, view, progress } = this.#deps;
     const deps: RemoteMemberDeps = {
@@ -149,7 +158,7 @@ export class RemoteCluster {
       limits: this.#limits,
       hintStore: this.#hintStore,
       topologyWatch: this.#topologyWatch,
-      resyncRequest: () => resyncRequest(localName, view.self),
+      resyncRequest: (isCheck) => resyncRequest(localName, view.self, isCheck),
       onConnectionChange: (id, isUp) => {
         if (isUp) this.#resync.schedule(id);
         // A node that failed may have delivered its last writes only to its own cluster.
@@ -208,10 +217,10 @@ export class RemoteCluster {
 
   /** `nowMs` is monotonic. `resyncRequests` has the bits of `resyncRequest.ts`. */
   tick(nowMs: number, resyncRequests: number): void {
-    const { name, view } = this.#deps;
+    const { view } = this.#deps;
     for (const [id, member] of this.#members) {
       member.tick(nowMs);
-      if (resyncRequests !== 0 && resyncRequests & resyncBitOf(name, id)) this.#resync.schedule(id);
+      if (resyncRequests & member.resyncBit) this.#resync.schedule(id, true);
     }
     if (view.selfIndex < 0) return;
     this.#lastContact.tick(nowMs);
@@ -219,6 +228,14 @@ export class RemoteCluster {
     if (topology === undefined || !this.#lastContact.isKnown) return;
     this.#updateContact(topology.cluster);
     this.#resync.tick(nowMs, topology);
+  }
+
+  /** The bits of the connected members, by the state of the resync that each has requested. */
+  get resyncBits(): { readonly done: number; readonly pending: number } {
+    const bits = { done: 0, pending: 0 };
+    for (const [id, { isConnected, resyncBit }] of this.#members)
+      if (isConnected) bits[this.#resync.hasServed(id) ? 'done' : 'pending'] |= resyncBit;
+    return bits;
   }
 
   #updateContact(clusterId: string): void {
@@ -236,8 +253,8 @@ export class RemoteCluster {
     }
     this.#wasSeparated = isSeparated;
     if (isSeparated) this.#resync.scheduleAll();
-    else if (2 * connected >= this.#members.size && !this.#resync.isPending)
-      this.#lastContact.advance({ clusterId, timeMs: clock.nowMs() });
+    else if (2 * connected >= this.#members.size)
+      this.#lastContact.advance({ clusterId, timeMs: clock.nowMs() - this.#resync.syncedAgoMs });
   }
 
   get #state(): RemoteState {
@@ -254,13 +271,15 @@ export class RemoteCluster {
     const nowMs = this.#deps.clock.monotonicMs();
     const members = [...this.#members.values()];
     const behindMs = nowMs - (this.#behindSinceMs ?? nowMs);
+    // A node that is about to join or to leave does not resync.
+    const resyncLagMs = this.#deps.view.selfIndex < 0 ? 0 : this.#resync.lagMs;
     return {
       name: this.#deps.name,
       state: this.#state,
       members: membersOf(this.#remoteView.topology).length,
       connected: this.#connectedCount,
       lagRecords: Math.max(0, ...members.map(({ lagRecords }) => lagRecords)),
-      lagMs: Math.max(behindMs, ...members.map((member) => member.lagMs(nowMs))),
+      lagMs: Math.max(behindMs, resyncLagMs, ...members.map((member) => member.lagMs(nowMs))),
       sentWrites: this.#sentWrites,
       rejectedWrites: this.#rejectedWrites,
       resyncs: this.#resync.stats.runs,

@@ -27,7 +27,7 @@ export interface ReplicationParts
 export interface RemoteClustersDeps
   extends ReplicationParts,
     Pick<RemoteClusterDeps, 'fetchPeerContacts'> {
-  readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir'>;
+  readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir' | 'maxValueBytes'>;
 }
 
 /** All remote clusters of a node. */
@@ -42,11 +42,12 @@ export class RemoteClusters {
 
   constructor(deps: RemoteClustersDeps) {
     this.#deps = deps;
-    const { cluster, budget, dataDir } = deps.config;
+    const { cluster, budget, dataDir, maxValueBytes } = deps.config;
     const { remotes = [], remoteKeyFile } = cluster;
     const shared = {
       ...deps,
       makeLink: deps.makeLink ?? createWebSocketLink,
+      maxValueBytes,
       localName: cluster.cluster,
       linkName: `peer of ${cluster.cluster}`,
       location: dataDir === undefined ? undefined : { device: systemDevice, folder: dataDir },
@@ -97,8 +98,16 @@ export class RemoteClusters {
 
   /** Sends the queued writes and starts resyncs. `nowMs` is monotonic. */
   tick(nowMs: number): void {
-    const resyncRequests = this.#deps.progress.takeResyncRequests();
-    for (const cluster of this.#clusters) cluster.tick(nowMs, resyncRequests);
+    const { progress } = this.#deps;
+    const resyncRequests = progress.takeResyncRequests();
+    let [done, pending] = [0, 0];
+    for (const cluster of this.#clusters) {
+      cluster.tick(nowMs, resyncRequests);
+      const bits = cluster.resyncBits;
+      done |= bits.done;
+      pending |= bits.pending;
+    }
+    progress.setResynced(done & ~pending);
   }
 
   /** Whether writes are on their way to a connected node. */

@@ -1,7 +1,8 @@
 /**
  * The stream of this node's writes to one member of a remote cluster. As for a peer, writes are
  * queued, then become hints. Once a hint is lost the member must resync anyway, so nothing more is
- * stored for it: a remote cluster that stays down costs local writes almost nothing.
+ * stored for it: a remote cluster that stays down costs local writes almost nothing. The lost
+ * writes count as lag until the member reports that its resync is complete.
  */
 import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
@@ -13,6 +14,7 @@ import { MemberStream, type MemberStreamDeps } from '../replication/memberStream
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
 import type { LinkFactory } from '../transport/peerLink.js';
+import { RESYNC_CHECK_ID, resyncBitOf } from './resyncRequest.js';
 import type { TopologyWatch } from './topologyWatch.js';
 
 export interface RemoteMemberDeps extends MemberStreamDeps {
@@ -24,7 +26,7 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
   readonly linkName: string;
   readonly limits: OutboxLimits;
   readonly topologyWatch: Pick<TopologyWatch, 'onUp' | 'onDown' | 'onResponse' | 'onKeyRejected'>;
-  readonly resyncRequest: () => Uint8Array;
+  readonly resyncRequest: (isCheck: boolean) => Uint8Array;
   readonly onConnectionChange: (id: string, isUp: boolean) => void;
   readonly onRejected: (status: number) => void;
 }
@@ -32,16 +34,21 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
 /** Queued writes become hints this often while the member is down, because only hints expire. */
 const HINT_INTERVAL_MS = 60_000;
 const ACK_TIMEOUT_MS = 30_000;
+const RESYNC_CHECK_INTERVAL_MS = 1_000;
 
 export class RemoteMember extends MemberStream {
+  /** Stands for the member's requests in shared memory (`resyncRequest.ts`). */
+  readonly resyncBit: number;
   readonly #deps: RemoteMemberDeps;
   #send: ((frame: Uint8Array) => void) | undefined;
   /** Settles the RESYNC request in flight. */
   #onResyncResponse: ((isAcked: boolean) => void) | undefined;
   /** Whether writes were discarded since the last RESYNC request was sent. */
   #hasDiscarded = false;
-  /** The time of the oldest write that was discarded and not yet reported, monotonic. */
+  /** The time of the oldest undelivered write that is not in the queue, monotonic. */
   #behindSinceMs: number | undefined;
+  /** When to ask whether the requested resync is complete; undefined unless lag depends on it. */
+  #nextCheckMs: number | undefined;
   #lastHintedMs: number;
   #isOutageLogged = false;
 
@@ -60,6 +67,7 @@ export class RemoteMember extends MemberStream {
       sender: { limits, onRejected },
     });
     this.#deps = deps;
+    this.resyncBit = resyncBitOf(deps.name, member.id);
     this.#behindSinceMs = behindSinceMs;
     this.#lastHintedMs = deps.clock.monotonicMs();
     // The writes that this node made before it knew of the member were not queued for it.
@@ -105,8 +113,9 @@ export class RemoteMember extends MemberStream {
     while (!this.isStopped && responses.next()) {
       const { id, opcode, status } = responses;
       if (opcode === OP_WATCH_TOPOLOGY) this.#deps.topologyWatch.onResponse(this, responses);
-      else if (opcode === OP_RESYNC) this.#settleResync(status === STATUS.OK);
-      else this.sender.onResponse(id, status, nowMs, responses.version());
+      else if (opcode !== OP_RESYNC) this.sender.onResponse(id, status, nowMs, responses.version());
+      else if (id !== RESYNC_CHECK_ID) this.#settleResync(status === STATUS.OK);
+      else if (status === STATUS.OK) this.#nextCheckMs = undefined;
     }
   }
 
@@ -128,7 +137,7 @@ export class RemoteMember extends MemberStream {
     return this.sender.lag + this.#deps.hintStore.hints.countFor(this.member.id);
   }
 
-  /** The age of the oldest write that the member has neither applied nor been asked to fetch. */
+  /** The age of the oldest write that the member has neither applied nor fetched. */
   lagMs(nowMs: number): number {
     const hintAgeMs = this.#deps.hintStore.hints.ageMs(this.member.id, nowMs);
     const behindMs = nowMs - (this.#behindSinceMs ?? nowMs);
@@ -144,11 +153,19 @@ export class RemoteMember extends MemberStream {
   protected onDropped(frames: readonly Uint8Array[]): void {
     const { clock, hintStore } = this.#deps;
     if (this.#needsResync) this.#onDiscarded();
-    else hintStore.addFrames(this.member.id, frames, clock.monotonicMs());
+    else {
+      this.#markBehind();
+      hintStore.addFrames(this.member.id, frames, clock.monotonicMs());
+    }
   }
 
   #onDiscarded(): void {
     this.#hasDiscarded = true;
+    this.#markBehind();
+  }
+
+  /** A hint is younger than its write and may be lost, so its own age is not enough. */
+  #markBehind(): void {
     if (this.#behindSinceMs !== undefined) return;
     const nowMs = this.#deps.clock.monotonicMs();
     this.#behindSinceMs = nowMs - this.lagMs(nowMs);
@@ -161,7 +178,7 @@ export class RemoteMember extends MemberStream {
     }
     this.#hasDiscarded = false;
     this.#onResyncResponse = callback;
-    this.#send?.(this.#deps.resyncRequest());
+    this.#send?.(this.#deps.resyncRequest(false));
   }
 
   #settleResync(isAcked: boolean): void {
@@ -169,7 +186,7 @@ export class RemoteMember extends MemberStream {
     this.#onResyncResponse = undefined;
     // The resync may have passed the keys of writes that were discarded after the request.
     const isCovered = isAcked && !this.#hasDiscarded;
-    if (isCovered) this.#behindSinceMs = undefined;
+    if (isCovered && this.#behindSinceMs !== undefined) this.#nextCheckMs = 0;
     callback?.(isCovered);
   }
 
@@ -182,9 +199,22 @@ export class RemoteMember extends MemberStream {
     if (this.isConnected) this.#lastHintedMs = nowMs;
     else if (nowMs - this.#lastHintedMs > HINT_INTERVAL_MS) {
       this.#lastHintedMs = nowMs;
+      if (!sender.idle) this.#markBehind();
       sender.dropAll();
     }
+    this.#checkCaughtUp(nowMs);
     this.dropLinkIfUnresponsive(nowMs);
+  }
+
+  #checkCaughtUp(nowMs: number): void {
+    const { hintStore, resyncRequest } = this.#deps;
+    if (this.#behindSinceMs === undefined || this.#needsResync) return;
+    if (this.#nextCheckMs === undefined) {
+      if (hintStore.hints.countFor(this.member.id) === 0) this.#behindSinceMs = undefined;
+    } else if (nowMs >= this.#nextCheckMs) {
+      this.#nextCheckMs = nowMs + RESYNC_CHECK_INTERVAL_MS;
+      this.#send?.(resyncRequest(true));
+    }
   }
 
   /** Closes the link, and discards what has not been delivered. */

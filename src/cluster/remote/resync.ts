@@ -3,8 +3,12 @@
  * one member at a time. That covers every write that replication did not deliver. It runs hourly,
  * and when `RemoteCluster` schedules it.
  *
+ * A *pass* is one scan of a member's keys. An interrupted pass resumes at its cursor, unless the
+ * member has restarted. A trigger during a pass may concern keys behind the cursor, so another pass
+ * follows.
+ *
  * It copies no key that this node has evicted or cleared, and nothing while the clusters are
- * separated (`lastContact.ts`).
+ * separated (`remoteContacts.ts`).
  */
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -16,6 +20,7 @@ import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { SendBatch } from '../repair/batches.js';
+import type { StreamResult } from '../repair/operations.js';
 import { streamFrom } from '../repair/streaming.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
@@ -30,6 +35,7 @@ export interface ResyncDeps extends Runtime {
   readonly view: ClusterView;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs'>;
   readonly store: Pick<Store, 'clearVersion' | 'isRejectingWrites'>;
+  readonly maxValueBytes: number;
   readonly sendLocal: SendRequest;
   readonly sendLocalBatch: SendBatch;
   /** Has links of its own, so that a scan does not delay replicated writes. */
@@ -40,13 +46,45 @@ export interface ResyncDeps extends Runtime {
   readonly connected: (id: string) => Member | undefined;
 }
 
+/** All times are monotonic, except `deferredUntilMs`. */
+interface Pass {
+  /** The member's run, for which the cursor is valid. */
+  readonly run: string | undefined;
+  readonly startedMs: number;
+  cursor: bigint;
+  /** The first trigger since the start. */
+  triggeredMs?: number;
+  /** Unix time, as in `Applied`. */
+  deferredUntilMs: number;
+  unreadableKeys: number;
+}
+
+/** The state of resyncing from one member. All times are monotonic. */
+interface Source {
+  /** When to start or resume a pass. */
+  dueMs: number;
+  /** The first trigger or failure that no complete pass has made up for. */
+  behindSinceMs?: number | undefined;
+  /** The member's latest request. The first trigger stands for those to an earlier run. */
+  requestedMs?: number;
+  /** The start of the last complete pass. */
+  syncedMs?: number;
+  run?: string;
+  pass?: Pass | undefined;
+  isFailureLogged?: boolean;
+}
+
+/** Counts from the end of a pass, which may take longer than this. */
 const INTERVAL_MS = 3_600_000;
 /** Lets several triggers share one resync. */
 const DELAY_MS = 1_000;
 const RETRY_MS = 2_000;
 /** Minimum delay after deferring future timestamps: a wrong clock tends to stay wrong. */
 const DEFERRED_MIN_DELAY_MS = 10_000;
+const UNREADABLE_RETRY_MS = 60_000;
 const REQUEST_TIMEOUT_MS = 30_000;
+/** The largest value must get through a slow link. The link itself detects a silent member. */
+const FETCH_TIMEOUT_MS = 600_000;
 /** Pause between pages, to limit the impact on client traffic. */
 const PAGE_PAUSE_MS = 4;
 /** The listed size of a key, as an estimate for the rate limit. */
@@ -55,84 +93,158 @@ const LISTED_KEY_BYTES = 48;
 const PROBE_KEY = Buffer.from('\0resync');
 
 export class Resync {
-  /** Streams completed, and items and tombstones received, since the node started. */
+  /** Passes completed, and items and tombstones received, since the node started. */
   readonly stats = { runs: 0, items: 0 };
   readonly #deps: ResyncDeps;
-  /** The monotonic time of each outstanding resync, by member. */
-  readonly #dueMs = new Map<string, number>();
-  #ids: readonly string[] = [];
-  /** Undefined until the periodic resync has finished. */
-  #nextPeriodicMs: number | undefined;
+  #sources = new Map<string, Source>();
   #isRunning = false;
   #isStopped = false;
 
   constructor(deps: ResyncDeps) {
     this.#deps = deps;
-    this.#nextPeriodicMs = deps.clock.monotonicMs() + INTERVAL_MS;
+    deps.forwarder.onRun = (id, run) => {
+      const source = this.#sources.get(id);
+      if (source !== undefined) source.run = run;
+    };
+  }
+
+  get #nowMs(): number {
+    return this.#deps.clock.monotonicMs();
+  }
+
+  get #connectedSources(): [id: string, source: Source][] {
+    return [...this.#sources].filter(([id]) => this.#deps.connected(id) !== undefined);
+  }
+
+  #isOutstanding({ behindSinceMs, dueMs }: Source): boolean {
+    return behindSinceMs !== undefined || dueMs <= this.#nowMs;
   }
 
   /** Whether a resync from a connected member is running or outstanding. */
   get isPending(): boolean {
-    const { connected } = this.#deps;
-    return this.#isRunning || [...this.#dueMs.keys()].some((id) => connected(id) !== undefined);
+    return this.#connectedSources.some(([, source]) => this.#isOutstanding(source));
   }
 
-  setMembers(ids: readonly string[]): void {
-    this.#ids = ids;
-    for (const id of this.#dueMs.keys()) if (!ids.includes(id)) this.#dueMs.delete(id);
-  }
-
-  /** Schedules a resync from a member in `inMs` at the latest. */
-  schedule(id: string, inMs = DELAY_MS): void {
-    const dueMs = this.#deps.clock.monotonicMs() + inMs;
-    if (this.#ids.includes(id)) this.#dueMs.set(id, Math.min(this.#dueMs.get(id) ?? dueMs, dueMs));
-  }
-
-  scheduleAll(): void {
-    for (const id of this.#ids) this.schedule(id);
-  }
-
-  /** Starts the next resync that is due, unless one is running. `nowMs` is monotonic. */
-  tick(nowMs: number, topology: Topology): void {
-    const { connected, store, forwarder } = this.#deps;
-    this.#schedulePeriodic(nowMs);
-    if (this.#isRunning || this.#dueMs.size === 0 || store.isRejectingWrites) return;
-    for (const [id, dueMs] of this.#dueMs) {
-      const member = nowMs < dueMs ? undefined : connected(id);
-      if (member === undefined) continue;
-      this.#dueMs.delete(id);
-      this.#isRunning = true;
-      void this.#resyncFrom(member, topology).then((againInMs) => {
-        this.#isRunning = false;
-        forwarder.retain(new Set());
-        if (againInMs < INTERVAL_MS) this.schedule(id, againInMs);
-      });
-      return;
-    }
+  /** For how long this node may have lacked writes of any member, connected or not. */
+  get lagMs(): number {
+    const nowMs = this.#nowMs;
+    const sources = [...this.#sources.values()];
+    return nowMs - Math.min(nowMs, ...sources.map(({ behindSinceMs }) => behindSinceMs ?? nowMs));
   }
 
   /**
-   * The interval starts when a periodic resync ends. Otherwise one that takes longer would always
-   * be pending, and connected clusters would count as separated after a day.
+   * How long ago this node is last known to have had all keys of the connected members; Infinity
+   * before the first pass.
    */
-  #schedulePeriodic(nowMs: number): void {
-    if (this.#nextPeriodicMs === undefined) {
-      if (!this.isPending) this.#nextPeriodicMs = nowMs + INTERVAL_MS;
-    } else if (nowMs >= this.#nextPeriodicMs) {
-      this.#nextPeriodicMs = undefined;
-      this.scheduleAll();
+  get syncedAgoMs(): number {
+    let agoMs = 0;
+    for (const [, source] of this.#connectedSources) {
+      const { syncedMs = Number.NEGATIVE_INFINITY } = source;
+      if (this.#isOutstanding(source)) agoMs = Math.max(agoMs, this.#nowMs - syncedMs);
     }
+    return agoMs;
   }
 
-  /** Resolves to the delay after which it must be repeated, or Infinity. */
-  async #resyncFrom(member: Member, { cluster: clusterId, version }: Topology): Promise<number> {
+  /** Whether this node has fetched the writes for which a member last requested a resync. */
+  hasServed(id: string): boolean {
+    const { behindSinceMs, requestedMs } = this.#sources.get(id) ?? {};
+    return requestedMs !== undefined && (behindSinceMs ?? Number.POSITIVE_INFINITY) > requestedMs;
+  }
+
+  setMembers(ids: readonly string[]): void {
+    const { lagMs } = this;
+    // A new member may have taken over the keys that are still missing from a former one.
+    const behindSinceMs = lagMs > 0 ? this.#nowMs - lagMs : undefined;
+    const dueMs = this.#nowMs + INTERVAL_MS;
+    this.#sources = new Map(
+      ids.map((id) => [id, this.#sources.get(id) ?? { dueMs, behindSinceMs }]),
+    );
+  }
+
+  /** Schedules a pass over all keys of a member, which may have writes that this node lacks. */
+  schedule(id: string, isRequested = false): void {
+    const source = this.#sources.get(id);
+    if (source === undefined) return;
+    const nowMs = this.#nowMs;
+    source.dueMs = Math.min(source.dueMs, nowMs + DELAY_MS);
+    source.behindSinceMs ??= nowMs;
+    if (isRequested || source.requestedMs === undefined) source.requestedMs = nowMs;
+    if (source.pass !== undefined) source.pass.triggeredMs ??= nowMs;
+  }
+
+  scheduleAll(): void {
+    for (const id of this.#sources.keys()) this.schedule(id);
+  }
+
+  /** Runs the pass that has been due longest, unless one is running. `nowMs` is monotonic. */
+  tick(nowMs: number, topology: Topology): void {
+    if (this.#isRunning) return;
+    const [id, source] = this.#connectedSources.sort(([, a], [, b]) => a.dueMs - b.dueMs)[0] ?? [];
+    const member = id === undefined ? undefined : this.#deps.connected(id);
+    if (member === undefined || source === undefined || nowMs < source.dueMs) return;
+    this.#isRunning = true;
+    void this.#resyncFrom(member, source, topology).then((failure) => {
+      this.#isRunning = false;
+      this.#deps.forwarder.retain(new Set());
+      if (failure !== undefined && !this.#isStopped) this.#onFailure(member.id, source, failure);
+    });
+  }
+
+  #onFailure(peer: string, source: Source, reason: string): void {
+    const { name: remote, log } = this.#deps;
+    source.behindSinceMs ??= this.#nowMs;
+    source.dueMs = this.#nowMs + RETRY_MS;
+    if (source.isFailureLogged) return;
+    source.isFailureLogged = true;
+    log.warn({ remote, peer, reason }, 'a resync from a remote cluster has stopped; retrying');
+  }
+
+  /** Resolves to the reason why the pass is not complete, if any. */
+  async #resyncFrom(
+    member: Member,
+    source: Source,
+    { cluster: clusterId, version }: Topology,
+  ): Promise<string | undefined> {
     const { lastContact, store } = this.#deps;
+    if (store.isRejectingWrites) return 'this node rejects writes';
     const remoteClearVersion = await this.#probe(member, version);
-    if (remoteClearVersion === undefined || this.#isStopped) return RETRY_MS;
+    if (remoteClearVersion === undefined || this.#isStopped)
+      return 'the remote node is recovering or does not respond';
     // A cleared cluster neither holds nor accepts an older key, so no earlier delete matters.
     for (const clearVersion of [remoteClearVersion, store.clearVersion])
       lastContact.advance({ clusterId, timeMs: versionTimeMs(clearVersion) });
-    return lastContact.isSeparated(clusterId) ? RETRY_MS : this.#stream(member);
+    if (lastContact.isSeparated(clusterId)) return 'the clusters are separated';
+    const pass = this.#passOf(source);
+    if (!(await this.#stream(member, source, pass))) return 'a request or the connection failed';
+    this.#onComplete(member.id, source, pass);
+    return undefined;
+  }
+
+  /** Returns the pass to resume, or a new one. The probe has brought `source.run` up to date. */
+  #passOf(source: Source): Pass {
+    const { pass, run } = source;
+    if (pass !== undefined && pass.run === run && pass.cursor !== 0n) return pass;
+    const deferredUntilMs = Number.POSITIVE_INFINITY;
+    source.pass = { run, startedMs: this.#nowMs, cursor: 0n, deferredUntilMs, unreadableKeys: 0 };
+    return source.pass;
+  }
+
+  /** Schedules the next pass: early if this one has left anything out. */
+  #onComplete(peer: string, source: Source, pass: Pass): void {
+    const { name: remote, clock, log } = this.#deps;
+    const { startedMs, triggeredMs, deferredUntilMs, unreadableKeys: keys } = pass;
+    let delayMs = Math.max(deferredUntilMs - clock.nowMs(), DEFERRED_MIN_DELAY_MS);
+    if (keys > 0) {
+      log.warn({ remote, peer, keys }, 'a resync skipped keys that could not be read; retrying');
+      delayMs = Math.min(delayMs, UNREADABLE_RETRY_MS);
+      source.behindSinceMs ??= startedMs;
+    } else source.behindSinceMs = Number.isFinite(deferredUntilMs) ? startedMs : triggeredMs;
+    if (triggeredMs !== undefined) delayMs = DELAY_MS;
+    source.dueMs = this.#nowMs + Math.min(delayMs, INTERVAL_MS);
+    source.syncedMs = startedMs;
+    source.pass = undefined;
+    source.isFailureLogged = false;
+    this.stats.runs++;
   }
 
   /**
@@ -151,53 +263,56 @@ export class Resync {
 
   #senderTo(member: Member): SendRequest {
     const { forwarder } = this.#deps;
-    return (request, callback) => forwarder.request(member, request, this.#deadlineMs, callback);
+    return (request, callback) =>
+      forwarder.request(member, request, this.#nowMs + REQUEST_TIMEOUT_MS, callback);
   }
 
-  get #deadlineMs(): number {
-    return this.#deps.clock.monotonicMs() + REQUEST_TIMEOUT_MS;
-  }
-
-  async #stream(member: Member): Promise<number> {
-    const { name: remote, log, clock, timers, view, store, progress } = this.#deps;
+  /** Continues a pass, and resolves to whether it is complete. */
+  async #stream(member: Member, source: Source, pass: Pass): Promise<boolean> {
+    const { name: remote, log, clock, timers, view, store, progress, maxValueBytes } = this.#deps;
     const { sendLocal, sendLocalBatch, forwarder, bandwidth, connected } = this.#deps;
     const itemsBefore = this.stats.items;
-    let deferredUntilMs = Number.POSITIVE_INFINITY;
-    const isComplete = await new Promise<boolean>((resolve) =>
+    const { complete, cursor } = await new Promise<StreamResult>((done) =>
       streamFrom(
         {
           timers,
           nowMs: () => clock.nowMs(),
           maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
+          maxValueBytes,
+          onUnreadable: () => pass.unreadableKeys++,
           sendLocal,
           sendLocalBatch,
           sendRemote: this.#senderTo(member),
           sendRemoteBatch: (batch) =>
-            forwarder.requestBatch(member, { ...batch, deadlineMs: this.#deadlineMs }),
+            forwarder.requestBatch(member, {
+              ...batch,
+              deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS,
+            }),
           // A clear stays in its cluster.
           requestClearVersion: (callback) => callback(0n),
         },
         {
-          cursor: 0n,
+          cursor: pass.cursor,
           aboveVersion: store.clearVersion,
           isWanted: (key) => view.holds(key),
-          shouldContinue: () => !this.#isStopped && connected(member.id) !== undefined,
+          // The link may reconnect between two requests, to a member that has restarted.
+          shouldContinue: () =>
+            !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,
           onPage: (page) => {
             this.stats.items += page.repaired;
-            deferredUntilMs = Math.min(deferredUntilMs, page.deferredUntilMs);
+            pass.deferredUntilMs = Math.min(pass.deferredUntilMs, page.deferredUntilMs);
             const pauseMs = Math.ceil(bandwidth.take(page.bytes + page.keys * LISTED_KEY_BYTES));
             return Math.max(PAGE_PAUSE_MS, pauseMs);
           },
-          done: ({ complete }) => resolve(complete),
+          done,
         },
       ),
     );
+    pass.cursor = cursor;
     const items = this.stats.items - itemsBefore;
     if (items > 0)
       log.info({ remote, peer: member.id, items }, 'copied missing keys from a remote cluster');
-    if (!isComplete) return RETRY_MS;
-    this.stats.runs++;
-    return Math.max(deferredUntilMs - clock.nowMs(), DEFERRED_MIN_DELAY_MS);
+    return complete;
   }
 
   stop(): void {

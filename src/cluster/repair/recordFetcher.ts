@@ -30,6 +30,10 @@ export interface RecordFetcherDeps {
   readonly nowMs: () => number;
   /** Writes further than this in the future are deferred. Unlimited by default. */
   readonly maxSkewMs?: number;
+  /** Larger values are skipped: a merge that exceeds the inbox would stay queued forever. */
+  readonly maxValueBytes?: number;
+  /** If given, a key that either store fails to read from disk is reported here and skipped. */
+  readonly onUnreadable?: () => void;
   /** Sends a batch to the peer's store. */
   readonly sendRemoteBatch: SendBatch;
   /** Sends a batch to the local store. */
@@ -158,10 +162,21 @@ class RecordBatch implements Applied {
   #onRecord(index: number, response: ResponseReader): void {
     const isFull = this.receivedBytes >= MAX_BATCH_BYTES;
     this.receivedBytes += response.size;
-    if (isFull || (response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND)) return;
+    const { status, bodyAt, bodyEnd } = response;
+    if (this.#skipUnreadable(status)) this.#isFinished[index] = 1;
+    if (isFull || (status !== STATUS.OK && status !== STATUS.NOT_FOUND)) return;
     const version = response.version();
-    if (version === undefined || this.#defer(version)) this.#isFinished[index] = 1;
+    const isTooLarge = bodyEnd - bodyAt > (this.#deps.maxValueBytes ?? Number.POSITIVE_INFINITY);
+    if (version === undefined || isTooLarge || this.#defer(version)) this.#isFinished[index] = 1;
     else this.#appendMerge(index, version, response);
+  }
+
+  /** Returns true if the key of a response with this status is skipped. */
+  #skipUnreadable(status: number): boolean {
+    const { onUnreadable } = this.#deps;
+    if (status !== STATUS.INTERNAL || onUnreadable === undefined) return false;
+    onUnreadable();
+    return true;
   }
 
   /** Returns true if the version is too far in the future to be merged now. */
@@ -209,7 +224,7 @@ class RecordBatch implements Applied {
         if (status === STATUS.OK) {
           this.repaired++;
           this.bytes += sizes[id] as number;
-        } else if (!FINAL_STATUSES.includes(status)) return;
+        } else if (!FINAL_STATUSES.includes(status) && !this.#skipUnreadable(status)) return;
         this.#isFinished[indexes[id] as number] = 1;
       },
       done,

@@ -6,7 +6,8 @@
  *           16 run id u64 | 24 round u64 | 32 skew i32, ms | 36 max skew i32, ms
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
- *           64 time of the peers' highest version u64, ms | 72 resync requests i32 | 128 rows
+ *           64 time of the peers' highest version u64, ms | 72 resync requests i32
+ *           76 completed resyncs i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 128 position u32 per feed
@@ -45,6 +46,7 @@ const ROW_SEQUENCE = 13;
 const CLUSTER_TIME_OFFSET = 14;
 const LATE_WRITES = 15;
 const RESYNC_REQUESTS = 18;
+const RESYNCED = 19;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
 const PEER_VERSION_MS_AT = 64;
@@ -190,7 +192,21 @@ export class ReplicationProgress {
 
   /** Returns and clears the bits set by `requestResync`. */
   takeResyncRequests(): number {
-    return Atomics.exchange(this.#words, RESYNC_REQUESTS, 0);
+    const bits = Atomics.load(this.#words, RESYNC_REQUESTS);
+    // In this order, `isResynced` never takes an earlier resync for the requested one.
+    Atomics.and(this.#words, RESYNCED, ~bits);
+    Atomics.and(this.#words, RESYNC_REQUESTS, ~bits);
+    return bits;
+  }
+
+  /** Publishes the bits of the nodes whose requested resync is complete. */
+  setResynced(bits: number): void {
+    Atomics.store(this.#words, RESYNCED, bits);
+  }
+
+  isResynced(bit: number): boolean {
+    const isRequested = (Atomics.load(this.#words, RESYNC_REQUESTS) & bit) !== 0;
+    return !isRequested && (Atomics.load(this.#words, RESYNCED) & bit) !== 0;
   }
 
   /** Whether the clock skew exceeds the limit, in which case this node rejects writes. */

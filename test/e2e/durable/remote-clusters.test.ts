@@ -232,8 +232,9 @@ describe('two single nodes', () => {
 
   it('keeps writing with a wrong key, and catches up once the key file is corrected', async () => {
     await east.waitFor({ state: 'key_rejected', nodes: 0 });
-    // East's key is right, so west completes its own resync before these writes.
-    await west.waitFor(SETTLED);
+    // East's key is right, so west completes its own resync before these writes. West may still
+    // lag, because east cannot fetch a write that west made before it was connected.
+    await west.waitFor({ state: 'replicating', lag_records: 0 });
     await west.write(keysOf('deleted'), 'west');
     await east.waitForValue(keysOf('deleted'), 'west');
     await east.write(keysOf('early'), 'east');
@@ -253,7 +254,7 @@ describe('two single nodes', () => {
     await writeKeyFile(keyOf('west'));
     await west.waitForValue(keysOf('early'), 'east');
     await west.waitForValue(keysOf('deleted'), undefined);
-    await east.waitFor(SETTLED);
+    await Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
     expect(await east.values(keysOf('deleted'))).toEqual([undefined]);
     expect(node.output()).not.toContain(keyOf('west'));
   });

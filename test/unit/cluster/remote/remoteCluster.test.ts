@@ -11,9 +11,12 @@ import { type Response, responseMessage } from '../../../../src/protocol/respons
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import {
+  OP_GET,
   OP_MERGE,
   OP_RESYNC,
+  OP_SCAN,
   OP_WATCH_TOPOLOGY,
+  RESPONSE_CURSOR,
   RESPONSE_HAS_VALUE,
 } from '../../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
@@ -68,12 +71,22 @@ class FakeLink {
   }
 
   /** Acknowledges the requests with an opcode, and returns their keys. */
-  acknowledge(opcode: number): string[] {
+  acknowledge(opcode: number, fields: Partial<Response> = {}): string[] {
     const requests = this.#requests.filter((request) => request.opcode === opcode);
     this.#requests = this.#requests.filter((request) => request.opcode !== opcode);
-    for (const { id } of requests) this.#respond({ id, opcode, status: STATUS.OK });
+    for (const { id } of requests) this.#respond({ id, opcode, status: STATUS.OK, ...fields });
     return requests.map(({ key }) => key);
   }
+}
+
+/** Responds as a member without keys. */
+async function serveResync(link: FakeLink, timers: ManualTimers): Promise<void> {
+  link.connect();
+  link.acknowledge(OP_GET, { status: STATUS.NOT_FOUND });
+  await new Promise(setImmediate);
+  timers.runUntilIdle();
+  link.acknowledge(OP_SCAN, { flags: RESPONSE_CURSOR, cursor: 0n });
+  await new Promise(setImmediate);
 }
 
 /** With `null`, the seed does not respond. */
@@ -104,6 +117,7 @@ function setUp(
     progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore },
     store: { clearVersion: 0n, isRejectingWrites: false },
     clocks: { minFutureVersion: 2n ** 64n },
+    maxValueBytes: 1024,
     sendLocal: ignore,
     sendLocalBatch: ignore,
     bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
@@ -132,11 +146,19 @@ function setUp(
     }
     return keys;
   };
+  /** Completes this node's own resync, which also counts as lag. */
+  const resync = async (): Promise<void> => {
+    tick();
+    await new Promise(setImmediate);
+    tick(1_000);
+    await serveResync(links.at(-1) as FakeLink, timers);
+    expect(cluster.report().state).toBe('replicating');
+  };
   if (topology !== null) {
     linkTo(SEED_PORT).connect();
     linkTo(SEED_PORT).push(topology);
   }
-  return { cluster, links, linkTo, tick, write, deliver, warnings };
+  return { cluster, links, linkTo, tick, write, deliver, resync, warnings };
 }
 
 /** Connects to the only remote member, and then loses the connection. */
@@ -153,8 +175,8 @@ function setUpOutage() {
 const keys = (count: number): string[] => Array.from({ length: count }, (_, n) => `k${n}`);
 
 describe('during an outage', () => {
-  it('writes beyond the queue become hints, and all are delivered', () => {
-    const { cluster, link, tick, write, deliver } = setUpOutage();
+  it('writes beyond the queue become hints, and all are delivered', async () => {
+    const { cluster, link, tick, write, deliver, resync } = setUpOutage();
     for (const key of keys(100)) write(key, 10_000);
     tick();
     tick(5_000);
@@ -162,11 +184,12 @@ describe('during an outage', () => {
     link.connect();
     expect(deliver(link).sort()).toEqual(keys(100).sort());
     expect(link.acknowledge(OP_RESYNC)).toEqual([]);
+    await resync();
     expect(cluster.report()).toMatchObject({ lagRecords: 0, lagMs: 0 });
   });
 
-  it('nothing more is stored once a hint is lost, and the member is asked to resync', () => {
-    const { cluster, link, tick, write, deliver } = setUpOutage();
+  it('nothing more is stored once a hint is lost, and the member is asked to resync', async () => {
+    const { cluster, link, tick, write, deliver, resync } = setUpOutage();
     for (const key of keys(1000)) write(key, 10_000);
     tick(5_000);
     expect(cluster.report().lagRecords).toBeLessThan(200);
@@ -174,22 +197,31 @@ describe('during an outage', () => {
     expect(deliver(link)).not.toContain('k999');
     expect(cluster.report()).toMatchObject({ lagRecords: 0, lagMs: 5_000 });
     expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+    await resync();
+    expect(link.acknowledge(OP_RESYNC, { status: STATUS.BUSY })).toContain('east/a');
+    tick(1_000);
+    expect(cluster.report().lagMs).toBe(7_000);
+    link.acknowledge(OP_RESYNC);
+    tick();
     expect(cluster.report().lagMs).toBe(0);
   });
 
-  it('a queued write expires, so that it cannot outlive the tombstone of a later delete', () => {
-    const { link, tick, write, deliver } = setUpOutage();
+  it('a queued write expires, so that it cannot outlive a later delete’s tombstone', async () => {
+    const { cluster, link, tick, write, deliver, resync } = setUpOutage();
     write('old');
+    tick();
     for (let hour = 0; hour < 5; hour++) tick(HOUR_MS);
     link.connect();
     expect(deliver(link)).toEqual([]);
     expect(link.acknowledge(OP_RESYNC)).toEqual(['east/a']);
+    await resync();
+    expect(cluster.report().lagMs).toBeGreaterThan(5 * HOUR_MS);
   });
 });
 
 describe('a remote cluster that has not been reached since the start', () => {
-  it('lags from the first write until it has been asked to resync', () => {
-    const { cluster, linkTo, tick, write } = setUp(null);
+  it('lags from the first write until it has completed a resync', async () => {
+    const { cluster, linkTo, tick, write, resync } = setUp(null);
     tick(1_000);
     write('unsent');
     tick(5_000);
@@ -200,6 +232,10 @@ describe('a remote cluster that has not been reached since the start', () => {
     tick(1_000);
     expect(cluster.report().lagMs).toBe(6_000);
     linkTo(2).acknowledge(OP_RESYNC);
+    await resync();
+    expect(cluster.report().lagMs).toBe(7_000);
+    linkTo(2).acknowledge(OP_RESYNC);
+    tick();
     expect(cluster.report().lagMs).toBe(0);
   });
 
@@ -243,6 +279,18 @@ describe('the remote topology', () => {
     expect(linkTo(4)).toBeUndefined();
     linkTo(2).deps.onDown();
     expect([linkTo(2).isStopped, linkTo(4).isStopped]).toEqual([true, false]);
+  });
+
+  it('passes the lag of a member on to its successor', async () => {
+    const { cluster, linkTo, tick, write, resync } = setUpOutage();
+    write('unsent');
+    tick();
+    tick(5_000);
+    linkTo(SEED_PORT).push({ ...firstTopology([member('y', { port: 3 })]), version: 2 });
+    expect(cluster.report().lagMs).toBe(5_000);
+    linkTo(3).connect();
+    await resync();
+    expect(cluster.report().lagMs).toBe(6_000);
   });
 
   it('must be multi-master', () => {

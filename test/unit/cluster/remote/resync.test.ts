@@ -28,7 +28,6 @@ function responseTo(frame: Uint8Array): ResponseReader {
   return reader;
 }
 
-// The time of last contact advances only while no resync is pending.
 it('pauses for an hour between periodic resyncs that take more than an hour', async () => {
   const timers = new ManualTimers();
   const remote = member('x');
@@ -43,6 +42,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     view: new ClusterView(),
     progress: { maxVersionLeadMs: () => 500 },
     store: { clearVersion: 0n, isRejectingWrites: false },
+    maxValueBytes: 1024,
     sendLocal: ignore,
     sendLocalBatch: ignore,
     forwarder: { request, retain: ignore } as unknown as ResyncDeps['forwarder'],

@@ -1,0 +1,293 @@
+/** Resyncs between real stores, over links that fail, in virtual time. */
+import { describe, expect, it } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
+import { TokenBucket } from '../../../../src/base/tokenBucket.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
+import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
+import { resyncBitOf } from '../../../../src/cluster/remote/resyncRequest.js';
+import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
+import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
+import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { requestFrame } from '../../../../src/protocol/request.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { responseMessage } from '../../../../src/protocol/response.js';
+import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import {
+  FLAG_CURSOR,
+  FLAG_VERSION,
+  LEVEL_QUORUM,
+  OP_MERGE,
+  OP_RESYNC,
+  OP_SCAN,
+  OP_WATCH_TOPOLOGY,
+  RESPONSE_HAS_VALUE,
+} from '../../../../src/protocol/wire.js';
+import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
+import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const MIB = 1024 * 1024;
+const HOUR_MS = 3_600_000;
+const KEYS = 500;
+const BIT = resyncBitOf('west', 'x');
+const ignore = (): void => {};
+
+/** The only node of the remote cluster, and the network to it. */
+class RemoteNode {
+  node = new PipelineHarness(1, 64 * MIB, 4 * MIB);
+  run = 1;
+  /** The cursor of each scan request. */
+  readonly cursors: bigint[] = [];
+  /** Returns the status with which to refuse a request, if any. */
+  refuse: (request: RequestReader) => number | undefined = () => undefined;
+  /** The time that the responses to a frame of this size take. */
+  delayMs = (_bytes: number): number => 500;
+  readonly #links = new Set<PeerLinkDeps>();
+  #connection = 0;
+  #isUp = true;
+
+  set(key: string, bytes = 1, aheadMs = -1000): void {
+    const { pipeline, timers } = this.node;
+    const version = firstVersionAt(timers.nowMs() + aheadMs);
+    const fields = { id: 0, opcode: OP_MERGE, flags: FLAG_VERSION, key, version };
+    pipeline.callLocal(requestFrame({ ...fields, value: new Uint8Array(bytes) }), ignore);
+    timers.runUntilIdle();
+  }
+
+  fill(prefix: string): void {
+    for (let n = 0; n < KEYS; n++) this.set(`${prefix} ${n}`);
+  }
+
+  makeLink(deps: PeerLinkDeps): Link {
+    const start = (): void => {
+      this.#links.add(deps);
+      deps.timers.soon(() => this.#connect(deps));
+    };
+    return { up: true, failed: false, start, drop: ignore, stop: () => this.#links.delete(deps) };
+  }
+
+  cut(): void {
+    this.#isUp = false;
+    this.#connection++;
+    for (const link of [...this.#links]) link.onDown();
+  }
+
+  heal(): void {
+    this.#isUp = true;
+    for (const link of [...this.#links]) this.#connect(link);
+  }
+
+  #connect(link: PeerLinkDeps): void {
+    if (this.#isUp) link.onUp((frame) => this.#receive(link, frame), String(this.run));
+  }
+
+  #receive(link: PeerLinkDeps, frame: Uint8Array): void {
+    const responses: Uint8Array[] = [];
+    for (const request = new RequestReader(frame); request.next(); )
+      responses.push(this.#execute(request, frame.slice(request.at, request.end)));
+    const bytes = new Uint8Array(Buffer.concat(responses));
+    const connection = this.#connection;
+    link.timers.after(this.delayMs(bytes.length), () => {
+      if (connection !== this.#connection || !this.#links.has(link)) return;
+      const reader = new ResponseReader();
+      reader.reset(bytes);
+      link.onResponses(reader);
+    });
+  }
+
+  #execute(request: RequestReader, bytes: Uint8Array): Uint8Array {
+    const { id, opcode } = request;
+    if (opcode === OP_WATCH_TOPOLOGY) {
+      const body = encodeTopology(firstTopology([member('x')]));
+      return responseMessage({ id, opcode, status: STATUS.OK, flags: RESPONSE_HAS_VALUE, body });
+    }
+    const status = opcode === OP_RESYNC ? STATUS.OK : this.refuse(request);
+    if (status !== undefined) return responseMessage({ id, opcode, status });
+    if (opcode === OP_SCAN) this.cursors.push(request.field(FLAG_CURSOR) ?? 0n);
+    let response = new Uint8Array();
+    const end = this.node.pipeline.callLocalFrame(bytes, (received) => {
+      response = received.slice();
+    });
+    this.node.timers.runUntilIdle();
+    end();
+    return response;
+  }
+}
+
+function setUp() {
+  const remote = new RemoteNode();
+  remote.fill('key');
+  const local = new PipelineHarness(1, 64 * MIB, MIB);
+  const { timers, view, pipeline } = local;
+  const store = { clearVersion: 0n, isRejectingWrites: false };
+  const warnings: object[] = [];
+  view.identify('a');
+  view.setTopology(firstTopology([member('a')]));
+  const cluster = new RemoteCluster({
+    name: 'west',
+    localName: 'east',
+    linkName: 'test',
+    seeds: [{ host: 'seed', port: 1, hasTls: false }],
+    clock: timers,
+    timers,
+    random: seededRandom(1),
+    log: { debug: ignore, info: ignore, warn: (it) => void warnings.push(it), error: ignore },
+    view,
+    credentials: NO_CREDENTIALS,
+    makeLink: (deps) => remote.makeLink(deps),
+    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore },
+    store,
+    maxValueBytes: MIB,
+    clocks: { minFutureVersion: 2n ** 64n },
+    sendLocal: (request, callback) => pipeline.callLocal(request, callback),
+    sendLocalBatch: localBatchSender((frame, callback) => pipeline.callLocalFrame(frame, callback)),
+    bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
+    fetchPeerContacts: async () => [],
+    queueBytes: 0,
+    hintBytes: MIB,
+  });
+  const run = async (spanMs: number, resyncRequests = 0): Promise<void> => {
+    for (let ms = 0; ms < spanMs; ms += 250) {
+      cluster.tick(timers.monotonicMs(), ms === 0 ? resyncRequests : 0);
+      timers.runUntilIdle();
+      timers.advance(250);
+      await new Promise(setImmediate);
+    }
+  };
+  const runUntil = async (isDone: () => boolean): Promise<void> => {
+    for (let step = 0; step < 2000 && !isDone(); step++) await run(250);
+    expect(isDone()).toBe(true);
+  };
+  const settle = () => runUntil(() => cluster.report().state === 'replicating');
+  const startScan = () => runUntil(() => remote.cursors.length === 3);
+  const copied = (): number => cluster.report().resyncedItems;
+  return { remote, cluster, timers, store, warnings, run, runUntil, settle, startScan, copied };
+}
+
+describe('an interrupted resync', () => {
+  it('resumes at its cursor after a lost connection', async () => {
+    const { remote, run, runUntil, startScan } = setUp();
+    await startScan();
+    remote.cut();
+    await run(5_000);
+    remote.heal();
+    await runUntil(() => remote.cursors.length === 4);
+    expect(remote.cursors[3]).toBe(remote.cursors[2]);
+  });
+
+  it('resumes at its cursor after refused requests', async () => {
+    const { remote, run, settle, startScan, copied } = setUp();
+    await startScan();
+    remote.refuse = () => STATUS.BUSY;
+    await run(10_000);
+    remote.refuse = () => undefined;
+    await settle();
+    expect([remote.cursors.lastIndexOf(0n), copied()]).toEqual([0, KEYS]);
+  });
+
+  it('starts over if the member has restarted, because the cursor is then invalid', async () => {
+    const { remote, cluster, runUntil, startScan, copied } = setUp();
+    await startScan();
+    remote.cut();
+    const before = copied();
+    remote.node = new PipelineHarness();
+    remote.run++;
+    remote.fill('other');
+    remote.heal();
+    await runUntil(() => cluster.report().resyncs === 1);
+    expect(copied() - before).toBe(KEYS);
+  });
+
+  it('is followed by another, for the writes behind its cursor', async () => {
+    const { remote, cluster, run, runUntil, settle, startScan, copied } = setUp();
+    await startScan();
+    remote.fill('late');
+    await run(250, BIT);
+    await runUntil(() => cluster.report().resyncs === 1);
+    expect(cluster.report().lagMs).toBeGreaterThan(0);
+    expect(cluster.resyncBits).toEqual({ done: 0, pending: BIT });
+    await settle();
+    expect([copied(), cluster.report().lagMs]).toEqual([2 * KEYS, 0]);
+    expect(cluster.resyncBits).toEqual({ done: BIT, pending: 0 });
+  });
+
+  it('completes, and advances the time of contact, on a link that keeps failing', async () => {
+    const { remote, cluster, timers, run, copied } = setUp();
+    for (let round = 0; round < 60; round++) {
+      await run(4_000);
+      remote.cut();
+      remote.heal();
+    }
+    const { lagMs, contact } = cluster.report();
+    expect(copied()).toBe(KEYS);
+    expect(lagMs).toBeGreaterThan(0);
+    expect(lagMs).toBeLessThan(120_000);
+    expect(timers.nowMs() - (contact?.timeMs ?? 0)).toBeLessThan(120_000);
+  });
+});
+
+describe('a resync is not stopped by', () => {
+  it('a value that is too large for this node', async () => {
+    const { remote, settle, copied } = setUp();
+    remote.set('large', 4 * MIB);
+    await settle();
+    expect(copied()).toBe(KEYS);
+  });
+
+  it('a value that takes minutes to arrive', async () => {
+    const { remote, settle, copied } = setUp();
+    remote.set('large', MIB);
+    remote.delayMs = (bytes) => (bytes > MIB ? 120_000 : 0);
+    await settle();
+    expect(copied()).toBe(KEYS + 1);
+  });
+
+  it('a value that the member cannot read, which counts as lag', async () => {
+    const { remote, cluster, run, settle, copied } = setUp();
+    remote.refuse = (request) =>
+      Buffer.from(request.key()).toString() === 'key 7' ? STATUS.INTERNAL : undefined;
+    await run(60_000);
+    expect(copied()).toBe(KEYS - 1);
+    expect(cluster.report().lagMs).toBeGreaterThan(55_000);
+    remote.refuse = () => undefined;
+    await settle();
+    expect(copied()).toBe(KEYS);
+  });
+
+  it('a future timestamp, which it fetches when due although it was interrupted', async () => {
+    const { remote, cluster, run, runUntil, settle, copied } = setUp();
+    for (let n = 0; n < KEYS; n++) remote.set(`future ${n}`, 1, 60_000);
+    await runUntil(() => remote.cursors.length === 3);
+    remote.refuse = () => STATUS.BUSY;
+    await run(60_000);
+    remote.refuse = () => undefined;
+    await runUntil(() => cluster.report().resyncs === 1);
+    expect(cluster.report().lagMs).toBeGreaterThan(0);
+    await settle();
+    expect(copied()).toBe(2 * KEYS);
+  });
+});
+
+describe.each(['first', 'periodic'])(
+  'the lag grows, and the cause is logged, if the %s',
+  (kind) => {
+    it.each(['declined by the member', 'rejected by this node'])('resync is %s', async (cause) => {
+      const { remote, cluster, timers, store, warnings, run, settle } = setUp();
+      if (kind === 'periodic') {
+        await settle();
+        timers.advance(HOUR_MS);
+      }
+      if (cause === 'rejected by this node') store.isRejectingWrites = true;
+      else remote.refuse = ({ level }) => (level === LEVEL_QUORUM ? STATUS.UNAVAILABLE : undefined);
+      await run(30_000);
+      expect(cluster.report().state).toBe('resyncing');
+      expect(cluster.report().lagMs).toBeGreaterThan(25_000);
+      expect(warnings).toEqual([{ remote: 'west', peer: 'x', reason: expect.any(String) }]);
+      store.isRejectingWrites = false;
+      remote.refuse = () => undefined;
+      await settle();
+      expect(cluster.report().lagMs).toBe(0);
+    });
+  },
+);
