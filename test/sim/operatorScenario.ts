@@ -386,7 +386,8 @@ class OperatorScenario {
       this.#act();
       this.#runUntil(() => false, random.fraction() ** 2 * 12_000);
     }
-    // Stops and decommissions that are under way end first.
+    network.conditions.loss = 0;
+    // Stops that are under way end first.
     this.#runUntil(() => this.#running.every(({ isStopping }) => !isStopping), SETTLE_MS);
     for (const host of this.#hosts) this.#start(host);
   }

@@ -318,6 +318,8 @@ class MetadataConsensus {
   #sendJoin(to: string): void {
     const { self, hardState } = this.state;
     const cluster = hardState.current?.cluster ?? NO_DIGEST;
+    // Saves the instance id first. Admitted under one that a crash loses, the node could not vote.
+    if (hardState.current === undefined) this.#updateHardState({});
     this.#send(to, { kind: 'join', member: self, dissolved: isDissolved(hardState), cluster });
   }
 

@@ -284,6 +284,12 @@ test('a member keeps its cluster, whatever another one has decided', () => {
   }
 });
 
+test('a new node saves its instance id before it asks to join', () => {
+  const state = initialState(member('b'), emptyHardState(hexId(2)));
+  const effects = consensusStep(state, { kind: 'retry', peers: ['a'] });
+  expect(effects).toMatchObject({ persist: true, sends: [{ message: { kind: 'join' } }] });
+});
+
 test('a node that another cluster has removed is not admitted', () => {
   const message = {
     kind: 'join',
