@@ -1,6 +1,6 @@
 /**
- * Cluster bootstrap: a node's parameters for it, and the first topology. `metadata/bootstrapGate.ts`
- * decides when a node may take part.
+ * Cluster bootstrap: a node's parameters for it, and the first topology.
+ * `metadata/bootstrapGate.ts` decides when a node may take part.
  */
 
 import { digestOf } from './murmur.js';

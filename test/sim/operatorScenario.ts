@@ -1,8 +1,8 @@
 /**
- * The `operator` scenario. An operator starts, stops, kills, wipes, adds, removes and replaces nodes
- * in any order and without waiting, while clients write strong keys and take locks through every
- * node. The seed selects the way to bootstrap, whether there are data directories, and whether the
- * cluster starts as one node or as three.
+ * The `operator` scenario. An operator starts, stops, kills, wipes, adds, removes and replaces
+ * nodes in any order and without waiting, while clients write strong keys and take locks through
+ * every node. The seed selects the way to bootstrap, whether there are data directories, and
+ * whether the cluster starts as one node or as three.
  *
  * - The history is linearizable, so no write is lost, no read is stale and no lock has two holders.
  *   It starts anew only when the last copy of a cluster's state is gone.

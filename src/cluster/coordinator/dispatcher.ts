@@ -359,7 +359,9 @@ export class Dispatcher {
     const groups = level === 'one' ? [[base]] : view.groupsOf(key);
     // A node that restarted during the read may have responded without its earlier writes.
     const isValid = (): boolean => lost || !readYourWrites.requiredNodes(tokenState, base.id).lost;
-    const peers = this.#reachable(view.candidatesFor('read', key)).filter(({ id }) => id !== view.self);
+    const peers = this.#reachable(view.candidatesFor('read', key)).filter(
+      ({ id }) => id !== view.self,
+    );
     const { topology } = view;
     readYourWrites.findWitnesses(unreachable, peers, deadlineMs, (witnesses) => {
       if (view.topology !== topology) this.#resume(request);

@@ -2,7 +2,7 @@
  * A node's report of the cluster that it belongs to. It is both the request and the response on the
  * RPC topic `bootstrap`, which every node serves.
  *
- *   id | boot id u64 | cluster u64 | rank u16 | has seeds u8 | view u64 | settings: u32 length, UTF-8
+ *   id | boot id u64 | cluster u64 | rank u16 | has seeds u8 | view u64 | settings (u32 length)
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
@@ -27,7 +27,7 @@ const ESTABLISHED_RANK = 2;
 
 /**
  * The precedence of a cluster. It is *established* if it has several members or any strong key, and
- * then never joins another by itself. Of two others, the node that was given seeds does the joining.
+ * then never joins another by itself. Of two others, the one that was given seeds joins.
  */
 export function rankOf(members: number, holdsStrongKeys: boolean, hasSeeds: boolean): number {
   if (members > 1 || holdsStrongKeys) return ESTABLISHED_RANK + members;

@@ -9,8 +9,8 @@
  * The controller also decides which cluster the node belongs to. A node without other seeds forms a
  * one-node cluster at once, although it may be a member elsewhere that has lost its state. Until it
  * has had time to hear from such a cluster, its own is *unconfirmed*: it admits no node, and serves
- * neither strong keys nor quorums. It dissolves itself for any cluster that takes precedence, unless
- * it is established (`bootstrapStatus.ts`). Two established clusters are left to the operator.
+ * neither strong keys nor quorums. Unless it is established (`bootstrapStatus.ts`), it dissolves
+ * itself for any cluster that takes precedence. Two established clusters are left to the operator.
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -70,7 +70,7 @@ export interface Controller {
   readonly hasSeeds: boolean;
   /** The ids of the running nodes of other established clusters, if this one is established. */
   readonly foreignNodes: readonly string[];
-  /** Dissolves a one-node cluster, whatever it holds, and asks these ids or addresses to admit it. */
+  /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
   dissolve(targets: readonly string[]): void;
   /** Stops sending join requests, so that a decommissioned node is not readmitted. */
   suspendJoining(): void;

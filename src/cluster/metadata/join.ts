@@ -2,7 +2,7 @@
  * Adds a running one-node cluster to this cluster. The node receives the addresses of the members,
  * dissolves its own cluster and sends join requests to those members only. A member of a larger
  * cluster declines. So does a node that is already joining another cluster, because it may have
- * been admitted there without knowing it yet, and one with strong keys, unless told to discard them.
+ * been admitted there without knowing it yet. One with strong keys must be told to discard them.
  */
 
 import { endpointOf, parseHostPort } from '../../base/hosts.js';

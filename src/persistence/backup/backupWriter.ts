@@ -90,7 +90,7 @@ export class BackupWriter {
     if (file.pendingBytes >= SEND_BYTES) file.flush();
   }
 
-  /** Copies a strong key from the SET request in `frame` that `set` is at. Its TTL starts `nowMs`. */
+  /** Copies a strong key from the SET request at `set` in `frame`. Its TTL starts at `nowMs`. */
   putStrong(frame: Uint8Array, set: RequestReader, nowMs: number): void {
     const { encoding, keyAt, valueAt, end } = set;
     const ttlMs = set.field(FLAG_TTL);

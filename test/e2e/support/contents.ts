@@ -15,7 +15,7 @@ export function writeCacheKeys(server: TestServer): Promise<unknown> {
   );
 }
 
-/** Writes the keys, and takes the lock as `client.lock` does, but for longer than its client lives. */
+/** Writes the keys and takes the lock, which outlives its client. Returns its token. */
 export async function writeContents(server: TestServer): Promise<bigint> {
   await writeCacheKeys(server);
   return waitFor(() =>

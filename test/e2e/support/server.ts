@@ -89,7 +89,7 @@ function isStopped(pid: number): boolean {
   }
 }
 
-/** The environment without the `ORLOP_*` variables, and without certificates that slow each start. */
+/** The environment without `ORLOP_*`, and without extra certificates, which slow each start. */
 export function plainEnvironment(): Record<string, string> {
   const isKept = (name: string): boolean => !/^(ORLOP_|NODE_EXTRA_CA_CERTS$)/.test(name);
   const entries = Object.entries(process.env).filter(([name]) => isKept(name));
