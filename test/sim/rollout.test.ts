@@ -280,6 +280,22 @@ it('of two nodes, the one without other seeds resigns, and is found again', () =
   fleet.expectHealthy('ab');
 });
 
+it('of two nodes, the one without other seeds stays a member if it is no seed either', () => {
+  const fleet = new Fleet('a', { hasStrongKeys: true });
+  fleet.start('b', 'a');
+  fleet.expectHealthy('ab');
+  fleet.start('c', 'b');
+  fleet.expectHealthy('abc');
+  fleet.stop('b');
+  fleet.expectHealthy('ac');
+  fleet.stop('a');
+  fleet.start('a', 'a');
+  fleet.world.run(10_000);
+  expect(fleet.membersOn('c')).toBe('ac');
+  const read = { opcode: OP_GET, namespace: NAMESPACE_STRONG, key: 'key 0' };
+  expect(fleet.send('a', read)).toBe(STATUS.UNAVAILABLE);
+});
+
 it('a node rejects scans while it is recovering or has no majority', () => {
   const fleet = new Fleet('abc');
   const scan = (): number | undefined => fleet.send('a', { opcode: OP_SCAN });

@@ -2,7 +2,9 @@
  * A node's report of the cluster that it belongs to. It is both the request and the response on the
  * RPC topic `bootstrap`, which every node serves.
  *
- *   id | boot id u64 | cluster u64 | rank u16 | has seeds u8 | view u64 | settings (u32 length)
+ *   id | boot id u64 | cluster u64 | rank u16 | flags u8 | view u64 | settings (u32 length)
+ *
+ * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`.
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
@@ -16,6 +18,8 @@ export interface BootstrapStatus {
   /** See `rankOf`. */
   readonly rank: number;
   readonly hasSeeds: boolean;
+  /** Whether all other members are its seeds, so that it would contact them after a removal too. */
+  readonly listsAllMembers: boolean;
   /** Digest of the boot ids of the nodes that it considers alive. */
   readonly view: string;
   /** See `describeSettings`. */
@@ -64,7 +68,7 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   writer.hex64(status.bootId);
   writer.hex64(status.cluster ?? NO_DIGEST);
   writer.u16(status.rank);
-  writer.u8(Number(status.hasSeeds));
+  writer.u8(Number(status.hasSeeds) | (Number(status.listsAllMembers) << 1));
   writer.hex64(status.view);
   writer.block(new TextEncoder().encode(status.settings));
   return writer.toBytes();
@@ -75,12 +79,14 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(bytes);
     const [id, bootId, cluster] = [reader.text(), reader.hex64(), reader.hex64()];
+    const [rank, flags] = [reader.u16(), reader.u8()];
     const status = {
       id,
       bootId,
       cluster: cluster === NO_DIGEST ? undefined : cluster,
-      rank: reader.u16(),
-      hasSeeds: reader.u8() !== 0,
+      rank,
+      hasSeeds: (flags & 1) !== 0,
+      listsAllMembers: (flags & 2) !== 0,
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
     };

@@ -68,6 +68,8 @@ export interface Controller {
   readonly waitReason: string | undefined;
   /** Whether this node was given any node to contact. */
   readonly hasSeeds: boolean;
+  /** Whether another member has all members as its seeds, and so this node too. */
+  readonly isSeedOfMember: boolean;
   /** The ids of the running nodes of other established clusters, if this one is established. */
   readonly foreignNodes: readonly string[];
   /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
@@ -214,11 +216,19 @@ class GossipController implements Controller {
     return hasOtherSeeds(this.#bootstrap);
   }
 
+  get isSeedOfMember(): boolean {
+    const { cluster } = this.metadata.topology ?? {};
+    return this.#exchange.current.some((it) => it.cluster === cluster && it.listsAllMembers);
+  }
+
   #ownStatus(): BootstrapStatus {
     const { gossip, holdsStrongKeys } = this.#deps;
     const { topology, isAlone, isDissolved } = this.metadata;
     const { hasSeeds } = this;
     const members = topology?.target.members.length ?? 0;
+    const { seeds } = this.#bootstrap;
+    const configured = gossip.seeds().filter(({ address }) => seeds.includes(`@${address}`));
+    const listed = new Set([gossip.self.id, ...configured.map(({ id }) => id)]);
     // A node that was removed has a cluster of other members, so it counts as established.
     const isBound = topology !== undefined && (!isAlone || holdsStrongKeys?.() === true);
     return {
@@ -227,6 +237,7 @@ class GossipController implements Controller {
       cluster: isDissolved ? undefined : topology?.cluster,
       rank: isDissolved ? 0 : rankOf(members, isBound, hasSeeds),
       hasSeeds,
+      listsAllMembers: topology?.target.members.every(({ id }) => listed.has(id)) ?? false,
       view: viewDigest(gossip),
       settings: topology === undefined ? describeSettings(this.#bootstrap) : '',
     };

@@ -15,7 +15,10 @@ const TIMEOUT_MS = 2_000;
 
 export interface ResignationDeps {
   readonly view: ClusterView;
-  readonly controller: Pick<Controller, 'metadata' | 'hasSeeds' | 'suspendJoining'>;
+  readonly controller: Pick<
+    Controller,
+    'metadata' | 'hasSeeds' | 'isSeedOfMember' | 'suspendJoining'
+  >;
   readonly timers: Timers;
 }
 
@@ -23,9 +26,9 @@ function canResign({ view, controller }: ResignationDeps): boolean {
   const { topology, self } = view;
   if (topology === undefined || !controller.metadata.isMember) return false;
   const { members } = topology.target;
-  // Without seeds, a node is found again as a member or as a seed of the others. So it stays a
-  // member wherever the others can readmit it.
-  if (!controller.hasSeeds && members.length > 2) return false;
+  // A node without seeds is found again as a member, or as a seed of the others. It relies on the
+  // second only in a cluster of two, which could not readmit it.
+  if (!controller.hasSeeds && (members.length > 2 || !controller.isSeedOfMember)) return false;
   const hasMajority = 2 * members.filter(({ id }) => view.isAlive(id)).length > members.length;
   return hasMajority && validateChange(topology, { kind: 'remove', id: self }) === undefined;
 }
