@@ -89,12 +89,6 @@ export class Discovery {
     this.#refresh();
   }
 
-  /** Removes an address added with `add`. */
-  remove(address: string): void {
-    this.#added.delete(address);
-    this.#refresh();
-  }
-
   /** Refreshes now and then periodically. */
   start(): void {
     for (const source of this.#sources) source.start?.(() => this.#refresh());

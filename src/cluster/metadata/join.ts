@@ -53,7 +53,6 @@ export class JoinService {
     const { rpc, discovery, view, ownAddress } = this.#deps;
     const plain = normalizeAddress(address);
     if (plain === ownAddress) return "that is this node's own address";
-    discovery.add([plain]);
     const members = view.topology?.target.members ?? [];
     // The address works before gossip has found a member, and the id after an address change.
     const others = members.flatMap(({ id, host, gossipPort }) => [
@@ -64,8 +63,8 @@ export class JoinService {
     const request = { hosts, cluster: this.#cluster, discardStrongKeys };
     const response = await rpc.call(`@${plain}`, 'join', request);
     const { refusal } = response ?? {};
-    // Otherwise any node started at that address later would be drawn into this cluster's gossip.
-    if (refusal !== '') discovery.remove(plain);
+    // Not before: once their gossip has met, two clusters merge or report each other.
+    if (refusal === '') discovery.add([plain]);
     return typeof refusal === 'string' ? refusal : undefined;
   }
 

@@ -99,6 +99,7 @@ describe('nodes added while the cluster has no majority', () => {
     await advance(world, 1_000);
     expect(await addNode(world, nodes[0], hosts[2])).toBe('');
     expect(await addNode(world, nodes[3], hosts[2])).toMatch(/already joining another cluster/);
+    expect(nodes[3].gossip.members()).toHaveLength(1);
     expect(await addNode(world, nodes[0], hosts[2])).toBe('');
   });
 });
