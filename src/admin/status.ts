@@ -38,7 +38,7 @@ export interface MemberView {
 
 export interface StatusSources {
   readonly cluster: string;
-  /** Why this node has no cluster yet. */
+  /** Why this node has no cluster yet, or only a dissolved one. */
   readonly waitReason?: string | undefined;
   readonly members: readonly MemberView[];
   readonly topology: Topology | undefined;
@@ -198,6 +198,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
   const demoted = topology?.target.members.filter((member) => member.demoted) ?? [];
   const catchingUp = demoted.filter(({ id }) => !down.includes(id));
   return [
+    ...(waitReason === undefined ? [] : [waitReason]),
     ...down.map((id) => downIssue(id, members)),
     ...unresponsive.map((id) => `${id} did not report its state`),
     ...foreignNodeIssues(sources),

@@ -32,6 +32,7 @@ import {
 } from './bootstrapStatus.js';
 import { type HardStateStore, MetadataService } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
+import { STATE_FILE_NAME } from './stateFile.js';
 import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
 import { Successors } from './successors.js';
 
@@ -64,7 +65,7 @@ export interface Controller {
   readonly metadata: MetadataService;
   /** Whether this node is the active controller, according to its own view of liveness. */
   readonly isActive: boolean;
-  /** Why this node has no cluster yet, for operators; undefined once it has one. */
+  /** For operators: why this node has no cluster, or only a dissolved one. Otherwise undefined. */
   readonly waitReason: string | undefined;
   /** Whether this node was given any node to contact. */
   readonly hasSeeds: boolean;
@@ -313,10 +314,11 @@ class GossipController implements Controller {
     const tick = this.#ticks++;
     this.#exchange.tick(topology);
     this.#updateConfirmation();
-    if (topology === undefined) {
-      this.#tickWithoutCluster(tick);
-      return;
-    }
+    if (topology === undefined) this.#tickWithoutCluster();
+    const { waitReason } = this;
+    if (waitReason !== undefined && tick % WARN_EVERY_TICKS === WARN_AFTER_TICKS)
+      this.#deps.onWaiting?.(waitReason);
+    if (topology === undefined) return;
     if (tick % POLL_EVERY_TICKS === 0) this.#pollRandomPeer();
     this.#reportSecondCluster();
     if (!isMember) return;
@@ -330,13 +332,12 @@ class GossipController implements Controller {
     ]);
   }
 
-  #tickWithoutCluster(tick: number): void {
+  #tickWithoutCluster(): void {
     this.#gateState = this.#gate.tick(this.#bootstrap, this.#ownStatus());
     const { voters, reason, isConflict = false } = this.#gateState;
     this.metadata.setDiscoveredVoters(voters);
     if (reason !== this.#reportedReason) this.#deps.onWaitReason?.(reason, isConflict);
     this.#reportedReason = reason;
-    if (tick % WARN_EVERY_TICKS === WARN_AFTER_TICKS) this.#deps.onWaiting?.(reason);
   }
 
   #pollRandomPeer(): void {
@@ -373,7 +374,14 @@ class GossipController implements Controller {
   }
 
   get waitReason(): string | undefined {
-    if (this.metadata.topology !== undefined) return undefined;
+    const { topology, isDissolved, joinTargets } = this.metadata;
+    if (isDissolved) {
+      return (
+        `waiting for the cluster of ${joinTargets[0]} to admit this node; if that cluster is gone ` +
+        `for good, restart this node without its ${STATE_FILE_NAME}`
+      );
+    }
+    if (topology !== undefined) return undefined;
     return this.#gateState?.reason ?? 'looking for other nodes';
   }
 

@@ -62,6 +62,7 @@ describe('nodes added while the cluster has no majority', () => {
       hosts[3].crash(false);
       nodes[3] = startMetadataNode(hosts[3]);
       await advance(world, 5_000);
+      expect(nodes[3].controller.waitReason).toMatch(/^waiting for the cluster of .* to admit/);
       nodes[1] = startMetadataNode(hosts[1]);
       await advance(world, 30_000);
       const seen = new Set(nodes.map(clusterSeenBy));
