@@ -266,9 +266,25 @@ it('a node that is its only seed stays a member, and so rejoins after a restart'
   fleet.until('a has a topology', () => fleet.membersOn('a') !== undefined);
   expect(fleet.membersOn('a')).toBe('a');
   const read = { opcode: OP_GET, key: 'key 0' };
-  expect(fleet.send('a', { ...read, level: LEVEL_QUORUM })).toBe(STATUS.UNAVAILABLE);
+  expect(fleet.send('a', { ...read, level: LEVEL_QUORUM })).toBeOneOf([
+    STATUS.OK,
+    STATUS.UNAVAILABLE,
+  ]);
   expect(fleet.send('a', { ...read, namespace: NAMESPACE_STRONG })).not.toBe(STATUS.NOT_FOUND);
   fleet.expectHealthy('abc');
+});
+
+it('a single node serves level one at once after its start, and the rest a little later', () => {
+  const fleet = new Fleet('a');
+  const write = { opcode: OP_SET, key: 'key', value: 'value' };
+  for (const stricter of [{ level: LEVEL_QUORUM }, { namespace: NAMESPACE_STRONG }]) {
+    fleet.kill('a');
+    fleet.start('a', 'a');
+    fleet.until('a has a topology', () => fleet.membersOn('a') !== undefined);
+    expect([fleet.send('a', write), fleet.node('a').isReady]).toEqual([STATUS.OK, false]);
+    expect(fleet.send('a', { ...write, ...stricter })).toBe(STATUS.OK);
+    expect(fleet.node('a').isReady).toBe(true);
+  }
 });
 
 it('of two nodes, the one without other seeds resigns, and is found again', () => {

@@ -18,6 +18,7 @@
  * without being parsed.
  */
 
+import type { Timer } from '../../base/timers.js';
 import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
@@ -60,6 +61,10 @@ export interface CoordinatorDeps
   readonly sampler?: RequestSampler | undefined;
 }
 
+/** Longer than a first start takes to confirm its cluster, and shorter than a default deadline. */
+const CONFIRMATION_WAIT_MS = 4_000;
+const CONFIRMATION_POLL_MS = 20;
+
 export class Coordinator implements Stage {
   readonly #deps: CoordinatorDeps;
   readonly readYourWrites: ReadYourWrites;
@@ -75,6 +80,9 @@ export class Coordinator implements Stage {
   #sampler: RequestSampler | undefined;
   /** This node is a replica of every key. */
   #ownsAll = false;
+  /** Runs while frames wait for a one-node cluster to be confirmed. */
+  #confirmationPoll: Timer | undefined;
+  #isConfirmationOverdue = false;
 
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps;
@@ -123,8 +131,10 @@ export class Coordinator implements Stage {
     if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may learn of the cluster before this thread does.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
+    if (this.#confirmationPoll !== undefined && this.#blocked.has(session))
+      return this.#block(session, frame);
     if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
-      return rejectBeforeJoin(session, frame, deliver, LEVEL_QUORUM);
+      return this.#awaitConfirmation(session, frame);
     if (isAlone && this.#dispatcher.idle && this.#clears.idle) return frame;
     // The main thread may take half a second to notice.
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
@@ -133,6 +143,27 @@ export class Coordinator implements Stage {
     if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, frame))
       return undefined;
     return this.#routeFrame(session, frame);
+  }
+
+  /** Only level `one` is served meanwhile. The others wait, so that a plain start fails none. */
+  #awaitConfirmation(session: Session, frame: Uint8Array): Uint8Array | undefined {
+    const { clock, timers, progress, deliver, submit } = this.#deps;
+    if (this.#isConfirmationOverdue) return rejectBeforeJoin(session, frame, deliver, LEVEL_QUORUM);
+    if (!needsQuorum(frame)) return frame;
+    const endMs = clock.monotonicMs() + CONFIRMATION_WAIT_MS;
+    this.#confirmationPoll ??= timers.every(CONFIRMATION_POLL_MS, () => {
+      this.#isConfirmationOverdue = clock.monotonicMs() >= endMs;
+      if (progress.replicaState.isUnconfirmed && !this.#isConfirmationOverdue) return;
+      this.#confirmationPoll?.cancel();
+      this.#confirmationPoll = undefined;
+      for (const waiting of [...this.#blocked.keys()]) {
+        this.#unblock(waiting, (bytes) => {
+          const rest = this.request(waiting, bytes);
+          if (rest !== undefined) submit(waiting, rest);
+        });
+      }
+    });
+    return this.#block(session, frame);
   }
 
   #resume(session: Session, frame: Uint8Array): void {
@@ -246,17 +277,18 @@ export class Coordinator implements Stage {
     return undefined;
   }
 
-  #unblock(session: Session): void {
+  #unblock(session: Session, resume = (frame: Uint8Array) => this.#resume(session, frame)): void {
     const queue = this.#blocked.get(session);
     if (queue === undefined) return;
     this.#blocked.delete(session);
     session.blockedBytes = 0;
-    for (const { bytes } of queue.takeAll()) if (session.slot >= 0) this.#resume(session, bytes);
+    for (const { bytes } of queue.takeAll()) if (session.slot >= 0) resume(bytes);
   }
 
   /** True when no request waits for another node. */
   get idle(): boolean {
-    return this.#deps.forwarder.idle && this.#dispatcher.idle && this.#clears.idle;
+    const isIdle = this.#deps.forwarder.idle && this.#dispatcher.idle && this.#clears.idle;
+    return isIdle && this.#confirmationPoll === undefined;
   }
 
   prepareStop(): Promise<void> {
@@ -265,9 +297,16 @@ export class Coordinator implements Stage {
 
   stop(): void {
     this.#unsubscribe();
+    this.#confirmationPoll?.cancel();
     this.readYourWrites.stop();
     this.#deps.forwarder.stop();
   }
+}
+
+function needsQuorum(frame: Uint8Array): boolean {
+  for (const reader = new RequestReader(frame); reader.next(); )
+    if (isRouted(reader.opcode) && reader.level !== LEVEL_ONE) return true;
+  return false;
 }
 
 /** Whether a request must not start while earlier ones of its session wait for other nodes. */
