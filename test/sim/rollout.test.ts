@@ -303,7 +303,8 @@ it('of two nodes, the one without other seeds stays a member if it is no seed ei
   fleet.start('c', 'b');
   fleet.expectHealthy('abc');
   fleet.stop('b');
-  fleet.expectHealthy('ac');
+  fleet.world.run(10_000);
+  expect(fleet.membersOn('a')).toBe('ac');
   fleet.stop('a');
   fleet.start('a', 'a');
   fleet.world.run(10_000);

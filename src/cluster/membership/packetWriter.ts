@@ -35,4 +35,9 @@ export class PacketWriter {
     this.#broadcasts.fill(BODY_MAX - writer.length, this.#memberList.presentCount, this.#append);
     if (writer.length > 0) this.#channel.send(endpoint, writer.view());
   }
+
+  /** Sends one message and no broadcasts. */
+  sendAlone(endpoint: string, message: Message): void {
+    this.#channel.send(endpoint, encodeMessage(message));
+  }
 }

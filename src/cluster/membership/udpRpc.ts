@@ -13,12 +13,19 @@
 
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
+import {
+  RPC_BODY_MAX,
+  RPC_TOPICS,
+  type Rpc,
+  type RpcCallback,
+  type RpcHandler,
+} from '../transport/rpc.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import {
   FRAGMENT_BYTES,
   FRAGMENTS_MAX,
   type FragmentAck,
+  type Message,
   type RequestFragment,
   type ResponseFragment,
 } from './message.js';
@@ -45,6 +52,7 @@ export interface UdpRpcDeps extends Runtime {
 }
 
 interface OutboundCall {
+  readonly topic?: number;
   readonly callback: RpcCallback;
   readonly fragmenter: Fragmenter | undefined;
   readonly timer: Timer;
@@ -53,6 +61,7 @@ interface OutboundCall {
 
 /** A request from another node. */
 interface InboundRequest {
+  readonly topic: number;
   readonly reassembler: Reassembler;
   readonly timer: Timer;
   response: Fragmenter | undefined;
@@ -111,10 +120,10 @@ export class UdpRpc implements Rpc {
     callback: RpcCallback;
     timer: Timer;
   }): void {
-    const { packets, self } = this.#deps;
+    const { self } = this.#deps;
     const { call, topic, endpoint, callback, timer } = outbound;
     const fragmenter = new Fragmenter(outbound.body, this.#deps, (part, parts, bytes) => {
-      packets.send(endpoint, {
+      this.#send(topic, endpoint, {
         kind: 'request',
         call,
         part,
@@ -124,8 +133,14 @@ export class UdpRpc implements Rpc {
         bytes,
       });
     });
-    this.#calls.set(call, { callback, fragmenter, timer, reassembler: undefined });
+    this.#calls.set(call, { topic, callback, fragmenter, timer, reassembler: undefined });
     fragmenter.start();
+  }
+
+  /** An admin call may go to a node of another cluster, whose gossip must not meet this one's. */
+  #send(topic: number | undefined, endpoint: string, message: Message): void {
+    if (topic === RPC_TOPICS.admin) this.#deps.packets.sendAlone(endpoint, message);
+    else this.#deps.packets.send(endpoint, message);
   }
 
   #callSelf(call: number, topic: number, body: Uint8Array): void {
@@ -150,7 +165,7 @@ export class UdpRpc implements Rpc {
     const inbound = this.#inbound.get(key) ?? this.#beginRequest(key, bootId, part);
     if (inbound === undefined || !inbound.reassembler.add(part)) return;
     const { call } = part;
-    this.#deps.packets.send(endpoint, {
+    this.#send(part.topic, endpoint, {
       kind: 'fragmentAck',
       call,
       part: part.part,
@@ -165,7 +180,7 @@ export class UdpRpc implements Rpc {
   #beginRequest(
     key: string,
     bootId: string,
-    { call, parts }: RequestFragment,
+    { call, parts, topic }: RequestFragment,
   ): InboundRequest | undefined {
     if (call <= (this.#floors.get(bootId) ?? -1)) return undefined;
     const bytes = parts * FRAGMENT_BYTES;
@@ -176,7 +191,13 @@ export class UdpRpc implements Rpc {
     const timer = this.#deps.timers.after(RETENTION_MS, () => {
       this.#expire(key, bootId, call, bytes);
     });
-    const inbound: InboundRequest = { reassembler, timer, response: undefined, handled: false };
+    const inbound: InboundRequest = {
+      topic,
+      reassembler,
+      timer,
+      response: undefined,
+      handled: false,
+    };
     this.#inbound.set(key, inbound);
     return inbound;
   }
@@ -197,12 +218,11 @@ export class UdpRpc implements Rpc {
     if (this.#stopped || inbound.response !== undefined) return;
     // Remote input can inflate a response, so drop it instead of throwing.
     if (response.length > RPC_BODY_MAX) return;
-    const { packets } = this.#deps;
     inbound.response = new Fragmenter(
       Uint8Array.from(response),
       this.#deps,
       (part, parts, bytes) => {
-        packets.send(endpoint, { kind: 'response', call, part, parts, bytes });
+        this.#send(inbound.topic, endpoint, { kind: 'response', call, part, parts, bytes });
       },
     );
     inbound.response.start();
@@ -218,7 +238,7 @@ export class UdpRpc implements Rpc {
       pending.reassembler ??= new Reassembler(part.parts);
       if (!pending.reassembler.add(part)) return;
     }
-    this.#deps.packets.send(endpoint, {
+    this.#send(pending?.topic, endpoint, {
       kind: 'fragmentAck',
       call,
       part: part.part,

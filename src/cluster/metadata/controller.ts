@@ -377,8 +377,8 @@ class GossipController implements Controller {
     const { topology, isDissolved, joinTargets } = this.metadata;
     if (isDissolved) {
       return (
-        `waiting for the cluster of ${joinTargets[0]} to admit this node; if that cluster is gone ` +
-        `for good, restart this node without its ${STATE_FILE_NAME}`
+        `waiting for the cluster of ${joinTargets[0]} to admit this node; if that cluster is ` +
+        `gone for good, restart this node without its ${STATE_FILE_NAME}`
       );
     }
     if (topology !== undefined) return undefined;
