@@ -350,7 +350,10 @@ class OperatorScenario {
     }
     // Nodes that only join need one that was started without seeds.
     if (this.#way === 'no seeds' && this.#members.length === 0) return undefined;
-    if (!this.#runUntil(isSettled, SETTLE_MS)) return 'the nodes are not one cluster';
+    if (!this.#runUntil(isSettled, SETTLE_MS)) {
+      this.#restartDissolved();
+      if (!this.#runUntil(isSettled, SETTLE_MS)) return 'the nodes are not one cluster';
+    }
     if (this.#isSplit) return this.#checkSplit();
     if ([1, 2, 3, 4].some(this.#isServing)) return undefined;
     this.#checkDroppers();
@@ -358,6 +361,17 @@ class OperatorScenario {
     this.#era++;
     this.#useCommand('reset-shard', (node) => cluster.resetShards(node));
     return [1, 2, 3, 4].some(this.#isServing) ? undefined : 'a shard is unavailable';
+  }
+
+  /** Restarts without their cluster state the nodes that wait for a cluster which is gone. */
+  #restartDissolved(): void {
+    if (this.#members.length > 0) return;
+    for (const { host, controller } of this.#running) {
+      if (!controller.metadata.isDissolved) continue;
+      this.#count('cluster state removed');
+      host.crash(true);
+      this.#start(host);
+    }
   }
 
   #checkSplit(): string | undefined {
