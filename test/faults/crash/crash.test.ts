@@ -31,7 +31,10 @@ const scenarios = byTier({
   return { ...scenario, count: byTier({ ci: CI_COUNTS[scenario.name] ?? 1, nightly }) };
 });
 
-test.each(scenarios)('the data log survives $name', async (scenario) => {
+/** The nightly tier restarts a node a hundred times in one test. */
+const LIMIT = { timeout: byTier({ ci: 600_000, nightly: 1_800_000 }) };
+
+test.each(scenarios)('the data log survives $name', LIMIT, async (scenario) => {
   const count = Math.ceil(scenario.count * effort);
   const results = await runScenario(scenario, { seed, count, stride });
   if (results === undefined) return;
