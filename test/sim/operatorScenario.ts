@@ -8,7 +8,7 @@
  *   It starts anew only when the last copy of a cluster's state is gone.
  * - No node drops a strong key without a command, and fencing tokens grow, also across clusters.
  * - A second cluster forms only where the guide says that it can, and is then reported.
- * - The nodes end as one working cluster. That takes `recover` or `reset-shard` only if some node
+ * - The nodes end as one working cluster. That takes a destructive command only if some node
  *   has lost its state.
  */
 
@@ -345,13 +345,13 @@ class OperatorScenario {
       const waiting = this.#running.filter(({ view }) => view.topology === undefined);
       for (const { host } of waiting) cluster.kill(host);
       for (const { host } of waiting) this.#start(host);
-      if (!this.#runUntil(isSettled, SETTLE_MS) && this.#newest === undefined)
+      if (!this.#runUntil(isSettled, SETTLE_MS) && this.#newest === undefined && this.#hasOwner)
         this.#useCommand('recover', (node) => cluster.recover(node));
     }
     // Nodes that only join need one that was started without seeds.
     if (this.#way === 'no seeds' && this.#members.length === 0) return undefined;
     if (!this.#runUntil(isSettled, SETTLE_MS)) {
-      this.#restartDissolved();
+      this.#discardRemains();
       if (!this.#runUntil(isSettled, SETTLE_MS)) return 'the nodes are not one cluster';
     }
     if (this.#isSplit) return this.#checkSplit();
@@ -363,15 +363,17 @@ class OperatorScenario {
     return [1, 2, 3, 4].some(this.#isServing) ? undefined : 'a shard is unavailable';
   }
 
-  /** Restarts without their cluster state the nodes that wait for a cluster which is gone. */
-  #restartDissolved(): void {
-    if (this.#members.length > 0) return;
-    for (const { host, controller } of this.#running) {
-      if (!controller.metadata.isDissolved) continue;
-      this.#count('cluster state removed');
-      host.crash(true);
-      this.#start(host);
-    }
+  /** Whether `recover` has a survivor to continue with: a standby or a former member is none. */
+  get #hasOwner(): boolean {
+    return this.#members.some(({ view }) => (view.memberOf(view.self)?.weight ?? 0) > 0);
+  }
+
+  /** Restarts all nodes without their cluster files, if no owner of their cluster is left. */
+  #discardRemains(): void {
+    if (this.#hasOwner || !this.#hasLostState) return;
+    this.#count('discard');
+    for (const host of this.#hosts) this.#cluster.kill(host, true);
+    for (const host of this.#hosts) this.#start(host);
   }
 
   #checkSplit(): string | undefined {
