@@ -4,6 +4,7 @@ import { LEVEL_QUORUM } from '../../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../../support/calls.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
+import { waitFor } from '../../support/waitFor.js';
 import { get, RawSocket, set } from '../support/rawSocket.js';
 import { keyOf, request, SecretFolder, usersFile } from '../support/security.js';
 import type { TestServer } from '../support/server.js';
@@ -94,7 +95,13 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
   await cluster.at(leader).stop('SIGKILL');
   target = acknowledged.length + 100;
   await Promise.all(writers);
-  const stored = (await atQuorum(await survivor(0), 'lrange list 0 -1')).match(/e\d\.\d+/g) ?? [];
+  // This survivor may still take the dead node for the counter leader.
+  const reader = await survivor(0);
+  const stored = await waitFor(async () => {
+    const list = await atQuorum(reader, 'lrange list 0 -1');
+    expect(list).not.toMatch(/^(OUTCOME_UNKNOWN|UNAVAILABLE|TIMEOUT|BUSY)$/);
+    return list.match(/e\d\.\d+/g) ?? [];
+  });
   const distinct = new Set(stored);
   expect(distinct.size).toBe(stored.length);
   expect(acknowledged.filter((element) => !distinct.has(element))).toEqual([]);
