@@ -15,7 +15,7 @@ describe.runIf(existsSync('/usr/bin/systemd-notify'))('systemd notification', ()
     const first = await cluster.launch(0);
     await socket.waitFor('READY=1');
     await socket.waitFor('WATCHDOG=1');
-    const reason = 'STATUS=waiting for the cluster: waiting for a majority of the 2 nodes';
+    const reason = 'STATUS=waiting for the cluster: waiting for the 2 nodes';
     const hasReason = (): boolean => socket.received.some((line) => line.startsWith(reason));
     await expect.poll(hasReason).toBe(true);
     expect((await fetch(`${first.httpUrl}/readyz`)).status).toBe(503);
