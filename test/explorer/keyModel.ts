@@ -94,14 +94,14 @@ class Transition {
   }
 
   /** The state after a write, whose version must exceed all versions observed for the key. */
-  #written(value: Uint8Array, expiryMs: number): KeyState[] {
+  #written(value: Uint8Array, expiryMs: number, ignoresClock = false): KeyState[] {
     const version = this.#response?.version;
     const item: Item = { value, version, expiryMs, tombstone: false };
     if (!this.#hasStatus(STATUS.OK) || !this.#meta(item)) return [];
     if (this.#response !== undefined) {
       if (version === undefined || version <= this.#state.last) return [];
       if (version <= this.#state.cleared) return [];
-      if (version < BigInt(this.#nowMs) << VERSION_COUNTER_BITS) return [];
+      if (!ignoresClock && version < BigInt(this.#nowMs) << VERSION_COUNTER_BITS) return [];
     }
     return [{ ...this.#state, item, last: maxOf(this.#state.last, version) }];
   }
@@ -149,7 +149,9 @@ class Transition {
     if (item === undefined) return this.#unchanged(this.#hasStatus(STATUS.NOT_FOUND));
     const failure = this.#conditionFailure();
     if (failure !== undefined) return this.#unchanged(this.#hasStatus(failure));
-    return this.#written(item.value, this.#expiry());
+    // With replication, a touch takes the next version, whatever the clock shows.
+    const isNext = item.version !== undefined && this.#response?.version === item.version + 1n;
+    return this.#written(item.value, this.#expiry(), isNext);
   }
 
   incr(): KeyState[] {
