@@ -402,12 +402,15 @@ class RebalanceScenario {
     world.run(FAULT_PHASE_MS);
     injector.stop();
     world.run(HEALING_MS);
-    if (this.#wipes < QUORUM_LOSS_WIPES) this.#checkEnd(hosts.length - 1);
+    const hasQuorum = this.#wipes < QUORUM_LOSS_WIPES;
+    if (hasQuorum) this.#checkEnd(hosts.length - 1);
+    // A cluster that loses its majority early commits nothing, because no operator recovers it.
+    const committed = this.#committed.size;
     return {
       seed: this.#seed,
       nodes: hosts.length,
       acked: this.#acks,
-      faultsFired: { ...injector.fired, committed: this.#committed.size },
+      faultsFired: { ...injector.fired, ...((hasQuorum || committed > 0) && { committed }) },
       simulatedMs: world.nowMs,
       events: world.scheduler.count,
       hash: world.trace.hash,
