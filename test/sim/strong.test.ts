@@ -10,6 +10,9 @@ describe('Raft under a random schedule', () => testAllSeeds('raft'));
 
 describe('the strong keyspace under faults', () => testAllSeeds('strong'));
 
-describe.each(SEEDS)('with seed %i', (seed) => {
+/** With this seed, the first election after a crash has a split vote. */
+const SPLIT_VOTE = 4;
+
+describe.each([...new Set([...SEEDS, SPLIT_VOTE])])('with seed %i', (seed) => {
   it.each(Object.entries(STRONG_CASES))('%s', (_, run) => run(seed));
 });

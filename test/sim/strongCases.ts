@@ -347,10 +347,13 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
     for (const id of [a, b, c]) script.world.host(id).skewMs = 3_600_000;
     script.world.run(4_000);
     script.crash(a);
+    const crashedMs = script.world.nowMs;
+    script.runUntil(() => script.leaderOf() !== undefined);
+    const electionMs = script.world.nowMs - crashedMs;
     script.world.run(startMs + 9_900 - script.world.nowMs);
     expectEqual('the key before its expiry', script.get(b, 'lease'), 'held');
     // An election loses at most its own duration and the last second.
-    script.world.run(4_000);
+    script.world.run(electionMs + 1_200);
     expectEqual('the key after its expiry', script.get(b, 'lease'), 'NOT_FOUND');
   },
 

@@ -70,8 +70,11 @@ const TICK_MS = 200;
 const MAX_LAG_ENTRIES = 256;
 /** A leader tries at most this often to hand over to a preferred one, which may fail to win. */
 const TRANSFER_INTERVAL_MS = 10_000;
-/** How long readiness waits for a shard that has no leader, and may have lost its majority. */
-const LEADERLESS_GRACE_MS = 3_000;
+/**
+ * How long readiness waits for a shard that has no leader, and may have lost its majority. It must
+ * outlast several split votes, or a rolling restart would stop the next voter too early.
+ */
+const LEADERLESS_GRACE_MS = 10_000;
 const HAND_OVER_TIMEOUT_MS = 3_000;
 const HAND_OVER_POLL_MS = 5;
 
