@@ -22,7 +22,7 @@ const file = join(tempDir(), 'all.orlop');
 let server: TestServer;
 let client: Client;
 let flags: string[];
-/** What happens to the next requests. Those without an entry reach the node. */
+/** The faults of the next requests. Those without an entry reach the node. */
 let faults: (((response: ServerResponse) => void) | undefined)[] = [];
 
 const proxy = createServer((incoming, response) => {

@@ -48,7 +48,7 @@ class OperatorScenario {
   readonly #way: (typeof WAYS)[number];
   /** The machines that the operator wants in the cluster. */
   #hosts: Host[] = [];
-  /** What a discovery provider returns: the addresses of `#hosts`. */
+  /** The listing of a discovery provider: the addresses of `#hosts`. */
   readonly #listing: string[] = [];
   readonly #history: Operation[] = [];
   readonly #violations = new Set<string>();
