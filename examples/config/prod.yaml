@@ -180,6 +180,9 @@ max-connections: 16384
 # max-pipelined: 32mb
 # max-backpressure: 32mb
 
+# The work that one request may do. A unit is about a microsecond of CPU time.
+max-work: 1000000
+
 # How long a partially received frame may take to complete.
 frame-timeout: 30s
 

@@ -280,6 +280,8 @@ export interface Config {
   readonly firewallFile?: string;
   /** Further connections are rejected once this many are open. */
   readonly maxConnections: number;
+  /** The budget of one request, in the units of `base/workBudget.ts`. */
+  readonly maxWork: number;
   /** Limit on a connection's requests awaiting execution. */
   readonly maxPipelinedBytes: number;
   /** A connection is closed once its unread responses exceed this size. */

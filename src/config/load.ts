@@ -225,6 +225,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     ...optional('jwt', toJwtConfig(values)),
     ...optional('firewallFile', values['firewall-file']),
     maxConnections: values['max-connections'],
+    maxWork: values['max-work'],
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],

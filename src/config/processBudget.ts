@@ -103,6 +103,11 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   };
 }
 
+/** The heap for the objects of one request. A thread runs one costly request at a time. */
+export function requestHeapBytes({ limitBytes }: ProcessBudget): number {
+  return clamp(floorToMib(limitBytes / 16), 8 * MIB, 256 * MIB);
+}
+
 /** Whether so little memory is spare that garbage should be freed early, at a cost in CPU time. */
 export function isMemoryShort({ limitBytes, requiredBytes }: ProcessBudget): boolean {
   return limitBytes - requiredBytes < 128 * MIB;

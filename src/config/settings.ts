@@ -5,6 +5,7 @@
  */
 import { formatDurationExactly } from '../base/durations.js';
 import { formatSizeExactly, GIB, MIB } from '../base/sizes.js';
+import { DEFAULT_MAX_WORK, MAX_MAX_WORK, MIN_MAX_WORK } from '../base/workBudget.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
@@ -204,6 +205,13 @@ const limits = {
     format: formatSizeExactly,
     placeholder: 'size',
     help: 'memory for strong keys and locks, divided among the shards; besides --memory',
+  } satisfies Setting<number>,
+  'max-work': {
+    schema: integerField(MIN_MAX_WORK, MAX_MAX_WORK),
+    defaultValue: () => DEFAULT_MAX_WORK,
+    format: String,
+    placeholder: 'units',
+    help: 'work that one request may do; a unit is about a microsecond of CPU time',
   } satisfies Setting<number>,
   'max-pipelined': {
     schema: sizeField(MIB, 4 * GIB),

@@ -3,7 +3,9 @@
  * open file limit.
  */
 import { maxFrameBytes } from '../base/frameLimit.js';
+import type { WorkLimits } from '../base/workBudget.js';
 import type { Config } from '../config/config.js';
+import { requestHeapBytes } from '../config/processBudget.js';
 import type { SessionMemoryLimits } from './sessionMemory.js';
 
 /** One thread's share of the process budget. */
@@ -25,6 +27,8 @@ export interface Limits {
   readonly maxBackpressureBytes: number;
   /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
+  /** Without it, the defaults apply. */
+  readonly work?: WorkLimits;
   /** Without it, there is no slow log. */
   readonly slowlogThresholdMs?: number;
   /** The origins whose pages may use the HTTP API. Without any, CORS is off. */
@@ -92,6 +96,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxPipelinedBytes: config.maxPipelinedBytes,
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
+    work: { maxWork: config.maxWork, maxHeapBytes: requestHeapBytes(config.budget) },
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     budget: threadBudget(config, threads),

@@ -13,10 +13,13 @@
  * Every frame for the executor, also from `submitLocal`, passes the stage for computed writes,
  * which runs CALLs and lets no MERGE of siblings reach the core without being joined.
  */
+import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBudget.js';
+import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { Executor, type ExecutorDeps } from './executor.js';
+import { FairQueue } from './fairQueue.js';
 import type { HotKeys } from './hotKeys.js';
 import {
   FrameCall,
@@ -36,6 +39,7 @@ export interface PipelineDeps
     Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
+  readonly work?: WorkLimits | undefined;
   readonly hotKeys?: HotKeys | undefined;
 }
 
@@ -47,6 +51,8 @@ const toSession: Deliver = (session, responses, closeCode) => {
 export class Pipeline {
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
+  readonly #work: WorkLimits;
+  readonly #turns: FairQueue;
   readonly #memory: SessionMemory | undefined;
   readonly #hotKeys: HotKeys | undefined;
   readonly #slowLog: SlowLog | undefined;
@@ -58,6 +64,8 @@ export class Pipeline {
 
   constructor(deps: PipelineDeps) {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
+    this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
+    this.#turns = new FairQueue(deps.clock, deps.timers);
     this.#hotKeys = deps.hotKeys;
     this.#slowLog = deps.slowLog;
     this.#executor = new Executor({
@@ -130,6 +138,25 @@ export class Pipeline {
     if (authorized !== undefined) this.#hotKeys?.sample(session.principal, authorized);
     const local = this.#runRequestStages(session, authorized);
     if (local !== undefined) this.#computed.submit(session, local);
+  }
+
+  /** A new budget for work that a protocol or a service does for one request of `principal`. */
+  budgetFor(principal: Principal): WorkBudget {
+    const isClient = principal instanceof ClientPrincipal;
+    return new WorkBudget(this.#work, isClient ? principal.privileges.maxWork : undefined);
+  }
+
+  /**
+   * Runs a synchronous task that may be costly in a fair turn, and charges its work to `budget`.
+   * `source` stands for the connection. Rejects with `OverBudgetError` or what the task throws.
+   */
+  runInTurn<T>(
+    principal: Principal,
+    source: object,
+    task: () => T,
+    budget = this.budgetFor(principal),
+  ): Promise<T> {
+    return this.#turns.run(userOf(principal), source, () => budget.run(task));
   }
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */

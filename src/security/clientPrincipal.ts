@@ -112,3 +112,8 @@ const ALL_KEYS = new KeyScope(['']);
 export function readableKeys(principal: Principal | undefined): KeyScope {
   return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
 }
+
+/** The user that shared resources are accounted to. Clients without a name count as one. */
+export function userOf(principal: Principal): string {
+  return (principal instanceof ClientPrincipal ? principal.userName : null) ?? 'default';
+}

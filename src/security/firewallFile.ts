@@ -1,5 +1,6 @@
 /** The format of `firewall-file`, as described in docs/security.md. */
 import type { z } from 'zod';
+import { MAX_MAX_WORK, MIN_MAX_WORK } from '../base/workBudget.js';
 import {
   choiceField,
   durationField,
@@ -39,6 +40,7 @@ const SCHEMA = mapping({
     mapping({
       'max-key': sizeField(1, 65_535).optional(),
       'max-value': sizeField(1, 2 ** 30).optional(),
+      'max-work': integerField(MIN_MAX_WORK, MAX_MAX_WORK).optional(),
     }),
   ),
   'login-backoff': mapping({

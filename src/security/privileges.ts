@@ -76,6 +76,8 @@ export class Privileges {
   readonly roles: readonly string[];
   /** Whether some commands or keys are forbidden within a CALL. */
   readonly restrictsCalls: boolean;
+  /** The budget of one request, if it is below the node's. */
+  readonly maxWork: number;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -92,10 +94,11 @@ export class Privileges {
     this.roles = names;
     this.#readableAndWritable = read.intersect(write);
     this.#deniedCommands = firewall['denied-commands'];
-    const lowest = (limit: 'max-key' | 'max-value'): number =>
+    const lowest = (limit: 'max-key' | 'max-value' | 'max-work'): number =>
       Math.min(NO_LIMIT, ...names.map((name) => firewall.roles.get(name)?.[limit] ?? NO_LIMIT));
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
+    this.maxWork = lowest('max-work');
     this.restrictsCalls =
       !this.#readableAndWritable.hasAllKeys ||
       Math.min(this.#maxKeyBytes, this.#maxValueBytes) < NO_LIMIT ||

@@ -272,9 +272,9 @@ export class ServerThread implements ExchangeHost {
     const { store, lane, clock, timers, limits, log } = this.#deps;
     const { counters } = this;
     const latency = new LatencySampler(commandTotals(store, lane), counters, clock);
-    const { maxPipelinedBytes, budget } = limits;
+    const { maxPipelinedBytes, budget, work } = limits;
     const onFailure = (error: unknown): void => this.fail(error);
-    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes, budget };
+    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes, budget, work };
     const tier = this.#createTierLink();
     const { clusterState, cluster: view, random, connectStrong } = this.#deps;
     const { forwarder } = this;

@@ -1,4 +1,5 @@
 /** Redis' glob patterns, as in KEYS, SCAN and PSUBSCRIBE: `*`, `?`, `[a-c]`, `[^a]` and `\`. */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 
 export const MAX_PATTERN_BYTES = 1024;
@@ -18,7 +19,10 @@ export function checkPattern(pattern: Uint8Array | undefined): void {
     throw new ReplyError(`ERR the pattern is longer than ${MAX_PATTERN_BYTES} bytes`);
 }
 
-/** Compares bytes, with case. Takes at most `pattern.length * text.length` steps. */
+/**
+ * Compares bytes, with case. Takes at most `pattern.length * text.length` steps, and charges them
+ * to the running budget of work.
+ */
 export function matchesGlob(pattern: Uint8Array, text: Uint8Array): boolean {
   // In Redis, `**` does not match the empty string.
   if (text.length === 0 && pattern.length > 1) return false;
@@ -27,6 +31,7 @@ export function matchesGlob(pattern: Uint8Array, text: Uint8Array): boolean {
   let afterStar = NO_MATCH;
   let starTextAt = 0;
   while (textAt < text.length) {
+    chargeWork(COST.step);
     if (pattern[patternAt] === STAR) {
       afterStar = ++patternAt;
       if (afterStar === pattern.length) return true;
@@ -40,7 +45,9 @@ export function matchesGlob(pattern: Uint8Array, text: Uint8Array): boolean {
     patternAt = afterStar;
     textAt = ++starTextAt;
   }
+  const restAt = patternAt;
   while (pattern[patternAt] === STAR) patternAt++;
+  chargeWork((1 + patternAt - restAt) * COST.step);
   return patternAt === pattern.length;
 }
 
@@ -72,5 +79,6 @@ function matchClass(pattern: Uint8Array, start: number, byte: number): number {
       at++;
     }
   }
+  chargeWork((at - start) * COST.step);
   return isMember === isNegated ? NO_MATCH : Math.min(at + 1, pattern.length);
 }
