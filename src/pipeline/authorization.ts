@@ -6,14 +6,20 @@
  */
 import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
-import { encodeLimits } from '../protocol/resp/call.js';
+import { countCommands, encodeLimits } from '../protocol/resp/call.js';
 import { responseMessage } from '../protocol/response.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { validateStrongRequest } from '../protocol/transaction.js';
-import { NAMESPACE_STRONG, OP_CALL, OP_PUBLISH, OP_SCAN, SIZE_AT } from '../protocol/wire.js';
+import {
+  NAMESPACE_STRONG,
+  OP_CALL,
+  OP_PUBLISH,
+  OP_SCAN,
+  OP_TXN,
+  SIZE_AT,
+} from '../protocol/wire.js';
 import { STATUS_BY_RULE } from '../security/accessControl.js';
-import type { CallLimits } from '../security/callLimits.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
 import { type KeyScope, viewOf } from '../security/roles.js';
@@ -69,7 +75,8 @@ function checkEach(
     const command = commandOf(request.opcode);
     // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
     const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
-    const isWithinRate = isExempt || principal.takeRequests(1) === 1;
+    const count = principal.hasRateLimit ? commandsIn(frame, request) : 1;
+    const isWithinRate = isExempt || principal.takeRequests(count, count) === count;
     const rule = isWithinRate ? privileges.checkRequest(frame, request) : principal.exceededRate;
     if (rule !== undefined) {
       principal.recordRefusal(rule, command?.name);
@@ -82,16 +89,30 @@ function checkEach(
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
-  const limits = hasCalls ? principal.callLimits : undefined;
-  return allowed && limits ? withLimits(allowed, limits) : allowed;
+  return allowed && hasCalls && privileges.restrictsCalls
+    ? withLimits(allowed, principal)
+    : allowed;
 }
 
-const encodedLimits = new WeakMap<CallLimits, Uint8Array>();
+/** A transaction counts as its commands in rate limits. */
+function commandsIn(frame: Uint8Array, { opcode, valueAt, end }: RequestReader): number {
+  if (opcode !== OP_CALL && opcode !== OP_TXN) return 1;
+  const value = frame.subarray(valueAt, end);
+  let count = 0;
+  if (opcode === OP_CALL) count = countCommands(value);
+  else for (const step = new RequestReader(value); step.next(); ) count++;
+  return Math.max(1, count);
+}
 
-/** Puts the limits in front of the value of each CALL. */
-function withLimits(frame: Uint8Array, limits: CallLimits): Uint8Array {
-  const prefix = encodedLimits.get(limits) ?? encodeLimits(Buffer.from(JSON.stringify(limits)));
-  encodedLimits.set(limits, prefix);
+const encodedLimits = new WeakMap<ClientPrincipal, Uint8Array>();
+const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
+
+/** Puts the principal's limits in front of the value of each CALL. */
+function withLimits(frame: Uint8Array, principal: ClientPrincipal): Uint8Array {
+  const prefix =
+    encodedLimits.get(principal) ??
+    encodeLimits(jsonOf(principal.callLimits), jsonOf(principal.origin));
+  encodedLimits.set(principal, prefix);
   const parts: Uint8Array[] = [];
   let from = 0;
   for (const reader = new RequestReader(frame); reader.next(); ) {

@@ -36,7 +36,7 @@ import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'onExecuted' | 'onResumed'>,
-    Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot'> {
+    Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot' | 'recordRefusal'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;

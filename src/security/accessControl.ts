@@ -11,7 +11,7 @@ import type { Clock } from '../base/clock.js';
 import type { Timers } from '../base/timers.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import type { StatusName } from '../protocol/status.js';
-import { type AuditEvent, AuditLog, type Rule, UNKNOWN_USER } from './audit.js';
+import { type AuditEvent, AuditLog, type Origin, type Rule, UNKNOWN_USER } from './audit.js';
 import { Authenticator, type Identity, type Verification } from './authenticator.js';
 import {
   type Caller,
@@ -272,10 +272,15 @@ export class AccessControl {
     return this.#refuse('login_unavailable', address);
   }
 
-  #refuse(rule: Rule, address: Caller['address'] | string, retryAfterMs?: number): Refusal {
+  /** For a client that has no principal here, such as the sender of a forwarded call. */
+  recordRefusal(rule: Rule, origin: Origin, action?: string): void {
     this.#deps.countRefusal(rule);
-    const origin = { user: UNKNOWN_USER, address: address.toString() };
-    this.#audit.record({ event: 'refusal', outcome: 'refused', rule, ...origin });
+    const event = { event: 'refusal', outcome: 'refused', rule } as const;
+    this.#audit.record({ ...event, ...(action && { action }), ...origin });
+  }
+
+  #refuse(rule: Rule, address: Caller['address'] | string, retryAfterMs?: number): Refusal {
+    this.recordRefusal(rule, { user: UNKNOWN_USER, address: address.toString() });
     return new Refusal(rule, retryAfterMs);
   }
 }

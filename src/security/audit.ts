@@ -38,6 +38,9 @@ export interface AuditEvent {
   readonly count?: number;
 }
 
+/** The client that an event is about. */
+export type Origin = Pick<AuditEvent, 'user' | 'address'>;
+
 export const UNKNOWN_USER = '-';
 
 /** Lines per second and thread. An attacker must not be able to fill the disk. */

@@ -1,7 +1,8 @@
 /**
  * The limits on the commands in a CALL of a restricted client. The receiving node cannot
  * tell which commands a script will run, and the executing node does not know the client, so the
- * limits travel in the request. A client that sends limits of its own can only restrict itself.
+ * limits travel in the request. The permissions that a command needs for a key are not derived
+ * from its arguments: the keyspace that it runs against calls `checkAccess` at each use.
  */
 import { KeyScope, viewOf } from './roles.js';
 
@@ -21,6 +22,7 @@ export interface LimitedCommand {
   readonly name: string;
   readonly category: 'read' | 'write';
   readonly group: string;
+  readonly countsAs?: readonly string[];
 }
 
 export interface Refusal {
@@ -29,43 +31,8 @@ export interface Refusal {
   readonly text: string;
 }
 
-const namesIn = (text: string): string[] => text.split(' ');
-
-/** The native commands whose denial also denies Redis commands. */
-export const NATIVE_COMMANDS: readonly string[] = namesIn('get set delete touch incr');
-
-/** Any other command counts as `get` if it only reads, and otherwise as `set`. */
-const NATIVE_EQUIVALENTS = new Map([
-  ...namesIn('del unlink delex delifeq getdel').map((name) => [name, ['delete']] as const),
-  ...namesIn('incr decr incrby decrby incrbyfloat').map((name) => [name, ['incr']] as const),
-  ...namesIn('expire pexpire expireat pexpireat persist').map((name) => [name, ['touch']] as const),
-  ...namesIn('rename renamenx').map((name) => [name, ['set', 'delete']] as const),
-  ['getex', ['get', 'touch']] as const,
-] as (readonly [string, readonly string[]])[]);
-
-/** Writes whose reply has no stored data, only whether or how many keys or elements there are. */
-const BLIND_WRITES = new Set([
-  ...namesIn('set setex psetex setnx mset msetnx append setrange del unlink'),
-  ...namesIn('expire pexpire expireat pexpireat persist hset hmset hsetnx hdel'),
-  ...namesIn('lpush rpush lpushx rpushx lset ltrim sadd srem zadd zrem'),
-]);
-/** The options with which they return or compare stored data, from the fourth argument on. */
-const SET_READS = /^(get|ifeq|ifne|ifdeq|ifdne)$/i;
-const ZADD_READS = /^(incr|gt|lt)$/i;
-const ZADD_OPTIONS = 6;
-
-function isBlindWrite(name: string, args: readonly Buffer[]): boolean {
-  const has = (options: readonly Buffer[], pattern: RegExp): boolean =>
-    options.some((option) => pattern.test(option.toString('latin1', 0, 8)));
-  if (name === 'set') return !has(args.slice(3), SET_READS);
-  if (name === 'zadd') return !has(args.slice(2, 2 + ZADD_OPTIONS), ZADD_READS);
-  return BLIND_WRITES.has(name);
-}
-
-/** The position among its keys of the only key that a command writes; -1 if it may write all. */
-function destinationOf(name: string): number {
-  return name === 'copy' ? 1 : name.endsWith('store') ? 0 : -1;
-}
+/** The native commands whose denial also denies Redis commands on keys. */
+export const NATIVE_COMMANDS: readonly string[] = ['get', 'set', 'delete', 'touch', 'incr'];
 
 const includes = (scope: KeyScope, key: Uint8Array): boolean =>
   scope.hasAllKeys || scope.includes(viewOf(key), 0, key.length);
@@ -105,33 +72,35 @@ export class CallLimits {
     return this.#data;
   }
 
-  /** A script is only checked for its category: each command that it runs is checked itself. */
-  check(
-    { name, category, group }: LimitedCommand,
-    args: readonly Buffer[],
-    keys: readonly Buffer[],
-  ): Refusal | undefined {
-    const isRead = category === 'read';
-    if ((isRead ? this.#readable : this.#writable).isEmpty) return this.#refuse('role', name);
+  /**
+   * Refuses a command that cannot be permitted whatever it does with its keys. A script is only
+   * checked for its category: each command that it runs is checked itself.
+   */
+  check(command: LimitedCommand, keys: readonly Buffer[]): Refusal | undefined {
+    const { name, category, group, countsAs = [category === 'read' ? 'get' : 'set'] } = command;
+    const scope = category === 'read' ? this.#readable : this.#writable;
+    if (scope.isEmpty) return this.#refuse('role', name);
     if (group === 'scripting') return undefined;
-    const natives = NATIVE_EQUIVALENTS.get(name) ?? [isRead ? 'get' : 'set'];
-    if (natives.some((native) => this.#data.denied.includes(native)))
+    if (countsAs.some((native) => this.#data.denied.includes(native)))
       return this.#refuse('denied_command', name);
-    const destination = destinationOf(name);
-    const isBlind = !isRead && isBlindWrite(name, args);
-    for (const [n, key] of keys.entries()) {
-      const writes = !isRead && (destination < 0 || n === destination);
-      const reads = !isBlind && n !== destination;
-      if (writes && !includes(this.#writable, key)) return NO_KEY_ACCESS;
-      if (reads && !includes(this.#readable, key)) return NO_KEY_ACCESS;
+    let hasKeyInScope = keys.length === 0;
+    for (const key of keys) {
+      if (includes(scope, key)) hasKeyInScope = true;
+      else if (!includes(this.#readable, key)) return NO_KEY_ACCESS;
       if (key.length > this.#data.maxKeyBytes) return KEY_TOO_LONG;
     }
-    return undefined;
+    return hasKeyInScope ? undefined : NO_KEY_ACCESS;
+  }
+
+  checkAccess(key: Uint8Array, access: 'read' | 'write'): Refusal | undefined {
+    const scope = access === 'read' ? this.#readable : this.#writable;
+    return includes(scope, key) ? undefined : NO_KEY_ACCESS;
   }
 
   /** A watch reveals as much as a read. */
-  mayWatch(key: Uint8Array): boolean {
-    return includes(this.#readable, key) && !this.#data.denied.includes('get');
+  checkWatch(key: Uint8Array): Refusal | undefined {
+    if (this.#data.denied.includes('get')) return this.#refuse('denied_command', 'watch');
+    return this.checkAccess(key, 'read');
   }
 
   #refuse(rule: Refusal['rule'], name: string): Refusal {

@@ -1,10 +1,10 @@
-import type { AuditEvent, AuditLog, Rule } from './audit.js';
+import type { AuditEvent, AuditLog, Origin, Rule } from './audit.js';
 import type { Identity } from './authenticator.js';
 import type { CallLimits } from './callLimits.js';
 import type { ClientLimits, Firewall } from './firewall.js';
 import type { IpAddress } from './ipAddresses.js';
 import type { Principal } from './principal.js';
-import type { Operation, Privileges } from './privileges.js';
+import { type Operation, Privileges } from './privileges.js';
 import { KeyScope } from './roles.js';
 
 /** A client that the firewall has admitted, before or after its login. */
@@ -35,12 +35,12 @@ export class ClientPrincipal implements Principal {
   readonly privileges: Privileges;
   /** The Unix time at which its JWT or its certificate expires. */
   readonly expiresMs: number;
+  readonly hasRateLimit: boolean;
   /** The limit that the last call of `takeRequests` exceeded, if it did. */
   exceededRate: Rule = 'address_rate';
   readonly #deps: ClientPrincipalDeps;
   readonly #addressLimits: ClientLimits;
   readonly #userLimits: ClientLimits;
-  readonly #hasRateLimit: boolean;
   #callLimits: CallLimits | undefined;
 
   constructor(
@@ -60,7 +60,7 @@ export class ClientPrincipal implements Principal {
     );
     this.#addressLimits = deps.firewall.forAddress(caller.address);
     this.#userLimits = deps.firewall.forUser(identity.user);
-    this.#hasRateLimit = (this.#addressLimits.rate ?? this.#userLimits.rate) !== undefined;
+    this.hasRateLimit = (this.#addressLimits.rate ?? this.#userLimits.rate) !== undefined;
   }
 
   /** Null without authentication, and for the auth token. */
@@ -76,12 +76,23 @@ export class ClientPrincipal implements Principal {
     return this.#callLimits;
   }
 
-  /** Returns how many of `count` requests the rate limits allow. */
-  takeRequests(count: number): number {
-    if (!this.#hasRateLimit) return count;
+  get origin(): Origin {
+    return { user: this.identity.user, address: this.caller.address.toString() };
+  }
+
+  /** The same client after it has lost access, for a connection that has not closed yet. */
+  withoutRoles(): ClientPrincipal {
+    if (this.privileges.roles.length === 0) return this;
+    const privileges = new Privileges([], new Map(), this.#deps.firewall.rules);
+    return new ClientPrincipal(this.#deps, this.caller, this.identity, privileges);
+  }
+
+  /** Returns how many of `count` requests the rate limits allow: none unless `least` of them. */
+  takeRequests(count: number, least = 1): number {
+    if (!this.hasRateLimit) return count;
     const { firewall } = this.#deps;
-    const byAddress = firewall.take(this.#addressLimits, count);
-    const allowed = firewall.take(this.#userLimits, byAddress);
+    const byAddress = firewall.take(this.#addressLimits, count, least);
+    const allowed = firewall.take(this.#userLimits, byAddress, least);
     this.exceededRate = allowed < byAddress ? 'user_rate' : 'address_rate';
     return allowed;
   }
@@ -101,8 +112,7 @@ export class ClientPrincipal implements Principal {
 
   /** Writes to the audit log. */
   record(event: Omit<AuditEvent, 'user' | 'address'>): void {
-    const { identity, caller } = this;
-    this.#deps.audit.record({ ...event, user: identity.user, address: caller.address.toString() });
+    this.#deps.audit.record({ ...event, ...this.origin });
   }
 }
 

@@ -103,10 +103,11 @@ export class Firewall {
     logins.recordFailure(this.forAddress(address).key, this.#backoff, clock.nowMs());
   }
 
-  /** Returns how many of `count` requests the rate limit allows. */
-  take({ key, rate }: ClientLimits, count: number): number {
+  /** Returns how many of `count` requests the rate limit allows: none unless `least` of them. */
+  take({ key, rate }: ClientLimits, count: number, least: number): number {
     const { rates, clock } = this.#tables;
-    return rate === undefined || count === 0 ? count : rates.take(key, rate, count, clock.nowMs());
+    if (rate === undefined || count === 0) return count;
+    return rates.take(key, rate, count, clock.nowMs(), least);
   }
 }
 

@@ -8,6 +8,7 @@ import {
   requiredPermissions,
 } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
+import { hasLimits } from '../protocol/resp/call.js';
 import {
   FIELD_BYTES,
   FLAG_EXACT,
@@ -112,7 +113,8 @@ export class Privileges {
       if (command.routed && command.category !== 'admin')
         this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
     }
-    if (this.restrictsCalls) this.#keyScopes[OP_CALL] = undefined;
+    // A call counts as its commands in rate limits, and may have to be given limits.
+    this.#keyScopes[OP_CALL] = undefined;
   }
 
   callLimits(user: string): CallLimits {
@@ -145,6 +147,13 @@ export class Privileges {
     return isDenied ? 'denied_command' : undefined;
   }
 
+  /** `checkOperation` for a Redis command, which does the work of the native commands `names`. */
+  checkCommand(category: Category | undefined, names: readonly string[]): Rule | undefined {
+    if (category === undefined) return undefined;
+    if (this.#scopes[category].isEmpty) return 'role';
+    return names.some((name) => this.#deniedCommands.includes(name)) ? 'denied_command' : undefined;
+  }
+
   /** The rule that refuses the reader's current request, if any. */
   checkRequest(frame: Uint8Array, request: RequestReader): Rule | undefined {
     const { opcode, flags, keyAt, valueAt, end } = request;
@@ -152,6 +161,8 @@ export class Privileges {
     const command = commandOf(opcode === OP_COMPARE ? OP_GET : opcode);
     if (command === undefined) return 'role';
     if (opcode === OP_CALL) {
+      // Only a node may add limits, because they name the user for the audit log.
+      if (valueAt < end && hasLimits(frame, valueAt)) return 'role';
       const category = this.readable.isEmpty ? 'write' : 'read';
       return this.checkOperation({ name: command.name, category });
     }

@@ -59,8 +59,11 @@ export class RateLimiter {
     this.#table = new TimeTable(buffer);
   }
 
-  /** Returns how many of `count` requests are allowed. `nowMs` is the Unix time. */
-  take(key: number, { perSecond, burst }: Rate, count: number, nowMs: number): number {
+  /**
+   * Returns how many of `count` requests are allowed: none unless `least` of them. `nowMs` is the
+   * Unix time.
+   */
+  take(key: number, { perSecond, burst }: Rate, count: number, nowMs: number, least = 1): number {
     const { times } = this.#table;
     const slot = this.#table.findOrAdd(key);
     const intervalNs = Math.round(1e9 / perSecond);
@@ -70,7 +73,8 @@ export class RateLimiter {
       const fullAt = Atomics.load(times, slot);
       // The upper bound applies after the clock was set back or the limit was raised.
       const usedNs = Math.min(capacityNs, Math.max(0, Number(fullAt - now)));
-      const allowed = Math.min(count, Math.floor((capacityNs - usedNs) / intervalNs));
+      const available = Math.floor((capacityNs - usedNs) / intervalNs);
+      const allowed = available < least ? 0 : Math.min(count, available);
       const next = now + BigInt(usedNs + allowed * intervalNs);
       if (Atomics.compareExchange(times, slot, fullAt, next) === fullAt) return allowed;
     }

@@ -297,6 +297,7 @@ export class ServerThread implements ExchangeHost {
       cluster,
       store,
       nextDot,
+      recordRefusal: this.access?.recordRefusal.bind(this.access),
       hotKeys: this.#hotKeys,
       slowLog: this.#slowLog,
       connectStrong,

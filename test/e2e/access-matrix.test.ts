@@ -2,7 +2,7 @@
  * Every command and route for every role, on three nodes with two copies of each key. Each request
  * goes to all three, so its key is local on two of them and forwarded by the third.
  */
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
@@ -10,10 +10,12 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { type Transaction, transactionRequest } from '../../src/protocol/transactionBuilder.js';
 import * as wire from '../../src/protocol/wire.js';
+import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
 import { callRequest, outcomeOf } from '../support/calls.js';
+import { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { RawSocket } from './support/rawSocket.js';
-import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
+import { auditLines, keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { TestCluster } from './support/testCluster.js';
 
 const ROLES = {
@@ -188,10 +190,19 @@ function isGranted(role: string, key: number, needs: string): boolean {
 }
 
 const folder = new SecretFolder();
-const users = Object.fromEntries(Object.keys(GRANTED).map((role) => [role, [role]]));
+
+/** Each role has a user of its name, and a user `future-ROLE` that gets it by a reload. */
+function writeUsers(isChanged: boolean): string {
+  const users = Object.keys(GRANTED).flatMap((role) => [
+    [role, [role]],
+    [`future-${role}`, [isChanged ? role : 'admin']],
+  ]);
+  return folder.write('users.yaml', usersFile(Object.fromEntries(users), ROLES));
+}
+
 const cluster = TestCluster.shared(
   [
-    ...['--users-file', folder.write('users.yaml', usersFile(users, ROLES))],
+    ...['--users-file', writeUsers(false), '--resp-port', '0'],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
   ],
   3,
@@ -228,10 +239,10 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
   }
 }
 
-/** A CALL refuses a command with an error reply, under the status OK. */
+/** A command of a CALL fails with an error reply, under the status OK. */
 function statusNameOf({ opcode }: Request, response: { status: number; body: Uint8Array }): string {
   const outcome = opcode === wire.OP_CALL ? outcomeOf(response) : '';
-  if (outcome.startsWith('-')) return outcome.startsWith('-NOPERM') ? 'FORBIDDEN' : outcome;
+  if (outcome.startsWith('-')) return outcome;
   return statusName(response.status);
 }
 
@@ -342,4 +353,82 @@ it('a refused write changes nothing, and a scan lists only readable keys', async
   for (const key of [KEYS[0], SIBLING_KEYS[0], `${KEYS[0]}-http`]) listed.delete(key);
   expect(listed).toEqual(new Set(keys.filter(isOwn)));
   await Promise.all([admin.close(), shop.close()]);
+});
+
+describe('the server commands of the Redis port', () => {
+  type Row = (typeof SERVER_COMMANDS)[number];
+  const isQueued = (row: Row): boolean => 'keys' in row || row.inTransaction === undefined;
+
+  async function openAs(user: string, server = cluster.at(0)): Promise<RespClient> {
+    const client = await RespClient.connect(server.respPort);
+    onTestFinished(() => client.close());
+    expect(await client.raw('HELLO', 3, 'AUTH', 'default', keyOf(user))).toMatch(/^%/);
+    return client;
+  }
+
+  /** Every argument is a key of the role. That need not be valid: a refusal comes first. */
+  function caseOf(role: string, { name, arity, category }: Row) {
+    const n = role === 'shop' ? 0 : 1;
+    const words = name.split('|');
+    while (words.length < Math.abs(arity)) words.push(KEYS[n]);
+    return { words, isAllowed: isGranted(role, n, category ?? '') };
+  }
+
+  it.each(Object.keys(GRANTED))('are decided for %s, directly and in MULTI', async (role) => {
+    for (const row of SERVER_COMMANDS) {
+      const { words, isAllowed } = caseOf(role, row);
+      const client = await openAs(role);
+      if (isQueued(row)) {
+        const [, queued, executed] = await client.pipeline([['MULTI'], words, ['EXEC']]);
+        expect(queued?.raw, row.name).toMatch(isAllowed ? /^\+QUEUED/ : /^-NOPERM/);
+        expect(executed?.raw, row.name).toMatch(isAllowed ? /^\*1\r\n(?!-NOPERM)/ : /^-EXECABORT/);
+      }
+      expect((await client.raw(...words)).startsWith('-NOPERM'), row.name).toBe(!isAllowed);
+      await client.close();
+    }
+  });
+
+  it('are decided by the new role on connections that were open, waiting or in MULTI', async () => {
+    const cases = [];
+    for (const role of Object.keys(GRANTED)) {
+      for (const row of SERVER_COMMANDS.filter(({ category }) => category !== undefined)) {
+        const { words, isAllowed } = caseOf(role, row);
+        const client = await openAs(`future-${role}`);
+        if (isQueued(row)) await client.pipeline([['MULTI'], words]);
+        cases.push({ client, row, words, isAllowed, label: `${role} ${row.name}` });
+      }
+    }
+    // Connections are spread over the threads, each of which reloads on its own.
+    for (let n = 0; n < 4; n++) {
+      const waiting = await openAs('future-empty');
+      await waiting.call('SUBSCRIBE', 'news');
+      waiting.socket.write('WAIT 9 0\r\n');
+    }
+    const publisher = await openAs('admin');
+    await expect.poll(() => publisher.call('PUBLISH', 'news', 'before')).toBe(4);
+    writeUsers(true);
+    await expect.poll(() => publisher.call('PUBLISH', 'news', 'after')).toBe(0);
+    for (const { client, row, words, isAllowed, label } of cases) {
+      const executed = isAllowed ? /^\*1\r\n(?!-NOPERM)/ : /^-EXECABORT.*NOPERM/;
+      if (isQueued(row)) expect(await client.raw('EXEC'), label).toMatch(executed);
+      expect((await client.raw(...words)).startsWith('-NOPERM'), label).toBe(!isAllowed);
+    }
+  });
+
+  it('audit a refusal within a script, also if it was forwarded', async () => {
+    const script = "redis.pcall('hvals', 'other:{1}') return 1";
+    // The audit log omits a flood of refusals, so each node is asked until its line appears.
+    const count = (): number =>
+      servers.flatMap(auditLines).filter((line) => line.action === 'hvals' && line.user === 'shop')
+        .length;
+    for (const server of servers) {
+      const client = await openAs('shop', server);
+      const before = count();
+      const run = async (): Promise<number> => {
+        await client.call('EVAL', script, 1, 'shop:{1}');
+        return count();
+      };
+      await expect.poll(run, { interval: 250 }).toBeGreaterThan(before);
+    }
+  });
 });

@@ -20,7 +20,12 @@ const noPermission = (user: string, command: string): string =>
 const folder = new SecretFolder();
 const authority = await makeAuthority();
 const password = await hashPassword(PASSWORD, systemRandom);
-const ROLES = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }] };
+const ROLES = {
+  shop: [
+    { allow: ['read', 'write'], prefixes: ['shop:'] },
+    { allow: ['write'], prefixes: ['inbox:'] },
+  ],
+};
 const USERS = {
   alice: 'writer',
   viewer: 'reader',
@@ -156,6 +161,13 @@ it('discards a transaction that has a refused command', async () => {
   const aborted = expect.stringMatching(/^EXECABORT/);
   const replies = await send(await openAs('shop'), ...commands);
   expect(replies).toEqual(['OK', 'QUEUED', NO_KEY_ACCESS, aborted, '0']);
+});
+
+it('discards a transaction in which a write turns out to read', async () => {
+  const commands = ['MULTI', 'SET shop:j 1', 'SET inbox:j 1 GET', 'EXEC', 'EXISTS shop:j'];
+  const aborted = expect.stringMatching(/^EXECABORT.*NOPERM/);
+  const replies = await send(await openAs('shop'), ...commands);
+  expect(replies).toEqual(['OK', 'QUEUED', 'QUEUED', aborted, '0']);
 });
 
 it('applies a changed role to an open connection, and closes that of a removed user', async () => {

@@ -70,7 +70,12 @@ async function open<T>(
   const client = connect((listener.address() as AddressInfo).port, '127.0.0.1');
   const attached = attach(client.on('error', () => {}));
   const [socket] = (await once(listener, 'connection')) as [Socket];
-  server.accept({ socket: socket.on('error', () => {}), label: 'thrift', login });
+  server.accept({
+    socket: socket.on('error', () => {}),
+    label: 'thrift',
+    login,
+    currentLogin: () => CLIENT,
+  });
   sockets.push(client, socket);
   return { client, socket, attached };
 }

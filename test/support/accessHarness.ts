@@ -2,11 +2,14 @@
 import { systemTimers } from '../../src/base/timers.js';
 import { AccessControl, type Login, Refusal } from '../../src/security/accessControl.js';
 import type { AuditEvent, Rule } from '../../src/security/audit.js';
-import type { Caller } from '../../src/security/clientPrincipal.js';
+import type { Caller, ClientPrincipal } from '../../src/security/clientPrincipal.js';
+import { parseFirewallFile } from '../../src/security/firewallFile.js';
 import { type IpAddress, parseIp } from '../../src/security/ipAddresses.js';
 import { createSharedTables } from '../../src/security/rateLimitTables.js';
 import type { SecurityPolicy } from '../../src/security/securityPolicy.js';
 import { TokenVerifier } from '../../src/security/tokenVerifier.js';
+import { parseUsersFile } from '../../src/security/usersFile.js';
+import { keyOf, usersFile } from '../e2e/support/security.js';
 
 export function localCaller(address = '127.0.0.1'): Caller {
   return { address: parseIp(address) as IpAddress, certificate: undefined };
@@ -43,6 +46,15 @@ export class AccessHarness {
     const login = await this.login(token, address);
     return login instanceof Refusal ? login.status : login.identity.user;
   }
+}
+
+/** The user `ann` with one role of these grants, on a clock that stands still. */
+export async function principalWith(grants: object[], firewall = {}): Promise<ClientPrincipal> {
+  const harness = new AccessHarness({
+    users: parseUsersFile(usersFile({ ann: ['own'] }, { own: grants }), 'users'),
+    firewall: parseFirewallFile(JSON.stringify(firewall), 'firewall'),
+  });
+  return (await harness.login(keyOf('ann'))) as ClientPrincipal;
 }
 
 export function accessWithToken(token: string): AccessControl {

@@ -55,6 +55,8 @@ export class PipelineHarness {
   readonly counters: ThreadCounters;
   readonly pipeline: Pipeline;
   readonly failures: unknown[] = [];
+  /** The refusals within calls: rule, command, user and address. */
+  readonly refusals: string[] = [];
 
   constructor(
     arenas = 1,
@@ -83,6 +85,8 @@ export class PipelineHarness {
       log,
       tier: reader && { reader },
       latency: new LatencySampler(commandTotals(this.store, lane), counters, timers),
+      recordRefusal: (rule, { user, address }, action) =>
+        this.refusals.push(`${rule} ${action} ${user} ${address}`),
       onFailure: (error) => this.failures.push(error),
     });
   }

@@ -2,7 +2,7 @@
 import type { Random } from '../../base/random.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
-import type { Item, Keyspace } from '../../redis/datatypes/keyspace.js';
+import type { Access, Item, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
 
 /**
@@ -22,8 +22,9 @@ export interface KeyspaceOptions {
   readonly isReadOnly: boolean;
   /** Values that were read from disk for this call, by key as Latin-1. */
   readonly fetched: ReadonlyMap<string, StoredItem> | undefined;
-  /** These two return the error reply if the command or the key must not be used. */
+  /** These return the error reply if the command or the key must not be used. */
   readonly refuseCommand: (name: string, args: readonly Buffer[]) => string | undefined;
+  readonly refuseAccess: (key: Buffer, access: Access) => string | undefined;
   readonly refuseKey: (key: Buffer) => string | undefined;
 }
 
@@ -74,7 +75,8 @@ export class BufferedKeyspace implements Keyspace {
     if (refusal !== undefined) this.#fail(refusal);
   }
 
-  get(key: Buffer): Item | undefined {
+  get(key: Buffer, access: Access = 'read'): Item | undefined {
+    this.#authorize(key, access);
     return this.#read(key).item;
   }
 
@@ -84,6 +86,7 @@ export class BufferedKeyspace implements Keyspace {
   }
 
   set(key: Buffer, item: Item): void {
+    this.#authorize(key, 'write');
     const { kind, value, expiryMs } = item;
     if (value.length > this.maxValueBytes)
       this.#fail(`ERR the value exceeds the size limit of ${this.maxValueBytes} bytes`);
@@ -97,6 +100,7 @@ export class BufferedKeyspace implements Keyspace {
 
   /** An absent key is deleted too: after an eviction, the log or a peer may still have it. */
   delete(key: Buffer): boolean {
+    this.#authorize(key, 'write');
     const entry = this.#read(key);
     const existed = entry.item !== undefined;
     this.#write(entry, undefined);
@@ -113,6 +117,11 @@ export class BufferedKeyspace implements Keyspace {
       const stored = access.read(key, true, this.nowMs);
       if (typeof stored === 'object' && stored.value === undefined) this.keysOnDisk.push(key);
     }
+  }
+
+  #authorize(key: Buffer, access: Access): void {
+    const refusal = this.#options.refuseAccess(key, access);
+    if (refusal !== undefined) this.#fail(refusal);
   }
 
   #entryOf(key: Buffer): Entry {

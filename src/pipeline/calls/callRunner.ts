@@ -30,6 +30,7 @@ import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
+import type { RecordRefusal } from './callGuard.js';
 import { type CallView, PreparedCall } from './preparedCall.js';
 import {
   type AccessedStore,
@@ -47,6 +48,8 @@ export interface CallRunnerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: LogLink | undefined;
+  /** Absent on a node without access control. */
+  readonly recordRefusal?: RecordRefusal | undefined;
 }
 
 /** The CALLs of one session that have not finished. */
@@ -141,15 +144,17 @@ export class CallRunner {
       return false;
     }
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
+    const { recordRefusal } = this.#deps;
+    if (typeof prepared !== 'number' && recordRefusal) prepared.guard?.report(recordRefusal);
     queue.first = undefined;
     queue.calls.drop();
     return true;
   }
 
-  #prepare({ calls, session }: CallQueue): PreparedCall | number {
+  #prepare({ calls }: CallQueue): PreparedCall | number {
     const { bytes } = calls.peek() as QueuedFrame;
     const request = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    return PreparedCall.of(request, session.principal, this.#deps.view);
+    return PreparedCall.of(request, this.#deps.view);
   }
 
   /** Returns the status, with the replies in the output, or undefined if the call now waits. */
@@ -229,6 +234,7 @@ export class CallRunner {
       isReadOnly: prepared.isReadOnly,
       fetched: prepared.fetched,
       refuseCommand: prepared.refuseCommand,
+      refuseAccess: prepared.refuseAccess,
       refuseKey: prepared.refuseKey,
     });
     const start = this.#output.at;
@@ -259,13 +265,16 @@ export class CallRunner {
     return STATUS.OK;
   }
 
-  #runCommands({ call }: PreparedCall, keyspace: BufferedKeyspace): number {
+  #runCommands({ call, guard }: PreparedCall, keyspace: BufferedKeyspace): number {
+    if (guard?.beginAttempt(call.watched) === false) return STATUS.FORBIDDEN;
     for (const { key, version } of call.watched)
       if (keyspace.versionOf(key) !== version) return STATUS.VERSION_MISMATCH;
     const output = this.#output;
     const limit = output.at + this.#maxCallBytes;
     for (const args of call.commands) {
       output.write(runCommand(keyspace, args, callCommandOf(args)));
+      const refused = guard?.statusAfter(args);
+      if (refused !== undefined) return refused;
       if (output.at > limit) return STATUS.TOO_LARGE;
       if (keyspace.interruption !== undefined) break;
     }

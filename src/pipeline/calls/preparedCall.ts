@@ -4,12 +4,12 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { type DecodedCall, decodeCall } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_ONE } from '../../protocol/wire.js';
+import type { Access } from '../../redis/datatypes/keyspace.js';
 import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/datatypes/redisCommand.js';
-import { callCommandOf, findCallCommand } from '../../redis/scripting/evalCommands.js';
+import { callCommandOf } from '../../redis/scripting/evalCommands.js';
 import { CallLimits } from '../../security/callLimits.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
+import { CallGuard } from './callGuard.js';
 import type { StoredItem } from './storeAccess.js';
 
 export type CallView = Pick<
@@ -39,6 +39,7 @@ function limitsOf(bytes: Buffer): CallLimits | undefined {
 export class PreparedCall {
   readonly call: DecodedCall<Buffer>;
   readonly limits: CallLimits | undefined;
+  readonly guard: CallGuard | undefined;
   readonly deadlineMs: number;
   /** The valid commands, and the keys that they and the watches name. */
   readonly commands: KeyspaceCommand[] = [];
@@ -54,12 +55,11 @@ export class PreparedCall {
   failure: number | undefined;
   readonly #key: Buffer;
   readonly #view: CallView;
-  readonly #principal: Principal;
   /** The coordinator checks versions and retries replication only for the request's key. */
   readonly #isOneKeyOnly: boolean;
 
   /** `bytes` is one well-framed request. Returns the status if it is refused. */
-  static of(bytes: Buffer, principal: Principal, view: CallView): PreparedCall | number {
+  static of(bytes: Buffer, view: CallView): PreparedCall | number {
     const request = new RequestReader(bytes);
     request.next();
     const status = request.validate();
@@ -67,9 +67,8 @@ export class PreparedCall {
     const call = decodeCall(bytes, request.valueAt);
     const limits = call?.limits && limitsOf(call.limits);
     if (call === undefined || (call.limits && limits === undefined)) return STATUS.BAD_REQUEST;
-    if (limits && !call.watched.every(({ key }) => limits.mayWatch(key))) return STATUS.FORBIDDEN;
     const key = bytes.subarray(request.keyAt, request.valueAt);
-    const prepared = new PreparedCall({ call, limits, key, request, principal, view });
+    const prepared = new PreparedCall({ call, limits, key, request, view });
     return prepared.keys.every((other) => prepared.#isLocal(other)) ? prepared : STATUS.CROSS_SLOT;
   }
 
@@ -78,16 +77,15 @@ export class PreparedCall {
     readonly limits: CallLimits | undefined;
     readonly key: Buffer;
     readonly request: RequestReader;
-    readonly principal: Principal;
     readonly view: CallView;
   }) {
     const { call, request, view } = parts;
     this.call = call;
     this.limits = parts.limits;
+    this.guard = parts.limits && new CallGuard(parts.limits, call.origin);
     this.deadlineMs = request.deadlineMs;
     this.#key = parts.key;
     this.#view = view;
-    this.#principal = parts.principal;
     const keys = call.watched.map(({ key }): Buffer => key);
     for (const args of call.commands) {
       const command = callCommandOf(args);
@@ -122,13 +120,9 @@ export class PreparedCall {
     return this.#isOneKeyOnly && !key.equals(this.#key) ? ONE_KEY_ONLY : undefined;
   };
 
-  readonly refuseCommand = (name: string, args: readonly Buffer[]): string | undefined => {
-    if (this.limits === undefined) return undefined;
-    const command = findCallCommand(name);
-    if (command === undefined) throw new Error(`${name} is not in the command table`);
-    const refusal = this.limits.check(command, args, keysOf(command.keys, args));
-    if (refusal !== undefined && this.#principal instanceof ClientPrincipal)
-      this.#principal.recordRefusal(refusal.rule, name);
-    return refusal?.text;
-  };
+  readonly refuseCommand = (name: string, args: readonly Buffer[]): string | undefined =>
+    this.guard?.refuseCommand(name, args);
+
+  readonly refuseAccess = (key: Buffer, access: Access): string | undefined =>
+    this.guard?.refuseAccess(key, access);
 }

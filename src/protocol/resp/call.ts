@@ -3,7 +3,8 @@
  * is the first key of the commands; it decides which node runs them.
  *
  *   value     [limits] | RESP version u8 | number of watched keys u32 | watched keys | commands
- *   limits    0 u8 | length u32 | JSON, added by the receiving node: `security/callLimits.ts`
+ *   limits    0 u8 | length u32 | JSON | origin, added by the receiving node
+ *   origin    length u32 | JSON: the user and the address, for the audit log
  *   watched   version u64 | length u32 | key
  *   command   number of arguments u32 | for each, including the name: length u32 | bytes
  */
@@ -33,7 +34,10 @@ export interface Call {
 export interface DecodedCall<Bytes extends Uint8Array> extends Call {
   readonly commands: readonly (readonly Bytes[])[];
   readonly watched: readonly (WatchedKey & { readonly key: Bytes })[];
+  /** See `security/callLimits.ts`. */
   readonly limits: Bytes | undefined;
+  /** Apart from the limits, so that the clients of one user share the parsed limits. */
+  readonly origin: Bytes | undefined;
 }
 
 const LIMITS_TAG = 0;
@@ -79,11 +83,31 @@ export function encodeCall(call: Call): Uint8Array<ArrayBuffer> {
 }
 
 /** The bytes that go in front of a CALL's value to restrict it. */
-export function encodeLimits(json: Uint8Array): Uint8Array {
-  const writer = new FrameWriter(1 + LENGTH_BYTES + json.length);
+export function encodeLimits(json: Uint8Array, origin: Uint8Array): Uint8Array {
+  const writer = new FrameWriter(1 + 2 * LENGTH_BYTES + json.length + origin.length);
   writeByte(writer, LIMITS_TAG);
   writeBytes(writer, json);
+  writeBytes(writer, origin);
   return writer.frame();
+}
+
+/** Whether the value that starts at `at` begins with limits. */
+export function hasLimits(bytes: Uint8Array, at: number): boolean {
+  return bytes[at] === LIMITS_TAG;
+}
+
+/** Counts the commands of a value that has no limits, without decoding them. It may be malformed. */
+export function countCommands(value: Uint8Array): number {
+  let at = 1;
+  const skipList = (fixedBytes: number): void => {
+    let left = at + LENGTH_BYTES <= value.length ? u32At(value, at) : 0;
+    for (at += LENGTH_BYTES; left > 0 && at + fixedBytes + LENGTH_BYTES <= value.length; left--)
+      at += fixedBytes + LENGTH_BYTES + u32At(value, at + fixedBytes);
+  };
+  skipList(VERSION_BYTES);
+  let count = 0;
+  for (; at < value.length; count++) skipList(0);
+  return count;
 }
 
 /** Reading beyond the end sets `isTruncated` and yields zeros. */
@@ -124,9 +148,10 @@ export function decodeCall<Bytes extends Uint8Array>(
   bytes: Bytes,
   at = 0,
 ): DecodedCall<Bytes> | undefined {
-  const hasLimits = bytes[at] === LIMITS_TAG;
-  const cursor = new Cursor(bytes, hasLimits ? at + 1 : at);
-  const limits = hasLimits ? cursor.bytes() : undefined;
+  const isLimited = hasLimits(bytes, at);
+  const cursor = new Cursor(bytes, isLimited ? at + 1 : at);
+  const limits = isLimited ? cursor.bytes() : undefined;
+  const origin = isLimited ? cursor.bytes() : undefined;
   const version = cursor.u8();
   if (version !== 2 && version !== 3) return undefined;
   const watched: (WatchedKey & { key: Bytes })[] = [];
@@ -140,5 +165,5 @@ export function decodeCall<Bytes extends Uint8Array>(
     if (args.length === 0) return undefined;
     commands.push(args);
   }
-  return cursor.isTruncated ? undefined : { version, commands, watched, limits };
+  return cursor.isTruncated ? undefined : { version, commands, watched, limits, origin };
 }

@@ -24,7 +24,7 @@ import {
   negate,
   parseLongDouble,
 } from './longDouble.js';
-import { type Arguments, commandsOfGroup } from './redisCommand.js';
+import { type Arguments, commandsOfGroup, countedAs } from './redisCommand.js';
 import { readString } from './strings.js';
 
 const INITIAL_TEXT = Buffer.from('0');
@@ -206,4 +206,4 @@ export const COUNTER_COMMANDS = [
   write('decrby', 3, decrBy, 'Subtracts from an integer.'),
   write('incrbyfloat', 3, incrByFloat, 'Adds to a floating-point number.'),
   write('increx', -2, incrEx, 'Adds to a number within bounds, and sets its expiry.'),
-];
+].map((row) => countedAs(['incr'], row));

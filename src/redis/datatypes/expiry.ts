@@ -2,7 +2,12 @@
 import { type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, INT64_MAX, INT64_MIN, keyword, parseInt64 } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
-import { type Arguments, commandsOfGroup, type KeyspaceCommand } from './redisCommand.js';
+import {
+  type Arguments,
+  commandsOfGroup,
+  countedAs,
+  type KeyspaceCommand,
+} from './redisCommand.js';
 
 /** Seconds or milliseconds, from now or from the Unix epoch. */
 export type TimeOption = 'EX' | 'PX' | 'EXAT' | 'PXAT';
@@ -64,7 +69,8 @@ function expireCommand(name: string, option: TimeOption, summary: string): Keysp
     const conditions = parseConditions(args);
     const expiryMs = toUnixMs(parseInt64(argument(args, 2)), option, keyspace.nowMs, name);
     const key = argument(args, 1);
-    const item = keyspace.get(key);
+    const compares = conditions.has('GT') || conditions.has('LT');
+    const item = keyspace.get(key, compares ? 'read' : 'write');
     if (item === undefined) return 0;
     const currentMs = item.expiryMs ?? Infinity;
     if (conditions.has(currentMs === Infinity ? 'XX' : 'NX')) return 0;
@@ -73,7 +79,7 @@ function expireCommand(name: string, option: TimeOption, summary: string): Keysp
     keyspace.set(key, { kind: item.kind, value: item.value, expiryMs });
     return 1;
   };
-  return write(name, -3, run, summary);
+  return countedAs(['touch'], write(name, -3, run, summary));
 }
 
 function ttlCommand(name: string, option: TimeOption, summary: string): KeyspaceCommand {
@@ -89,7 +95,7 @@ function ttlCommand(name: string, option: TimeOption, summary: string): Keyspace
 
 function persist(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 1);
-  const item = keyspace.get(key);
+  const item = keyspace.get(key, 'write');
   if (item?.expiryMs === undefined) return 0;
   keyspace.set(key, { kind: item.kind, value: item.value, expiryMs: undefined });
   return 1;
@@ -104,5 +110,5 @@ export const EXPIRY_COMMANDS: readonly KeyspaceCommand[] = [
   ttlCommand('pttl', 'PX', "Returns a key's time to live in milliseconds."),
   ttlCommand('expiretime', 'EXAT', "Returns a key's expiry in Unix seconds."),
   ttlCommand('pexpiretime', 'PXAT', "Returns a key's expiry in Unix milliseconds."),
-  write('persist', 2, persist, "Removes a key's expiry."),
+  countedAs(['touch'], write('persist', 2, persist, "Removes a key's expiry.")),
 ];

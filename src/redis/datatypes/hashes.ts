@@ -11,7 +11,7 @@ import {
   sample,
   scanReply,
 } from './elements.js';
-import type { Keyspace } from './keyspace.js';
+import type { Access, Keyspace } from './keyspace.js';
 import { isInfinite, parseLongDouble, ZERO } from './longDouble.js';
 import {
   applyEdits,
@@ -50,8 +50,8 @@ class FieldCursor extends Cursor {
   }
 }
 
-function readHash(keyspace: Keyspace, args: Arguments): Collection {
-  const hash = readCollection(keyspace, argument(args, 1), TYPE_HASH);
+function readHash(keyspace: Keyspace, args: Arguments, access?: Access): Collection {
+  const hash = readCollection(keyspace, argument(args, 1), TYPE_HASH, access);
   if (countOf(hash.value) % 2 !== 0) throw new ReplyError(CORRUPT);
   return hash;
 }
@@ -86,8 +86,9 @@ function updateField(
   keyspace: Keyspace,
   args: Arguments,
   update: (previous: Buffer | undefined) => Buffer | undefined,
+  access?: Access,
 ): Buffer | undefined {
-  const hash = readHash(keyspace, args);
+  const hash = readHash(keyspace, args, access);
   const entry = entryOf(hash, args);
   const value = update(entry?.value);
   if (value === undefined) return undefined;
@@ -104,7 +105,7 @@ function updateField(
 /** Returns the number of new fields. */
 function setFields(keyspace: Keyspace, args: Arguments, name: string): number {
   if (args.length % 2 !== 0) throw new ReplyError(arityError({ name }));
-  const hash = readHash(keyspace, args);
+  const hash = readHash(keyspace, args, 'write');
   const fields = args.filter((_, at) => at >= 2 && at % 2 === 0);
   // A field that is named twice keeps its first position and its last value.
   const edits = new Map<Entry | string, Edit>();
@@ -128,8 +129,8 @@ function hmset(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function hsetNx(keyspace: Keyspace, args: Arguments): Reply {
-  const written = updateField(keyspace, args, (previous) => (previous ? undefined : args[3]));
-  return Number(written !== undefined);
+  const update = (previous: Buffer | undefined) => (previous ? undefined : args[3]);
+  return Number(updateField(keyspace, args, update, 'write') !== undefined);
 }
 
 function hincrBy(keyspace: Keyspace, args: Arguments): Reply {
@@ -174,7 +175,7 @@ function removeFields(
 }
 
 function hdel(keyspace: Keyspace, args: Arguments): Reply {
-  const values = removeFields(keyspace, args, readHash(keyspace, args), args.slice(2));
+  const values = removeFields(keyspace, args, readHash(keyspace, args, 'write'), args.slice(2));
   return values.filter((value) => value !== null).length;
 }
 

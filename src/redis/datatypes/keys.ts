@@ -4,7 +4,7 @@ import { OK, type Reply, ReplyError, SYNTAX_ERROR, status } from '../../protocol
 import { TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
-import { ALL_KEYS, type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
+import { ALL_KEYS, type Arguments, commandsOfGroup, countedAs, TWO_KEYS } from './redisCommand.js';
 
 export const NO_SUCH_KEY = 'ERR no such key';
 
@@ -40,7 +40,7 @@ function move(keyspace: Keyspace, args: Arguments, replaces: boolean): boolean {
   const item = keyspace.get(source);
   if (item === undefined) throw new ReplyError(NO_SUCH_KEY);
   if (source.equals(destination)) return false;
-  if (!replaces && keyspace.get(destination) !== undefined) return false;
+  if (!replaces && keyspace.get(destination, 'write') !== undefined) return false;
   keyspace.set(destination, item);
   return keyspace.delete(source);
 }
@@ -79,7 +79,8 @@ function copy(keyspace: Keyspace, args: Arguments): Reply {
     throw new ReplyError('ERR source and destination objects are the same');
   }
   const item = keyspace.get(source);
-  if (item === undefined || (!replaces && keyspace.get(destination) !== undefined)) return 0;
+  if (item === undefined || (!replaces && keyspace.get(destination, 'write') !== undefined))
+    return 0;
   keyspace.set(destination, item);
   return 1;
 }
@@ -98,13 +99,16 @@ function memoryUsage(keyspace: Keyspace, args: Arguments): Reply {
 const { read, write } = commandsOfGroup('generic');
 
 export const KEY_COMMANDS = [
-  write('del', -2, del, 'Deletes keys.', ALL_KEYS),
-  write('unlink', -2, del, 'The same as DEL.', ALL_KEYS),
+  countedAs(['delete'], write('del', -2, del, 'Deletes keys.', ALL_KEYS)),
+  countedAs(['delete'], write('unlink', -2, del, 'The same as DEL.', ALL_KEYS)),
   read('exists', -2, exists, 'Counts the keys that exist.', ALL_KEYS),
   read('touch', -2, exists, 'Counts the keys that exist, and marks them as used.', ALL_KEYS),
   read('type', 2, type, "Returns a key's type."),
-  write('rename', 3, rename, 'Renames a key.', TWO_KEYS),
-  write('renamenx', 3, renameNx, 'Renames a key if the new one does not exist.', TWO_KEYS),
+  countedAs(['set', 'delete'], write('rename', 3, rename, 'Renames a key.', TWO_KEYS)),
+  countedAs(
+    ['set', 'delete'],
+    write('renamenx', 3, renameNx, 'Renames a key if the new one does not exist.', TWO_KEYS),
+  ),
   write('copy', -3, copy, "Copies a key's value and expiry to another key.", TWO_KEYS),
   commandsOfGroup('server').read(
     'memory|usage',

@@ -6,6 +6,9 @@ export class CallAborted extends Error {
   override readonly name = 'CallAborted';
 }
 
+/** The permission that one use of a key needs. */
+export type Access = 'read' | 'write';
+
 export interface Item {
   /** The encoding byte: an `ENCODING_…` for a string, or a `TYPE_…` of `wire.ts`. */
   readonly kind: number;
@@ -28,7 +31,11 @@ export interface Keyspace {
   readonly maxValueBytes: number;
   /** `runCommand` calls it first, with the name from the table. Throws if it is not permitted. */
   beginCommand?(name: string, args: readonly Buffer[]): void;
-  get(key: Buffer): Item | undefined;
+  /**
+   * Needs the permission to read the key. A write may pass `write` instead if its outcome reveals
+   * only the item's type and size, and whether the key, its expiry or a named element exists.
+   */
+  get(key: Buffer, access?: Access): Item | undefined;
   /** An expiry that is not after `nowMs` deletes the key. One above the longest TTL is lowered. */
   set(key: Buffer, item: Item): void;
   /** Returns whether the key existed. */

@@ -11,7 +11,7 @@ import {
   parseNegatable,
 } from './arguments.js';
 import { NO_SUCH_KEY } from './keys.js';
-import type { Keyspace } from './keyspace.js';
+import type { Access, Keyspace } from './keyspace.js';
 import {
   applyEdits,
   type Collection,
@@ -33,8 +33,8 @@ const ZERO_RANK =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
   'or use negative to start from the end of the list';
 
-function readList(keyspace: Keyspace, key: Buffer): Collection {
-  return readCollection(keyspace, key, TYPE_LIST);
+function readList(keyspace: Keyspace, key: Buffer, access?: Access): Collection {
+  return readCollection(keyspace, key, TYPE_LIST, access);
 }
 
 const isMissing = (list: Collection): boolean => list.value === EMPTY_PACKED;
@@ -73,7 +73,7 @@ function popFrom(keyspace: Keyspace, key: Buffer, end: End, limit: number): Buff
 function push(end: End, { creates }: { creates: boolean }) {
   return (keyspace: Keyspace, args: Arguments): Reply => {
     const key = argument(args, 1);
-    const list = readList(keyspace, key);
+    const list = readList(keyspace, key, 'write');
     if (!creates && isMissing(list)) return 0;
     const packed = pushed(list.value, end, args.slice(2));
     writeCollection(keyspace, key, list, packed);
@@ -109,7 +109,7 @@ function move(keyspace: Keyspace, args: Arguments, from: End, to: End): Reply {
     writeCollection(keyspace, sourceKey, source, pushed(rest, to, elements));
   } else {
     // The target is first, because it can be refused as too large.
-    const target = readList(keyspace, targetKey);
+    const target = readList(keyspace, targetKey, 'write');
     writeCollection(keyspace, targetKey, target, pushed(target.value, to, elements));
     writeCollection(keyspace, sourceKey, source, rest);
   }
@@ -143,7 +143,7 @@ function lindex(keyspace: Keyspace, args: Arguments): Reply {
 
 function lset(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 1);
-  const list = readList(keyspace, key);
+  const list = readList(keyspace, key, 'write');
   if (isMissing(list)) throw new ReplyError(NO_SUCH_KEY);
   const cursor = cursorAt(list.value, argument(args, 2));
   if (cursor === undefined) throw new ReplyError('ERR index out of range');
@@ -165,10 +165,14 @@ function linsert(keyspace: Keyspace, args: Arguments): Reply {
   return cursor.count + 1;
 }
 
-function readRange(keyspace: Keyspace, args: Arguments): [Collection, from: number, to: number] {
+function readRange(
+  keyspace: Keyspace,
+  args: Arguments,
+  access?: Access,
+): [Collection, from: number, to: number] {
   const start = parseInteger(argument(args, 2));
   const stop = parseInteger(argument(args, 3));
-  const list = readList(keyspace, argument(args, 1));
+  const list = readList(keyspace, argument(args, 1), access);
   return [list, ...indexRange(start, stop, countOf(list.value))];
 }
 
@@ -178,7 +182,7 @@ function lrange(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function ltrim(keyspace: Keyspace, args: Arguments): Reply {
-  const [list, from, to] = readRange(keyspace, args);
+  const [list, from, to] = readRange(keyspace, args, 'write');
   const cursor = new Cursor(list.value);
   if (to - from === cursor.count) return OK;
   const start = cursor.seek(from).offset;

@@ -8,7 +8,7 @@
 
 import { asBuffer } from '../../base/asBuffer.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import type { Item, Keyspace } from './keyspace.js';
+import type { Access, Item, Keyspace } from './keyspace.js';
 
 /** The offset of the first element. */
 export const HEADER_BYTES = 4;
@@ -191,8 +191,13 @@ export interface Collection extends Item {
  * The collection of the type `kind` under `key`. A missing key reads as an empty collection whose
  * value is `EMPTY_PACKED`. Throws WRONGTYPE for an item of another type.
  */
-export function readCollection(keyspace: Keyspace, key: Buffer, kind: number): Collection {
-  const item = keyspace.get(key);
+export function readCollection(
+  keyspace: Keyspace,
+  key: Buffer,
+  kind: number,
+  access?: Access,
+): Collection {
+  const item = keyspace.get(key, access);
   if (item === undefined) return { kind, value: EMPTY_PACKED, expiryMs: undefined };
   if (item.kind !== kind) throw new ReplyError(WRONG_TYPE);
   return { kind, value: asBuffer(item.value), expiryMs: item.expiryMs };

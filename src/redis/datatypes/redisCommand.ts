@@ -29,6 +29,11 @@ export interface CommandInfo {
   readonly group: CommandGroup;
   /** The permission that a role needs; undefined if any authenticated client may send it. */
   readonly category: Category | undefined;
+  /**
+   * The native commands whose denial by the firewall denies it too. For a command on keys, the
+   * default is `get` if it only reads, and otherwise `set`.
+   */
+  readonly countsAs?: readonly string[];
   /** One sentence for the docs. */
   readonly summary: string;
 }
@@ -68,6 +73,11 @@ export function commandsOfGroup(group: CommandGroup) {
       keys = ONE_KEY,
     ): KeyspaceCommand => ({ name, arity, group, category, keys, summary, run });
   return { read: row('read'), write: row('write') };
+}
+
+/** Sets the `countsAs` of a row. */
+export function countedAs(countsAs: readonly string[], row: KeyspaceCommand): KeyspaceCommand {
+  return { ...row, countsAs };
 }
 
 export function hasValidArity({ arity }: CommandInfo, args: Arguments): boolean {

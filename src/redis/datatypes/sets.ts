@@ -10,7 +10,7 @@ import {
   scanReply,
   withoutMembers,
 } from './elements.js';
-import type { Keyspace } from './keyspace.js';
+import type { Access, Keyspace } from './keyspace.js';
 import {
   type Collection,
   Cursor,
@@ -22,8 +22,8 @@ import {
 } from './packed.js';
 import { type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
 
-function readSet(keyspace: Keyspace, args: Arguments, at = 1): Collection {
-  return readCollection(keyspace, argument(args, at), TYPE_SET);
+function readSet(keyspace: Keyspace, args: Arguments, at = 1, access?: Access): Collection {
+  return readCollection(keyspace, argument(args, at), TYPE_SET, access);
 }
 
 const append = (packed: Buffer, members: readonly Buffer[]): Buffer =>
@@ -32,7 +32,7 @@ const append = (packed: Buffer, members: readonly Buffer[]): Buffer =>
 const byteLength = (member: Buffer): number => member.length;
 
 function sadd(keyspace: Keyspace, args: Arguments): Reply {
-  const stored = readSet(keyspace, args);
+  const stored = readSet(keyspace, args, 1, 'write');
   const members = args.slice(2);
   const isPresent = lookUp(new Cursor(stored.value), members, () => true);
   const added = new Map<string, Buffer>();
@@ -47,7 +47,7 @@ function sadd(keyspace: Keyspace, args: Arguments): Reply {
 
 /** Returns how many of `members` were in the set at position 1. */
 function remove(keyspace: Keyspace, args: Arguments, members: readonly Buffer[]): number {
-  const stored = readSet(keyspace, args);
+  const stored = readSet(keyspace, args, 1, 'write');
   const rest = withoutMembers(new Cursor(stored.value), members);
   if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
   return countOf(stored.value) - countOf(rest);
@@ -60,7 +60,7 @@ function srem(keyspace: Keyspace, args: Arguments): Reply {
 function smove(keyspace: Keyspace, args: Arguments): Reply {
   const source = readSet(keyspace, args);
   if (countOf(source.value) === 0) return 0;
-  const target = readSet(keyspace, args, 2);
+  const target = readSet(keyspace, args, 2, 'write');
   const member = argument(args, 3);
   if (!new Cursor(source.value).find(member)) return 0;
   if (argument(args, 1).equals(argument(args, 2))) return 1;

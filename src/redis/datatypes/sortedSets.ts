@@ -18,7 +18,7 @@ import {
   scanReply,
   withoutMembers,
 } from './elements.js';
-import type { Keyspace } from './keyspace.js';
+import type { Access, Keyspace } from './keyspace.js';
 import { type Collection, countOf, readCollection, writeCollection } from './packed.js';
 import {
   type Arguments,
@@ -36,9 +36,11 @@ import {
 import { removeRanks } from './sortedSetRanges.js';
 
 const ADD_OPTIONS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
+/** With these, the outcome of ZADD depends on the stored scores. */
+const READING_OPTIONS = ['GT', 'LT', 'CH', 'INCR'];
 
-function readSortedSet(keyspace: Keyspace, args: Arguments): Collection {
-  return readCollection(keyspace, argument(args, 1), TYPE_SORTED_SET);
+function readSortedSet(keyspace: Keyspace, args: Arguments, access?: Access): Collection {
+  return readCollection(keyspace, argument(args, 1), TYPE_SORTED_SET, access);
 }
 
 /** Adds the options of ZADD to `options`, and returns the entries that follow them. */
@@ -75,7 +77,8 @@ function nextScore(options: Set<string>, old: number | undefined, given: number)
 
 function add(keyspace: Keyspace, args: Arguments, options: Set<string>): Reply {
   const entries = parseAdd(args, options);
-  const stored = readSortedSet(keyspace, args);
+  const readsScores = READING_OPTIONS.some((option) => options.has(option));
+  const stored = readSortedSet(keyspace, args, readsScores ? 'read' : 'write');
   const found = lookUp(
     new EntryCursor(stored.value),
     entries.map(({ member }) => member),
@@ -105,7 +108,7 @@ function add(keyspace: Keyspace, args: Arguments, options: Set<string>): Reply {
 }
 
 function zrem(keyspace: Keyspace, args: Arguments): Reply {
-  const stored = readSortedSet(keyspace, args);
+  const stored = readSortedSet(keyspace, args, 'write');
   const rest = withoutMembers(new EntryCursor(stored.value), args.slice(2));
   if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
   return countOf(stored.value) - countOf(rest);

@@ -5,12 +5,13 @@ import { OK, type Reply, ReplyError, SYNTAX_ERROR, WRONG_TYPE } from '../../prot
 import { ENCODING_RAW, TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseInt64, parseInteger } from './arguments.js';
 import { isTimeOption, parseExpiry, type TimeArgument, type TimeOption } from './expiry.js';
-import type { Item, Keyspace } from './keyspace.js';
+import type { Access, Item, Keyspace } from './keyspace.js';
 import {
   ALL_KEYS,
   type Arguments,
   arityError,
   commandsOfGroup,
+  countedAs,
   type KeySpec,
 } from './redisCommand.js';
 import { boundedReply } from './replyLimit.js';
@@ -58,8 +59,8 @@ function digestOf(value: Uint8Array): string {
 const isString = (item: Item): boolean => (item.kind & TYPE_MASK) === 0;
 
 /** Throws WRONGTYPE if the key holds anything but a string. */
-export function readString(keyspace: Keyspace, key: Buffer): Item | undefined {
-  const item = keyspace.get(key);
+export function readString(keyspace: Keyspace, key: Buffer, access?: Access): Item | undefined {
+  const item = keyspace.get(key, access);
   if (item !== undefined && !isString(item)) throw new ReplyError(WRONG_TYPE);
   return item;
 }
@@ -112,11 +113,13 @@ function satisfies(item: Item | undefined, { option, operand }: Comparison): boo
 }
 
 function hasPresence(keyspace: Keyspace, key: Buffer, { presence }: Options): boolean {
-  return presence === undefined || (keyspace.get(key) !== undefined) === (presence === 'XX');
+  return (
+    presence === undefined || (keyspace.get(key, 'write') !== undefined) === (presence === 'XX')
+  );
 }
 
 function keptExpiry(keyspace: Keyspace, key: Buffer, options: Options): number | undefined {
-  return options.expiryOption === 'KEEPTTL' ? keyspace.get(key)?.expiryMs : undefined;
+  return options.expiryOption === 'KEEPTTL' ? keyspace.get(key, 'write')?.expiryMs : undefined;
 }
 
 function get(keyspace: Keyspace, args: Arguments): Reply {
@@ -170,7 +173,7 @@ function getEx(keyspace: Keyspace, args: Arguments): Reply {
 function delEx(keyspace: Keyspace, args: Arguments): Reply {
   if (args.length !== 2 && args.length !== 4) throw new ReplyError(arityError({ name: 'delex' }));
   const key = argument(args, 1);
-  const item = keyspace.get(key);
+  const item = keyspace.get(key, args.length === 4 ? 'read' : 'write');
   if (item === undefined) return 0;
   if (args.length === 4) {
     if (!isString(item)) {
@@ -242,7 +245,7 @@ function checkLength(keyspace: Keyspace, length: number): void {
 function append(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 1);
   const suffix = argument(args, 2);
-  const item = readString(keyspace, key);
+  const item = readString(keyspace, key, 'write');
   const prefix = item?.value ?? EMPTY;
   checkLength(keyspace, prefix.length + suffix.length);
   writeString(keyspace, key, Buffer.concat([prefix, suffix]), item?.expiryMs);
@@ -269,7 +272,7 @@ function setRange(keyspace: Keyspace, args: Arguments): Reply {
   const offset = parseInteger(argument(args, 2));
   if (offset < 0) throw new ReplyError('ERR offset is out of range');
   const patch = argument(args, 3);
-  const item = readString(keyspace, key);
+  const item = readString(keyspace, key, 'write');
   const previous = item?.value ?? EMPTY;
   if (patch.length === 0) return previous.length;
   checkLength(keyspace, offset + patch.length);
@@ -289,9 +292,15 @@ export const STRING_COMMANDS = [
   write('setex', 4, setExpiring('setex', 'EX'), 'Sets a string and its TTL in seconds.'),
   write('psetex', 4, setExpiring('psetex', 'PX'), 'Sets a string and its TTL in milliseconds.'),
   write('getset', 3, getSet, 'Sets a string and returns the previous one.'),
-  write('getdel', 2, getDel, 'Returns a string and deletes it.'),
-  write('getex', -2, getEx, 'Returns a string and changes its expiry.'),
-  write('delex', -2, delEx, 'Deletes a key, optionally depending on its value or digest.'),
+  countedAs(['delete'], write('getdel', 2, getDel, 'Returns a string and deletes it.')),
+  countedAs(
+    ['get', 'touch'],
+    write('getex', -2, getEx, 'Returns a string and changes its expiry.'),
+  ),
+  countedAs(
+    ['delete'],
+    write('delex', -2, delEx, 'Deletes a key, optionally depending on its value or digest.'),
+  ),
   read('digest', 2, digest, 'Returns the XXH3 hash of a string.'),
   read('mget', -2, mget, 'Returns several strings.', ALL_KEYS),
   write('mset', -3, mset, 'Sets several strings.', KEYS_WITH_VALUES),

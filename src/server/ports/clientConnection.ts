@@ -18,4 +18,6 @@ export interface ClientConnection {
    * revocation. Never rejects. The result is a promise only when a password or a JWT is verified.
    */
   login(token: string): Principal | Refusal | Promise<Principal | Refusal>;
+  /** The latest login under the current policy. Undefined if there is none, or it has ended. */
+  currentLogin(): Principal | undefined;
 }

@@ -31,7 +31,7 @@ export class ConnectionLogin {
 
   /** Never rejects. The result is a promise only when a password or a JWT is verified. */
   login(token: string): Login | Promise<Login> {
-    const current = this.#cached?.token === token ? this.#current() : undefined;
+    const current = this.#cached?.token === token ? this.current() : undefined;
     if (current !== undefined) return current;
     // The firewall may have changed, or the certificate expired, since the connection was accepted.
     const caller = this.#access.admit(this.#endpoint, false);
@@ -44,7 +44,7 @@ export class ConnectionLogin {
   /** Whether the connection has had a valid login at any time since the previous call. */
   checkAccess(): boolean {
     const hadAccess = this.#hadAccess;
-    this.#hadAccess = this.#current() !== undefined;
+    this.#hadAccess = this.current() !== undefined;
     return hadAccess;
   }
 
@@ -54,7 +54,7 @@ export class ConnectionLogin {
   }
 
   /** The cached principal under the current policy, unless it has lost access. */
-  #current(): ClientPrincipal | undefined {
+  current(): ClientPrincipal | undefined {
     const cached = this.#cached;
     if (cached === undefined) return undefined;
     const { policy } = this.#access;

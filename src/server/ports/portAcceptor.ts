@@ -136,6 +136,7 @@ export class PortAcceptor {
       socket,
       label: `${this.#options.name} ${endpoint.address}`,
       login: login === undefined ? () => CLIENT : (token) => login.login(token),
+      currentLogin: () => (login === undefined ? CLIENT : login.current()),
     });
   }
 

@@ -103,6 +103,7 @@ export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
     name: 'client|list',
     arity: -2,
     category: 'monitor',
+    countsAs: ['clients'],
     summary: "Describes the node's busiest Redis connections.",
     run: list,
   },

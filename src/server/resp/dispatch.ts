@@ -1,6 +1,5 @@
 /** Starts a command that has no native form. The checks come in Redis' order. */
-import { error, ReplyError } from '../../protocol/resp/reply.js';
-import { STATUS } from '../../protocol/status.js';
+import { ReplyError } from '../../protocol/resp/reply.js';
 import {
   commandNameOf,
   KEYSPACE_COMMANDS,
@@ -12,16 +11,14 @@ import {
   arityError,
   hasValidArity,
   type KeyspaceCommand,
-  keysOf,
 } from '../../redis/datatypes/redisCommand.js';
-import { STATUS_BY_RULE } from '../../security/accessControl.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { authorize, checkRate, runAuthorized } from './authorization.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
-import { errorReplyOf, NO_AUTH, noPermissionError, statusErrorText } from './errorReplies.js';
+import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { startKeyedCommand } from './keyedCommands.js';
 import type { Outcome, RewrittenCommand } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
-import { queueCommand } from './transactionCommands.js';
+import { execAbortError, queueCommand } from './transactionCommands.js';
 
 type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;
 
@@ -42,46 +39,14 @@ function findCommand(name: string, args: Arguments): Command {
   throw new ReplyError(`ERR unknown subcommand '${subcommand}'. Try ${name.toUpperCase()} HELP.`);
 }
 
-/**
- * The pipeline authorizes it again. Checking here refuses it as a whole, and before it is queued.
- */
-function authorizeKeyed(principal: ClientPrincipal, command: Command, args: Arguments): void {
-  if (!('keys' in command)) return;
-  const { name, group, category } = command;
-  if (category !== 'read' && category !== 'write') return;
-  const keys = keysOf(command.keys, args);
-  const refusal = principal.callLimits?.check({ name, group, category }, args, keys);
-  if (refusal === undefined) return;
-  principal.recordRefusal(refusal.rule, name);
-  throw new ReplyError(refusal.text);
-}
-
-function authorize(principal: ClientPrincipal, command: ConnectionCommand): void {
-  if (command.isAuthorizedByPipeline || command.isAllowedBeforeLogin) return;
-  const rule = principal.authorize(command);
-  if (rule === undefined) {
-    if (command.category === 'admin')
-      principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
-    return;
-  }
-  const status = STATUS[STATUS_BY_RULE[rule]];
-  const isForbidden = status === STATUS.FORBIDDEN;
-  throw new ReplyError(
-    isForbidden ? noPermissionError(principal, command.name) : statusErrorText(status),
-  );
-}
-
 function check(client: ConnectionState, command: Command, args: Arguments): void {
   if (!hasValidArity(command, args)) throw new ReplyError(arityError(command));
   const local = 'keys' in command ? undefined : command;
   if (!local?.isAllowedBeforeLogin && !client.isAuthenticated()) throw new ReplyError(NO_AUTH);
   if (local?.inTransaction === 'refused' && client.transaction.queued !== undefined)
     throw new ReplyError('ERR Command not allowed inside a transaction');
-  const { principal } = client;
-  if (principal instanceof ClientPrincipal) {
-    if (local !== undefined) authorize(principal, local);
-    else if (principal.privileges.restrictsCalls) authorizeKeyed(principal, command, args);
-  }
+  checkRate(client, command);
+  authorize(client, command, args);
   if (client.subscriptionCount > 0 && client.version === 2 && !local?.isAllowedWhenSubscribed) {
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
     throw new ReplyError(
@@ -98,8 +63,7 @@ function reply(client: ConnectionState, outcome: Outcome): void {
 function refuse(client: ConnectionState, name: string, thrown: unknown): void {
   if (name === 'exec' && thrown instanceof ReplyError) {
     client.transaction = new Transaction();
-    const reason = thrown.message.replace(/^ERR /, '');
-    reply(client, error(`EXECABORT Transaction discarded because of: ${reason}`));
+    reply(client, errorReplyOf(execAbortError(thrown.message)));
     return;
   }
   if (client.transaction.queued !== undefined) client.transaction.hasErrors = true;
@@ -116,7 +80,7 @@ function run(
   const complete = (outcome: Outcome): void => client.complete(sequence, outcome);
   let outcome: Outcome | Promise<Outcome>;
   try {
-    outcome = command.run(client, args);
+    outcome = runAuthorized(client, command, args);
   } catch (thrown) {
     outcome = errorReplyOf(thrown);
   }

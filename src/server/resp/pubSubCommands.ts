@@ -13,7 +13,6 @@ import {
   nameOf,
   type Subscriber,
 } from '../../services/pubsub/subscriptions.js';
-import { noPermissionError } from './errorReplies.js';
 import {
   EncodedReplies,
   type RespClient,
@@ -29,6 +28,8 @@ const CONCURRENT_COUNTS = 64;
  * subscribers of a cluster client count only on their own node. ioredis names them this way.
  */
 const CLUSTER_CLIENT_NAME = /^(io)?redis-cluster/;
+
+const READING = { group: 'pubsub', category: 'read', countsAs: ['subscribe'] } as const;
 
 const subscribers = new WeakMap<RespClient, Subscriber>();
 /** The subscribers of a channel or pattern are served in a row, and share the encoded message. */
@@ -85,20 +86,10 @@ function checkReadable({ principal }: RespClient, command: string, channels: Arg
   throw new ReplyError(NO_PERMISSION);
 }
 
-/** Denying `subscribe` in the firewall denies all of its forms. */
-function checkNotDenied({ principal }: RespClient, command: string): void {
-  if (!(principal instanceof ClientPrincipal)) return;
-  const rule = principal.privileges.checkOperation({ name: 'subscribe', category: 'read' });
-  if (rule === undefined) return;
-  principal.recordRefusal(rule, command);
-  throw new ReplyError(noPermissionError(principal, command));
-}
-
 function subscribeCommand(kind: Kind, summary: string): ServerCommand {
   const command = `${PREFIXES[kind]}subscribe`;
   const run = (client: RespClient, args: Arguments): SeveralReplies => {
     const { subscriptions } = client.host.thread.pubSub;
-    checkNotDenied(client, command);
     checkLengths(args.slice(1), MAX_NAME_BYTES[kind]);
     if (kind !== 'pattern') checkReadable(client, command, args.slice(1));
     // Its subscriptions would never be removed.
@@ -112,8 +103,7 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
     });
     return new SeveralReplies(replies);
   };
-  const traits = { group: 'pubsub', category: 'read', isAllowedWhenSubscribed: true } as const;
-  return { name: command, arity: -2, ...traits, summary, run };
+  return { name: command, arity: -2, ...READING, isAllowedWhenSubscribed: true, summary, run };
 }
 
 function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
@@ -143,10 +133,8 @@ function publishCommand(name: string, flags: number, summary: string): ServerCom
     return readReceivers(response);
   };
   const traits = { group: 'pubsub', category: 'write', isAuthorizedByPipeline: true } as const;
-  return { name, arity: 3, ...traits, summary, run };
+  return { name, arity: 3, ...traits, countsAs: ['publish'], summary, run };
 }
-
-const QUERY = { group: 'pubsub', category: 'read' } as const;
 
 function channelsCommand(name: string, kind: Kind, summary: string): ServerCommand {
   const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
@@ -158,7 +146,7 @@ function channelsCommand(name: string, kind: Kind, summary: string): ServerComma
     const names = await client.host.thread.pubSub.list(kind, args[2] ?? '*');
     return names.map(bytesOf).filter((channel) => mayRead(client.principal, channel));
   };
-  return { name: `pubsub|${name}`, arity: -2, ...QUERY, summary, run };
+  return { name: `pubsub|${name}`, arity: -2, ...READING, summary, run };
 }
 
 function countCommand(name: string, kind: Kind, summary: string): ServerCommand {
@@ -176,7 +164,7 @@ function countCommand(name: string, kind: Kind, summary: string): ServerCommand 
     }
     return reply;
   };
-  return { name: `pubsub|${name}`, arity: -2, ...QUERY, summary, run };
+  return { name: `pubsub|${name}`, arity: -2, ...READING, summary, run };
 }
 
 export const PUBSUB_COMMANDS: readonly ServerCommand[] = [
@@ -195,7 +183,7 @@ export const PUBSUB_COMMANDS: readonly ServerCommand[] = [
   {
     name: 'pubsub|numpat',
     arity: 2,
-    ...QUERY,
+    ...READING,
     summary: 'Counts the distinct patterns that have subscribers.',
     run: async ({ host }) => (await host.thread.pubSub.list('pattern', '*')).length,
   },

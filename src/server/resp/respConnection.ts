@@ -123,6 +123,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   }
 
   get principal(): Principal {
+    this.#applyPolicy();
     return this.session.principal;
   }
 
@@ -264,7 +265,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const parser = this.#parser;
     const { nativeRequest } = this.host;
     const command = nativeRequest.translate(parser);
-    if (command === undefined || (this.principal.permissions & command.permission) === 0)
+    if (command === undefined || (this.session.principal.permissions & command.permission) === 0)
       return false;
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
     const { bytes, bounds } = parser;
@@ -291,7 +292,17 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return undefined;
   }
 
-  /** Applies a changed policy. Clients log in again when their connection closes. */
+  /** Unlike `#refreshLogin`, it never waits, so it also applies while a command is running. */
+  #applyPolicy(): void {
+    const { session } = this;
+    if (!(session.principal instanceof ClientPrincipal) || this.isClosed) return;
+    const current = this.#connection.currentLogin();
+    const previous = session.principal;
+    session.principal = current ?? previous.withoutRoles();
+    if (current === undefined && session.principal !== previous) this.#processSoon();
+  }
+
+  /** Verifies the token again if its login has ended. Clients log in again after a close. */
   #refreshLogin(): void {
     const isChecked = this.#token === undefined || this.#thread.access === undefined;
     if (isChecked || this.#isClosing || this.#holds > 0) return;
@@ -309,7 +320,9 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   }
 
   submit(): void {
-    if (!this.#isProcessing) this.session.submit();
+    if (this.#isProcessing) return;
+    this.#applyPolicy();
+    this.session.submit();
   }
 
   request(request: Omit<Request, 'id'>): Promise<ResponseReader> {

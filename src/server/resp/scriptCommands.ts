@@ -107,7 +107,15 @@ function subcommand(
   run: ServerCommand['run'],
   summary: string,
 ): ServerCommand {
-  return { name: `script|${name}`, arity, group: 'scripting', category, summary, run };
+  return {
+    name: `script|${name}`,
+    arity,
+    group: 'scripting',
+    category,
+    countsAs: [],
+    summary,
+    run,
+  };
 }
 
 export const SCRIPT_COMMANDS: readonly (ServerCommand | RewrittenCommand)[] = [

@@ -30,7 +30,7 @@ export interface RespClient {
   readonly id: number;
   /** For its addresses. Do not read or write it. */
   readonly socket: Socket;
-  /** Replaced by a login and by a reload of the policy. */
+  /** The login under the current policy. Read it again after waiting. */
   readonly principal: Principal;
   /** On the monotonic clock. */
   readonly openedMs: number;
@@ -77,15 +77,16 @@ export type Outcome = Reply | SeveralReplies | EncodedReplies;
 
 /**
  * Starts when the connection's earlier commands have their replies; later commands wait for it. By
- * then the arity, the login, `category` and the rate limit have been checked. A subcommand is a row
- * of its own, named `parent|name`; a row for the parent, if any, runs when it has no arguments.
+ * then the arity, the login, the rate limit, `category` and `countsAs` have been checked. A
+ * subcommand is a row of its own, named `parent|name`; a row for the parent, if any, runs when it
+ * has no arguments.
  */
 export interface ServerCommand extends CommandInfo {
   readonly isAllowedBeforeLogin?: boolean;
   readonly isAllowedWhenSubscribed?: boolean;
   /** By default it is `queued` after MULTI, and EXEC runs it. */
   readonly inTransaction?: 'queued' | 'immediate' | 'refused';
-  /** `run` only submits pipeline requests, which are authorized and rate limited there. */
+  /** `run` only submits pipeline requests, which are rate limited and audited there. */
   readonly isAuthorizedByPipeline?: boolean;
   /** `args` includes the names, and may be kept. Throws `ReplyError` or `StatusError`. */
   run(client: RespClient, args: Arguments): Outcome | Promise<Outcome>;
@@ -96,6 +97,7 @@ export interface ServerCommand extends CommandInfo {
  * EVAL. It does not wait for earlier commands; later ones wait only while a promise is pending.
  */
 export interface RewrittenCommand extends CommandInfo {
+  readonly category: 'read' | 'write';
   /** The same before and after the rewrite. */
   readonly keys: KeySpec;
   /** Throws `ReplyError`. */

@@ -18,13 +18,14 @@ import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
 import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { authorize, runAuthorized } from './authorization.js';
 import {
   type ConnectionCommand,
   type ConnectionState,
   type QueuedCommand,
   Transaction,
 } from './connectionState.js';
-import { errorReplyOf } from './errorReplies.js';
+import { errorReplyOf, statusErrorText } from './errorReplies.js';
 import { checkKey, routingKeyOf } from './keyedCommands.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
@@ -35,6 +36,12 @@ const QUEUED = status('QUEUED');
 const ARGUMENT_OVERHEAD_BYTES = 112;
 /** Server commands that would see or delete the writes of commands that were queued after them. */
 const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan)$/;
+
+export function execAbortError(reason: string): ReplyError {
+  return new ReplyError(
+    `EXECABORT Transaction discarded because of: ${reason.replace(/^ERR /, '')}`,
+  );
+}
 
 function charge(client: ConnectionState, args: Arguments): void {
   const bytes = args.reduce((sum, { length }) => sum + length + ARGUMENT_OVERHEAD_BYTES, 0);
@@ -75,6 +82,8 @@ function call(
     client.session.addCall(key, { version: client.version, commands, watched }, (response) => {
       if (response?.status === STATUS.OK) resolve(Buffer.from(response.body().buffer));
       else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
+      else if (response?.status === STATUS.FORBIDDEN)
+        reject(execAbortError(statusErrorText(response.status)));
       else reject(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
     });
     client.submit();
@@ -101,9 +110,18 @@ async function runQueued(client: ConnectionState, entry: QueuedCommand): Promise
   if (entry.command.name === 'ssubscribe')
     return error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
   try {
-    return await (entry.command as ServerCommand).run(client, entry.args);
+    return await runAuthorized(client, entry.command as ServerCommand, entry.args);
   } catch (thrown) {
     return errorReplyOf(thrown);
+  }
+}
+
+/** The role may have changed since the commands were queued. */
+function authorizeAll(client: ConnectionState, queued: readonly QueuedCommand[]): void {
+  try {
+    for (const { command, args } of queued) authorize(client, command, args);
+  } catch (thrown) {
+    throw thrown instanceof ReplyError ? execAbortError(thrown.message) : thrown;
   }
 }
 
@@ -114,6 +132,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   client.transaction = new Transaction();
   if (hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
+  authorizeAll(client, queued);
   for (const [at, entry] of queued.entries())
     if ('rewrite' in entry.command) queued[at] = await rewritten(client, entry);
   const keyed = queued.filter(({ command }) => 'keys' in command);
@@ -213,6 +232,7 @@ export const TRANSACTION_COMMANDS: readonly ConnectionCommand[] = [
     name: 'watch',
     arity: -2,
     category: 'read',
+    countsAs: ['get'],
     summary: 'Makes the next transaction conditional on keys staying unchanged.',
     isPipelined: () => false,
     run: watch,

@@ -48,6 +48,7 @@ interface Owned extends Record<Kind, Set<string>> {
   bytes: number;
 }
 
+const SUBSCRIBE = { name: 'subscribe', category: 'read' } as const;
 const NONE: ReadonlySet<string> = new Set();
 
 export function nameOf(bytes: Uint8Array): string {
@@ -56,6 +57,7 @@ export function nameOf(bytes: Uint8Array): string {
 
 export function mayRead(principal: Principal | undefined, channel: Uint8Array): boolean {
   if (!(principal instanceof ClientPrincipal)) return principal !== undefined;
+  if (principal.privileges.checkOperation(SUBSCRIBE) !== undefined) return false;
   const { readable } = principal.privileges;
   return readable.hasAllKeys || readable.includes(viewOf(channel), 0, channel.length);
 }

@@ -120,7 +120,6 @@ it('a forwarded call has the privileges of its user', async () => {
   const flags = ['--users-file', users, '--cluster-key', 'ab'.repeat(32)];
   const cluster = await TestCluster.prepare(flags, 2);
   await cluster.launchAll();
-  const noAccess = '-NOPERM No permissions to access a key';
   // One of the two nodes is not the leader of the slot, and forwards.
   for (const server of cluster.servers) {
     const root = await RawSocket.connect(server.url, keyOf('root'));
@@ -134,7 +133,9 @@ it('a forwarded call has the privileges of its user', async () => {
       'get secret:{t}',
       'get cart:{t}',
     ];
-    expect(await sendCall(socket, ...commands)).toBe(`:1 ${noAccess} ${noAccess} ${noAccess} $1 p`);
+    const outcomes: string[] = [];
+    for (const command of commands) outcomes.push(await sendCall(socket, command));
+    expect(outcomes).toEqual([':1', 'FORBIDDEN', 'FORBIDDEN', 'FORBIDDEN', '$1 p']);
     const watch = callRequest(
       1,
       ['get cart:{t}'],

@@ -1,5 +1,12 @@
 import { expect, test } from 'vitest';
+import { authorize } from '../../../src/pipeline/authorization.js';
 import { PERMISSION } from '../../../src/protocol/commands.js';
+import type { Request } from '../../../src/protocol/request.js';
+import { statusName } from '../../../src/protocol/status.js';
+import { transactionRequest } from '../../../src/protocol/transactionBuilder.js';
+import { frameOf } from '../../e2e/support/rawSocket.js';
+import { principalWith } from '../../support/accessHarness.js';
+import { callRequest } from '../../support/calls.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 import { CLOSE_MALFORMED, concat, encodeFrame, FLAG, OP, STATUS } from '../../support/wire.js';
 
@@ -48,3 +55,25 @@ test('a malformed remainder after a forbidden request closes the session', () =>
   expect(submit(concat([encodeFrame([set]), Uint8Array.of(1, 2, 3)]))[2]).toBe(STATUS.FORBIDDEN);
   expect(session.closeCodes).toEqual([CLOSE_MALFORMED]);
 });
+
+const WATCHED = [{ key: Buffer.from('k'), version: 0n }];
+const TRANSACTIONS: Record<string, (commands: number) => Request> = {
+  call: (commands) => callRequest(1, new Array(commands).fill('set k 1'), WATCHED),
+  txn: (commands) =>
+    transactionRequest({ onSuccess: new Array(commands).fill({ op: 'del', key: 'k' }) }),
+};
+
+test.each(Object.entries(TRANSACTIONS))(
+  'a %s counts as its commands in rate limits, and as none if it is refused',
+  async (_, transactionOf) => {
+    const firewall = { 'per-user': { 'requests-per-second': 10 } };
+    const principal = await principalWith([{ allow: ['read', 'write'] }], firewall);
+    const session = new PipelineHarness().session(principal);
+    const passes = (commands: number): boolean =>
+      authorize(session, frameOf(transactionOf(commands))) !== undefined;
+    expect([11, 6, 5, 4, 1].map(passes)).toEqual([false, true, false, true, false]);
+    expect(session.responses.map(({ status }) => statusName(status))).toEqual(
+      new Array(3).fill('RATE_LIMITED'),
+    );
+  },
+);

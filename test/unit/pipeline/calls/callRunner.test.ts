@@ -1,5 +1,6 @@
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
+import { authorize } from '../../../../src/pipeline/authorization.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
 import type { Request } from '../../../../src/protocol/request.js';
@@ -8,6 +9,7 @@ import * as wire from '../../../../src/protocol/wire.js';
 import { PEER } from '../../../../src/security/principal.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { frameOf, get, set } from '../../../e2e/support/rawSocket.js';
+import { principalWith } from '../../../support/accessHarness.js';
 import { callRequest, outcomeOf } from '../../../support/calls.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 
@@ -256,5 +258,56 @@ describe('with a change feed of 4 MiB', () => {
     expect(f.runFor(20, [hurried])).toEqual(['TIMEOUT']);
     expect(f.runFor(20, [call(['exists', ...targets])])).toEqual([':0']);
     expect(drain()).toEqual([source, source, source]);
+  });
+});
+
+describe('the permissions of a call', () => {
+  const GRANTS = [
+    { allow: ['write'], prefixes: ['w', 'both'] },
+    { allow: ['read'], prefixes: ['r', 'both'] },
+  ];
+  let f: Fixture;
+  let runAsUser: (request: Request) => string | undefined;
+
+  beforeEach(async () => {
+    f = await Fixture.start();
+    const session = f.session(await principalWith(GRANTS));
+    runAsUser = (request) => f.runFor(20, [request], session)[0];
+    f.run(call('zadd w 7 m', 'set r 1', 'set both 1'));
+  });
+
+  test.each([
+    ['zadd w xx xx xx xx xx xx 7 m', ':0'],
+    ['zadd w xx xx xx xx xx xx incr 0 m', 'FORBIDDEN'],
+    ['zadd w ch 7 m', 'FORBIDDEN'],
+    ['expire w 100 gt', 'FORBIDDEN'],
+    ['copy r w2', ':1'],
+    ['copy w both replace', 'FORBIDDEN'],
+    ['copy both r replace', 'FORBIDDEN'],
+    ['rename r w3', 'FORBIDDEN'],
+  ])('follow from what it reads and writes: %s', (command, outcome) => {
+    expect(runAsUser(call(command))).toBe(outcome);
+  });
+
+  test('refuse a transaction as a whole', () => {
+    expect(runAsUser(call('set w4 1', 'zincrby w 1 m'))).toBe('FORBIDDEN');
+    expect(f.run(call('exists w4'))).toEqual([':0']);
+  });
+
+  test('are recorded once for each refusal in a forwarded script that is repeated', async () => {
+    // The second key makes it run again, in the exclusive section.
+    const script = `redis.pcall('get', 'w') redis.call('get', 'r')
+      redis.pcall('rename', 'r', 'w5') return redis.call('exists', 'both')`;
+    const request = frameOf(call(['eval', script, '1', 'r']));
+    const forwarded = authorize(f.session(await principalWith(GRANTS)), request) as Uint8Array;
+    const peer = f.session(PEER);
+    f.pipeline.submit(peer, forwarded);
+    await expect.poll(() => f.runFor(20, [], peer), { timeout: 30_000 }).toEqual([':1']);
+    expect(f.refusals).toEqual(['role get ann 127.0.0.1', 'role rename ann 127.0.0.1']);
+    expect(f.run(call('exists w5'))).toEqual([':0']);
+    // A client could otherwise put another user into the audit log.
+    const writer = f.session(await principalWith([{ allow: ['read', 'write'] }]));
+    f.pipeline.submit(writer, forwarded);
+    expect(f.runFor(0, [], writer)).toEqual(['FORBIDDEN']);
   });
 });

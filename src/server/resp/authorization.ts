@@ -1,0 +1,62 @@
+/**
+ * Authorizes the commands of the Redis port by their rows in the command table. A command is checked
+ * when it arrives, so that a refusal discards its transaction, and again with the current role when
+ * it runs: a server command here, and a command on keys by the keyspace of its CALL.
+ */
+import { ReplyError } from '../../protocol/resp/reply.js';
+import { STATUS } from '../../protocol/status.js';
+import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
+import type { Rule } from '../../security/audit.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';
+import { noPermissionError, statusErrorText } from './errorReplies.js';
+import type { Outcome } from './serverCommand.js';
+
+type Command = QueuedCommand['command'];
+
+/** The rule that refuses a command and the error reply, if it is refused. */
+export function refusalOf(
+  principal: ClientPrincipal,
+  command: Command,
+  args: Arguments,
+): { readonly rule: Rule; readonly text: string } | undefined {
+  const { name, category, countsAs = [] } = command;
+  if ('keys' in command) return principal.callLimits?.check(command, keysOf(command.keys, args));
+  const rule = principal.privileges.checkCommand(category, countsAs);
+  return rule && { rule, text: noPermissionError(principal, name) };
+}
+
+/** Throws `ReplyError` unless the client's current role permits the command. */
+export function authorize(client: ConnectionState, command: Command, args: Arguments): void {
+  const { principal } = client;
+  if (!(principal instanceof ClientPrincipal)) return;
+  const refusal = refusalOf(principal, command, args);
+  if (refusal === undefined) return;
+  principal.recordRefusal(refusal.rule, command.name);
+  // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded.
+  if (command.name === 'watch') client.transaction.hasErrors = true;
+  throw new ReplyError(refusal.text);
+}
+
+/** Counts a command against the rate limits, unless the pipeline will. Throws `ReplyError`. */
+export function checkRate(client: ConnectionState, command: Command): void {
+  if ('keys' in command || command.isAuthorizedByPipeline || command.isAllowedBeforeLogin) return;
+  const { principal } = client;
+  if (!(principal instanceof ClientPrincipal) || principal.takeRequests(1) === 1) return;
+  principal.recordRefusal(principal.exceededRate, command.name);
+  throw new ReplyError(statusErrorText(STATUS.RATE_LIMITED));
+}
+
+/** The only way to run a server command, directly or from EXEC. Throws as its `run` does. */
+export function runAuthorized(
+  client: ConnectionState,
+  command: ConnectionCommand,
+  args: Arguments,
+): Outcome | Promise<Outcome> {
+  authorize(client, command, args);
+  const { principal } = client;
+  const isAudited = command.category === 'admin' && !command.isAuthorizedByPipeline;
+  if (isAudited && principal instanceof ClientPrincipal)
+    principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
+  return command.run(client, args);
+}
