@@ -96,7 +96,7 @@ export function hasLimits(bytes: Uint8Array, at: number): boolean {
   return bytes[at] === LIMITS_TAG;
 }
 
-/** Counts the commands of a value that has no limits, without decoding them. It may be malformed. */
+/** Counts the commands of a value that has no limits and may be malformed. */
 export function countCommands(value: Uint8Array): number {
   let at = 1;
   const skipList = (fixedBytes: number): void => {

@@ -1,5 +1,5 @@
 /**
- * Authorizes the commands of the Redis port by their rows in the command table. A command is checked
+ * Authorizes the Redis port's commands by their rows in the command table. A command is checked
  * when it arrives, so that a refusal discards its transaction, and again with the current role when
  * it runs: a server command here, and a command on keys by the keyspace of its CALL.
  */
