@@ -59,6 +59,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   rpc: { run: async (s) => (await import('./server/rpc.js')).benchRpc(s) },
   startup: { run: async (s) => (await import('./server/startup.js')).benchStartup(s) },
   collections: { run: async (s) => (await import('./server/collections.js')).benchCollections(s) },
+  neighbour: { run: async (s) => (await import('./server/neighbour.js')).benchNeighbour(s) },
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
   memory: { program: () => import('./memory/main.js') },
   trace: { program: () => import('./trace/main.js') },
