@@ -6,6 +6,7 @@ import { copyBytes } from "../base/bytes";
 import {
   PAGES_PER_SEGMENT, alignUp, pageBytes, pageShift, segmentBytes, segments, tierMinBytes,
 } from "../base/layout";
+import { chargeBudget } from "../base/workBudget";
 import {
   allocate, bump, chargeCursor, commitItem, hasSpace, survivorReserve, undoAllocation,
 } from "./allocator";
@@ -144,6 +145,8 @@ export function buildCopy(old: u32, pool: u32, version: u64, expiryMs: u64, poli
     item, version, lifetime, flags, keyLength, inlineLength, itemKind(old), policyState,
   );
   memory.copy(itemKeyAt(item), itemKeyAt(old), keyLength + inlineLength);
+  // Unlike a write, the request is far smaller than the copy.
+  chargeBudget(inlineBytes >> 10);
   commitItem(pool, expiryFrom(version, lifetime));
   return item;
 }

@@ -89,9 +89,7 @@ function checkEach(
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
-  return allowed && hasCalls && privileges.restrictsCalls
-    ? withLimits(allowed, principal)
-    : allowed;
+  return allowed && hasCalls ? withLimits(allowed, principal) : allowed;
 }
 
 /** A transaction counts as its commands in rate limits. */

@@ -6,7 +6,8 @@
  *
  * A client's requests keep their order: a batch of such requests starts when its earlier requests
  * have run, and its later requests wait for the batch. Those of nodes need no order, because merges
- * commute and a coordinator orders the requests that it forwards.
+ * commute and a coordinator orders the requests that it forwards. Calls run in the turns of a
+ * `FairQueue`, also the forwarded ones, which are queued by their user.
  */
 import { copyBytes, u32At } from '../protocol/bytes.js';
 import { requiredPermissions } from '../protocol/commands.js';
@@ -14,8 +15,11 @@ import { RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import * as wire from '../protocol/wire.js';
+import { forwardedUserOf } from '../security/callLimits.js';
+import { userOf } from '../security/clientPrincipal.js';
 import type { Store } from '../store/store.js';
 import type { CallQueue, CallRunner, CallRunnerDeps } from './calls/callRunner.js';
+import type { FairQueue, Turn } from './fairQueue.js';
 import { FrameQueue } from './frameQueue.js';
 import type { Session } from './session.js';
 import type { Dot } from './siblings/register.js';
@@ -25,22 +29,23 @@ import type { Deliver, Stage } from './stage.js';
 
 export interface ComputedWritesDeps extends CallRunnerDeps {
   readonly store: Pick<Store, 'clearVersion' | 'geometry' | 'arenaOf' | 'isPublishing'>;
+  readonly turns: FairQueue;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
   readonly deliver: Deliver;
   readonly onFailure: (error: unknown) => void;
 }
 
+/** The calls of one user in a session. */
+interface UserCalls extends CallQueue, Turn {}
+
 /** A session that has unfinished requests in this stage. */
-class Backlog implements CallQueue {
+class Backlog {
   readonly session: Session;
   /** A client's requests that have not started. */
   readonly frames = new FrameQueue();
-  /** The calls of the current batch. They come before `frames`. */
-  readonly calls = new FrameQueue();
-  first: CallQueue['first'];
-  isWaiting = false;
-  readonly wake: () => void;
+  /** The calls of the current batch by user; only a peer has several. They come before `frames`. */
+  readonly calls = new Map<string, UserCalls>();
   /** The total size of the frames that were queued. */
   receivedBytes = 0;
   /** Unfinished writes of siblings; also 1 while a batch waits for the executor. */
@@ -48,9 +53,8 @@ class Backlog implements CallQueue {
   readonly responses: Uint8Array[] = [];
   readonly waiters: { untilBytes: number; readonly callback: () => void }[] = [];
 
-  constructor(session: Session, wake: (backlog: Backlog) => void) {
+  constructor(session: Session) {
     this.session = session;
-    this.wake = () => wake(this);
   }
 
   /** Removes and returns the start of the first frame. */
@@ -62,10 +66,14 @@ class Backlog implements CallQueue {
   }
 }
 
+/** The replies of calls can be large, so those of a paused session wait. */
+function canRun({ session, calls, isWaiting }: CallQueue): boolean {
+  return calls.length > 0 && session.slot >= 0 && !session.paused && !isWaiting;
+}
+
 /** These limit the work for one client in one tick. */
 const BATCH_REQUESTS = 256;
 const BATCHES_PER_TICK = 16;
-const CALLS_MS_PER_TICK = 4;
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const HEADER_BYTES = wire.REQUEST_HEADER_BYTES;
@@ -97,9 +105,6 @@ export class ComputedWrites implements Stage {
   #isScheduled = false;
   #calls: CallRunner | undefined;
   #loadingCalls: Promise<void> | undefined;
-  /** On the monotonic clock; set by the first call of a tick. */
-  #callsEndMs: number | undefined;
-  readonly #wake = (backlog: Backlog): void => this.wake(backlog.session);
 
   constructor(deps: ComputedWritesDeps) {
     this.#deps = deps;
@@ -150,7 +155,8 @@ export class ComputedWrites implements Stage {
   reroute(session: Session, route: (frame: Uint8Array) => Uint8Array | undefined): void {
     const backlog = this.#backlogs.get(session);
     if (backlog === undefined) return;
-    const frames = [...backlog.calls.takeAll(), ...backlog.frames.takeAll()];
+    const queues = [...backlog.calls.values()].map(({ calls }) => calls);
+    const frames = [...queues, backlog.frames].flatMap((queue) => queue.takeAll());
     if (session.principal.kind === 'client')
       for (const { bytes } of frames) backlog.receivedBytes -= bytes.length;
     for (const { bytes } of frames) {
@@ -185,7 +191,7 @@ export class ComputedWrites implements Stage {
   }
 
   #divert(session: Session, frame: Uint8Array): void {
-    const backlog = this.#backlogs.get(session) ?? new Backlog(session, this.#wake);
+    const backlog = this.#backlogs.get(session) ?? new Backlog(session);
     this.#backlogs.set(session, backlog);
     this.#markReady(backlog);
     backlog.frames.push(frame, this.#deps.clock.nowMs());
@@ -212,10 +218,8 @@ export class ComputedWrites implements Stage {
       this.#ready = new Set();
       for (const backlog of ready) this.#advance(backlog);
       this.#writer.flush();
-      if (this.#callsEndMs !== undefined && this.#deps.clock.monotonicMs() > this.#callsEndMs)
-        break;
+      this.#deps.turns.flush();
     }
-    this.#callsEndMs = undefined;
     this.#isScheduled = false;
     for (const backlog of this.#ready) this.#markReady(backlog);
   }
@@ -224,8 +228,8 @@ export class ComputedWrites implements Stage {
     const { session, frames, responses, waiters } = backlog;
     const { executor } = this.#deps;
     if (responses.length > 0) executor.respond(session, Buffer.concat(responses.splice(0)));
-    if (backlog.calls.length > 0) this.#runCalls(backlog);
-    if (backlog.running > 0 || responses.length > 0 || backlog.calls.length > 0) return;
+    for (const queue of backlog.calls.values()) this.#awaitTurn(backlog, queue);
+    if (backlog.running > 0 || responses.length > 0 || backlog.calls.size > 0) return;
     const hasMore = this.#submitPlain(backlog);
     session.deferredBytes = frames.bytes;
     const finishedBytes = backlog.receivedBytes - frames.bytes;
@@ -237,20 +241,37 @@ export class ComputedWrites implements Stage {
     }
   }
 
-  /** The replies of calls can be large, so those of a paused session wait. */
-  #runCalls(backlog: Backlog): void {
-    const { session, calls } = backlog;
-    const { executor, clock } = this.#deps;
-    if (session.slot < 0) calls.clear();
-    if (session.slot < 0 || session.paused || backlog.isWaiting) return;
-    if (this.#calls === undefined) {
+  #addCall(backlog: Backlog, request: Uint8Array, arrivalMs: number): void {
+    const { session } = backlog;
+    const user = session.isPeer ? forwardedUserOf(request) : userOf(session.principal);
+    const queue: UserCalls = backlog.calls.get(user) ?? {
+      session,
+      user,
+      source: session,
+      calls: new FrameQueue(),
+      first: undefined,
+      isWaiting: false,
+      wake: () => this.wake(session),
+      run: () => this.#runCalls(queue),
+    };
+    backlog.calls.set(user, queue);
+    if (queue.calls.length === 0 && this.#calls !== undefined) this.#deps.turns.add(queue);
+    queue.calls.push(request, arrivalMs);
+  }
+
+  #awaitTurn(backlog: Backlog, queue: UserCalls): void {
+    if (backlog.session.slot < 0) queue.calls.clear();
+    if (queue.calls.length === 0) backlog.calls.delete(queue.user);
+    else if (this.#calls === undefined)
       this.#loadingCalls ??= this.#loadCalls().catch(this.#deps.onFailure);
-      return;
-    }
-    this.#callsEndMs ??= clock.monotonicMs() + CALLS_MS_PER_TICK;
-    const responses = this.#calls.run(backlog);
-    if (responses.length > 0) executor.respond(session, responses);
-    if (calls.length > 0 && !backlog.isWaiting) this.#markReady(backlog);
+    else if (canRun(queue)) this.#deps.turns.add(queue);
+  }
+
+  #runCalls(queue: UserCalls): void {
+    if (this.#calls === undefined || !canRun(queue)) return;
+    const responses = this.#calls.run(queue);
+    if (responses.length > 0) this.#deps.executor.respond(queue.session, responses);
+    if (!queue.isWaiting) queue.wake();
   }
 
   async #loadCalls(): Promise<void> {
@@ -294,7 +315,7 @@ export class ComputedWrites implements Stage {
       if (!frame?.bytes.length || this.#plainLength(frame.bytes) > 0) return;
       if (isCalls !== (frame.bytes[OPCODE_AT] === OP_CALL)) return;
       const request = backlog.take(u32At(frame.bytes, 0));
-      if (isCalls) backlog.calls.push(request, frame.arrivalMs);
+      if (isCalls) this.#addCall(backlog, request, frame.arrivalMs);
       else this.#start(backlog, new RequestReader(request), frame.arrivalMs);
     }
   }

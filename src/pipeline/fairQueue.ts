@@ -104,11 +104,10 @@ export class FairQueue {
     for (const turn of this.#waiting) {
       const share = this.#shareOf(turn.user);
       if (share.isCostly && this.#pauses > 0) continue;
-      const start = Math.max(share.finish, this.#now);
-      const sourceStart = Math.max((share.finishBySource.get(turn.source) ?? 0) - share.now, 0);
-      entries.push({ turn, share, start, sourceStart });
+      entries.push({ turn, share, finish: share.finishBySource.get(turn.source) ?? 0 });
     }
-    return entries.sort((a, b) => a.start - b.start || a.sourceStart - b.sourceStart);
+    // This is the order of the start times, with ties broken for the owner that has waited longer.
+    return entries.sort((a, b) => a.share.finish - b.share.finish || a.finish - b.finish);
   }
 
   #shareOf(user: string): Share {

@@ -1,9 +1,12 @@
 /**
- * The limits on the commands in a CALL of a restricted client. The receiving node cannot
+ * The user of a CALL, and the limits on its commands. The receiving node cannot
  * tell which commands a script will run, and the executing node does not know the client, so the
  * limits travel in the request. The permissions that a command needs for a key are not derived
  * from its arguments: the keyspace that it runs against calls `checkAccess` at each use.
  */
+import { asBuffer } from '../base/asBuffer.js';
+import { RequestReader } from '../protocol/requestReader.js';
+import { decodeLimits } from '../protocol/resp/call.js';
 import { KeyScope, viewOf } from './roles.js';
 
 export interface CallLimitsData {
@@ -15,6 +18,7 @@ export interface CallLimitsData {
   readonly denied: readonly string[];
   readonly maxKeyBytes: number;
   readonly maxValueBytes: number;
+  readonly maxWork: number;
 }
 
 /** A Redis command, as far as authorization needs to know it. */
@@ -40,7 +44,36 @@ const includes = (scope: KeyScope, key: Uint8Array): boolean =>
 const NO_KEY_ACCESS: Refusal = { rule: 'role', text: 'NOPERM No permissions to access a key' };
 const KEY_TOO_LONG: Refusal = { rule: 'size', text: 'ERR the key exceeds the size limit' };
 
+/** As in Redis, the user of the clients that have no name. */
+export const DEFAULT_USER = 'default';
+
+/** Parsing takes longer than a command, and a node's clients have few distinct limits. */
+const parsedLimits = new Map<string, CallLimits>();
+const MAX_PARSED_LIMITS = 256;
+const MAX_CACHED_LIMITS_BYTES = 16 * 1024;
+
+/** Returns undefined if they are malformed. */
+export function parseLimits(bytes: Uint8Array): CallLimits | undefined {
+  const json = asBuffer(bytes).toString();
+  const known = parsedLimits.get(json);
+  if (known !== undefined) return known;
+  const limits = CallLimits.parse(json);
+  if (parsedLimits.size === MAX_PARSED_LIMITS) parsedLimits.clear();
+  if (limits && bytes.length <= MAX_CACHED_LIMITS_BYTES) parsedLimits.set(json, limits);
+  return limits;
+}
+
+/** The user whose CALL a peer has forwarded. `bytes` is one well-framed request. */
+export function forwardedUserOf(bytes: Uint8Array): string {
+  const request = new RequestReader(bytes);
+  request.next();
+  const { limits } = decodeLimits(bytes, request.valueAt);
+  return (limits && parseLimits(limits)?.user) ?? DEFAULT_USER;
+}
+
 export class CallLimits {
+  readonly user: string;
+  readonly maxWork: number;
   readonly maxValueBytes: number;
   readonly #data: CallLimitsData;
   readonly #readable: KeyScope;
@@ -48,6 +81,8 @@ export class CallLimits {
 
   constructor(data: CallLimitsData) {
     this.#data = data;
+    this.user = data.user;
+    this.maxWork = data.maxWork;
     this.maxValueBytes = data.maxValueBytes;
     this.#readable = new KeyScope(data.read);
     this.#writable = new KeyScope(data.write);
@@ -61,7 +96,7 @@ export class CallLimits {
       const data = JSON.parse(json) as CallLimitsData;
       const isValid =
         [[data.user], data.read, data.write, data.denied].every(isNames) &&
-        [data.maxKeyBytes, data.maxValueBytes].every(Number.isInteger);
+        [data.maxKeyBytes, data.maxValueBytes, data.maxWork].every(Number.isInteger);
       return isValid ? new CallLimits(data) : undefined;
     } catch {
       return undefined;

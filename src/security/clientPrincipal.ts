@@ -1,6 +1,6 @@
 import type { AuditEvent, AuditLog, Origin, Rule } from './audit.js';
 import type { Identity } from './authenticator.js';
-import type { CallLimits } from './callLimits.js';
+import { type CallLimits, DEFAULT_USER } from './callLimits.js';
 import type { ClientLimits, Firewall } from './firewall.js';
 import type { IpAddress } from './ipAddresses.js';
 import type { Principal } from './principal.js';
@@ -69,10 +69,8 @@ export class ClientPrincipal implements Principal {
     return method === 'anonymous' || method === 'auth-token' ? null : user;
   }
 
-  /** Undefined if its CALLs may run every command on every key. */
-  get callLimits(): CallLimits | undefined {
-    if (this.privileges.restrictsCalls)
-      this.#callLimits ??= this.privileges.callLimits(this.userName ?? 'default');
+  get callLimits(): CallLimits {
+    this.#callLimits ??= this.privileges.callLimits(userOf(this));
     return this.#callLimits;
   }
 
@@ -125,5 +123,5 @@ export function readableKeys(principal: Principal | undefined): KeyScope {
 
 /** The user that shared resources are accounted to. Clients without a name count as one. */
 export function userOf(principal: Principal): string {
-  return (principal instanceof ClientPrincipal ? principal.userName : null) ?? 'default';
+  return (principal instanceof ClientPrincipal ? principal.userName : null) ?? DEFAULT_USER;
 }

@@ -75,8 +75,6 @@ export class Privileges {
   readonly permissions: number;
   readonly readable: KeyScope;
   readonly roles: readonly string[];
-  /** Whether some commands or keys are forbidden within a CALL. */
-  readonly restrictsCalls: boolean;
   /** The budget of one request, if it is below the node's. */
   readonly maxWork: number;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
@@ -100,10 +98,6 @@ export class Privileges {
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
     this.maxWork = lowest('max-work');
-    this.restrictsCalls =
-      !this.#readableAndWritable.hasAllKeys ||
-      Math.min(this.#maxKeyBytes, this.#maxValueBytes) < NO_LIMIT ||
-      NATIVE_COMMANDS.some((name) => this.#deniedCommands.includes(name));
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
     this.permissions =
@@ -113,7 +107,7 @@ export class Privileges {
       if (command.routed && command.category !== 'admin')
         this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
     }
-    // A call counts as its commands in rate limits, and may have to be given limits.
+    // A call counts as its commands in rate limits, and has to be given limits.
     this.#keyScopes[OP_CALL] = undefined;
   }
 
@@ -125,6 +119,7 @@ export class Privileges {
       denied: NATIVE_COMMANDS.filter((name) => this.#deniedCommands.includes(name)),
       maxKeyBytes: this.#maxKeyBytes,
       maxValueBytes: this.#maxValueBytes,
+      maxWork: this.maxWork,
     });
   }
 

@@ -42,13 +42,13 @@ it('shares scripts between threads, runs them atomically, and flushes them', asy
   expect(await first.raw('EVALSHA_RO', sha, 1, 'n')).toMatch(/^-ERR Write commands/);
 });
 
-it('keeps the writes before an error, but none of a transaction that times out', async () => {
+it('keeps the writes before an error, but none of a transaction that exceeds its budget', async () => {
   const client = await clientOf(server);
   const write = "redis.call('mset', 'a', ARGV[1], 'b', ARGV[1])";
   expect(await client.raw('EVAL', `${write} error('x')`, 0, 1)).toMatch(/^-ERR user_script:1: x/);
-  const endless = ['EVAL', `${write} while true do end`, 0, 2];
-  const replies = await client.pipeline([['MULTI'], ['SET', 'c', 2], endless, ['EXEC']]);
-  expect(replies.at(-1)?.raw).toContain('time limit');
+  const costly = ['EVAL', `${write} for i = 1, 3e8 do end`, 0, 2];
+  const replies = await client.pipeline([['MULTI'], ['SET', 'c', 2], costly, ['EXEC']]);
+  expect(replies.at(-1)?.raw).toContain('budget of work');
   expect(await client.call('MGET', 'a', 'b', 'c')).toEqual(['1', '1', null]);
   expect(await client.call('EVAL', INCREMENT, 1, 'a')).toBe(2);
 });

@@ -1,5 +1,6 @@
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { type Reply, ReplyError } from '../../src/protocol/resp/reply.js';
+import { expandRanges } from '../../src/protocol/resp/replyWriter.js';
 import { runCommand } from '../../src/redis/datatypes/commandTable.js';
 import type { Item, Keyspace } from '../../src/redis/datatypes/keyspace.js';
 import { TOO_LARGE } from '../../src/redis/datatypes/packed.js';
@@ -9,6 +10,7 @@ export type Word = string | number | bigint | Uint8Array;
 
 /** A `Keyspace` in a `Map`, with a clock that the test sets. */
 export class MemoryKeyspace implements Keyspace {
+  user = 'default';
   nowMs = 1_800_000_000_000;
   random: Random = seededRandom(seed);
   maxValueBytes = 1024 * 1024;
@@ -51,6 +53,7 @@ function readable(reply: Reply): Reply {
   if (reply instanceof Uint8Array) return Buffer.from(reply).toString();
   if (typeof reply === 'bigint' && Number.isSafeInteger(Number(reply))) return Number(reply);
   if (reply === null || typeof reply !== 'object') return reply;
+  if ('bounds' in reply) return readable(expandRanges(reply));
   if ('items' in reply) return { type: reply.type, items: reply.items.map(readable) };
   return 'type' in reply ? reply : reply.map(readable);
 }

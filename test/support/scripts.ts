@@ -1,4 +1,3 @@
-import { type Clock, systemClock } from '../../src/base/clock.js';
 import { seededRandom } from '../../src/base/random.js';
 import { error, ReplyError, type RespVersion } from '../../src/protocol/resp/reply.js';
 import { encodeReply } from '../../src/protocol/resp/replyWriter.js';
@@ -18,11 +17,8 @@ export interface ScriptOptions {
 /** Returns the encoded reply as Latin-1. Throws `CallAborted`. */
 export type RunScript = (script: string | Uint8Array, options?: ScriptOptions) => string;
 
-const STOPPED_CLOCK: Clock = { ...systemClock, monotonicMs: () => 0 };
-
-/** By default the clock stands still, so that a loaded machine cannot end a script. */
-export async function scriptRunner(clock = STOPPED_CLOCK): Promise<RunScript> {
-  const engine = await ScriptEngine.load(clock, seededRandom(seed));
+export async function scriptRunner(): Promise<RunScript> {
+  const engine = await ScriptEngine.load(seededRandom(seed));
   const bytesOf = (word: string | Uint8Array): Buffer => Buffer.from(word);
   return (script, options = {}) => {
     const { keyspace = new MemoryKeyspace(), isReadOnly = false, version = 2 } = options;

@@ -1,8 +1,11 @@
 /** One attempt at a call: reads each key from the store once, and buffers the writes. */
+
 import type { Random } from '../../base/random.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Access, Item, Keyspace } from '../../redis/datatypes/keyspace.js';
+import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
 
 /**
@@ -13,6 +16,7 @@ export type Interruption = 'wait' | 'disk' | 'exclusive';
 
 export interface KeyspaceOptions {
   readonly access: StoreAccess;
+  readonly user: string;
   readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
@@ -20,7 +24,7 @@ export interface KeyspaceOptions {
   readonly maxBytes: number;
   readonly isExclusive: boolean;
   readonly isReadOnly: boolean;
-  /** Values that were read from disk for this call, by key as Latin-1. */
+  /** Values that were read from disk for this call, by `mapKeyOf`. */
   readonly fetched: ReadonlyMap<string, StoredItem> | undefined;
   /** These return the error reply if the command or the key must not be used. */
   readonly refuseCommand: (name: string, args: readonly Buffer[]) => string | undefined;
@@ -41,6 +45,7 @@ const ENTRY_OVERHEAD_BYTES = 256;
 const sizeOf = (item: Item | undefined): number => item?.value.length ?? 0;
 
 export class BufferedKeyspace implements Keyspace {
+  readonly user: string;
   readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
@@ -49,7 +54,7 @@ export class BufferedKeyspace implements Keyspace {
   /** The keys whose values have to be fetched. */
   readonly keysOnDisk: Buffer[] = [];
   readonly #options: KeyspaceOptions;
-  /** By key as Latin-1. */
+  /** By `mapKeyOf`. */
   readonly #entries = new Map<string, Entry>();
   /** The entries that the current command has written, as they were before. */
   #undoLog: (readonly [Entry, Item | undefined, boolean])[] = [];
@@ -57,15 +62,20 @@ export class BufferedKeyspace implements Keyspace {
 
   constructor(options: KeyspaceOptions) {
     this.#options = options;
+    this.user = options.user;
     this.nowMs = options.nowMs;
     this.random = options.random;
     this.maxValueBytes = options.maxValueBytes;
   }
 
-  /** Deletes come last, so that a RENAME which is cut short leaves a copy rather than nothing. */
-  get writes(): Entry[] {
+  /**
+   * Charges for storing them, which must not stop halfway. Deletes come last, so that a RENAME
+   * which is cut short leaves a copy rather than nothing.
+   */
+  takeWrites(): Entry[] {
     const writes: Entry[] = [];
     for (const entry of this.#entries.values()) if (entry.isWritten) writes.push(entry);
+    for (const { item } of writes) chargeWork(COST.key + 2 * sizeOf(item) * COST.byte);
     return writes.sort((a, b) => Number(a.item === undefined) - Number(b.item === undefined));
   }
 
@@ -111,9 +121,10 @@ export class BufferedKeyspace implements Keyspace {
   findKeysOnDisk(keys: readonly Buffer[]): void {
     const { access, fetched } = this.#options;
     for (const key of keys) {
-      const name = key.toString('latin1');
+      const name = mapKeyOf(key);
       if (this.#entries.has(name) || fetched?.has(name) || !isStorable(key)) continue;
       this.#entries.set(name, { key, item: undefined, version: undefined, isWritten: false });
+      chargeWork(COST.key);
       const stored = access.read(key, true, this.nowMs);
       if (typeof stored === 'object' && stored.value === undefined) this.keysOnDisk.push(key);
     }
@@ -127,13 +138,13 @@ export class BufferedKeyspace implements Keyspace {
   #entryOf(key: Buffer): Entry {
     if (this.interruption !== undefined) this.#interrupt(this.interruption);
     if (!isStorable(key)) this.#fail(`ERR a key must have 1 to ${MAX_KEY_BYTES} bytes`);
-    const name = key.toString('latin1');
+    const name = mapKeyOf(key);
     const known = this.#entries.get(name);
     if (known !== undefined) return known;
     const refusal = this.#options.refuseKey(key);
     if (refusal !== undefined) this.#fail(refusal);
     if (this.#entries.size > 0 && !this.#options.isExclusive) this.#interrupt('exclusive');
-    this.#charge(ENTRY_OVERHEAD_BYTES + key.length);
+    this.#reserve(ENTRY_OVERHEAD_BYTES + key.length);
     // A script's arguments may be views on memory that it reuses.
     const entry = { key: Buffer.from(key), item: undefined, version: undefined, isWritten: false };
     this.#entries.set(name, entry);
@@ -148,14 +159,16 @@ export class BufferedKeyspace implements Keyspace {
     if (stored === MUST_WAIT) this.#interrupt('wait');
     if (stored !== undefined && stored.value === undefined) {
       // The value may have been evicted again since it was fetched.
-      const copy = fetched?.get(key.toString('latin1'));
+      const copy = fetched?.get(mapKeyOf(key));
       if (copy?.version !== stored.version) {
         this.keysOnDisk.push(entry.key);
         this.#interrupt('disk');
       }
       stored = copy;
     }
-    this.#charge(sizeOf(stored));
+    // The core copies the value, and so does this thread.
+    chargeWork(COST.key + 2 * sizeOf(stored) * COST.byte);
+    this.#reserve(sizeOf(stored));
     entry.item = stored;
     entry.stored = stored;
     entry.version = stored?.version ?? 0n;
@@ -164,13 +177,13 @@ export class BufferedKeyspace implements Keyspace {
 
   #write(entry: Entry, item: Item | undefined): void {
     if (this.#options.isReadOnly) this.#fail('ERR a read-only command must not write');
-    this.#charge(sizeOf(item) - sizeOf(entry.item));
+    this.#reserve(sizeOf(item) - sizeOf(entry.item));
     this.#undoLog.push([entry, entry.item, entry.isWritten]);
     entry.item = item;
     entry.isWritten = true;
   }
 
-  #charge(bytes: number): void {
+  #reserve(bytes: number): void {
     const { maxBytes } = this.#options;
     if (this.#bytes + bytes > maxBytes)
       this.#fail(`ERR the keys and values of one call exceed ${maxBytes} bytes`);

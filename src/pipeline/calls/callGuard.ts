@@ -1,4 +1,5 @@
 /** Applies a user's limits to the commands of one call as they run, and keeps the refusals. */
+import { chargeObjects } from '../../base/workBudget.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Access } from '../../redis/datatypes/keyspace.js';
@@ -26,7 +27,7 @@ export class CallGuard {
   /** Those of the latest attempt, so that a repeated call does not count them twice. */
   #refusals: { readonly rule: Rule; readonly name: string }[] = [];
   /** The command that is running, which may be a script's. */
-  #name = '';
+  #name = 'call';
   #args: Arguments | undefined;
   #refusedArgs: Arguments | undefined;
 
@@ -37,10 +38,16 @@ export class CallGuard {
 
   /** Returns false if a key must not be watched. */
   beginAttempt(watched: readonly WatchedKey[]): boolean {
-    this.#refusals = [];
-    this.#refusedArgs = undefined;
-    this.#name = 'watch';
+    this.endAttempt();
+    if (watched.length > 0) this.#name = 'watch';
     return watched.every(({ key }) => this.#keep(this.#limits.checkWatch(key)) === undefined);
+  }
+
+  /** Forgets an attempt that will be repeated. */
+  endAttempt(): void {
+    this.#refusals = [];
+    this.#args = undefined;
+    this.#refusedArgs = undefined;
   }
 
   /** Like `refuseAccess`, returns the error reply if it is refused. */
@@ -62,6 +69,10 @@ export class CallGuard {
     return refusal && STATUS[STATUS_BY_RULE[refusal.rule]];
   }
 
+  keepOverBudget(): void {
+    this.#refusals.push({ rule: 'work', name: this.#name });
+  }
+
   /** Call it once, when the call has finished. */
   report(record: RecordRefusal): void {
     const origin = this.#refusals.length > 0 ? parseOrigin(this.#origin) : undefined;
@@ -71,6 +82,7 @@ export class CallGuard {
 
   #keep(refusal: Refusal | undefined): string | undefined {
     if (refusal === undefined) return undefined;
+    chargeObjects(1);
     this.#refusals.push({ rule: refusal.rule, name: this.#name });
     this.#refusedArgs = this.#args;
     return refusal.text;

@@ -2,16 +2,26 @@
  * Runs CALL requests on this thread's lane. The first one loads it and the Redis commands.
  *
  * An attempt is synchronous: it runs the commands on a `BufferedKeyspace` and then commits their
- * writes. An attempt that would have to wait stores nothing and is repeated from the start.
+ * writes. An attempt that would have to wait stores nothing and is repeated from the start. One
+ * that exceeds its budget of work stores nothing either.
  *
  *   one key        run ─▶ write if the version is unchanged ─▶ after several conflicts ─┐
  *   several keys   close the gate ─▶ run ─▶ check for room ─▶ write ─▶ open the gate ◀──┘
  */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import { seededRandom, systemRandom } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import type { Timers } from '../../base/timers.js';
+import {
+  COST,
+  chargeWork,
+  OverBudgetError,
+  type WorkLimits,
+  withTemporaryObjects,
+} from '../../base/workBudget.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
@@ -21,17 +31,19 @@ import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
 import { runCommand } from '../../redis/datatypes/commandTable.js';
 import { CallAborted } from '../../redis/datatypes/keyspace.js';
+import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
 import { callCommandOf } from '../../redis/scripting/evalCommands.js';
 import { LOCAL_WRITER } from '../../security/principal.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
 import { LaneTrap, type StoreLane } from '../../store/lane.js';
+import { COUNTER, increment, type ThreadCounters } from '../counters.js';
 import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
-import { type CallView, PreparedCall } from './preparedCall.js';
+import { type CallView, headerOf, PreparedCall } from './preparedCall.js';
 import {
   type AccessedStore,
   itemOf,
@@ -48,6 +60,8 @@ export interface CallRunnerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: LogLink | undefined;
+  readonly work: WorkLimits;
+  readonly counters: ThreadCounters;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
 }
@@ -78,10 +92,12 @@ const BUSY_AFTER_MS = 5000;
 /** After a section this long, the thread starts none for as long, up to the limit. */
 const LONG_SECTION_MS = 1;
 const MAX_PAUSE_MS = 10;
+/** After another thread's long section, the plain requests of all threads get this much time. */
+const YIELD_MS = 3;
 /** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
 const COMMIT_ATTEMPTS = 100_000;
 /** The limit on the values, and on the replies, of one call, unless a few values are larger. */
-const MIN_CALL_BYTES = 64 * MIB;
+const CALL_BYTES = 64 * MIB;
 const MAX_CALL_BYTES = 512 * MIB;
 const KEEP_BYTES = 64 * 1024;
 const CONCURRENT_FETCHES = 16;
@@ -101,13 +117,16 @@ export class CallRunner {
   /** Counts the attempts to enter the section. */
   #entries = 0;
   #isPausing = false;
+  /** The end of the current `run`. */
+  #endMs = 0;
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;
     this.#access = new StoreAccess(deps.lane, deps.store);
     this.#section = new ExclusiveSection(deps.lane);
     const severalValues = 4 * deps.store.geometry.maxValueBytes;
-    this.#maxCallBytes = Math.min(Math.max(MIN_CALL_BYTES, severalValues), MAX_CALL_BYTES);
+    const usual = Math.min(CALL_BYTES, deps.work.maxHeapBytes);
+    this.#maxCallBytes = Math.min(Math.max(usual, severalValues), MAX_CALL_BYTES);
   }
 
   /**
@@ -118,9 +137,9 @@ export class CallRunner {
     this.#output.clear(KEEP_BYTES);
     const hasRun = this.#deps.executor.lendLane(() => {
       const { clock } = this.#deps;
-      const endMs = clock.monotonicMs() + SLICE_MS;
+      this.#endMs = clock.monotonicMs() + SLICE_MS;
       while (this.#runFirst(queue) && queue.calls.length > 0)
-        if (this.#output.at >= SLICE_BYTES || clock.monotonicMs() >= endMs) break;
+        if (this.#output.at >= SLICE_BYTES || clock.monotonicMs() >= this.#endMs) break;
       return true;
     });
     if (hasRun === undefined) this.#deps.timers.soon(beginWait(queue));
@@ -141,20 +160,29 @@ export class CallRunner {
     else output.at = start;
     if (status === undefined) {
       queue.first = { frame, prepared: prepared as PreparedCall };
+      queue.first.prepared.release();
       return false;
     }
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
-    const { recordRefusal } = this.#deps;
-    if (typeof prepared !== 'number' && recordRefusal) prepared.guard?.report(recordRefusal);
+    if (typeof prepared !== 'number') this.#report(prepared);
     queue.first = undefined;
     queue.calls.drop();
     return true;
   }
 
+  #report({ guard, isOverBudget }: PreparedCall): void {
+    const { recordRefusal, counters } = this.#deps;
+    if (guard && recordRefusal) {
+      if (isOverBudget) guard.keepOverBudget();
+      guard.report(recordRefusal);
+    } else if (isOverBudget) increment(counters, COUNTER.refused_work);
+  }
+
   #prepare({ calls }: CallQueue): PreparedCall | number {
     const { bytes } = calls.peek() as QueuedFrame;
-    const request = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    return PreparedCall.of(request, this.#deps.view);
+    const header = headerOf(asBuffer(bytes));
+    const { view, work } = this.#deps;
+    return typeof header === 'number' ? header : new PreparedCall(header, view, work);
   }
 
   /** Returns the status, with the replies in the output, or undefined if the call now waits. */
@@ -173,6 +201,8 @@ export class CallRunner {
     while (outcome === 'again') {
       this.#output.at = start;
       outcome = prepared.isExclusive ? this.#attemptExclusively(prepared) : this.#attempt(prepared);
+      // A costly call is repeated in its next turn.
+      if (outcome === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
     }
     if (outcome === 'disk') return waitFor(queue, prepared, this.#fetch(prepared));
     return outcome === 'stalled' ? this.#stall(queue, prepared) : outcome;
@@ -196,6 +226,14 @@ export class CallRunner {
     if (this.#isPausing) return 'stalled';
     const entry = this.#section.enter();
     const entries = ++this.#entries;
+    const startMs = clock.monotonicMs();
+    const takenMs = startMs - (prepared.takenSinceMs ?? startMs);
+    prepared.takenSinceMs = entry === 'taken' ? startMs - takenMs : undefined;
+    if (entry !== 'taken' && takenMs >= MAX_PAUSE_MS) {
+      this.#section.leave();
+      this.#pauseAfter(YIELD_MS);
+      return 'stalled';
+    }
     if (entry === 'closing') {
       // The gate stays closed while the call keeps trying, which it may stop doing at any time.
       timers.after(MAX_PAUSE_MS, () => {
@@ -203,7 +241,6 @@ export class CallRunner {
       });
     }
     if (entry !== 'entered') return 'stalled';
-    const startMs = clock.monotonicMs();
     try {
       return this.#attempt(prepared);
     } finally {
@@ -226,6 +263,7 @@ export class CallRunner {
     const { maxValueBytes } = store.geometry;
     const keyspace = new BufferedKeyspace({
       access: this.#access,
+      user: prepared.user,
       nowMs: clock.nowMs(),
       random: this.#random,
       maxValueBytes: Math.min(maxValueBytes, prepared.limits?.maxValueBytes ?? maxValueBytes),
@@ -241,23 +279,31 @@ export class CallRunner {
     this.#output.version = prepared.call.version;
     const { refusal } = prepared;
     if (refusal !== undefined) return this.#refuse(prepared, refusal);
+    let result: Outcome | Entry[];
+    try {
+      result = prepared.newBudget().run(() => this.#evaluate(prepared, keyspace));
+    } catch (thrown) {
+      if (thrown instanceof LaneTrap) throw thrown;
+      this.#output.at = start;
+      prepared.isOverBudget = thrown instanceof OverBudgetError;
+      return this.#refuse(prepared, errorTextOf(thrown));
+    }
+    if (!Array.isArray(result)) return result;
+    const { nowMs } = keyspace;
+    if (prepared.isExclusive) return this.#commitAll(result, nowMs);
+    return result[0] === undefined ? STATUS.OK : this.#commitOne(prepared, result[0], nowMs);
+  }
+
+  /** All of an attempt that is charged. Returns its writes if they are to be stored. */
+  #evaluate(prepared: PreparedCall, keyspace: BufferedKeyspace): Outcome | Entry[] {
     let status: number = STATUS.OK;
     try {
       status = this.#runCommands(prepared, keyspace);
     } catch (thrown) {
-      if (thrown instanceof LaneTrap) throw thrown;
-      this.#output.at = start;
-      // Any other exception is a bug or a damaged collection; nothing is committed.
-      const isReply = thrown instanceof ReplyError || thrown instanceof CallAborted;
-      const code = isReply ? '' : 'ERR internal error: ';
-      if (keyspace.interruption === undefined)
-        return this.#refuse(prepared, `${code}${messageOf(thrown)}`);
+      if (thrown instanceof LaneTrap || keyspace.interruption === undefined) throw thrown;
     }
     if (keyspace.interruption !== undefined) return this.#onInterrupted(prepared, keyspace);
-    if (status !== STATUS.OK || prepared.isReadOnly) return status;
-    const { writes, nowMs } = keyspace;
-    if (prepared.isExclusive) return this.#commitAll(writes, nowMs);
-    return writes[0] === undefined ? status : this.#commitOne(prepared, writes[0], nowMs);
+    return status !== STATUS.OK || prepared.isReadOnly ? status : keyspace.takeWrites();
   }
 
   #refuse({ call }: PreparedCall, text: string): number {
@@ -272,7 +318,10 @@ export class CallRunner {
     const output = this.#output;
     const limit = output.at + this.#maxCallBytes;
     for (const args of call.commands) {
-      output.write(runCommand(keyspace, args, callCommandOf(args)));
+      const start = output.at;
+      withTemporaryObjects(() => output.write(runCommand(keyspace, args, callCommandOf(args))));
+      // A reply is copied twice more on its way to the socket.
+      chargeWork(3 * (output.at - start) * COST.byte);
       const refused = guard?.statusAfter(args);
       if (refused !== undefined) return refused;
       if (output.at > limit) return STATUS.TOO_LARGE;
@@ -287,7 +336,7 @@ export class CallRunner {
       prepared.isExclusive = true;
       return 'again';
     }
-    keyspace.findKeysOnDisk(prepared.keys);
+    keyspace.findKeysOnDisk(prepared.call.keys);
     this.#keysOnDisk = keyspace.keysOnDisk;
     return 'disk';
   }
@@ -328,7 +377,7 @@ export class CallRunner {
     const fetchNext = async (remaining: Buffer[]): Promise<void> => {
       for (let key = remaining.pop(); key && !prepared.failure; key = remaining.pop()) {
         const item = await this.#fetchOne(key);
-        if (typeof item === 'object') fetched.set(key.toString('latin1'), item);
+        if (typeof item === 'object') fetched.set(mapKeyOf(key), item);
         else if (item !== STATUS.NOT_FOUND) prepared.failure = item;
         bytes += typeof item === 'object' ? item.value.length : 0;
         if (bytes > this.#maxCallBytes) prepared.failure = STATUS.TOO_LARGE;
@@ -352,6 +401,13 @@ export class CallRunner {
       executor.submit(fetcher, frame);
     });
   }
+}
+
+/** Any other exception than these is a bug or a damaged collection. */
+function errorTextOf(thrown: unknown): string {
+  if (thrown instanceof OverBudgetError) return `ERR ${thrown.message}; nothing was stored`;
+  const isReply = thrown instanceof ReplyError || thrown instanceof CallAborted;
+  return `${isReply ? '' : 'ERR internal error: '}${messageOf(thrown)}`;
 }
 
 /** Returns the function that ends the wait. */

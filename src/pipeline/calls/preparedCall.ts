@@ -1,13 +1,15 @@
 /** A decoded and validated CALL request, and what its attempts have learned so far. */
+
 import { slotOf } from '../../base/slot.js';
+import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { type DecodedCall, decodeCall } from '../../protocol/resp/call.js';
+import { type DecodedCall, decodeCall, decodeLimits } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_ONE } from '../../protocol/wire.js';
 import type { Access } from '../../redis/datatypes/keyspace.js';
 import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/datatypes/redisCommand.js';
 import { callCommandOf } from '../../redis/scripting/evalCommands.js';
-import { CallLimits } from '../../security/callLimits.js';
+import { type CallLimits, DEFAULT_USER, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
 import { CallGuard } from './callGuard.js';
 import type { StoredItem } from './storeAccess.js';
@@ -21,89 +23,131 @@ const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster n
 const ONE_KEY_ONLY =
   "ERR above consistency level 'one', a call can use only the key of its request";
 
-/** Parsing takes longer than a command, and a node's clients have few distinct limits. */
-const parsedLimits = new Map<string, CallLimits>();
-const MAX_PARSED_LIMITS = 256;
-const MAX_CACHED_LIMITS_BYTES = 16 * 1024;
+/** While a call with more arguments waits, it keeps only its bytes: objects would add up. */
+const MAX_KEPT_OBJECTS = 256;
 
-function limitsOf(bytes: Buffer): CallLimits | undefined {
-  const json = bytes.toString();
-  const known = parsedLimits.get(json);
-  if (known !== undefined) return known;
-  const limits = CallLimits.parse(json);
-  if (parsedLimits.size === MAX_PARSED_LIMITS) parsedLimits.clear();
-  if (limits && bytes.length <= MAX_CACHED_LIMITS_BYTES) parsedLimits.set(json, limits);
-  return limits;
+interface Decoded extends DecodedCall<Buffer> {
+  /** The keys that the valid commands and the watches name. */
+  readonly keys: readonly Buffer[];
+}
+
+/** The parts of a call that are known before its commands are decoded. */
+export interface CallHeader {
+  readonly bytes: Buffer;
+  readonly request: RequestReader;
+  readonly limits: CallLimits | undefined;
+  readonly origin: Buffer | undefined;
+}
+
+/** `bytes` is one well-framed request. Returns the status if it is invalid. */
+export function headerOf(bytes: Buffer): CallHeader | number {
+  const request = new RequestReader(bytes);
+  request.next();
+  const status = request.validate();
+  if (status !== STATUS.OK) return status;
+  const prefix = decodeLimits(bytes, request.valueAt);
+  const limits = prefix.limits && parseLimits(prefix.limits);
+  if (prefix.limits && limits === undefined) return STATUS.BAD_REQUEST;
+  return { bytes, request, limits, origin: prefix.origin };
 }
 
 export class PreparedCall {
-  readonly call: DecodedCall<Buffer>;
+  readonly user: string;
   readonly limits: CallLimits | undefined;
   readonly guard: CallGuard | undefined;
   readonly deadlineMs: number;
-  /** The valid commands, and the keys that they and the watches name. */
-  readonly commands: KeyspaceCommand[] = [];
-  readonly keys: Buffer[];
-  readonly isReadOnly: boolean;
+  /** The valid commands. */
+  readonly commands = new Set<KeyspaceCommand>();
   readonly hasPeers: boolean;
-  isExclusive: boolean;
+  isReadOnly = true;
+  isExclusive = false;
+  isOverBudget = false;
   conflicts = 0;
-  /** On the monotonic clock. */
+  /** On the monotonic clock: since when it has waited, and for another thread's section. */
   stalledSinceMs: number | undefined;
+  takenSinceMs: number | undefined;
   fetched: Map<string, StoredItem> | undefined;
-  /** Set if something that it waited for has failed. */
+  /** The status of a call that is refused, or for which something that it waited for has failed. */
   failure: number | undefined;
+  readonly #header: CallHeader;
   readonly #key: Buffer;
   readonly #view: CallView;
+  readonly #work: WorkLimits;
+  /** Holds the charges for decoding, with which each attempt starts. */
+  readonly #decoding: WorkBudget;
   /** The coordinator checks versions and retries replication only for the request's key. */
   readonly #isOneKeyOnly: boolean;
+  #decoded: Decoded | undefined;
 
-  /** `bytes` is one well-framed request. Returns the status if it is refused. */
-  static of(bytes: Buffer, view: CallView): PreparedCall | number {
-    const request = new RequestReader(bytes);
-    request.next();
-    const status = request.validate();
-    if (status !== STATUS.OK) return status;
-    const call = decodeCall(bytes, request.valueAt);
-    const limits = call?.limits && limitsOf(call.limits);
-    if (call === undefined || (call.limits && limits === undefined)) return STATUS.BAD_REQUEST;
-    const key = bytes.subarray(request.keyAt, request.valueAt);
-    const prepared = new PreparedCall({ call, limits, key, request, view });
-    return prepared.keys.every((other) => prepared.#isLocal(other)) ? prepared : STATUS.CROSS_SLOT;
-  }
-
-  private constructor(parts: {
-    readonly call: DecodedCall<Buffer>;
-    readonly limits: CallLimits | undefined;
-    readonly key: Buffer;
-    readonly request: RequestReader;
-    readonly view: CallView;
-  }) {
-    const { call, request, view } = parts;
-    this.call = call;
-    this.limits = parts.limits;
-    this.guard = parts.limits && new CallGuard(parts.limits, call.origin);
+  constructor(header: CallHeader, view: CallView, work: WorkLimits) {
+    const { bytes, request, limits, origin } = header;
+    this.user = limits?.user ?? DEFAULT_USER;
+    this.limits = limits;
+    this.guard = limits && new CallGuard(limits, origin);
     this.deadlineMs = request.deadlineMs;
-    this.#key = parts.key;
+    this.#header = header;
+    this.#key = bytes.subarray(request.keyAt, request.valueAt);
     this.#view = view;
-    const keys = call.watched.map(({ key }): Buffer => key);
-    for (const args of call.commands) {
-      const command = callCommandOf(args);
-      if (command === undefined || !hasValidArity(command, args)) continue;
-      this.commands.push(command);
-      for (const key of keysOf(command.keys, args)) keys.push(key);
-    }
-    this.keys = keys;
-    this.isReadOnly = this.commands.every(({ category }) => category === 'read');
-    this.isExclusive = keys.length > 1 && keys.some((key) => !key.equals(keys[0] as Buffer));
+    this.#work = work;
+    this.#decoding = new WorkBudget(work, limits?.maxWork);
     this.hasPeers = (view.placement?.members.length ?? 0) > 1 || !!view.previousPlacement;
     this.#isOneKeyOnly = this.hasPeers && !view.hasPrimaries && request.level !== LEVEL_ONE;
+    try {
+      this.failure = this.#decoding.run(() => this.#validate());
+    } catch (thrown) {
+      if (!(thrown instanceof OverBudgetError)) throw thrown;
+      this.isOverBudget = true;
+      this.failure = STATUS.TOO_LARGE;
+    }
+  }
+
+  #validate(): number | undefined {
+    this.#decoded = this.#decode();
+    if (this.#decoded === undefined) return STATUS.BAD_REQUEST;
+    const { keys } = this.#decoded;
+    this.isExclusive = keys.length > 1 && keys.some((key) => !key.equals(keys[0] as Buffer));
+    return keys.every((key) => this.#isLocal(key)) ? undefined : STATUS.CROSS_SLOT;
+  }
+
+  #decode(): Decoded | undefined {
+    const call = decodeCall(this.#header.bytes, this.#header.request.valueAt);
+    if (call === undefined) return undefined;
+    const { version, commands, watched } = call;
+    const keys = watched.map(({ key }): Buffer => key);
+    for (const args of commands) {
+      const command = callCommandOf(args);
+      if (command === undefined || !hasValidArity(command, args)) continue;
+      this.commands.add(command);
+      this.isReadOnly &&= command.category === 'read';
+      for (const key of keysOf(command.keys, args)) keys.push(key);
+    }
+    return { version, commands, watched, keys };
+  }
+
+  /** Only for a call without a `failure`. */
+  get call(): Decoded {
+    this.#decoded ??= this.#decode();
+    return this.#decoded as Decoded;
+  }
+
+  /** Call it when the call has to wait. */
+  release(): void {
+    if (this.#decoding.objects > MAX_KEPT_OBJECTS) this.#decoded = undefined;
+    this.guard?.endAttempt();
+  }
+
+  /** Each attempt has a whole budget, so that conflicts cannot fail a sound call. */
+  newBudget(): WorkBudget {
+    const budget = new WorkBudget(this.#work, this.limits?.maxWork);
+    budget.used = this.#decoding.used;
+    budget.objects = this.#decoding.objects;
+    return budget;
   }
 
   /** The error reply of every command, if the call as a whole cannot run. */
   get refusal(): string | undefined {
     if (!this.#isOneKeyOnly) return undefined;
-    return this.keys.every((key) => key.equals(this.#key)) ? undefined : ONE_KEY_ONLY;
+    return this.call.keys.every((key) => key.equals(this.#key)) ? undefined : ONE_KEY_ONLY;
   }
 
   /** Under range partitioning, keys of one slot can have different owners. */

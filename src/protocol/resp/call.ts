@@ -8,6 +8,7 @@
  *   watched   version u64 | length u32 | key
  *   command   number of arguments u32 | for each, including the name: length u32 | bytes
  */
+import { chargeObjects } from '../../base/workBudget.js';
 import { u32At, u64Of } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import type { RespVersion } from './reply.js';
@@ -34,10 +35,13 @@ export interface Call {
 export interface DecodedCall<Bytes extends Uint8Array> extends Call {
   readonly commands: readonly (readonly Bytes[])[];
   readonly watched: readonly (WatchedKey & { readonly key: Bytes })[];
+}
+
+export interface CallPrefix<Bytes extends Uint8Array> {
   /** See `security/callLimits.ts`. */
-  readonly limits: Bytes | undefined;
+  readonly limits?: Bytes;
   /** Apart from the limits, so that the clients of one user share the parsed limits. */
-  readonly origin: Bytes | undefined;
+  readonly origin?: Bytes;
 }
 
 const LIMITS_TAG = 0;
@@ -110,6 +114,14 @@ export function countCommands(value: Uint8Array): number {
   return count;
 }
 
+/** The limits in front of the value that starts at `at`, without decoding its commands. */
+export function decodeLimits<Bytes extends Uint8Array>(
+  bytes: Bytes,
+  at: number,
+): CallPrefix<Bytes> {
+  return new Cursor(bytes, at).prefix();
+}
+
 /** Reading beyond the end sets `isTruncated` and yields zeros. */
 class Cursor<Bytes extends Uint8Array> {
   at: number;
@@ -138,20 +150,28 @@ class Cursor<Bytes extends Uint8Array> {
   }
 
   bytes(): Bytes {
+    chargeObjects(1);
     const at = this.#skip(this.u32());
     return this.#bytes.subarray(at, this.at) as Bytes;
   }
+
+  prefix(): CallPrefix<Bytes> {
+    if (!hasLimits(this.#bytes, this.at)) return {};
+    this.u8();
+    return { limits: this.bytes(), origin: this.bytes() };
+  }
 }
 
-/** Decodes `bytes` from `at` to their end. Returns undefined if they are malformed. */
+/**
+ * Decodes `bytes` from `at` to their end. Returns undefined if they are malformed, and throws
+ * `OverBudgetError` if they hold more arguments than the running budget allows.
+ */
 export function decodeCall<Bytes extends Uint8Array>(
   bytes: Bytes,
   at = 0,
 ): DecodedCall<Bytes> | undefined {
-  const isLimited = hasLimits(bytes, at);
-  const cursor = new Cursor(bytes, isLimited ? at + 1 : at);
-  const limits = isLimited ? cursor.bytes() : undefined;
-  const origin = isLimited ? cursor.bytes() : undefined;
+  const cursor = new Cursor(bytes, at);
+  cursor.prefix();
   const version = cursor.u8();
   if (version !== 2 && version !== 3) return undefined;
   const watched: (WatchedKey & { key: Bytes })[] = [];
@@ -159,11 +179,12 @@ export function decodeCall<Bytes extends Uint8Array>(
     watched.push({ version: u64Of(cursor.u32(), cursor.u32()), key: cursor.bytes() });
   const commands: Bytes[][] = [];
   while (cursor.at < bytes.length) {
+    chargeObjects(1);
     const args: Bytes[] = [];
     for (let left = cursor.u32(); left > 0 && !cursor.isTruncated; left--)
       args.push(cursor.bytes());
     if (args.length === 0) return undefined;
     commands.push(args);
   }
-  return cursor.isTruncated ? undefined : { version, commands, watched, limits, origin };
+  return cursor.isTruncated ? undefined : { version, commands, watched };
 }

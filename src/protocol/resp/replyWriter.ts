@@ -1,6 +1,6 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
 import { FrameWriter } from '../frameWriter.js';
-import type { Reply, RespVersion } from './reply.js';
+import { double, type Ranges, type Reply, type RespVersion } from './reply.js';
 
 const CRLF = 0x0d0a;
 const ZERO = 0x30;
@@ -16,6 +16,8 @@ const SHORT_BYTES = 128;
 /** Redis prints integral doubles up to this magnitude as integers. */
 const MAX_PLAIN_INTEGER = 2 ** 62;
 
+const SCORE_BYTES = 8;
+
 const utf8 = new TextEncoder();
 
 /**
@@ -27,6 +29,7 @@ export function formatDouble(value: number): string {
   if (Object.is(value, -0)) return '-0';
   if (value < 0) return `-${formatDouble(-value)}`;
   if (value === Number.POSITIVE_INFINITY) return 'inf';
+  if (Number.isSafeInteger(value)) return String(value);
   if (Number.isInteger(value) && value <= MAX_PLAIN_INTEGER) return BigInt(value).toString();
   const scientific = value.toExponential();
   const [mantissa = '', power = ''] = scientific.split('e');
@@ -36,6 +39,31 @@ export function formatDouble(value: number): string {
   if (lastDigitExponent >= 0)
     return lastDigitExponent < 8 ? digits + '0'.repeat(lastDigitExponent) : scientific;
   return lastDigitExponent > -7 || Math.abs(exponent) < 4 ? String(value) : scientific;
+}
+
+const viewOf = ({ buffer, byteOffset, length }: Uint8Array): DataView =>
+  new DataView(buffer, byteOffset, length);
+
+const isPaired = ({ shape }: Ranges): boolean => shape === 'pairs' || shape === 'nested';
+
+/** The score of the string that starts at `start`. */
+function scoreOf(reply: Ranges, view: DataView, start: number): Reply {
+  const score = view.getFloat64(start - SCORE_BYTES, true);
+  return isPaired(reply) ? double(score) : formatDouble(score);
+}
+
+/** The same reply with an object for each element. */
+export function expandRanges(reply: Ranges): Exclude<Reply, Ranges> {
+  const { shape, bytes, bounds, hasScores } = reply;
+  const view = viewOf(bytes);
+  const items: Reply[] = [];
+  for (let at = 0; at < bounds.length; at += 2) {
+    items.push(bytes.subarray(bounds[at], bounds[at + 1]));
+    if (hasScores) items.push(scoreOf(reply, view, bounds[at] as number));
+  }
+  if (shape === 'array') return items;
+  if (shape !== 'nested') return { type: shape, items };
+  return Array.from({ length: items.length / 2 }, (_, n) => items.slice(2 * n, 2 * n + 2));
 }
 
 /** A growable buffer of encoded replies. */
@@ -69,7 +97,7 @@ export class ReplyWriter extends FrameWriter {
         break;
       case 'double':
         if (isResp3) this.ascii(`,${reply.text ?? formatDouble(reply.value)}\r\n`);
-        else this.write(reply.text ?? formatDouble(reply.value));
+        else this.#asciiBulk(reply.text ?? formatDouble(reply.value));
         break;
       case 'boolean':
         if (isResp3) this.ascii(reply.value ? '#t\r\n' : '#f\r\n');
@@ -77,6 +105,9 @@ export class ReplyWriter extends FrameWriter {
         break;
       case 'nullArray':
         this.ascii(isResp3 ? '_\r\n' : '*-1\r\n');
+        break;
+      case 'ranges':
+        this.#writeRanges(reply);
         break;
       default:
         if (isResp3) this.#writeAggregate(reply.type, reply.items);
@@ -93,6 +124,22 @@ export class ReplyWriter extends FrameWriter {
     for (let at = 0; at < items.length; at++) {
       if (at % 2 === 0) this.arrayHeader(2);
       this.write(items[at] as Reply);
+    }
+  }
+
+  #writeRanges(reply: Ranges): void {
+    const { shape, bounds, hasScores } = reply;
+    const isResp3 = this.version === 3;
+    const count = hasScores ? bounds.length : bounds.length / 2;
+    const isNested = shape === 'nested' || (shape === 'pairs' && isResp3);
+    const type = isResp3 && (shape === 'map' || shape === 'set') ? AGGREGATES[shape] : ARRAY;
+    this.#header(type, isNested || type === AGGREGATES.map ? count / 2 : count);
+    const view = viewOf(reply.bytes);
+    for (let at = 0; at < bounds.length; at += 2) {
+      const start = bounds[at] as number;
+      if (isNested && (hasScores || at % 4 === 0)) this.arrayHeader(2);
+      this.bulkRange(view, start, bounds[at + 1] as number);
+      if (hasScores) this.write(scoreOf(reply, view, start));
     }
   }
 
@@ -130,6 +177,11 @@ export class ReplyWriter extends FrameWriter {
     this.#header(BULK, end - at);
     copyRange(source, at, end, this);
     this.#endLine();
+  }
+
+  #asciiBulk(text: string): void {
+    this.#header(BULK, text.length);
+    this.ascii(`${text}\r\n`);
   }
 
   #blob(type: number, bytes: Uint8Array): void {

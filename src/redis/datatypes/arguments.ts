@@ -1,4 +1,5 @@
 /** Parses the arguments of commands by Redis' rules. The `parse…` functions throw `ReplyError`. */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import type { Arguments } from './redisCommand.js';
 
@@ -93,6 +94,7 @@ export function parseNegatable(bytes: Buffer): number {
 
 /** The syntax of C's `strtod`, without spaces, NaN and numbers that overflow or round to zero. */
 export function toDouble(bytes: Buffer): number | undefined {
+  chargeWork(COST.number + bytes.length * COST.step);
   const text = bytes.toString('latin1');
   const decimal = DECIMAL.exec(text);
   if (decimal !== null) return ifInRange(Number(text), decimal[1] as string);

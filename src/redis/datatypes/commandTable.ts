@@ -1,4 +1,5 @@
 /** All Redis commands on keys. */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { COUNTER_COMMANDS } from './counters.js';
 import { EXPIRY_COMMANDS } from './expiry.js';
@@ -63,12 +64,18 @@ export function unknownCommandError(args: Arguments): string {
   return `ERR unknown command '${name}'${rest}`.replace(/[\r\n]/g, ' ');
 }
 
-/** An unknown command, a wrong arity and a `ReplyError` all become error replies. */
+/**
+ * An unknown command, a wrong arity and a `ReplyError` all become error replies. It charges the
+ * running budget for one pass over the arguments; a command charges for all else that it does.
+ */
 export function runCommand(
   keyspace: Keyspace,
   args: Arguments,
   command = keyspaceCommandOf(args),
 ): Reply {
+  let bytes = 0;
+  for (const { length } of args) bytes += length;
+  chargeWork(COST.command + args.length * COST.object + bytes * COST.byte);
   if (command === undefined) return error(unknownCommandError(args));
   if (!hasValidArity(command, args)) return error(arityError(command));
   try {

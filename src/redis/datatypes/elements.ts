@@ -1,4 +1,5 @@
 /** Lookups, random samples and scans for several collection types. */
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import {
   argument,
@@ -10,6 +11,7 @@ import {
 } from './arguments.js';
 import { checkPattern, matchesGlob } from './glob.js';
 import type { Keyspace } from './keyspace.js';
+import { mapKeyOf } from './mapKey.js';
 import { applyEdits, type Cursor } from './packed.js';
 import type { Arguments } from './redisCommand.js';
 
@@ -29,11 +31,13 @@ export function lookUp<C extends Cursor, T>(
   read: (cursor: C) => T,
 ): (T | undefined)[] {
   if (members.length === 1) return [cursor.find(members[0] as Buffer) ? read(cursor) : undefined];
-  const names = members.map((member) => member.toString('latin1'));
+  // Each has a name, a place in a set and a map, and a result that callers make an edit of.
+  chargeObjects(3 * members.length);
+  const names = members.map((member) => mapKeyOf(member));
   const wanted = new Set(names);
   const found = new Map<string, T>();
   while (found.size < wanted.size && cursor.next()) {
-    const name = cursor.text();
+    const name = cursor.mapKey();
     if (wanted.has(name)) found.set(name, read(cursor));
   }
   return names.map((name) => found.get(name));
@@ -63,42 +67,43 @@ export function parseSampleCount(args: Arguments, option: string): [number, bool
 }
 
 /**
- * Picks up to `count` distinct elements, or with a negative count exactly that many with
- * repetition. The client chooses the size of that reply, so it is limited like a value.
+ * Picks up to `count` distinct entries, or with a negative count exactly that many with
+ * repetition. The client chooses the size of that reply, so it is limited like a value. An entry is
+ * `width` elements of `bounds`, which are reordered.
  */
-export function sample<T>(
+export function sample(
   { random, maxValueBytes }: Keyspace,
-  elements: readonly T[],
+  bounds: Uint32Array,
   count: number,
-  bytesOf: (element: T) => number,
-): T[] {
-  if (count >= elements.length || elements.length === 0) return [...elements];
-  const picked: T[] = [];
-  if (count >= 0) {
-    // A partial Fisher-Yates shuffle.
-    const rest = [...elements];
-    while (picked.length < count) {
-      const at = random.below(rest.length);
-      picked.push(rest[at] as T);
-      rest[at] = rest.at(-1) as T;
-      rest.pop();
-    }
-    return picked;
-  }
+  width = 1,
+): Uint32Array {
+  const stride = 2 * width;
+  const entries = bounds.length / stride;
+  if (count >= entries || entries === 0) return bounds;
   if (-count * FRAMING_BYTES > maxValueBytes) throw new ReplyError(REPLY_TOO_LARGE);
-  for (let bytes = 0; picked.length < -count; ) {
-    const element = elements[random.below(elements.length)] as T;
-    bytes += FRAMING_BYTES + bytesOf(element);
-    if (bytes > maxValueBytes) throw new ReplyError(REPLY_TOO_LARGE);
-    picked.push(element);
+  chargeWork(Math.abs(count) * 8 * COST.step);
+  const picked = new Uint32Array(stride * Math.abs(count));
+  for (let n = 0, bytes = 0; n < Math.abs(count); n++) {
+    // With a positive count, this is a partial Fisher-Yates shuffle.
+    const left = count < 0 ? entries : entries - n;
+    const from = stride * random.below(left);
+    for (let k = 0; k < stride; k++) {
+      const bound = bounds[from + k] as number;
+      picked[stride * n + k] = bound;
+      bytes += k % 2 === 0 ? -bound : bound;
+      if (count > 0) bounds[from + k] = bounds[stride * (left - 1) + k] as number;
+    }
+    bytes += FRAMING_BYTES;
+    if (count < 0 && bytes > maxValueBytes) throw new ReplyError(REPLY_TOO_LARGE);
   }
   return picked;
 }
 
 /** A scan of a collection returns all of it at once, as Redis does for a small one. */
-export const scanReply = (elements: readonly Reply[]): Reply => ['0', elements];
+export const scanReply = (elements: Reply): Reply => ['0', elements];
 
 export function checkScanCursor(bytes: Buffer): void {
+  chargeWork(bytes.length * COST.step);
   const digits = /^[ \t-\r]*(?:\+?0*(\d{1,20})|-0+)$/.exec(bytes.toString('latin1'));
   if (digits === null || BigInt(digits[1] ?? 0) > MAX_CURSOR) {
     throw new ReplyError('ERR invalid cursor');
@@ -106,7 +111,7 @@ export function checkScanCursor(bytes: Buffer): void {
 }
 
 /** Parses the options of SSCAN and ZSCAN, and returns the filter for members. */
-export function parseScanFilter(args: Arguments): (member: Buffer) => boolean {
+export function parseScanFilter(args: Arguments): (member: Cursor) => boolean {
   let pattern: Buffer | undefined;
   for (let at = 3; at < args.length; at += 2) {
     const option = keyword(args[at]);
@@ -119,5 +124,9 @@ export function parseScanFilter(args: Arguments): (member: Buffer) => boolean {
     }
   }
   checkPattern(pattern);
-  return (member) => pattern === undefined || matchesGlob(pattern, member);
+  return (member) => {
+    if (pattern === undefined) return true;
+    chargeWork(COST.object);
+    return matchesGlob(pattern, member.bytes());
+  };
 }

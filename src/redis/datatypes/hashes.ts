@@ -1,5 +1,5 @@
 /** The commands on hashes. Fields and values alternate, in the order of the fields' creation. */
-import { map, OK, pairs, type Reply, ReplyError } from '../../protocol/resp/reply.js';
+import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { TYPE_HASH } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseInt64 } from './arguments.js';
 import { addFloats, addIntegers } from './counters.js';
@@ -13,16 +13,18 @@ import {
 } from './elements.js';
 import type { Access, Keyspace } from './keyspace.js';
 import { isInfinite, parseLongDouble, ZERO } from './longDouble.js';
+import { mapKeyOf } from './mapKey.js';
 import {
   applyEdits,
+  boundsOf,
   CORRUPT,
   type Collection,
   Cursor,
   countOf,
   type Edit,
+  elementsReply,
   readCollection,
   splice,
-  unpack,
   writeCollection,
 } from './packed.js';
 import { type Arguments, arityError, commandsOfGroup } from './redisCommand.js';
@@ -66,11 +68,15 @@ function entryOf(hash: Collection, args: Arguments): Entry | undefined {
   return cursor.find(argument(args, 2)) ? cursor.entry() : undefined;
 }
 
-function fieldsAndValues(hash: Collection): [field: Buffer, value: Buffer][] {
-  const cursor = new FieldCursor(hash.value);
-  const all: [Buffer, Buffer][] = [];
-  while (cursor.next()) all.push([cursor.bytes(), cursor.entry().value]);
-  return all;
+const isField = ({ index }: Cursor): boolean => index % 2 === 0;
+const isValue = ({ index }: Cursor): boolean => index % 2 === 1;
+
+/** The command that lists the fields and values that `keep` accepts. */
+function listing(shape: 'array' | 'map', keep?: (cursor: Cursor) => boolean) {
+  return (keyspace: Keyspace, args: Arguments): Reply => {
+    const cursor = new Cursor(readHash(keyspace, args).value);
+    return elementsReply(shape, cursor.packed, boundsOf(cursor, cursor.count, keep));
+  };
 }
 
 const byOffset = (a: Edit, b: Edit): number => a.from - b.from;
@@ -112,7 +118,7 @@ function setFields(keyspace: Keyspace, args: Arguments, name: string): number {
   for (const [n, entry] of entriesOf(hash, fields).entries()) {
     const field = argument(fields, n);
     const edit = editOf(hash, entry, [field, argument(args, 3 + 2 * n)]);
-    edits.set(entry ?? field.toString('latin1'), edit);
+    edits.set(entry ?? mapKeyOf(field), edit);
   }
   const packed = applyEdits(hash.value, [...edits.values()].sort(byOffset));
   writeCollection(keyspace, argument(args, 1), hash, packed);
@@ -217,24 +223,6 @@ function hlen(keyspace: Keyspace, args: Arguments): Reply {
   return countOf(readHash(keyspace, args).value) / 2;
 }
 
-function hgetAll(keyspace: Keyspace, args: Arguments): Reply {
-  return map(unpack(readHash(keyspace, args).value));
-}
-
-function hkeys(keyspace: Keyspace, args: Arguments): Reply {
-  const cursor = new FieldCursor(readHash(keyspace, args).value);
-  const fields: Buffer[] = [];
-  while (cursor.next()) fields.push(cursor.bytes());
-  return fields;
-}
-
-function hvals(keyspace: Keyspace, args: Arguments): Reply {
-  const cursor = new FieldCursor(readHash(keyspace, args).value);
-  const values: Buffer[] = [];
-  while (cursor.next()) values.push(cursor.entry().value);
-  return values;
-}
-
 function hrandField(keyspace: Keyspace, args: Arguments): Reply {
   if (args.length === 2) {
     const cursor = new Cursor(readHash(keyspace, args).value);
@@ -242,28 +230,30 @@ function hrandField(keyspace: Keyspace, args: Arguments): Reply {
     return cursor.seek(2 * keyspace.random.below(cursor.count / 2)).bytes();
   }
   const [count, withValues] = parseSampleCount(args, 'WITHVALUES');
-  const picked = sample(
-    keyspace,
-    fieldsAndValues(readHash(keyspace, args)),
-    count,
-    ([field, value]) => field.length + (withValues ? value.length : 0),
-  );
-  return withValues ? pairs(picked.flat()) : picked.map(([field]) => field);
+  const cursor = new Cursor(readHash(keyspace, args).value);
+  const bounds = boundsOf(cursor, cursor.count, withValues ? undefined : isField);
+  const picked = sample(keyspace, bounds, count, withValues ? 2 : 1);
+  return elementsReply(withValues ? 'pairs' : 'array', cursor.packed, picked);
 }
 
 function hscan(keyspace: Keyspace, args: Arguments): Reply {
   checkScanCursor(argument(args, 2));
-  const all = fieldsAndValues(readHash(keyspace, args));
+  const cursor = new Cursor(readHash(keyspace, args).value);
   // Redis ignores the options if the key is missing.
-  if (all.length === 0) return scanReply([]);
+  if (cursor.count === 0) return scanReply([]);
   // NOVALUES is the only option without an operand.
   const shared = args.slice(0, 3);
   for (let at = 3; at < args.length; at++) {
     if (keyword(args[at]) !== 'NOVALUES') shared.push(...args.slice(at, ++at + 1));
   }
   const matches = parseScanFilter(shared);
-  const found = all.filter(([field]) => matches(field));
-  return scanReply(shared.length === args.length ? found.flat() : found.map(([field]) => field));
+  const withValues = shared.length === args.length;
+  let isMatch = false;
+  const bounds = boundsOf(cursor, cursor.count, () => {
+    isMatch = isField(cursor) ? matches(cursor) : isMatch && withValues;
+    return isMatch;
+  });
+  return scanReply(elementsReply('array', cursor.packed, bounds));
 }
 
 const { read, write } = commandsOfGroup('hash');
@@ -281,9 +271,9 @@ export const HASH_COMMANDS = [
   read('hexists', 3, hexists, 'Tells whether a field exists.'),
   read('hstrlen', 3, hstrlen, "Returns the length of a field's value."),
   read('hlen', 2, hlen, 'Returns the number of fields.'),
-  read('hgetall', 2, hgetAll, 'Returns all fields and values.'),
-  read('hkeys', 2, hkeys, 'Returns all fields.'),
-  read('hvals', 2, hvals, 'Returns all values.'),
+  read('hgetall', 2, listing('map'), 'Returns all fields and values.'),
+  read('hkeys', 2, listing('array', isField), 'Returns all fields.'),
+  read('hvals', 2, listing('array', isValue), 'Returns all values.'),
   read('hrandfield', -2, hrandField, 'Returns random fields.'),
   read('hscan', -3, hscan, 'Returns all matching fields in one page.'),
 ];

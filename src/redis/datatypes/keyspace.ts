@@ -24,6 +24,8 @@ export interface Item {
  * `ReplyError`, for example for a value that is too large.
  */
 export interface Keyspace {
+  /** Each user's scripts run in a Lua state of their own. */
+  readonly user: string;
   /** Unix milliseconds; constant during a call. */
   readonly nowMs: number;
   readonly random: Random;

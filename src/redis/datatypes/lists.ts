@@ -1,5 +1,13 @@
 /** The commands on lists. A list is packed from left to right. */
-import { NULL_ARRAY, OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
+import { chargeObjects } from '../../base/workBudget.js';
+import {
+  NULL_ARRAY,
+  OK,
+  type Ranges,
+  type Reply,
+  ReplyError,
+  SYNTAX_ERROR,
+} from '../../protocol/resp/reply.js';
 import { TYPE_LIST } from '../../protocol/wire.js';
 import {
   argument,
@@ -14,15 +22,18 @@ import { NO_SUCH_KEY } from './keys.js';
 import type { Access, Keyspace } from './keyspace.js';
 import {
   applyEdits,
+  boundsOf,
   type Collection,
   Cursor,
   countOf,
   type Edit,
   EMPTY_PACKED,
+  elementsReply,
   HEADER_BYTES,
   readCollection,
+  reverseBounds,
+  slice,
   splice,
-  unpack,
   writeCollection,
 } from './packed.js';
 import { type Arguments, arityError, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
@@ -45,28 +56,32 @@ function parseEnd(bytes: Buffer | undefined): End {
   return end;
 }
 
-function pushed(packed: Buffer, end: End, elements: Buffer[]): Buffer {
+function pushed(packed: Buffer, end: End, elements: Uint8Array[]): Buffer {
   if (end === 'RIGHT') return splice(packed, packed.length, packed.length, 0, elements);
   return splice(packed, HEADER_BYTES, HEADER_BYTES, 0, elements.reverse());
 }
 
 /** Up to `limit` elements in the order of their removal, and the rest of the list. */
-function popped(packed: Buffer, end: End, limit: number): [elements: Buffer[], rest: Buffer] {
+function popped(packed: Buffer, end: End, limit: number): [elements: Ranges, rest: Buffer] {
   const cursor = new Cursor(packed);
   const count = Math.min(limit, cursor.count);
   if (end === 'RIGHT') cursor.seek(cursor.count - count - 1);
   const from = cursor.end;
-  const elements: Buffer[] = [];
-  while (elements.length < count) elements.push(cursor.advance().bytes());
-  return [end === 'LEFT' ? elements : elements.reverse(), splice(packed, from, cursor.end, count)];
+  const bounds = boundsOf(cursor, count);
+  const elements = elementsReply('array', packed, end === 'LEFT' ? bounds : reverseBounds(bounds));
+  return [elements, splice(packed, from, cursor.end, count)];
+}
+
+function firstOf(elements: Ranges | undefined): Uint8Array | null {
+  return elements?.bounds.length ? elements.bytes.subarray(...elements.bounds) : null;
 }
 
 /** Returns undefined if the list does not exist. */
-function popFrom(keyspace: Keyspace, key: Buffer, end: End, limit: number): Buffer[] | undefined {
+function popFrom(keyspace: Keyspace, key: Buffer, end: End, limit: number): Ranges | undefined {
   const list = readList(keyspace, key);
   if (isMissing(list)) return undefined;
   const [elements, rest] = popped(list.value, end, limit);
-  if (elements.length > 0) writeCollection(keyspace, key, list, rest);
+  if (elements.bounds.length > 0) writeCollection(keyspace, key, list, rest);
   return elements;
 }
 
@@ -85,7 +100,7 @@ function pop(name: string, end: End) {
   return (keyspace: Keyspace, args: Arguments): Reply => {
     if (args.length > 3) throw new ReplyError(arityError({ name }));
     const key = argument(args, 1);
-    if (args.length === 2) return popFrom(keyspace, key, end, 1)?.[0] ?? null;
+    if (args.length === 2) return firstOf(popFrom(keyspace, key, end, 1));
     return popFrom(keyspace, key, end, parseAtLeast(argument(args, 2), 0)) ?? NULL_ARRAY;
   };
 }
@@ -104,16 +119,18 @@ function move(keyspace: Keyspace, args: Arguments, from: End, to: End): Reply {
   const targetKey = argument(args, 2);
   const source = readList(keyspace, sourceKey);
   if (isMissing(source)) return null;
-  const [elements, rest] = popped(source.value, from, 1);
+  const [moved, rest] = popped(source.value, from, 1);
+  const element = firstOf(moved);
+  if (element === null) return null;
   if (sourceKey.equals(targetKey)) {
-    writeCollection(keyspace, sourceKey, source, pushed(rest, to, elements));
+    writeCollection(keyspace, sourceKey, source, pushed(rest, to, [element]));
   } else {
     // The target is first, because it can be refused as too large.
     const target = readList(keyspace, targetKey, 'write');
-    writeCollection(keyspace, targetKey, target, pushed(target.value, to, elements));
+    writeCollection(keyspace, targetKey, target, pushed(target.value, to, [element]));
     writeCollection(keyspace, sourceKey, source, rest);
   }
-  return elements[0] ?? null;
+  return element;
 }
 
 function lmove(keyspace: Keyspace, args: Arguments): Reply {
@@ -178,20 +195,14 @@ function readRange(
 
 function lrange(keyspace: Keyspace, args: Arguments): Reply {
   const [list, from, to] = readRange(keyspace, args);
-  return unpack(list.value, from, to);
+  const bounds = boundsOf(new Cursor(list.value).seek(from - 1), to - from);
+  return elementsReply('array', list.value, bounds);
 }
 
 function ltrim(keyspace: Keyspace, args: Arguments): Reply {
   const [list, from, to] = readRange(keyspace, args, 'write');
-  const cursor = new Cursor(list.value);
-  if (to - from === cursor.count) return OK;
-  const start = cursor.seek(from).offset;
-  const end = cursor.seek(to).offset;
-  const packed = applyEdits(list.value, [
-    { from: HEADER_BYTES, to: start, removed: from, inserted: [] },
-    { from: end, to: list.value.length, removed: cursor.count - to, inserted: [] },
-  ]);
-  writeCollection(keyspace, argument(args, 1), list, packed);
+  if (to - from < countOf(list.value))
+    writeCollection(keyspace, argument(args, 1), list, slice(list.value, from, to));
   return OK;
 }
 
@@ -202,6 +213,7 @@ function lrem(keyspace: Keyspace, args: Arguments): Reply {
   const cursor = new Cursor(list.value);
   const matches: Edit[] = [];
   while ((count <= 0 || matches.length < count) && cursor.find(argument(args, 3))) {
+    chargeObjects(1);
     matches.push({ from: cursor.offset, to: cursor.end, removed: 1, inserted: [] });
   }
   const edits = count < 0 ? matches.slice(count) : matches;
@@ -237,7 +249,9 @@ function lpos(keyspace: Keyspace, args: Arguments): Reply {
   const matches: number[] = [];
   if (rank < 0) cursor.seek(cursor.count - compared - 1);
   for (let n = 0; n < compared && (rank < 0 || matches.length < wanted); n++) {
-    if (cursor.advance().equals(argument(args, 2))) matches.push(cursor.index);
+    if (!cursor.advance().equals(argument(args, 2))) continue;
+    chargeObjects(1);
+    matches.push(cursor.index);
   }
   const positions = (rank < 0 ? matches.reverse() : matches).slice(skipped, wanted);
   return count === undefined ? (positions[0] ?? null) : positions;

@@ -2,6 +2,7 @@
  * The 80-bit floating-point numbers of x86-64, in which Redis computes INCRBYFLOAT. A double would
  * give other results: 0.1 + 0.2 is `0.3` here, and integers are exact up to 2^64.
  */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { NOT_A_FLOAT } from './arguments.js';
 
@@ -55,7 +56,10 @@ function shiftRounding(value: bigint, bits: number): bigint {
 
 function round(significand: bigint, exponent: number): LongDouble {
   if (significand === 0n) return ZERO;
-  const excess = Math.max(bitLength(significand) - PRECISION_BITS, MIN_EXPONENT - exponent, 0);
+  const bits = bitLength(significand);
+  // Every operation ends here, and its time grows with the size of the exact result.
+  chargeWork(2 * COST.number + (bits + Math.abs(exponent)) * COST.step);
+  const excess = Math.max(bits - PRECISION_BITS, MIN_EXPONENT - exponent, 0);
   const magnitude = shiftRounding(abs(significand), excess);
   const rounded = { significand: magnitude, exponent: exponent + excess };
   const result = isInfinite(rounded) ? INFINITE : rounded;

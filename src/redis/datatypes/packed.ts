@@ -4,11 +4,14 @@
  * directly, because decoding a collection into objects is many times slower.
  *
  * A merged backup can store any bytes under a collection's type, so every read checks its bounds.
+ * Every step and every copy is charged to the running budget of work.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
-import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
+import { type Ranges, ReplyError, ranges, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import type { Access, Item, Keyspace } from './keyspace.js';
+import { mapKeyOf } from './mapKey.js';
 
 /** The offset of the first element. */
 export const HEADER_BYTES = 4;
@@ -50,6 +53,7 @@ export class Cursor {
 
   /** Returns false after the last element, where all three offsets are the length of the value. */
   next(): boolean {
+    chargeWork(COST.step);
     const { packed } = this;
     let at = this.end;
     this.offset = at;
@@ -95,6 +99,7 @@ export class Cursor {
   equals(bytes: Uint8Array): boolean {
     const { packed, start, end } = this;
     if (end - start !== bytes.length) return false;
+    chargeWork(COST.step + bytes.length * COST.byte);
     // Names tend to share a prefix, so compare from the end.
     const stop = Math.max(0, bytes.length - SHORT_BYTES);
     for (let at = bytes.length - 1; at >= stop; at--) {
@@ -108,18 +113,65 @@ export class Cursor {
     return this.packed.subarray(this.start, this.end);
   }
 
-  /** The current element as Latin-1, for use as the key of a `Map`. */
-  text(): string {
-    return this.packed.toString('latin1', this.start, this.end);
+  mapKey(): string {
+    return mapKeyOf(this.packed, this.start, this.end);
   }
 }
 
-/** Views of the elements at the positions `from` up to but excluding `to`. */
-export function unpack(packed: Buffer, from = 0, to = Infinity): Buffer[] {
-  const cursor = new Cursor(packed).seek(from - 1);
-  const elements: Buffer[] = [];
-  while (cursor.index + 1 < to && cursor.next()) elements.push(cursor.bytes());
-  return elements;
+/**
+ * The starts and ends of the cursor's next `count` elements, or of those among them that `keep`
+ * accepts. They take at most eight times the size of the collection.
+ */
+export function boundsOf<C extends Cursor>(
+  cursor: C,
+  count = cursor.count,
+  keep?: (cursor: C) => boolean,
+): Uint32Array {
+  chargeWork(count * COST.step);
+  const bounds = new Uint32Array(2 * count);
+  let at = 0;
+  for (let left = count; left > 0; left--) {
+    cursor.advance();
+    if (keep?.(cursor) === false) continue;
+    bounds[at++] = cursor.start;
+    bounds[at++] = cursor.end;
+  }
+  // A whole collection must end with its last element.
+  if (cursor.index === cursor.count - 1) cursor.next();
+  return at === bounds.length ? bounds : bounds.subarray(0, at);
+}
+
+/** Reverses the order of the elements in place. */
+export function reverseBounds(bounds: Uint32Array): Uint32Array {
+  bounds.reverse();
+  for (let at = 0; at < bounds.length; at += 2) {
+    const end = bounds[at] as number;
+    bounds[at] = bounds[at + 1] as number;
+    bounds[at + 1] = end;
+  }
+  return bounds;
+}
+
+/** Like `ranges`, and charges for writing the reply. Only a sorted set has scores. */
+export function elementsReply(
+  shape: Ranges['shape'],
+  packed: Buffer,
+  bounds: Uint32Array,
+  hasScores = false,
+): Ranges {
+  chargeWork((bounds.length / 2) * (4 * COST.step + (hasScores ? 2 * COST.number : 0)));
+  return ranges(shape, packed, bounds, hasScores);
+}
+
+/** A copy with only the elements at the positions `from` up to but excluding `to`. */
+export function slice(packed: Buffer, from: number, to: number): Buffer {
+  const cursor = new Cursor(packed);
+  const start = cursor.seek(from).offset;
+  const end = cursor.seek(to).offset;
+  return applyEdits(packed, [
+    { from: HEADER_BYTES, to: start, removed: from, inserted: [] },
+    { from: end, to: packed.length, removed: cursor.count - to, inserted: [] },
+  ]);
 }
 
 export function pack(elements: readonly Uint8Array[]): Buffer {
@@ -150,10 +202,12 @@ export function applyEdits(packed: Buffer, edits: readonly Edit[]): Buffer {
   let count = countOf(packed);
   let size = packed.length;
   for (const { from, to, removed, inserted } of edits) {
+    chargeWork(COST.object + inserted.length * 5 * COST.step);
     count += inserted.length - removed;
     size -= to - from;
     for (const { length } of inserted) size += prefixBytes(length) + length;
   }
+  chargeWork(size * COST.byte);
   const result = Buffer.allocUnsafe(size);
   let written = result.writeUInt32LE(count, 0);
   let read = HEADER_BYTES;

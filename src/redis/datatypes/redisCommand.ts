@@ -57,7 +57,10 @@ export interface KeyspaceCommand extends CommandInfo {
   readonly keys: KeySpec;
   /** Called before `run`, which waits for the promise. Returns undefined once all is loaded. */
   load?(): Promise<void> | undefined;
-  /** The arity has been checked. Throws `ReplyError`, and only before its first write. */
+  /**
+   * The arity has been checked. Throws `ReplyError`, and only before its first write.
+   * Every loop over stored data must charge the running budget (`base/workBudget.ts`).
+   */
   run(keyspace: Keyspace, args: Arguments): Reply;
 }
 

@@ -3,6 +3,7 @@
  * the other commands rely on its format, so this one checks the format first. Sending the elements
  * as arguments instead would make a large collection too large for one request.
  */
+import { chargeObjects } from '../../base/workBudget.js';
 import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, parseAtLeast, parseInteger } from './arguments.js';
@@ -30,7 +31,8 @@ function isWellFormed(kind: number, packed: Buffer): boolean {
   const names = new Set<string>();
   while (cursor.next()) {
     if (type === 'list') continue;
-    const name = cursor.text();
+    chargeObjects(1);
+    const name = cursor.mapKey();
     if (names.has(name)) return false;
     names.add(name);
     if (type === 'hash') cursor.advance();

@@ -2,11 +2,12 @@
  * Union, intersection and difference of sets and sorted sets. Each reads every input once and looks
  * its members up in a hash map, so the time is linear in the size of the inputs.
  */
+import { chargeObjects } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR, set } from '../../protocol/resp/reply.js';
 import { TYPE_SET, TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseDouble, parseInteger } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
-import { Cursor, countOf, pack, readCollection, writeCollection } from './packed.js';
+import { boundsOf, Cursor, countOf, pack, readCollection, writeCollection } from './packed.js';
 import { ALL_KEYS, type Arguments, type KeyspaceCommand } from './redisCommand.js';
 import { compareEntries, EntryCursor, entriesReply, packEntries } from './sortedSetEntries.js';
 
@@ -55,12 +56,15 @@ function combine(operation: Operation, inputs: readonly Input[], aggregate: Aggr
       const hasScore = cursor instanceof EntryCursor && aggregate !== 'COUNT';
       const weighted = hasScore ? weight * cursor.score() : weight;
       const score = canAdd ? orZero(weighted) : weighted;
-      const name = cursor.text();
+      const name = cursor.mapKey();
       const result = results.get(name);
       if (result !== undefined) {
         result.score = AGGREGATES[aggregate](result.score, score);
         result.inputs++;
-      } else if (canAdd) results.set(name, { member: cursor.bytes(), score, inputs: 1 });
+      } else if (canAdd) {
+        chargeObjects(2);
+        results.set(name, { member: cursor.bytes(), score, inputs: 1 });
+      }
     }
   }
   const all = [...results.values()];
@@ -134,9 +138,9 @@ function combineSortedSets(
     } else if (option === 'WITHSCORES' && !isStore) withScores = true;
     else throw new ReplyError(SYNTAX_ERROR);
   }
-  const entries = combine(operation, inputs, aggregate).sort(compareEntries);
-  if (!isStore) return entriesReply(entries, withScores);
-  return store(keyspace, args, TYPE_SORTED_SET, packEntries(entries));
+  const packed = packEntries(combine(operation, inputs, aggregate).sort(compareEntries));
+  if (isStore) return store(keyspace, args, TYPE_SORTED_SET, packed);
+  return entriesReply(packed, boundsOf(new EntryCursor(packed)), withScores);
 }
 
 function zintercard(keyspace: Keyspace, args: Arguments): Reply {

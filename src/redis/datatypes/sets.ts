@@ -1,4 +1,5 @@
 /** Sets. Each element is a member, and they are in the order in which they were added. */
+import { chargeObjects } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR, set } from '../../protocol/resp/reply.js';
 import { TYPE_SET } from '../../protocol/wire.js';
 import { argument, parseAtLeast, parseNegatable } from './arguments.js';
@@ -11,13 +12,15 @@ import {
   withoutMembers,
 } from './elements.js';
 import type { Access, Keyspace } from './keyspace.js';
+import { mapKeyOf } from './mapKey.js';
 import {
+  boundsOf,
   type Collection,
   Cursor,
   countOf,
+  elementsReply,
   readCollection,
   splice,
-  unpack,
   writeCollection,
 } from './packed.js';
 import { type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
@@ -29,15 +32,13 @@ function readSet(keyspace: Keyspace, args: Arguments, at = 1, access?: Access): 
 const append = (packed: Buffer, members: readonly Buffer[]): Buffer =>
   splice(packed, packed.length, packed.length, 0, members);
 
-const byteLength = (member: Buffer): number => member.length;
-
 function sadd(keyspace: Keyspace, args: Arguments): Reply {
   const stored = readSet(keyspace, args, 1, 'write');
   const members = args.slice(2);
   const isPresent = lookUp(new Cursor(stored.value), members, () => true);
   const added = new Map<string, Buffer>();
   for (const [at, member] of members.entries()) {
-    if (!isPresent[at]) added.set(member.toString('latin1'), member);
+    if (!isPresent[at]) added.set(mapKeyOf(member), member);
   }
   if (added.size > 0) {
     writeCollection(keyspace, argument(args, 1), stored, append(stored.value, [...added.values()]));
@@ -85,7 +86,12 @@ function spop(keyspace: Keyspace, args: Arguments): Reply {
     return member ?? null;
   }
   const count = parseAtLeast(argument(args, 2), 0);
-  const members = sample(keyspace, unpack(readSet(keyspace, args).value), count, byteLength);
+  const { value } = readSet(keyspace, args);
+  const bounds = sample(keyspace, boundsOf(new Cursor(value)), count);
+  chargeObjects(bounds.length / 2);
+  const members = Array.from({ length: bounds.length / 2 }, (_, n) =>
+    value.subarray(bounds[2 * n], bounds[2 * n + 1]),
+  );
   remove(keyspace, args, members);
   return set(members);
 }
@@ -95,7 +101,8 @@ function srandmember(keyspace: Keyspace, args: Arguments): Reply {
   if (args.length === 2)
     return seekRandom(keyspace, readSet(keyspace, args).value)?.bytes() ?? null;
   const count = parseNegatable(argument(args, 2));
-  return sample(keyspace, unpack(readSet(keyspace, args).value), count, byteLength);
+  const { value } = readSet(keyspace, args);
+  return elementsReply('array', value, sample(keyspace, boundsOf(new Cursor(value)), count));
 }
 
 function scard(keyspace: Keyspace, args: Arguments): Reply {
@@ -103,7 +110,8 @@ function scard(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function smembers(keyspace: Keyspace, args: Arguments): Reply {
-  return set(unpack(readSet(keyspace, args).value));
+  const { value } = readSet(keyspace, args);
+  return elementsReply('set', value, boundsOf(new Cursor(value)));
 }
 
 function sismember(keyspace: Keyspace, args: Arguments): Reply {
@@ -117,9 +125,11 @@ function smismember(keyspace: Keyspace, args: Arguments): number[] {
 
 function sscan(keyspace: Keyspace, args: Arguments): Reply {
   checkScanCursor(argument(args, 2));
-  const members = unpack(readSet(keyspace, args).value);
+  const cursor = new Cursor(readSet(keyspace, args).value);
   // Redis ignores the options if the key is missing.
-  return scanReply(members.length === 0 ? [] : members.filter(parseScanFilter(args)));
+  if (cursor.count === 0) return scanReply([]);
+  const bounds = boundsOf(cursor, cursor.count, parseScanFilter(args));
+  return scanReply(elementsReply('array', cursor.packed, bounds));
 }
 
 const { read, write } = commandsOfGroup('set');

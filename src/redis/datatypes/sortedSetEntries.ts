@@ -2,8 +2,18 @@
  * The elements of a sorted set. Each is a score, as a little-endian float64, followed by a member.
  * They are in the order of their scores, and then of their members' bytes.
  */
-import { double, pairs, type Reply, ReplyError } from '../../protocol/resp/reply.js';
-import { applyEdits, CORRUPT, Cursor, type Edit, pack } from './packed.js';
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { type Ranges, ReplyError } from '../../protocol/resp/reply.js';
+import {
+  applyEdits,
+  boundsOf,
+  CORRUPT,
+  Cursor,
+  type Edit,
+  elementsReply,
+  pack,
+  reverseBounds,
+} from './packed.js';
 
 const SCORE_BYTES = 8;
 
@@ -12,7 +22,7 @@ export interface Entry {
   readonly score: number;
 }
 
-/** A cursor whose `bytes`, `text` and `equals` refer to the member alone. */
+/** A cursor whose `bytes`, `mapKey` and `equals` refer to the member alone. */
 export class EntryCursor extends Cursor {
   override next(): boolean {
     if (!super.next()) return false;
@@ -27,6 +37,7 @@ export class EntryCursor extends Cursor {
 
   /** Negative if the current member sorts before `member`. */
   compareMember(member: Buffer): number {
+    chargeComparison(member);
     return this.packed.compare(member, 0, member.length, this.start, this.end);
   }
 
@@ -36,12 +47,20 @@ export class EntryCursor extends Cursor {
   }
 }
 
+/** A comparison of members is a call into the runtime. */
+function chargeComparison(member: Buffer): void {
+  chargeWork(8 * COST.step + member.length * COST.byte);
+}
+
 export function compareEntries(a: Entry, b: Entry): number {
-  if (a.score === b.score) return Buffer.compare(a.member, b.member);
-  return a.score < b.score ? -1 : 1;
+  chargeWork(3 * COST.step);
+  if (a.score !== b.score) return a.score < b.score ? -1 : 1;
+  chargeComparison(a.member);
+  return Buffer.compare(a.member, b.member);
 }
 
 function encodeEntry({ score, member }: Entry): Buffer {
+  chargeObjects(1);
   const element = Buffer.allocUnsafe(SCORE_BYTES + member.length);
   // Redis stores -0 as 0, at least in a small sorted set.
   element.writeDoubleLE(score === 0 ? 0 : score);
@@ -54,14 +73,15 @@ export function packEntries(entries: readonly Entry[]): Buffer {
   return pack(entries.map(encodeEntry));
 }
 
-/** The entries at the ranks `from` up to but excluding `to`. */
-export function unpackEntries(packed: Buffer, from = 0, to = Infinity): Entry[] {
-  const cursor = new EntryCursor(packed).seek(from - 1);
-  const entries: Entry[] = [];
-  while (cursor.index + 1 < to && cursor.next()) {
-    entries.push({ member: cursor.bytes(), score: cursor.score() });
-  }
-  return entries;
+/** The `boundsOf` the members at the ranks `from` up to but excluding `to`. */
+export function boundsOfRanks(
+  packed: Buffer,
+  from: number,
+  to: number,
+  isReversed: boolean,
+): Uint32Array {
+  const bounds = boundsOf(new EntryCursor(packed).seek(from - 1), to - from);
+  return isReversed ? reverseBounds(bounds) : bounds;
 }
 
 /** A copy without the elements at the offsets `removed`, and with `added` at their ranks. */
@@ -93,7 +113,6 @@ export function replaceEntries(
   return applyEdits(packed, edits);
 }
 
-export function entriesReply(entries: readonly Entry[], withScores: boolean): Reply {
-  if (!withScores) return entries.map(({ member }) => member);
-  return pairs(entries.flatMap(({ member, score }) => [member, double(score)]));
+export function entriesReply(packed: Buffer, bounds: Uint32Array, withScores: boolean): Ranges {
+  return elementsReply(withScores ? 'pairs' : 'array', packed, bounds, withScores);
 }

@@ -1,11 +1,12 @@
 /** The commands on a range of a sorted set: by rank, by score or by member. */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, indexRange, keyword, parseInteger, toDouble } from './arguments.js';
 import type { Keyspace } from './keyspace.js';
-import { Cursor, countOf, readCollection, splice, writeCollection } from './packed.js';
+import { Cursor, countOf, readCollection, slice, splice, writeCollection } from './packed.js';
 import { type Arguments, commandsOfGroup, type KeyspaceCommand, TWO_KEYS } from './redisCommand.js';
-import { EntryCursor, entriesReply, packEntries, unpackEntries } from './sortedSetEntries.js';
+import { boundsOfRanks, EntryCursor, entriesReply } from './sortedSetEntries.js';
 
 type RangeKind = 'rank' | 'score' | 'lex';
 /** The ranks `from` up to but excluding `to`. */
@@ -26,6 +27,7 @@ function cString(bytes: Buffer): string {
 
 /** Unlike a score, a bound may be empty, start with spaces, and overflow or underflow. */
 function parseScoreBound(bytes: Buffer): Bound {
+  chargeWork(bytes.length * COST.step);
   const text = cString(bytes);
   const isExclusive = text.startsWith('(');
   const digits = text.slice(Number(isExclusive)).replace(/^[ \t-\r]+(?=[^ \t-\r])/, '');
@@ -124,20 +126,20 @@ function applyLimit([from, to]: Ranks, { offset, limit, isReversed }: Query): Ra
   return isReversed ? [to - offset - count, to - offset] : [from + offset, from + offset + count];
 }
 
-/** The selected entries, in ascending order. */
+/** The sorted set, and the selected ranks. */
 function select(keyspace: Keyspace, args: Arguments, keyAt: number, query: Query) {
   const { kind = 'rank', isReversed } = query;
   const range = parseRange(kind, args, keyAt + 1, isReversed);
   const { value } = readCollection(keyspace, argument(args, keyAt), TYPE_SORTED_SET);
   const ranks = range(value);
-  return unpackEntries(value, ...(kind === 'rank' ? ranks : applyLimit(ranks, query)));
+  return [value, ...(kind === 'rank' ? ranks : applyLimit(ranks, query))] as const;
 }
 
 function store(keyspace: Keyspace, args: Arguments): Reply {
-  const entries = select(keyspace, args, 2, parseQuery(args, 5, {}, true));
+  const [packed, from, to] = select(keyspace, args, 2, parseQuery(args, 5, {}, true));
   const created = { kind: TYPE_SORTED_SET, expiryMs: undefined };
-  writeCollection(keyspace, argument(args, 1), created, packEntries(entries));
-  return entries.length;
+  writeCollection(keyspace, argument(args, 1), created, slice(packed, from, to));
+  return to - from;
 }
 
 /** A copy without the elements at these ranks. */
@@ -152,8 +154,9 @@ const { read, write } = commandsOfGroup('sorted-set');
 function rangeCommand(name: string, form: Form, summary: string): KeyspaceCommand {
   const run = (keyspace: Keyspace, args: Arguments): Reply => {
     const query = parseQuery(args, 4, form, false);
-    const entries = select(keyspace, args, 1, query);
-    return entriesReply(query.isReversed ? entries.reverse() : entries, query.withScores);
+    const [packed, from, to] = select(keyspace, args, 1, query);
+    const bounds = boundsOfRanks(packed, from, to, query.isReversed === true);
+    return entriesReply(packed, bounds, query.withScores);
   };
   return read(name, -4, run, summary);
 }

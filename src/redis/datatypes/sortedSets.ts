@@ -1,12 +1,14 @@
 /** The commands on single members of a sorted set, and those that pop, sample and scan. */
+import { chargeObjects } from '../../base/workBudget.js';
 import {
   double,
   NULL_ARRAY,
+  type Ranges,
   type Reply,
   ReplyError,
   SYNTAX_ERROR,
 } from '../../protocol/resp/reply.js';
-import { formatDouble } from '../../protocol/resp/replyWriter.js';
+import { expandRanges } from '../../protocol/resp/replyWriter.js';
 import { TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseDouble, parseMultiPop } from './arguments.js';
 import {
@@ -19,7 +21,15 @@ import {
   withoutMembers,
 } from './elements.js';
 import type { Access, Keyspace } from './keyspace.js';
-import { type Collection, countOf, readCollection, writeCollection } from './packed.js';
+import { mapKeyOf } from './mapKey.js';
+import {
+  boundsOf,
+  type Collection,
+  countOf,
+  elementsReply,
+  readCollection,
+  writeCollection,
+} from './packed.js';
 import {
   type Arguments,
   arityError,
@@ -27,11 +37,11 @@ import {
   type KeyspaceCommand,
 } from './redisCommand.js';
 import {
+  boundsOfRanks,
   type Entry,
   EntryCursor,
   entriesReply,
   replaceEntries,
-  unpackEntries,
 } from './sortedSetEntries.js';
 import { removeRanks } from './sortedSetRanges.js';
 
@@ -58,6 +68,7 @@ function parseAdd(args: Arguments, options: Set<string>): Entry[] {
   if (options.has('INCR') && remaining > 2) {
     throw new ReplyError('ERR INCR option supports a single increment-element pair');
   }
+  chargeObjects(remaining);
   const entries: Entry[] = [];
   for (; at < args.length; at += 2) {
     entries.push({ score: parseDouble(argument(args, at)), member: argument(args, at + 1) });
@@ -89,7 +100,7 @@ function add(keyspace: Keyspace, args: Arguments, options: Set<string>): Reply {
   let counted = 0;
   let score: number | undefined;
   for (const [at, { member, score: given }] of entries.entries()) {
-    const name = member.toString('latin1');
+    const name = mapKeyOf(member);
     const current = found[at];
     // A member may be named more than once.
     const old = (written.get(name) ?? current)?.score;
@@ -129,32 +140,32 @@ function rank(keyspace: Keyspace, args: Arguments, isReversed: boolean): Reply {
   return withScore ? [position, double(cursor.score())] : position;
 }
 
-function popEntries(keyspace: Keyspace, key: Buffer, count: number, isMax: boolean): Entry[] {
+/** Returns the members with their scores, as `pairs`. */
+function popEntries(keyspace: Keyspace, key: Buffer, count: number, isMax: boolean): Ranges {
   const stored = readCollection(keyspace, key, TYPE_SORTED_SET);
   const size = countOf(stored.value);
   const popped = Math.min(size, count);
-  if (popped === 0) return [];
   const from = isMax ? size - popped : 0;
-  const entries = unpackEntries(stored.value, from, from + popped);
-  writeCollection(keyspace, key, stored, removeRanks(stored.value, from, from + popped));
-  return isMax ? entries.reverse() : entries;
+  const bounds = boundsOfRanks(stored.value, from, from + popped, isMax);
+  if (popped > 0)
+    writeCollection(keyspace, key, stored, removeRanks(stored.value, from, from + popped));
+  return entriesReply(stored.value, bounds, true);
 }
-
-const pairOf = ({ member, score }: Entry): Reply[] => [member, double(score)];
 
 function pop(keyspace: Keyspace, args: Arguments, isMax: boolean): Reply {
   if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
   const hasCount = args.length === 3;
   const count = hasCount ? parseAtLeast(argument(args, 2), 0) : 1;
   const entries = popEntries(keyspace, argument(args, 1), count, isMax);
-  return hasCount ? entriesReply(entries, true) : entries.flatMap(pairOf);
+  if (hasCount) return entries;
+  return (expandRanges({ ...entries, shape: 'nested' }) as Reply[])[0] ?? [];
 }
 
 function zmpop(keyspace: Keyspace, args: Arguments): Reply {
   const { keys, side, count } = parseMultiPop(args, ['MIN', 'MAX']);
   for (const key of keys) {
     const entries = popEntries(keyspace, key, count, side === 'MAX');
-    if (entries.length > 0) return [key, entries.map(pairOf)];
+    if (entries.bounds.length > 0) return [key, { ...entries, shape: 'nested' }];
   }
   return NULL_ARRAY;
 }
@@ -165,20 +176,17 @@ function zrandmember(keyspace: Keyspace, args: Arguments): Reply {
     return cursor.count === 0 ? null : cursor.seek(keyspace.random.below(cursor.count)).bytes();
   }
   const [count, withScores] = parseSampleCount(args, 'WITHSCORES');
-  const entries = unpackEntries(readSortedSet(keyspace, args).value);
-  const picked = sample(keyspace, entries, count, ({ member }) => member.length);
-  return entriesReply(picked, withScores);
+  const { value } = readSortedSet(keyspace, args);
+  return entriesReply(value, sample(keyspace, boundsOf(new EntryCursor(value)), count), withScores);
 }
 
 function zscan(keyspace: Keyspace, args: Arguments): Reply {
   checkScanCursor(argument(args, 2));
-  const entries = unpackEntries(readSortedSet(keyspace, args).value);
+  const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
   // Redis ignores the options if the key is missing.
-  if (entries.length === 0) return scanReply([]);
-  const matches = parseScanFilter(args);
-  return scanReply(
-    entries.flatMap(({ member, score }) => (matches(member) ? [member, formatDouble(score)] : [])),
-  );
+  if (cursor.count === 0) return scanReply([]);
+  const bounds = boundsOf(cursor, cursor.count, parseScanFilter(args));
+  return scanReply(elementsReply('array', cursor.packed, bounds, true));
 }
 
 type Run = KeyspaceCommand['run'];

@@ -1,6 +1,8 @@
 /** The commands on strings, except counters. A plain item of any encoding reads as its bytes. */
+
 import { createRequire } from 'node:module';
 import { asBuffer } from '../../base/asBuffer.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { ENCODING_RAW, TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseInt64, parseInteger } from './arguments.js';
@@ -52,6 +54,7 @@ interface Xxh3 {
 let xxh3: Xxh3 | undefined;
 
 function digestOf(value: Uint8Array): string {
+  chargeWork(value.length * COST.byte);
   xxh3 ??= (createRequire(import.meta.url)('@node-rs/xxhash') as { xxh3: Xxh3 }).xxh3;
   return xxh3.xxh64(value).toString(16).padStart(DIGEST_DIGITS, '0');
 }
@@ -238,8 +241,10 @@ function msetEx(keyspace: Keyspace, args: Arguments): Reply {
   return setAll(keyspace, args.slice(2, end), parseOptions(args, end, MSETEX_OPTIONS));
 }
 
+/** Also charges for building a value of this length. */
 function checkLength(keyspace: Keyspace, length: number): void {
   if (length > keyspace.maxValueBytes) throw new ReplyError(TOO_LONG);
+  chargeWork(length * COST.byte);
 }
 
 function append(keyspace: Keyspace, args: Arguments): Reply {
@@ -276,6 +281,7 @@ function setRange(keyspace: Keyspace, args: Arguments): Reply {
   const previous = item?.value ?? EMPTY;
   if (patch.length === 0) return previous.length;
   checkLength(keyspace, offset + patch.length);
+  chargeWork(previous.length * COST.byte);
   const value = Buffer.alloc(Math.max(previous.length, offset + patch.length));
   value.set(previous);
   value.set(patch, offset);

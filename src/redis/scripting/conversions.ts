@@ -2,6 +2,7 @@
  * Between replies and Lua values, by the rules of Redis' "Lua API reference", "Data type
  * conversion".
  */
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import {
   double,
   error,
@@ -12,7 +13,7 @@ import {
   status,
   verbatim,
 } from '../../protocol/resp/reply.js';
-import { formatDouble } from '../../protocol/resp/replyWriter.js';
+import { expandRanges, formatDouble } from '../../protocol/resp/replyWriter.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
   BOOLEAN,
@@ -30,20 +31,14 @@ export const MAX_DEPTH = 1000;
 const VALUE_OVERHEAD_BYTES = 32;
 
 /** Bounds one conversion: a small Lua table can refer to the same large value many times. */
-export class Budget {
-  readonly #vm: LuaVm;
+export class ConversionSize {
   #bytes = 0;
-  #values = 0;
 
-  constructor(vm: LuaVm) {
-    this.#vm = vm;
-  }
-
-  /** Counts one value. */
-  charge(bytes = 0): void {
+  /** Counts one value, also in the running budget. */
+  add(bytes = 0): void {
     this.#bytes += VALUE_OVERHEAD_BYTES + bytes;
     if (this.#bytes > MAX_MEMORY_BYTES) throw outOfMemory();
-    if (++this.#values % 256 === 0) this.#vm.checkTime();
+    chargeObjects(1);
   }
 }
 
@@ -65,6 +60,7 @@ export function pushArray(vm: LuaVm, items: readonly Reply[], version: RespVersi
 
 /** `version` is the one that the script chose with `redis.setresp`. */
 export function pushReply(vm: LuaVm, reply: Reply, version: RespVersion): void {
+  chargeWork(4 * COST.step);
   if (reply === null) {
     if (version === 3) vm.pushNil();
     else vm.pushBoolean(false);
@@ -72,7 +68,10 @@ export function pushReply(vm: LuaVm, reply: Reply, version: RespVersion): void {
   else if (typeof reply === 'string') vm.pushString(Buffer.from(reply));
   else if (reply instanceof Uint8Array) vm.pushString(reply);
   else if (!('type' in reply)) pushArray(vm, reply, version);
-  else if ('items' in reply) {
+  else if (reply.type === 'ranges') {
+    chargeObjects(reply.hasScores ? reply.bounds.length : reply.bounds.length / 2);
+    pushReply(vm, expandRanges(reply), version);
+  } else if ('items' in reply) {
     if (version === 2 || reply.type === 'push') pushArray(vm, reply.items, version);
     else pushAggregate(vm, reply.type, reply.items);
   } else if (reply.type === 'nullArray') pushReply(vm, null, version);
@@ -112,18 +111,17 @@ function pushAggregate(vm: LuaVm, type: 'map' | 'set' | 'pairs', items: readonly
 export class ReplyReader {
   readonly #vm: LuaVm;
   readonly #version: RespVersion;
-  readonly #budget: Budget;
+  readonly #size = new ConversionSize();
 
   constructor(vm: LuaVm, version: RespVersion) {
     this.#vm = vm;
     this.#version = version;
-    this.#budget = new Budget(vm);
   }
 
   /** Reads the value on top, and leaves it there. */
   read(depth = 0): Reply {
     const vm = this.#vm;
-    this.#budget.charge();
+    this.#size.add();
     switch (vm.typeAt(-1)) {
       case STRING:
         return this.#bytes();
@@ -145,7 +143,7 @@ export class ReplyReader {
   #bytes(): Buffer {
     const bytes = this.#vm.bytesAt(-1);
     // A `Buffer` object takes more memory than other values.
-    this.#budget.charge(bytes.length + VALUE_OVERHEAD_BYTES);
+    this.#size.add(bytes.length + VALUE_OVERHEAD_BYTES);
     return bytes;
   }
 

@@ -1,5 +1,4 @@
 /** EVAL and EVAL_RO, and the table of all commands that a CALL may hold. */
-import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, parseInteger } from '../datatypes/arguments.js';
@@ -18,7 +17,7 @@ export function loadScriptEngine(): Promise<ScriptEngine> {
   loading ??= (async () => {
     try {
       const { ScriptEngine } = await import('./scriptEngine.js');
-      engine = await ScriptEngine.load(systemClock, systemRandom);
+      engine = await ScriptEngine.load(systemRandom);
       return engine;
     } catch (thrown) {
       loading = undefined;

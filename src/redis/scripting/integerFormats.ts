@@ -1,6 +1,7 @@
 /**
  * In WebAssembly, C's `long` has 32 bits, so `string.format('%d', n)` would garble a time in ms.
  */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import type { LuaVm } from './luaVm.js';
 
 const SPECIFIER = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?(.)/gs;
@@ -31,7 +32,6 @@ function format(
 
 /** Rewrites the arguments of `string.format`: integers beyond 31 bits become strings for `%s`. */
 export function widenIntegerFormats(vm: LuaVm): void {
-  vm.checkTime();
   const template = vm.textArgument(1);
   const { top } = vm;
   let rewritten = '';
@@ -39,10 +39,8 @@ export function widenIntegerFormats(vm: LuaVm): void {
   let index = 1;
   for (const match of template.matchAll(SPECIFIER)) {
     const type = match[4] as string;
-    if (type === '%') {
-      vm.checkTime();
-      continue;
-    }
+    chargeWork(COST.object);
+    if (type === '%') continue;
     if (++index > top) break;
     const value = type in RADIXES ? vm.numberAt(index) : 0;
     if (value >= 0 && value < 2 ** 31) continue;

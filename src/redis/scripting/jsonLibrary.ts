@@ -2,7 +2,8 @@
  * The `cjson` table of scripts: Lua CJSON with its default settings. Strings are bytes that need
  * not be UTF-8, and the order of an object's keys is Lua's, so `JSON` cannot do the work.
  */
-import { Budget, MAX_DEPTH } from './conversions.js';
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { ConversionSize, MAX_DEPTH } from './conversions.js';
 import {
   BOOLEAN,
   LIGHT_USERDATA,
@@ -19,18 +20,17 @@ const SPARSE_SAFE_LENGTH = 10;
 
 class Encoder {
   readonly #vm: LuaVm;
-  readonly #budget: Budget;
+  readonly #size = new ConversionSize();
 
   constructor(vm: LuaVm) {
     this.#vm = vm;
-    this.#budget = new Budget(vm);
   }
 
   /** Encodes the value on top. */
   encode(depth: number): string {
     const vm = this.#vm;
     const type = vm.typeAt(-1);
-    this.#budget.charge();
+    this.#size.add();
     if (type === STRING) return this.#string(-1);
     if (type === NUMBER) return this.#number(-1);
     if (type === BOOLEAN) return `${vm.booleanAt(-1)}`;
@@ -49,7 +49,8 @@ class Encoder {
     for (let at = 0; at < text.length; at += 65_536) {
       const piece = JSON.stringify(text.slice(at, at + 65_536)).slice(1, -1);
       const escaped = piece.replaceAll('/', '\\/').replaceAll('\x7f', '\\u007f');
-      this.#budget.charge(escaped.length);
+      chargeWork(escaped.length * COST.step);
+      this.#size.add(escaped.length);
       quoted += escaped;
     }
     return `"${quoted}"`;
@@ -124,7 +125,6 @@ const PUNCTUATION: Readonly<Record<string, string>> = {
 class Decoder {
   readonly #vm: LuaVm;
   readonly #text: string;
-  readonly #budget: Budget;
   #at = 0;
   /** The current token: its name in CJSON's messages, its position and its content. */
   #token = '';
@@ -134,7 +134,6 @@ class Decoder {
   constructor(vm: LuaVm, text: string) {
     this.#vm = vm;
     this.#text = text;
-    this.#budget = new Budget(vm);
   }
 
   /** Pushes the value. */
@@ -157,7 +156,7 @@ class Decoder {
   }
 
   #next(): string {
-    this.#budget.charge();
+    chargeWork(COST.object);
     this.#match(WHITESPACE);
     this.#tokenAt = this.#at;
     const first = this.#text.charAt(this.#at);
@@ -179,7 +178,8 @@ class Decoder {
   #string(): string {
     this.#content = this.#match(PLAIN_TEXT);
     while (this.#text[this.#at] === '\\') {
-      this.#budget.charge();
+      chargeWork(COST.number);
+      chargeObjects(1);
       const letter = this.#text.charAt(this.#at + 1);
       const sequence = /["\\/bfnrtu]/.test(letter) ? this.#match(ESCAPE) : '';
       if (sequence === '' || sequence[7] === 'U') {
@@ -244,7 +244,6 @@ class Decoder {
 export function openJsonLibrary(vm: LuaVm): void {
   const withOneArgument = (body: () => void) => (): number => {
     if (vm.top !== 1) vm.raiseBadArgument(1, 'expected 1 argument');
-    vm.checkTime();
     body();
     return 1;
   };

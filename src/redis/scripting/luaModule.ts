@@ -49,12 +49,19 @@ function reserveParameters(body: Uint8Array): Uint8Array {
   return Buffer.concat([body.subarray(0, end), PLUS_PARAMETERS, body.subarray(end)]);
 }
 
+/** The section that asks for 256 pages of memory at the start, and the same for 128. */
+const MEMORY_SECTION = Buffer.from('050701018002808002', 'hex');
+const SMALLER_MEMORY_SECTION = Buffer.from('050701018001808002', 'hex');
+
 export async function compileLua(): Promise<WasmModule> {
   const path = createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm');
   const wasm = await readFile(path);
   const patchAt = wasm.indexOf(FRAME_SIZE);
-  if (patchAt < 0 || patchAt !== wasm.lastIndexOf(FRAME_SIZE))
+  const memoryAt = wasm.indexOf(MEMORY_SECTION);
+  if (memoryAt < 0 || patchAt < 0 || patchAt !== wasm.lastIndexOf(FRAME_SIZE))
     throw new Error(`${path} is not the expected build of Lua`);
+  // Each user has an instance, and the size of its memory bounds what it may have used.
+  wasm.set(SMALLER_MEMORY_SECTION, memoryAt);
   const imports = webAssembly.Module.imports(new webAssembly.Module(wasm));
   const callback = imports.findIndex(({ name }) => name === METERING_IMPORT);
   return new webAssembly.Module(meterLoops(wasm, callback, reserveParameters));

@@ -1,13 +1,16 @@
 /**
  * One instance of the interpreter, and binary-safe access to its stack. Its imports reach no file,
  * socket or environment. A JavaScript exception passes through every `pcall` and leaves the
- * instance in an undefined state, so its owner must then discard it.
+ * instance in an undefined state, so its owner must then discard it. All that it does is charged to
+ * the running budget of work.
  */
 
 import { MIB } from '../../base/sizes.js';
+import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { CallAborted } from '../datatypes/keyspace.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
+import { ITERATIONS_PER_CALL } from './metering.js';
 
 export const NIL = 0;
 export const BOOLEAN = 1;
@@ -28,8 +31,11 @@ export const MAX_MEMORY_BYTES = 64 * MIB;
  */
 const C_STACK_BYTES = 2 * MIB;
 const SCRATCH_BYTES = 16 * 1024;
-/** A copy of this size takes much longer than reading the clock. */
-const LONG_COPY_BYTES = 16 * 1024;
+/** The module's data and both stacks, which are mostly untouched. */
+const RESERVED_BYTES = 6 * MIB;
+/** In units of work: an iteration of any loop of the interpreter, and raising a Lua error. */
+const ITERATION_COST = 0.005;
+const LONG_JUMP_COST = 10;
 /** Thrown to unwind the stack for C's `longjmp`, with which Lua raises errors. */
 const LONG_JUMP = Symbol('longjmp');
 
@@ -45,15 +51,10 @@ export class LuaVm {
   readonly c: LuaExports;
   /** The `lua_State` of the running coroutine. */
   state: number;
-  /** WebAssembly memory never shrinks. */
-  hasGrown = false;
-  /** Throws if the script must end. It is called often, whatever the script does. */
-  readonly checkTime: () => void;
   #heap: Buffer;
   readonly #scratch: number;
 
-  constructor(module: WasmModule, checkTime: () => void) {
-    this.checkTime = checkTime;
+  constructor(module: WasmModule) {
     const c = new webAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
     this.c = c;
     this.#heap = Buffer.from(c.memory.buffer);
@@ -66,16 +67,18 @@ export class LuaVm {
 
   #imports(module: WasmModule): WasmImports {
     const provided: Record<string, (a: number, b: number, c: number) => unknown> = {
-      [METERING_IMPORT]: this.checkTime,
+      [METERING_IMPORT]: () => chargeWork(ITERATIONS_PER_CALL * ITERATION_COST),
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
-        if (length >= LONG_COPY_BYTES) this.checkTime();
+        chargeWork(4 * COST.step + length * COST.byte);
         this.#heap.copyWithin(to, from, from + length);
       },
       _emscripten_throw_longjmp: () => {
+        chargeWork(LONG_JUMP_COST);
         throw LONG_JUMP;
       },
       invoke_vii: (pointer, a, b) => {
+        chargeWork(COST.object);
         const stack = this.c.stackSave();
         try {
           this.functionAt(pointer)(a, b);
@@ -107,10 +110,15 @@ export class LuaVm {
     const { memory } = this.c;
     const { length } = this.#heap;
     const target = Math.min(Math.max(bytes, 2 * length), MAX_MEMORY_BYTES);
+    chargeWork((target - length) * COST.byte);
     memory.grow(Math.ceil((target - length) / PAGE_BYTES));
     this.#heap = Buffer.from(memory.buffer);
-    this.hasGrown = true;
     return 1;
+  }
+
+  /** An upper bound on the memory in use. WebAssembly memory never shrinks. */
+  get memoryBytes(): number {
+    return this.#heap.length - RESERVED_BYTES;
   }
 
   functionAt(pointer: number): (...args: number[]) => number {
@@ -145,18 +153,18 @@ export class LuaVm {
   /** A copy of a string. A number is first converted in place, and any other value is empty. */
   bytesAt(index: number): Buffer {
     const at = this.c.lua_tolstring(this.state, index, this.#scratch);
-    return Buffer.from(this.#heap.subarray(at, at + this.#lengthToCopy()));
+    return Buffer.from(this.#heap.subarray(at, at + this.#lengthToCopy(COST.byte)));
   }
 
   textAt(index: number): string {
     const at = this.c.lua_tolstring(this.state, index, this.#scratch);
-    return this.#heap.toString('latin1', at, at + this.#lengthToCopy());
+    return this.#heap.toString('latin1', at, at + this.#lengthToCopy(COST.textByte));
   }
 
   /** The length that `lua_tolstring` has reported. */
-  #lengthToCopy(): number {
+  #lengthToCopy(costPerByte: number): number {
     const length = this.#heap.readUInt32LE(this.#scratch);
-    if (length >= LONG_COPY_BYTES) this.checkTime();
+    chargeWork(COST.object + length * costPerByte);
     return length;
   }
 
@@ -185,6 +193,7 @@ export class LuaVm {
   pushString(value: Uint8Array | string): void {
     const { length } = value;
     if (length > MAX_MEMORY_BYTES) throw outOfMemory();
+    chargeWork(COST.object + length * COST.byte);
     const at = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
     if (typeof value === 'string') this.#heap.write(value, at, 'latin1');
     else this.#heap.set(value, at);
@@ -199,10 +208,11 @@ export class LuaVm {
   /** `body` finds its arguments on the stack, and returns the number of its results. */
   pushFunction(body: () => number): void {
     const call: CFunction = (state) => {
+      chargeWork(COST.object);
       const outer = this.state;
       this.state = state;
       try {
-        return body();
+        return withTemporaryObjects(body);
       } finally {
         this.state = outer;
       }
@@ -244,6 +254,7 @@ export class LuaVm {
   forEachPair(visit: () => void): void {
     this.pushNil();
     while (this.c.lua_next(this.state, -2) !== 0) {
+      chargeWork(4 * COST.step);
       visit();
       this.pop();
     }

@@ -2,7 +2,8 @@
  * The `cmsgpack` table of scripts. A Lua string is any bytes and is packed as `str`, which general
  * MessagePack libraries treat as UTF-8. The format is at https://msgpack.org.
  */
-import { Budget, MAX_DEPTH } from './conversions.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
+import { ConversionSize, MAX_DEPTH } from './conversions.js';
 import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE } from './luaVm.js';
 
 /** As in Redis, tables that are nested deeper become nil. */
@@ -51,10 +52,10 @@ function packNumber(value: number): string {
 }
 
 /** Packs the value at `index`. */
-function pack(vm: LuaVm, budget: Budget, index: number, depth: number): string {
+function pack(vm: LuaVm, size: ConversionSize, index: number, depth: number): string {
   const type = vm.typeAt(index);
   const text = type === STRING ? vm.textAt(index) : '';
-  budget.charge(text.length);
+  size.add(text.length);
   if (type === STRING) return header(STR, text.length) + text;
   if (type === NUMBER) return packNumber(vm.numberAt(index));
   if (type === BOOLEAN) return byte(vm.booleanAt(index) ? TRUE_TAG : FALSE_TAG);
@@ -71,12 +72,12 @@ function pack(vm: LuaVm, budget: Budget, index: number, depth: number): string {
   if (highest === count) {
     for (let position = 1; position <= count; position++) {
       vm.c.lua_rawgeti(vm.state, -1, position);
-      packed += pack(vm, budget, -1, depth + 1);
+      packed += pack(vm, size, -1, depth + 1);
       vm.pop();
     }
   } else {
     vm.forEachPair(() => {
-      packed += pack(vm, budget, -2, depth + 1) + pack(vm, budget, -1, depth + 1);
+      packed += pack(vm, size, -2, depth + 1) + pack(vm, size, -1, depth + 1);
     });
   }
   vm.pop();
@@ -86,13 +87,11 @@ function pack(vm: LuaVm, budget: Budget, index: number, depth: number): string {
 class Unpacker {
   readonly #vm: LuaVm;
   readonly #bytes: Buffer;
-  readonly #budget: Budget;
   #at = 0;
 
   constructor(vm: LuaVm, bytes: Buffer) {
     this.#vm = vm;
     this.#bytes = bytes;
-    this.#budget = new Budget(vm);
   }
 
   get isAtEnd(): boolean {
@@ -125,7 +124,7 @@ class Unpacker {
   /** Pushes the next value. */
   unpack(depth: number): void {
     const vm = this.#vm;
-    this.#budget.charge();
+    chargeWork(2 * COST.number);
     if (depth > MAX_DEPTH || !vm.reserve()) vm.raise('too many or too deeply nested values');
     const tag = this.#take(1).readUInt8();
     const number = this.#numberOf(tag);
@@ -156,15 +155,13 @@ export function openMessagePackLibrary(vm: LuaVm): void {
     pack: () => {
       const { top } = vm;
       if (top === 0) vm.raiseBadArgument(0, 'MessagePack pack needs input.');
-      vm.checkTime();
-      const budget = new Budget(vm);
+      const size = new ConversionSize();
       let packed = '';
-      for (let index = 1; index <= top; index++) packed += pack(vm, budget, index, 0);
+      for (let index = 1; index <= top; index++) packed += pack(vm, size, index, 0);
       vm.pushString(packed);
       return 1;
     },
     unpack: () => {
-      vm.checkTime();
       const unpacker = new Unpacker(vm, Buffer.from(vm.textArgument(1), 'latin1'));
       let count = 0;
       for (; !unpacker.isAtEnd; count++) unpacker.unpack(1);

@@ -8,7 +8,7 @@
 const HEADER_BYTES = 8;
 const GLOBAL_SECTION = 6;
 const CODE_SECTION = 10;
-const ITERATIONS_PER_CALL = 8000;
+export const ITERATIONS_PER_CALL = 8000;
 
 const LOOP = 0x03;
 const IF = 0x04;

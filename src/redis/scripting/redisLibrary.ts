@@ -4,7 +4,7 @@ import { formatDouble } from '../../protocol/resp/replyWriter.js';
 import { keyspaceCommandOf, runCommand } from '../datatypes/commandTable.js';
 import type { Keyspace } from '../datatypes/keyspace.js';
 import { type Arguments, hasValidArity } from '../datatypes/redisCommand.js';
-import { Budget, pushReply, pushTagged } from './conversions.js';
+import { ConversionSize, pushReply, pushTagged } from './conversions.js';
 import { type LuaVm, NUMBER, STRING } from './luaVm.js';
 import { sha1Of } from './scriptSource.js';
 
@@ -47,10 +47,9 @@ function runKeyless({ nowMs }: Keyspace, args: Arguments): Reply {
 }
 
 function callCommand(vm: LuaVm, { keyspace, isReadOnly }: Run): Reply {
-  vm.checkTime();
   const { top } = vm;
   if (top === 0) return error('ERR Please specify at least one argument for this redis lib call');
-  const budget = new Budget(vm);
+  const size = new ConversionSize();
   const args: Buffer[] = [];
   for (let index = 1; index <= top; index++) {
     const type = vm.typeAt(index);
@@ -59,7 +58,7 @@ function callCommand(vm: LuaVm, { keyspace, isReadOnly }: Run): Reply {
     // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
     const bytes =
       type === STRING ? vm.bytesAt(index) : Buffer.from(formatDouble(vm.numberAt(index) + 0));
-    budget.charge(bytes.length);
+    size.add(bytes.length);
     args.push(bytes);
   }
   const command = keyspaceCommandOf(args);
@@ -76,7 +75,6 @@ function raiseReply(vm: LuaVm, text: string): never {
 }
 
 function pushReplyTable(vm: LuaVm, field: 'ok' | 'err'): number {
-  vm.checkTime();
   if (vm.top !== 1 || vm.typeAt(1) !== STRING)
     pushTagged(vm, 'err', 'ERR wrong number or type of arguments');
   else if (field === 'ok') pushTagged(vm, field, vm.bytesAt(1));
@@ -113,7 +111,6 @@ export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
     log: () => log(vm),
     sha1hex: () => {
       if (vm.top !== 1) raiseReply(vm, 'ERR wrong number of arguments');
-      vm.checkTime();
       vm.pushString(sha1Of(vm.bytesAt(1)));
       return 1;
     },

@@ -7,9 +7,19 @@ import { MIB } from '../../base/sizes.js';
 /** The memory of an entry besides its source. */
 const ENTRY_OVERHEAD_BYTES = 256;
 
-/** Evicts the script that was added first. */
+/** The scripts that one user has added, the oldest first. */
+interface Share {
+  readonly shas: Set<string>;
+  bytes: number;
+}
+
+/**
+ * Any user may run any script, but each is accounted to every user who added it. When the cache is
+ * full, the user with the largest share loses their oldest script, so none can evict a smaller one.
+ */
 class BoundedScripts {
-  readonly #sources = new Map<string, string>();
+  readonly #scripts = new Map<string, { readonly source: string; users: number }>();
+  readonly #shares = new Map<string, Share>();
   readonly #maxBytes: number;
   #bytes = 0;
 
@@ -18,29 +28,52 @@ class BoundedScripts {
   }
 
   get(sha: string): string | undefined {
-    return this.#sources.get(sha);
+    return this.#scripts.get(sha)?.source;
   }
 
-  add(sha: string, source: string): void {
-    if (this.#sources.has(sha)) return;
-    this.#sources.set(sha, source);
-    this.#bytes += ENTRY_OVERHEAD_BYTES + source.length;
-    for (const [oldest, { length }] of this.#sources) {
-      if (this.#bytes <= this.#maxBytes) break;
-      this.#sources.delete(oldest);
-      this.#bytes -= ENTRY_OVERHEAD_BYTES + length;
-    }
+  add({ user, sha, source }: AddedScript): void {
+    const share = this.#shares.get(user) ?? { shas: new Set(), bytes: 0 };
+    if (share.shas.has(sha)) return;
+    this.#shares.set(user, share);
+    const script = this.#scripts.get(sha) ?? { source, users: 0 };
+    this.#scripts.set(sha, script);
+    script.users++;
+    share.shas.add(sha);
+    this.#account(share, ENTRY_OVERHEAD_BYTES + source.length);
+    while (this.#bytes > this.#maxBytes) this.#evict();
+  }
+
+  #evict(): void {
+    const [user, share] = [...this.#shares].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
+    const [sha = ''] = share.shas;
+    const script = this.#scripts.get(sha) ?? { source: '', users: 0 };
+    share.shas.delete(sha);
+    this.#account(share, -ENTRY_OVERHEAD_BYTES - script.source.length);
+    if (--script.users === 0) this.#scripts.delete(sha);
+    if (share.shas.size === 0) this.#shares.delete(user);
+  }
+
+  #account(share: Share, bytes: number): void {
+    share.bytes += bytes;
+    this.#bytes += bytes;
   }
 
   clear(): void {
-    this.#sources.clear();
+    this.#scripts.clear();
+    this.#shares.clear();
     this.#bytes = 0;
   }
 }
 
+export interface AddedScript {
+  readonly user: string;
+  readonly sha: string;
+  readonly source: string;
+}
+
 /** `load` is SCRIPT LOAD, and `remember` is EVAL. */
 export type ScriptRequest =
-  | { readonly action: 'load' | 'remember'; readonly sha: string; readonly source: string }
+  | ({ readonly action: 'load' | 'remember' } & AddedScript)
   | { readonly action: 'get'; readonly sha: string }
   | { readonly action: 'exists'; readonly shas: readonly string[] }
   | { readonly action: 'flush' };
@@ -64,7 +97,7 @@ export class NodeScripts {
       this.#remembered.clear();
     } else {
       const scripts = request.action === 'load' ? this.#loaded : this.#remembered;
-      scripts.add(request.sha, request.source);
+      scripts.add(request);
     }
     return undefined;
   }
@@ -91,17 +124,17 @@ export class ThreadScripts {
     return this.#currentCopies().get(sha);
   }
 
-  async fetch(sha: string): Promise<string | undefined> {
+  async fetch(user: string, sha: string): Promise<string | undefined> {
     const flushes = this.#deps.flushes.scriptFlushes;
     const source = await this.#deps.ask({ action: 'get', sha });
-    if (source !== undefined) this.#keep(sha, source, flushes);
+    if (source !== undefined) this.#keep({ user, sha, source }, flushes);
     return source;
   }
 
-  async add(action: 'load' | 'remember', sha: string, source: string): Promise<void> {
+  async add(action: 'load' | 'remember', script: AddedScript): Promise<void> {
     const flushes = this.#deps.flushes.scriptFlushes;
-    await this.#deps.ask({ action, sha, source });
-    this.#keep(sha, source, flushes);
+    await this.#deps.ask({ action, ...script });
+    this.#keep(script, flushes);
   }
 
   async exist(shas: readonly string[]): Promise<boolean[]> {
@@ -115,9 +148,9 @@ export class ThreadScripts {
   }
 
   /** A response that a flush has overtaken is not kept. */
-  #keep(sha: string, source: string, flushesAtRequest: number): void {
+  #keep(script: AddedScript, flushesAtRequest: number): void {
     const copies = this.#currentCopies();
-    if (this.#flushes === flushesAtRequest) copies.add(sha, source);
+    if (this.#flushes === flushesAtRequest) copies.add(script);
   }
 
   #currentCopies(): BoundedScripts {

@@ -1,10 +1,12 @@
-/** Compiles and runs scripts on one thread, within the limits on time and memory. */
+/** Compiles and runs scripts on one thread, within the budget of work and the limit on memory. */
 
-import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
+import { MIB } from '../../base/sizes.js';
+import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { WasmModule } from '../../store/wasm.js';
 import { CallAborted, type Keyspace } from '../datatypes/keyspace.js';
+import { mapKeyOf } from '../datatypes/mapKey.js';
 import type { Arguments } from '../datatypes/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
 import { pushArray, ReplyReader } from './conversions.js';
@@ -16,11 +18,14 @@ import { openRedisLibrary, type Run } from './redisLibrary.js';
 import { BYTECODE_MARK, openSandbox } from './sandbox.js';
 import { parseScript, sha1Of } from './scriptSource.js';
 
-/** For all scripts of one call together. */
-export const TIME_LIMIT_MS = 250;
-/** Beyond either, the instance is replaced, and scripts are compiled again when they next run. */
+/** Beyond any, the instance is replaced, and scripts are compiled again when they next run. */
 const MAX_COMPILED_SCRIPTS = 2000;
-const MAX_COMPILED_BYTES = 4 * 1024 * 1024;
+const MAX_COMPILED_BYTES = 4 * MIB;
+const MAX_KEPT_BYTES = 10 * MIB;
+/** For the instances of all users. Beyond it, the least recently used ones are discarded. */
+const MAX_TOTAL_BYTES = 64 * MIB;
+/** The work of replacing an instance. */
+const INSTANCE_COST = 3000;
 /** How far up the stack to look for the line of an error, past C functions. */
 const MAX_ERROR_LEVELS = 4;
 const COMPILE_ERROR = 'ERR Error compiling script (new function):';
@@ -43,7 +48,7 @@ class Interpreter {
   /** References are those of Lua's registry. */
   readonly #globals: number;
   readonly #errorHandler: number;
-  /** By source as Latin-1. */
+  /** By source. */
   readonly #scripts = new Map<string, CompiledScript>();
   #scriptBytes = 0;
   #run: Run | undefined;
@@ -66,12 +71,16 @@ class Interpreter {
   get isTooLarge(): boolean {
     const isFull =
       this.#scripts.size > MAX_COMPILED_SCRIPTS || this.#scriptBytes > MAX_COMPILED_BYTES;
-    return isFull || this.#vm.hasGrown;
+    return isFull || this.memoryBytes > MAX_KEPT_BYTES;
+  }
+
+  get memoryBytes(): number {
+    return this.#vm.memoryBytes;
   }
 
   /** Throws `ReplyError`. */
   compile(script: Buffer): CompiledScript {
-    const source = script.toString('latin1');
+    const source = mapKeyOf(script);
     const known = this.#scripts.get(source);
     if (known !== undefined) return known;
     const vm = this.#vm;
@@ -85,13 +94,14 @@ class Interpreter {
     }
     const compiled = { reference: vm.c.luaL_ref(vm.state, REGISTRY), flags };
     this.#scripts.set(source, compiled);
-    this.#scriptBytes += source.length;
+    this.#scriptBytes += script.length;
     return compiled;
   }
 
   run(keyspace: Keyspace, { script, keys, values, isReadOnly }: Invocation): Reply {
     const vm = this.#vm;
     const { c, state } = vm;
+    chargeWork(2 * COST.command);
     const { reference, flags } = this.compile(script);
     if (isReadOnly && flags?.includes('no-writes') === false)
       throw new ReplyError('ERR Can not execute a script with write flag using *_ro command.');
@@ -139,62 +149,67 @@ class Interpreter {
   }
 }
 
+/**
+ * Each user has an instance of the interpreter. In a shared one, a script could seed another user's
+ * `math.random`, and tell from the memory in use whether a string is already interned.
+ */
 export class ScriptEngine {
   readonly #module: WasmModule;
-  readonly #clock: Clock;
   readonly #random: Random;
-  readonly #usedMs = new WeakMap<Keyspace, number>();
-  #interpreter: Interpreter | undefined;
-  #deadlineMs = Number.POSITIVE_INFINITY;
+  /** By user, the most recently used one last. */
+  readonly #interpreters = new Map<string, Interpreter>();
 
-  private constructor(module: WasmModule, clock: Clock, random: Random) {
+  private constructor(module: WasmModule, random: Random) {
     this.#module = module;
-    this.#clock = clock;
     this.#random = random;
   }
 
-  static async load(clock: Clock, random: Random): Promise<ScriptEngine> {
-    return new ScriptEngine(await compileLua(), clock, random);
+  static async load(random: Random): Promise<ScriptEngine> {
+    return new ScriptEngine(await compileLua(), random);
   }
 
-  /** Throws `ReplyError` or `CallAborted` unless the script compiles. */
-  check(script: Buffer): void {
-    this.#limited(undefined, (interpreter) => interpreter.compile(script));
+  /** Throws like `run` unless the script compiles. */
+  check(user: string, script: Buffer): void {
+    this.#withInterpreter(user, (interpreter) => interpreter.compile(script));
   }
 
   /**
    * An error of the script becomes an error reply, and its earlier writes remain, as in Redis.
-   * Throws `ReplyError` if it cannot start, and `CallAborted` if it exceeds a limit.
+   * Throws `ReplyError` if it cannot start, and `CallAborted` or `OverBudgetError` at a limit.
    */
   run(keyspace: Keyspace, invocation: Invocation): Reply {
-    return this.#limited(keyspace, (interpreter) => interpreter.run(keyspace, invocation));
+    return this.#withInterpreter(keyspace.user, (own) => own.run(keyspace, invocation));
   }
 
-  readonly #checkTime = (): void => {
-    if (this.#clock.monotonicMs() <= this.#deadlineMs) return;
-    throw new CallAborted(
-      `ERR the script exceeded the time limit of ${TIME_LIMIT_MS} ms; nothing was stored`,
-    );
-  };
-
-  #limited<T>(keyspace: Keyspace | undefined, work: (interpreter: Interpreter) => T): T {
-    this.#interpreter ??= new Interpreter(new LuaVm(this.#module, this.#checkTime), this.#random);
-    const interpreter = this.#interpreter;
-    const usedMs = (keyspace && this.#usedMs.get(keyspace)) ?? 0;
-    const startMs = this.#clock.monotonicMs() - usedMs;
-    this.#deadlineMs = startMs + TIME_LIMIT_MS;
+  /** After any exception but `ReplyError`, the instance is in an undefined state. */
+  #withInterpreter<T>(user: string, task: (interpreter: Interpreter) => T): T {
+    const known = this.#interpreters.get(user);
+    const interpreter =
+      known ?? withoutCharge(() => new Interpreter(new LuaVm(this.#module), this.#random));
+    const knownBytes = known?.memoryBytes;
+    this.#interpreters.delete(user);
+    let isUsable = true;
     try {
-      if (usedMs > 0) this.#checkTime();
-      return work(interpreter);
+      return task(interpreter);
     } catch (thrown) {
-      if (!(thrown instanceof ReplyError)) this.#interpreter = undefined;
+      isUsable = thrown instanceof ReplyError;
       if (thrown instanceof RangeError && /call stack/.test(thrown.message))
         throw new CallAborted('ERR the script exceeded the stack limit; nothing was stored');
       throw thrown;
     } finally {
-      this.#deadlineMs = Number.POSITIVE_INFINITY;
-      if (keyspace) this.#usedMs.set(keyspace, this.#clock.monotonicMs() - startMs);
-      if (interpreter.isTooLarge) this.#interpreter = undefined;
+      if (isUsable) this.#keep(user, interpreter, interpreter.memoryBytes !== knownBytes);
+    }
+  }
+
+  #keep(user: string, interpreter: Interpreter, hasGrown: boolean): void {
+    const interpreters = this.#interpreters;
+    if (interpreter.isTooLarge) chargeWork(INSTANCE_COST);
+    else interpreters.set(user, interpreter);
+    if (!hasGrown) return;
+    let bytes = 0;
+    for (const [owner, { memoryBytes }] of [...interpreters].reverse()) {
+      bytes += memoryBytes;
+      if (bytes > MAX_TOTAL_BYTES) interpreters.delete(owner);
     }
   }
 }

@@ -1,5 +1,7 @@
 /** The hash and the shebang of a script, which do not need the interpreter. */
+
 import { createHash } from 'node:crypto';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 
 export const MAX_SCRIPT_BYTES = 1024 * 1024;
@@ -15,6 +17,7 @@ export interface ScriptSource {
 }
 
 export function sha1Of(bytes: Uint8Array): string {
+  chargeWork(COST.command + bytes.length * COST.textByte);
   return createHash('sha1').update(bytes).digest('hex');
 }
 

@@ -21,7 +21,7 @@ export function refusalOf(
   args: Arguments,
 ): { readonly rule: Rule; readonly text: string } | undefined {
   const { name, category, countsAs = [] } = command;
-  if ('keys' in command) return principal.callLimits?.check(command, keysOf(command.keys, args));
+  if ('keys' in command) return principal.callLimits.check(command, keysOf(command.keys, args));
   const rule = principal.privileges.checkCommand(category, countsAs);
   return rule && { rule, text: noPermissionError(principal, name) };
 }

@@ -40,6 +40,25 @@ const KEPT_BOUNDS = 1024;
 const EMPTY = new Uint8Array(0);
 const EMPTY_VIEW = new DataView(EMPTY.buffer);
 
+export interface DeferredArguments {
+  readonly count: number;
+  /** The memory that they take until they are split. */
+  readonly bytes: number;
+  split(): Buffer[];
+}
+
+/** `copy` starts with the first argument. */
+function splitArguments(copy: Buffer, bounds: Int32Array, count: number): Buffer[] {
+  const first = bounds[0] as number;
+  const args = new Array<Buffer>(count);
+  for (let n = 0; n < count; n++)
+    args[n] = copy.subarray(
+      (bounds[2 * n] as number) - first,
+      (bounds[2 * n + 1] as number) - first,
+    );
+  return args;
+}
+
 export class CommandParser {
   /** The current command: argument `n` is `bytes[bounds[2n], bounds[2n + 1])`. */
   bytes: Uint8Array = EMPTY;
@@ -142,16 +161,19 @@ export class CommandParser {
 
   /** Copies of the current command's arguments. */
   arguments(): Buffer[] {
-    const { bytes, bounds, count } = this;
-    const first = bounds[0] as number;
-    const copy = Buffer.from(bytes.subarray(first, bounds[2 * count - 1]));
-    const args = new Array<Buffer>(count);
-    for (let n = 0; n < count; n++)
-      args[n] = copy.subarray(
-        (bounds[2 * n] as number) - first,
-        (bounds[2 * n + 1] as number) - first,
-      );
-    return args;
+    return splitArguments(this.#copyCommand(), this.bounds, this.count);
+  }
+
+  /** Copies the current command, and leaves creating an object for each argument until later. */
+  deferArguments(): DeferredArguments {
+    const { count } = this;
+    const [copy, bounds] = [this.#copyCommand(), this.bounds.slice(0, 2 * count)];
+    const bytes = copy.length + bounds.byteLength;
+    return { count, bytes, split: () => splitArguments(copy, bounds, count) };
+  }
+
+  #copyCommand(): Buffer {
+    return Buffer.from(this.bytes.subarray(this.bounds[0], this.bounds[2 * this.count - 1]));
   }
 
   /**

@@ -14,9 +14,9 @@ import { STATUS } from '../../protocol/status.js';
 import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
 import { checkDatabase } from '../../redis/datatypes/keys.js';
 import { type Arguments, arityError } from '../../redis/datatypes/redisCommand.js';
+import { userOf } from '../../security/clientPrincipal.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
-import { userNameOf } from './errorReplies.js';
 import { REDIS_VERSION } from './serverCommand.js';
 
 const PONG = status('PONG');
@@ -144,6 +144,6 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
     group: 'server',
     arity: 2,
     summary: 'Returns the name of the user.',
-    run: ({ principal }) => userNameOf(principal),
+    run: ({ principal }) => userOf(principal),
   },
 ];

@@ -1,4 +1,5 @@
 /** Starts a command that has no native form. The checks come in Redis' order. */
+import { COST, chargeObjects, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import {
   commandNameOf,
@@ -11,10 +12,13 @@ import {
   arityError,
   hasValidArity,
   type KeyspaceCommand,
+  keysOf,
 } from '../../redis/datatypes/redisCommand.js';
 import { authorize, checkRate, runAuthorized } from './authorization.js';
+import type { DeferredArguments } from './commandParser.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
+import { inTurn } from './inTurn.js';
 import { startKeyedCommand } from './keyedCommands.js';
 import type { Outcome, RewrittenCommand } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
@@ -127,4 +131,27 @@ export function dispatch(client: ConnectionState, args: Arguments): void {
   } catch (thrown) {
     refuse(client, name, thrown);
   }
+}
+
+/** Starting a command with no more arguments than this fits in the lowest budget of work. */
+export const MAX_UNCHARGED_ARGUMENTS = 200;
+
+/** Like `dispatch`, within a budget and in a fair turn. No later command may start meanwhile. */
+export async function dispatchLong(
+  client: ConnectionState,
+  deferred: DeferredArguments,
+): Promise<void> {
+  const task = (): void => {
+    if (client.isClosed) return;
+    chargeObjects(deferred.count);
+    const args = deferred.split();
+    const command = findCommand(commandNameOf(args[0]), args);
+    // Each key, channel or other operand of a server command may become a request of its own.
+    const requests = 'keys' in command ? keysOf(command.keys, args).length : args.length;
+    chargeWork(requests * COST.key);
+    chargeObjects(2 * requests);
+    // It may run the requests of other clients.
+    withoutCharge(() => dispatch(client, args));
+  };
+  await inTurn(client, 'call', task).catch((thrown) => refuse(client, '', thrown));
 }

@@ -4,7 +4,7 @@ import { StatusError } from '../../protocol/errors.js';
 import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { NOT_AN_INTEGER } from '../../redis/datatypes/arguments.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
@@ -46,11 +46,6 @@ export function errorReplyOf(thrown: unknown): Reply {
   return error(`ERR internal error: ${messageOf(thrown)}`);
 }
 
-/** Redis calls a client without a user name `default`. */
-export function userNameOf(principal: Principal): string {
-  return (principal instanceof ClientPrincipal ? principal.userName : null) ?? 'default';
-}
-
 export function noPermissionError(principal: Principal, command: string): string {
-  return `NOPERM User ${userNameOf(principal)} has no permissions to run the '${command}' command`;
+  return `NOPERM User ${userOf(principal)} has no permissions to run the '${command}' command`;
 }

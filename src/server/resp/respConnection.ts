@@ -8,8 +8,10 @@
  * No command starts while too many are unanswered or the client does not read its replies. Input
  * then collects in the parser up to a limit, beyond which the socket is no longer read.
  */
+
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
+import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
@@ -17,7 +19,7 @@ import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { Refusal } from '../../security/accessControl.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { DirectSocket } from '../listeners/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
@@ -25,8 +27,7 @@ import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, Transaction } from './connectionState.js';
-import { dispatch } from './dispatch.js';
-import { userNameOf } from './errorReplies.js';
+import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
 import type { NativeRequest } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
@@ -69,6 +70,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** Starts the command that waits for the replies to earlier ones. */
   #waiting: (() => void) | undefined;
   #holds = 0;
+  /** The memory of a long command that has not finished. */
+  #argumentBytes = 0;
   #commands = 0;
   #isProcessing = false;
   /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
@@ -140,7 +143,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   }
 
   get memoryBytes(): number {
-    return this.#parser.memoryBytes + this.transaction.memoryBytes + this.collectedBytes;
+    const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
+    return this.#parser.memoryBytes + commandBytes + this.collectedBytes;
   }
 
   get info(): string {
@@ -152,7 +156,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
       `flags=${flags || 'N'} db=0 multi=${transaction.queued?.length ?? -1}`,
       `watch=${transaction.watched.size} qbuf=${this.#parser.unreadBytes}`,
-      `omem=${this.replies.unsentBytes} user=${userNameOf(this.principal)} resp=${this.version}`,
+      `omem=${this.replies.unsentBytes} user=${userOf(this.principal)} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
     ].join(' ');
   }
@@ -221,6 +225,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       this.#waiting = undefined;
       waiting();
     }
+    if (this.#holds === 0) this.#argumentBytes = 0;
     const maxUnanswered = this.#isForwarding
       ? MAX_UNANSWERED_WHEN_FORWARDING
       : MAX_UNANSWERED_COMMANDS;
@@ -230,8 +235,19 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
         return;
       }
       this.#commands++;
-      if (!this.#startNative()) dispatch(this, this.#parser.arguments());
+      if (this.#startNative()) continue;
+      if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
+      else dispatch(this, this.#parser.arguments());
     }
+  }
+
+  async #startLong(): Promise<void> {
+    const args = this.#parser.deferArguments();
+    this.#argumentBytes = args.bytes;
+    await dispatchLong(this, args);
+    // A server command keeps its arguments while it waits.
+    this.#argumentBytes += args.count * OBJECT_BYTES;
+    this.session.memory?.onBuffered(this.#argumentBytes);
   }
 
   get #isForwarding(): boolean {

@@ -9,6 +9,8 @@ import type { Arguments, KeyspaceCommand } from '../../redis/datatypes/redisComm
 import { EVAL, EVAL_RO, loadScriptEngine } from '../../redis/scripting/evalCommands.js';
 import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptCache.js';
 import { sha1Of } from '../../redis/scripting/scriptSource.js';
+import { userOf } from '../../security/clientPrincipal.js';
+import { inTurn } from './inTurn.js';
 import type { RespClient, RespHost, RewrittenCommand, ServerCommand } from './serverCommand.js';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
@@ -43,13 +45,14 @@ async function add(
   script: Buffer,
 ): Promise<string> {
   const engine = await loadScriptEngine();
+  const user = userOf(client.principal);
   try {
-    engine.check(script);
+    await inTurn(client, 'script|load', () => engine.check(user, script));
   } catch (thrown) {
     throw thrown instanceof CallAborted ? new ReplyError(thrown.message) : thrown;
   }
   const sha = sha1Of(script);
-  await scriptsOf(client).add(action, sha, script.toString('latin1'));
+  await scriptsOf(client).add(action, { user, sha, source: script.toString('latin1') });
   return sha;
 }
 
@@ -76,7 +79,9 @@ function evalCommands({ run: _run, load: _load, ...info }: KeyspaceCommand): Rew
       const sha = shaIn(argument(args, 1));
       const copy = scripts.peek(sha);
       if (copy !== undefined) return withSource(args, copy);
-      return scripts.fetch(sha).then((source) => withSource(args, source));
+      return scripts
+        .fetch(userOf(client.principal), sha)
+        .then((source) => withSource(args, source));
     },
   };
   return [bySource, bySha];
@@ -124,6 +129,6 @@ export const SCRIPT_COMMANDS: readonly (ServerCommand | RewrittenCommand)[] = [
   subcommand('load', 3, undefined, load, "Adds a script to the node's cache."),
   subcommand('exists', -3, undefined, exists, "Tells which scripts are in the node's cache."),
   subcommand('flush', -2, 'admin', flush, "Empties the node's script cache."),
-  subcommand('kill', 2, 'admin', kill, 'Always NOTBUSY: the time limit ends a script first.'),
+  subcommand('kill', 2, 'admin', kill, 'Always NOTBUSY: the budget of work ends a script first.'),
   subcommand('help', 2, undefined, () => HELP, 'Lists the subcommands.'),
 ];

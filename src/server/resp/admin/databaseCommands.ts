@@ -1,6 +1,8 @@
 /** The commands on all keys of the cluster. */
+
 import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
 import { sleep } from '../../../base/timers.js';
+import type { WorkBudget } from '../../../base/workBudget.js';
 import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
@@ -12,6 +14,7 @@ import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { readableKeys } from '../../../security/clientPrincipal.js';
 import { viewOf } from '../../../security/roles.js';
 import { membersOf } from '../../../topology/topology.js';
+import { inTurn } from '../inTurn.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { SlotRouting } from './slotRouting.js';
 
@@ -50,7 +53,13 @@ function membersFor(client: RespClient): string[] | undefined {
   return ids.filter((id) => id === self.name || !masters.some(({ name }) => name === id));
 }
 
-async function scanPage(client: RespClient, cursor: number, filter: Filter): Promise<Page> {
+/** A page has a limited size, but matching it against a pattern is charged to `budget`. */
+async function scanPage(
+  client: RespClient,
+  cursor: number,
+  filter: Filter,
+  budget?: WorkBudget,
+): Promise<Page> {
   const { pattern, ...rest } = filter;
   const prefix = literalPrefixOf(pattern);
   const scope = readableKeys(client.principal);
@@ -59,17 +68,26 @@ async function scanPage(client: RespClient, cursor: number, filter: Filter): Pro
     return { keys: [], count: 0, cursor: 0, isRestarted: false };
   const request = { ...rest, cursor, prefix, members: membersFor(client) };
   const page = await client.host.thread.handleAdmin('respScan', request);
-  const keys = page.keys
+  const readable = page.keys
     .map((key) => Buffer.from(key, 'base64'))
-    .filter((key) => scope.includes(viewOf(key), 0, key.length))
-    .filter((key) => pattern === undefined || matchesGlob(pattern, key));
+    .filter((key) => scope.includes(viewOf(key), 0, key.length));
+  const keys =
+    pattern === undefined
+      ? readable
+      : await inTurn(
+          client,
+          'scan',
+          () => readable.filter((key) => matchesGlob(pattern, key)),
+          budget,
+        );
   return { ...page, keys, count: filter.isCount ? page.count : keys.length };
 }
 
 async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<Page> {
   let [cursor, restarts] = [0, 0];
+  const budget = client.host.thread.pipeline.budgetFor(client.principal);
   do {
-    const page = await scanPage(client, cursor, filter);
+    const page = await scanPage(client, cursor, filter, budget);
     if (page.isRestarted && ++restarts > MAX_RESTARTS)
       throw new ReplyError('TRYAGAIN the cluster is changing');
     yield page;

@@ -1,4 +1,5 @@
 /** COMMAND and its subcommands, which describe the command table. */
+
 import {
   map,
   type Reply,
@@ -17,6 +18,7 @@ import {
   type KeySpec,
   keysOf,
 } from '../../../redis/datatypes/redisCommand.js';
+import { inTurn } from '../inTurn.js';
 import type { ServerCommand } from '../serverCommand.js';
 
 export interface DescribedCommand extends CommandInfo {
@@ -140,10 +142,11 @@ export function introspectionCommands(
     summary,
     group: 'server',
     category: undefined,
-    run(_, args) {
-      table ??= tableOf(describeCommands(serverCommands()));
-      return run(table, args);
-    },
+    run: (client, args) =>
+      inTurn(client, name, () => {
+        table ??= tableOf(describeCommands(serverCommands()));
+        return run(table, args);
+      }),
   });
   return [
     row('command', -1, 'Describes all commands.', listInfo),

@@ -4,6 +4,7 @@ import { map, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
 import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
 import { matchesGlob } from '../../../redis/datatypes/glob.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+import { inTurn } from '../inTurn.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { info, MAXMEMORY_POLICY } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
@@ -32,10 +33,14 @@ async function parametersOf(client: RespClient): Promise<Record<string, string |
 }
 
 async function getConfig(client: RespClient, args: Arguments): Promise<Reply> {
-  const patterns = args.slice(2).map((bytes) => Buffer.from(bytes.toString().toLowerCase()));
-  const matching = Object.entries(await parametersOf(client)).filter(([name]) =>
-    patterns.some((pattern) => matchesGlob(pattern, Buffer.from(name))),
-  );
+  const parameters = Object.entries(await parametersOf(client));
+  const matching = await inTurn(client, 'config|get', () => {
+    const patterns = args.slice(2).map((bytes) => Buffer.from(bytes.toString().toLowerCase()));
+    return parameters.filter(([name]) => {
+      const text = Buffer.from(name);
+      return patterns.some((pattern) => matchesGlob(pattern, text));
+    });
+  });
   return map(matching.flat().map(String));
 }
 

@@ -1,9 +1,10 @@
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
 import type { Request } from '../../../../src/protocol/request.js';
+import { encodeLimits } from '../../../../src/protocol/resp/call.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { PEER } from '../../../../src/security/principal.js';
@@ -171,6 +172,36 @@ test('a store that rejects writes still answers calls that read', async () => {
     'NO_SPACE',
     '*2 $1 1 $-1',
   ]);
+});
+
+/** A call as a node forwards it for a user. */
+function forwarded(user: string, maxWork: number, ...commands: (string | string[])[]): Request {
+  const sizes = { maxKeyBytes: MIB, maxValueBytes: MIB };
+  const limits = { user, read: [''], write: [''], denied: [], ...sizes, maxWork };
+  const json = (value: object): Buffer => Buffer.from(JSON.stringify(value));
+  const prefix = encodeLimits(json(limits), json({ user, address: 'peer' }));
+  const request = call(...commands);
+  return { ...request, value: Buffer.concat([prefix, request.value as Uint8Array]) };
+}
+
+test('a forwarded call has the budget of its user, and stores nothing beyond it', async () => {
+  const f = await Fixture.start();
+  const peer = f.session(PEER);
+  const writes = Array.from({ length: 20 }, (_, n) => `set k${n} v`);
+  expect(f.runFor(0, [forwarded('ann', 120, ...writes)], peer)[0]).toMatch(/^-ERR .*max-work 120/);
+  expect(f.runFor(0, [forwarded('ann', 5, ...writes)], peer)).toEqual(['TOO_LARGE']);
+  expect(f.run(call('exists k0 k19'))).toEqual([':0']);
+  expect(f.refusals).toEqual(['work set ann peer', 'work call ann peer']);
+  expect(f.runFor(0, [forwarded('ann', 1000, ...writes)], peer)[0]).toMatch(/^\+OK/);
+});
+
+test("forwarded calls of one user do not wait behind another's", async () => {
+  const f = await Fixture.start();
+  let nowMs = 0;
+  vi.spyOn(f.timers, 'monotonicMs').mockImplementation(() => ++nowMs);
+  const noisy = Array.from({ length: 20 }, () => forwarded('noisy', 1000, 'incr n'));
+  const outcomes = f.runFor(0, [...noisy, forwarded('quiet', 1000, 'type q')], f.session(PEER));
+  expect(outcomes.indexOf('+none')).toBe(1);
 });
 
 describe('while another lane holds the gate', () => {

@@ -11,7 +11,7 @@ import {
   TYPE_SORTED_SET,
 } from '../../../../src/protocol/wire.js';
 import { REPLY_TOO_LARGE } from '../../../../src/redis/datatypes/elements.js';
-import { CORRUPT, pack, TOO_LARGE, unpack } from '../../../../src/redis/datatypes/packed.js';
+import { CORRUPT, Cursor, pack, TOO_LARGE } from '../../../../src/redis/datatypes/packed.js';
 import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 import { checkProperty } from '../../../support/seed.js';
 
@@ -106,7 +106,8 @@ it('restores only well-formed collections', () => {
   const restore = (kind: number, value: Uint8Array) =>
     keyspace.run('orlop.restore', 'k', kind, 0, value);
   run('zadd zset 1 a 1 b 2 a2');
-  const sorted = unpack(keyspace.items.get('zset')?.value as Buffer);
+  const cursor = new Cursor(keyspace.items.get('zset')?.value as Buffer);
+  const sorted = Array.from({ length: cursor.count }, () => cursor.advance().bytes());
   const [a, b, c] = sorted as [Buffer, Buffer, Buffer];
   const malformed: [number, Buffer[]][] = [
     [TYPE_SIBLINGS, [a]],

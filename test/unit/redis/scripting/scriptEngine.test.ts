@@ -1,16 +1,15 @@
 import { beforeAll, describe, expect, it } from 'vitest';
+import { DEFAULT_WORK_LIMITS, WorkBudget } from '../../../../src/base/workBudget.js';
 import { ReplyError } from '../../../../src/protocol/resp/reply.js';
 import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 import { type RunScript, scriptRunner } from '../../../support/scripts.js';
 
 let run: RunScript;
-/** Its clock advances by 5 ms whenever it is read. */
-let runHurried: RunScript;
+
+const withLowBudget = <T>(task: () => T): T => new WorkBudget(DEFAULT_WORK_LIMITS, 5000).run(task);
 
 beforeAll(async () => {
-  let nowMs = 0;
   run = await scriptRunner();
-  runHurried = await scriptRunner({ nowMs: () => 0, monotonicMs: () => (nowMs += 5) });
 });
 
 describe('commands', () => {
@@ -124,19 +123,25 @@ describe('limits', () => {
     `coroutine.resume(coroutine.create(function() ${LONG_LOOP} end))`,
     "return ('a'):rep(4e6):find('%d')",
     "return #('a'):rep(1e7)",
+    'for i = 1, 1000 do pcall(error) end',
+    "for i = 1, 5000 do redis.call('ping') end",
+    "for i = 1, 5000 do redis.sha1hex('') end",
+    "cjson.decode('[' .. ('1,'):rep(20000) .. '1]')",
+    "cmsgpack.unpack(('a'):rep(7000))",
+    `${MATRIX} return cmsgpack.pack(rows)`,
     `${MATRIX} return rows`,
     `${MATRIX} return cjson.encode(rows)`,
   ])('ends %s, and then runs the next script', (script) => {
-    expect(() => runHurried(script)).toThrow('time limit of 250 ms');
-    expect(runHurried('return 1')).toBe(':1\r\n');
+    expect(() => withLowBudget(() => run(script))).toThrow('max-work 5000');
+    expect(withLowBudget(() => run('return 1'))).toBe(':1\r\n');
   });
 
-  it('shares the time limit among the scripts of one call', () => {
+  it('shares the budget among the scripts of one call', () => {
     const keyspace = new MemoryKeyspace();
     const runMany = (): void => {
-      for (let n = 0; n < 100; n++) runHurried('return 1', { keyspace });
+      for (let n = 0; n < 2000; n++) run('return 1', { keyspace });
     };
-    expect(runMany).toThrow('time limit');
+    expect(() => withLowBudget(runMany)).toThrow('max-work');
   });
 
   it.each([
@@ -164,5 +169,33 @@ describe('limits', () => {
 
   it('runs more scripts than it keeps compiled', () => {
     for (let n = 0; n < 2100; n++) expect(run(`return ${n}`)).toBe(`:${n}\r\n`);
+  });
+});
+
+describe('users', () => {
+  const runAs = (user: string, script: string): string =>
+    run(script, { keyspace: Object.assign(new MemoryKeyspace(), { user }) });
+  const DRAW = 'return math.random(1e9)';
+
+  it("cannot seed each other's random numbers", () => {
+    const drawAfterSeed = (user: string): string => {
+      runAs('ann', 'math.randomseed(1)');
+      return runAs(user, DRAW);
+    };
+    expect(drawAfterSeed('ann')).toBe(drawAfterSeed('ann'));
+    expect(drawAfterSeed('bob')).not.toBe(drawAfterSeed('bob'));
+  });
+
+  it("do not see each other's strings in the memory that is in use", () => {
+    const used = "return collectgarbage('count')";
+    const before = runAs('cy', used);
+    runAs('bob', "return #('a'):rep(200000)");
+    expect(
+      Math.abs(parseInt(runAs('cy', used).slice(1), 10) - parseInt(before.slice(1), 10)),
+    ).toBeLessThan(10);
+  });
+
+  it('can be more than it keeps interpreters for', () => {
+    for (let n = 0; n < 40; n++) expect(runAs(`user${n}`, `return ${n}`)).toBe(`:${n}\r\n`);
   });
 });

@@ -1,0 +1,114 @@
+/** Every command of the Redis port, with a low budget of work and data that exceeds it. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
+import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
+import { argumentListsOf, fillCommand } from '../support/commandExamples.js';
+import { RespClient } from '../support/respClient.js';
+import { keyOf, SecretFolder, usersFile } from './support/security.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const OVER_BUDGET = /^-ERR the request exceeds its budget of work \(max-work 1000\)/;
+const GROUPS = ['string', 'hash', 'list', 'set', 'sorted-set'];
+/** Reading a value of this many elements exceeds the budget. */
+const ELEMENTS = 90_000;
+const LOOP = 'for i = 1, 1e6 do end';
+
+/** The server commands whose work depends on stored data, with arguments that exceed the budget. */
+const CHARGED: Readonly<Record<string, readonly (string | number)[]>> = {
+  scan: [0, 'MATCH', `*[${'ab'.repeat(50)}]`, 'COUNT', 1000],
+  keys: ['*absent'],
+  eval: [LOOP, 0],
+  eval_ro: [LOOP, 0],
+  'script|load': [`local x = 0 ${'x = x + 1 '.repeat(50_000)}`],
+};
+/** All others, by what bounds them apart from the charge for their arguments. */
+const BOUNDED: Readonly<Record<string, string>> = {
+  'nothing else varies': `auth hello ping echo quit reset select readonly readwrite time acl|whoami
+    client|getname client|setname client|setinfo client|id client|info client|help multi discard
+    watch unwatch script|exists script|flush script|help script|kill pubsub|help cluster|keyslot
+    cluster|myid flushall flushdb wait`,
+  'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
+    command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
+    cluster|nodes cluster|shards cluster|slots`,
+  'pages of a fixed size, each in a tick of its own': 'dbsize',
+  'the budget of a CALL': 'exec evalsha evalsha_ro',
+  'the limits and budgets of pub/sub, which have tests of their own': `publish spublish subscribe
+    psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe pubsub|channels pubsub|numpat
+    pubsub|numsub pubsub|shardchannels pubsub|shardnumsub`,
+};
+
+let server: TestServer;
+let root: RespClient;
+let limited: RespClient;
+
+async function logIn(user: string): Promise<RespClient> {
+  const client = await RespClient.connect(server.respPort);
+  expect(await client.call('AUTH', user, keyOf(user))).toBe('OK');
+  return client;
+}
+
+beforeAll(async () => {
+  const folder = new SecretFolder();
+  const roles = { low: [{ allow: ['read', 'write', 'monitor'] }] };
+  const users = folder.write('users.yaml', usersFile({ ann: ['low'], root: ['admin'] }, roles));
+  const firewall = folder.write('firewall.yaml', 'roles: { low: { max-work: 1000 } }');
+  const flags = ['--resp-port', '0', '--users-file', users, '--firewall-file', firewall];
+  server = await startServer({ flags: [...flags, '--max-work', '2000000', '--max-value', '4mb'] });
+  [root, limited] = [await logIn('root'), await logIn('ann')];
+  for (const group of GROUPS)
+    expect((await root.pipeline([fillCommand(group, group, ELEMENTS)]))[0]?.raw).toMatch(/^[+:]/);
+  const keys = Array.from({ length: 3000 }, (_, n) => `page:${'x'.repeat(900)}:${n}`);
+  expect(await root.call('MSET', ...keys.flatMap((key) => [key, 'v']))).toBe('OK');
+});
+
+afterAll(async () => {
+  for (const client of [root, limited]) client?.close();
+  await server?.stop('SIGKILL');
+});
+
+it('refuses every command that reads the data, and changes nothing', async () => {
+  /** They replace the value without reading it, or become a native request. */
+  const unread = /^(get|set|setex|psetex|mset|msetex|del|unlink|exists|incr|decr|incrby|decrby)$/;
+  const sizes = () => root.pipeline(GROUPS.map((key) => ['MEMORY', 'USAGE', key]));
+  const before = await sizes();
+  for (const { name, group } of KEYSPACE_COMMANDS.filter((row) => !unread.test(row.name))) {
+    const key = GROUPS.includes(group) ? group : 'list';
+    let reply = '';
+    for (const words of argumentListsOf(name, key)) {
+      // A transaction keeps the command from being translated, and its first write shows an effect.
+      const replies = await limited.pipeline([['MULTI'], ['SET', 'mark', 1], words, ['EXEC']]);
+      reply = replies.at(-1)?.raw.replace(/^\*2\r\n/, '') ?? '';
+      if (OVER_BUDGET.test(reply)) break;
+      await root.call('DEL', 'mark', 'other');
+    }
+    expect(reply, name).toMatch(OVER_BUDGET);
+    expect(await root.call('EXISTS', 'mark', 'other'), name).toBe(0);
+  }
+  expect(await sizes()).toEqual(before);
+});
+
+it('refuses every command with more arguments than the budget pays for', async () => {
+  const operands = Array.from({ length: 4000 }, (_, n) => n);
+  for (const { name } of [...KEYSPACE_COMMANDS, ...SERVER_COMMANDS]) {
+    if (name === 'command') continue;
+    expect(await limited.raw(...name.split('|'), ...operands), name).toMatch(OVER_BUDGET);
+  }
+  expect(await root.call('RPUSH', 'short', ...operands)).toBe(operands.length);
+});
+
+it('charges or bounds every server command', async () => {
+  const bounded = Object.values(BOUNDED).flatMap((names) => names.split(/\s+/));
+  const names = SERVER_COMMANDS.map(({ name }) => name);
+  expect([...Object.keys(CHARGED), ...bounded].sort()).toEqual(names.sort());
+  for (const [name, args] of Object.entries(CHARGED)) {
+    expect(await limited.raw(...name.split('|'), ...args), name).toMatch(OVER_BUDGET);
+    expect(await root.raw(...name.split('|'), ...args), name).not.toMatch(/^-/);
+  }
+});
+
+it('counts the refusals', async () => {
+  expect(await limited.raw('LRANGE', 'list', 0, -1)).toMatch(OVER_BUDGET);
+  const headers = { authorization: `Bearer ${keyOf('root')}` };
+  const metrics = await fetch(`http://127.0.0.1:${server.port}/metrics`, { headers });
+  expect(await metrics.text()).toMatch(/^orlop_refusals_total\{[^}]*rule="work"[^}]*\} [1-9]/m);
+});

@@ -1,0 +1,24 @@
+/** Ordinary data and arguments, for tests that are generated from the table of Redis commands. */
+
+/** A command that stores `elements` elements for a group of commands, or a string of that size. */
+export function fillCommand(group: string, key: string, elements: number): string[] {
+  const names = Array.from({ length: elements }, (_, n) => `element:${n}`);
+  if (group === 'list') return ['rpush', key, ...names];
+  if (group === 'set') return ['sadd', key, ...names];
+  if (group === 'hash') return ['hset', key, ...names.flatMap((name) => [name, '1'])];
+  if (group === 'sorted-set') return ['zadd', key, ...names.flatMap((name) => ['1', name])];
+  return ['set', key, names.join()];
+}
+
+/** `K` is the key. Each command takes at least one of these. */
+const OPERANDS = [
+  ...['K', 'K absent', 'K 1', 'K 0', 'K -1', 'K 99999', 'K 0 -1', 'K 1 -1', 'K -1 absent'],
+  ...['K 1 absent', 'K absent 1', 'K 0 absent', 'K - +', 'K + -', 'K -inf +inf', 'K +inf -inf'],
+  ...['K other', 'K other absent', 'other K', 'other K 0 -1', 'other 1 K', '1 K', '1 K absent'],
+  ...['K other RIGHT LEFT', '1 K RIGHT', '1 K MAX', 'K BEFORE absent 1', 'K FIELDS 1 absent'],
+].map((text) => text.split(' '));
+
+/** Command lines for a row's name, of which some have the wrong arity or syntax. */
+export function argumentListsOf(name: string, key: string): string[][] {
+  return OPERANDS.map((words) => [...name.split('|'), ...words.map((w) => (w === 'K' ? key : w))]);
+}
