@@ -55,14 +55,20 @@ export function lease(hash: u64): u32 {
 /**
  * Replaces the lease that has the request's VERSION with a value, or with NO_VALUE releases it. A
  * lease that has ended can be filled until another replaces it or its tombstone expires.
+ *
+ * NO_VALUE with TTL renews the lease. It keeps its version, so that it still loses to a write which
+ * another node has made since it was granted.
  */
 export function fill(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
   if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
-  const isRelease = has(FLAG_NO_VALUE);
-  const flags = isRelease ? ITEM_TOMBSTONE : ITEM_LOCATED;
-  // Without replication no tombstone is needed, so it expires at once.
-  const expiry = isRelease ? nowMs + (isReplicating() ? TOMBSTONE_GRACE_MS : 0) : expiryMs();
+  const isEmpty = has(FLAG_NO_VALUE);
+  const isRenewal = isEmpty && has(FLAG_TTL);
+  const flags = isEmpty ? ITEM_TOMBSTONE : ITEM_LOCATED;
+  const newKind = isRenewal ? KIND_LEASE : isEmpty ? 0 : kind();
+  // Without replication a release needs no tombstone, so it expires at once.
+  let expiry = isEmpty ? nowMs + (isReplicating() ? TOMBSTONE_GRACE_MS : 0) : expiryMs();
+  if (isRenewal) expiry = nowMs + min<u64>(field(FLAG_TTL), LEASE_MS_MAX) + TOMBSTONE_GRACE_MS;
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
@@ -70,8 +76,8 @@ export function fill(hash: u64): u32 {
       return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     }
     const result = write(
-      hash, keyAt, keyLength, valueAt, valueLength, isRelease ? 0 : kind(), flags,
-      versionOfFill(present), expiry,
+      hash, keyAt, keyLength, valueAt, valueLength, newKind, flags,
+      isRenewal ? itemVersion(present) : versionOfFill(present), expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;

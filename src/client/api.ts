@@ -15,7 +15,7 @@ export type {
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ClientEvent, EventListener } from './events.js';
-export type { GetOrSetOptions } from './getOrSetOptions.js';
+export type { GetOrSetOptions, Loader } from './getOrSetOptions.js';
 export type { Lock, LockOptions } from './lock.js';
 export type { NearCacheStats } from './nearCache/nearCache.js';
 export type { NearCacheOptions } from './nearCache/options.js';

@@ -1,31 +1,27 @@
 /**
- * One attempt of `getOrSet`: reads the key, and runs the loader if no other client does. A cache
- * failure never fails it.
+ * One attempt of `getOrSet`: reads the key, and runs the loader if no other client does. An outage
+ * of the cache never fails it, but a refusal does.
  *
  * A missing key is loaded under its lease. A stale value must stay readable while it is refreshed,
  * so that lease is on a companion key, and the new value is written if the version is unchanged.
+ * A failed refresh fills the companion key for `retryDelay`, so that no client gets its lease.
  */
 
 import { ignore } from '../base/ignore.js';
 import type { Random } from '../base/random.js';
 import type { Key, Meta } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
-import { InvalidArgumentError, SerializerMismatchError } from '../protocol/errors.js';
+import { OrlopError, TimeoutError } from '../protocol/errors.js';
+import type { LeaseResult } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
-import { delRequest, setRequest } from '../protocol/requestBuilders.js';
+import { delRequest, metaRequest, setRequest } from '../protocol/requestBuilders.js';
+import { readExists } from '../protocol/results.js';
 import type { TaggedEntry, TagSnapshot } from '../protocol/taggedEntry.js';
 import { textBytes } from '../protocol/text.js';
 import { checkValue } from '../protocol/value.js';
-import type { LoadPolicy } from './getOrSetOptions.js';
-import {
-  awaitLease,
-  fillRequest,
-  type LeaseDeps,
-  type LeaseRequest,
-  type LeaseResult,
-  releaseLease,
-  tryLease,
-} from './leases.js';
+import type { EventListener } from './events.js';
+import type { Loader, LoadPolicy } from './getOrSetOptions.js';
+import { awaitLease, HeldLease, type LeaseDeps, type LeaseRequest, tryLease } from './leases.js';
 import type { CallOptions } from './options.js';
 import { decodeEntry, entryOf, type Tags, withTags } from './tags.js';
 
@@ -33,16 +29,26 @@ export interface CacheAsideDeps extends LeaseDeps {
   readonly random: Random;
   /** Fails fast, like `submit`. */
   readonly tags: Tags;
+  readonly emit: EventListener;
   /** Fails fast, like `submit`. */
   get(key: Key, options: CallOptions, codec: Codec): Promise<Meta<unknown> | undefined>;
+  /** The number of the latest call of `getOrSet`. */
+  lastCall(): number;
 }
 
 export interface Load {
   readonly key: Key;
   readonly codec: Codec;
   readonly policy: LoadPolicy;
-  readonly load: () => unknown;
+  readonly load: Loader;
 }
+
+export type Outcome = ({ readonly value: unknown } | { readonly error: unknown }) & {
+  /** The latest call that had begun when the read or load behind this outcome began. */
+  readonly lastCall: number;
+  /** Whether the attempt's first read gave the value. */
+  readonly isHit?: boolean;
+};
 
 /** A suffix keeps the companion key under the prefixes that the client's roles allow. */
 const REFRESH_SUFFIX = ':orlop-refresh';
@@ -50,35 +56,50 @@ const REFRESH_SUFFIX = ':orlop-refresh';
 const MAX_REPLACED = 4;
 /** How long a caller waits for the write of its value, which then continues in the background. */
 const STORE_WAIT_MS = 250;
+/** The codes of errors that do not pass by themselves. Hidden, they would disable the cache. */
+const REFUSALS = new Set([
+  ...['INVALID_ARGUMENT', 'SERIALIZER_MISMATCH', 'BAD_VALUE', 'WRONG_TYPE', 'TOO_LARGE'],
+  ...['UNAUTHENTICATED', 'FORBIDDEN', 'BAD_NAMESPACE', 'BAD_REQUEST'],
+  ...['UNSUPPORTED', 'UNSUPPORTED_VERSION'],
+]);
 
 export class CacheAside {
   readonly #deps: CacheAsideDeps;
   readonly #key: Key;
   readonly #codec: Codec;
   readonly #policy: LoadPolicy;
-  readonly #load: () => unknown;
-  readonly #onLoad: () => void;
+  readonly #load: Loader;
+  readonly #onVoid: () => void;
+  /** The latest call when the loader began, or until then when the attempt began. */
+  #lastCall: number;
 
-  /** `onLoad` is called when the result starts to depend on this attempt's loader. */
-  constructor(deps: CacheAsideDeps, { key, codec, policy, load }: Load, onLoad: () => void) {
+  /** `onVoid` is called if the running load cannot be stored any more. */
+  constructor(deps: CacheAsideDeps, load: Load, onVoid: (lastCall: number) => void) {
     this.#deps = deps;
-    this.#key = key;
-    this.#codec = codec;
-    this.#policy = policy;
-    this.#load = load;
-    this.#onLoad = onLoad;
+    this.#key = load.key;
+    this.#codec = load.codec;
+    this.#policy = load.policy;
+    this.#load = load.load;
+    this.#lastCall = deps.lastCall();
+    this.#onVoid = () => onVoid(this.#lastCall);
   }
 
-  async run(): Promise<unknown> {
-    const found = await this.#get(this.#policy.call);
-    if (found === undefined) return this.#loadWithoutStoring();
-    const entry = found.response;
-    if (entry === undefined) return this.#loadMissing();
-    const { staleMs, revalidateMs } = this.#policy;
-    const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
-    if (staleForMs > revalidateMs) return this.#refreshOrKeep(entry.version);
-    if (staleForMs > 0) this.#refreshInBackground(entry.version).catch(ignore);
-    return entry.value;
+  /** Never rejects. */
+  async run(): Promise<Outcome> {
+    const lastCall = this.#lastCall;
+    try {
+      const found = await this.#get(this.#policy.call);
+      if (found === undefined) return await this.#loadWithoutStoring();
+      const entry = found.response;
+      if (entry === undefined) return await this.#loadMissing();
+      const { staleMs, revalidateMs } = this.#policy;
+      const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
+      if (staleForMs > revalidateMs) return await this.#refreshOrKeep(entry.version);
+      if (staleForMs > 0) this.#refreshInBackground(entry.version).catch((e) => this.#report(e));
+      return { value: entry.value, lastCall, isHit: true };
+    } catch (error) {
+      return { error, lastCall: this.#lastCall };
+    }
   }
 
   /** By default from a node: a near cache may not know of another client's refresh yet. */
@@ -86,85 +107,117 @@ export class CacheAside {
     call: CallOptions = { ...this.#policy.call, nearCache: false },
   ): Promise<{ response: Meta<unknown> | undefined } | undefined> {
     const { tags } = this.#policy;
-    return ignoreCacheFailure(
+    return ignoreOutage(
       tags.length === 0
         ? this.#deps.get(this.#key, call, this.#codec)
         : this.#deps.tags.getWithMeta(this.#key, this.#codec, { ...call, tags }),
     );
   }
 
-  async #loadWithoutStoring(): Promise<unknown> {
-    this.#onLoad();
-    const value = await this.#load();
-    // Whether a value is refused must not depend on the cache's health.
-    if (value !== undefined) checkValue(this.#codec.encode(value));
-    return value;
+  /** Runs the loader. `prepare` gets its value; if that throws, the load counts as failed. */
+  async #runLoader(prepare: (value: unknown) => void): Promise<Outcome> {
+    const lastCall = this.#deps.lastCall();
+    this.#lastCall = lastCall;
+    const { hardMs } = this.#policy;
+    const controller = new AbortController();
+    let fail: (error: Error) => void = ignore;
+    const timer = this.#deps.timers.after(hardMs, () => {
+      const error = new TimeoutError(`the loader exceeded its hardTimeout of ${hardMs} ms`);
+      fail(error);
+      controller.abort(error);
+    });
+    try {
+      const value = await new Promise((resolve, reject) => {
+        fail = reject;
+        Promise.resolve(this.#load({ signal: controller.signal })).then(resolve, reject);
+      });
+      prepare(value);
+      return { value, lastCall };
+    } catch (error) {
+      return { error, lastCall };
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #loadWithoutStoring(): Promise<Outcome> {
+    return this.#runLoader((value) => {
+      // Whether a value is refused must not depend on the cache's health.
+      if (value !== undefined) checkValue(this.#codec.encode(value));
+    });
   }
 
   /** Like `awaitLease`, but an invalidated entry counts as missing. Undefined if it gave up. */
-  async #awaitValidOrLease(lease: LeaseRequest): Promise<LeaseResult | undefined> {
+  async #awaitValidOrLease(
+    lease: LeaseRequest<Meta<TaggedEntry>>,
+  ): Promise<LeaseResult<unknown> | undefined> {
     const { tags, call } = this.#policy;
     let replaces: bigint | undefined;
     for (let replaced = 0; replaced <= MAX_REPLACED; replaced++) {
       const result = await awaitLease(this.#deps, { ...lease, replaces });
       if (result.kind !== 'value') return result;
-      const entry = result.entry as Meta<TaggedEntry>;
-      if (await this.#deps.tags.isValid(entry.value, tags, call))
-        return { kind: 'value', entry: { ...entry, value: decodeEntry(entry.value, this.#codec) } };
-      replaces = entry.version;
+      const { value, version } = result.entry;
+      if (await this.#deps.tags.isValid(value, tags, call))
+        return { kind: 'value', entry: decodeEntry(value, this.#codec) };
+      replaces = version;
     }
     return undefined;
   }
 
   /** Reads the tag tokens. Call it before the loader, so that a later invalidation counts. */
-  async #snapshot(): Promise<TagSnapshot | undefined> {
+  async #snapshot(held: HeldLease | undefined): Promise<TagSnapshot | undefined> {
     const { tags, call } = this.#policy;
-    return (await ignoreCacheFailure(this.#deps.tags.snapshot(tags, call)))?.response;
+    const snapshot = (await ignoreOutage(this.#deps.tags.snapshot(tags, call)))?.response;
+    if (snapshot?.size) held?.keepWhile(() => this.#deps.tags.isCurrent(snapshot, call));
+    return snapshot;
   }
 
-  async #loadMissing(): Promise<unknown> {
+  async #loadMissing(): Promise<Outcome> {
     const { leaseMs, call } = this.#policy;
     const lease = { key: this.#key, leaseMs, call, read: entryOf };
-    const result = (await ignoreCacheFailure(this.#awaitValidOrLease(lease)))?.response;
-    if (result?.kind === 'value') return result.entry?.value;
+    const lastCall = this.#deps.lastCall();
+    const result = (await ignoreOutage(this.#awaitValidOrLease(lease)))?.response;
+    if (result?.kind === 'value') return { value: result.entry, lastCall };
     if (result?.kind !== 'granted') return this.#loadWithoutStoring();
-    let fill: Request | undefined;
+    const held = new HeldLease(this.#deps, lease, result.version, this.#onVoid);
+    let write: Request | undefined;
     try {
-      const tags = await this.#snapshot();
+      const tags = await this.#snapshot(held);
       if (tags === undefined) return await this.#loadWithoutStoring();
-      this.#onLoad();
-      const value = await this.#load();
-      if (value !== undefined) fill = fillRequest(this.#setRequest(value, tags), result.version);
-      return value;
+      return await this.#runLoader((value) => {
+        if (value !== undefined) write = this.#setRequest(value, tags);
+      });
     } finally {
-      await this.#awaitBriefly(this.#fillOrRelease(lease, result.version, fill));
+      await this.#awaitWrite(held.end(write));
     }
   }
 
-  async #fillOrRelease(lease: LeaseRequest, version: bigint, fill?: Request): Promise<void> {
-    let isSettled = false;
-    try {
-      isSettled = fill !== undefined && (await this.#store(fill));
-    } finally {
-      if (!isSettled) await releaseLease(this.#deps, lease, version);
-    }
+  /** The caller has a value by now, so a failed write is only reported. */
+  #awaitWrite(write: Promise<unknown>): Promise<boolean> {
+    return this.#settlesWithin(
+      write.catch((error) => this.#report(error)),
+      STORE_WAIT_MS,
+    );
   }
 
-  #awaitBriefly(write: Promise<unknown>): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#deps.timers.after(STORE_WAIT_MS, () => resolve(undefined));
-      write.finally(() => timer.cancel()).then(resolve, reject);
+  #report(error: unknown): void {
+    this.#deps.emit({ type: 'storeFailed', key: this.#key, error: error as OrlopError });
+  }
+
+  #settlesWithin(task: Promise<unknown>, limitMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = this.#deps.timers.after(limitMs, () => resolve(false));
+      const settle = (): void => {
+        timer.cancel();
+        resolve(true);
+      };
+      task.then(settle, settle);
     });
   }
 
   #setRequest(value: unknown, tags: TagSnapshot, ifVersion?: bigint): Request {
     const options = { ...this.#policy.expiry(this.#deps.random), ifVersion };
     return withTags(setRequest(this.#key, this.#codec.encode(value), options, false), tags);
-  }
-
-  /** Resolves to whether the node executed the write, even if its condition failed. */
-  async #store(request: Request): Promise<boolean> {
-    return (await ignoreCacheFailure(this.#deps.store(request, this.#policy.call))) !== undefined;
   }
 
   #refreshLease(): LeaseRequest {
@@ -176,59 +229,86 @@ export class CacheAside {
     return { key, leaseMs, call, read: ignore };
   }
 
-  /** If the loader fails the lease is kept, so that the source is asked once per lease time. */
   async #refreshInBackground(version: bigint): Promise<void> {
-    const lease = this.#refreshLease();
-    const result = await tryLease(this.#deps, lease);
-    if (result.kind !== 'granted') return;
-    await this.#refresh(version);
-    await releaseLease(this.#deps, lease, result.version);
+    const result = await tryLease(this.#deps, this.#refreshLease());
+    if (result.kind === 'granted') await this.#refresh(version, result.version);
   }
 
-  /** Waits for a refresh. If it fails, resolves to the old value, provided that still exists. */
-  async #refreshOrKeep(version: bigint): Promise<unknown> {
-    const lease = this.#refreshLease();
-    const result = await awaitLease(this.#deps, lease).catch(ignore);
-    let failure: { error: unknown } | undefined;
-    try {
-      const refreshed =
-        result?.kind === 'held' ? undefined : await this.#refresh(version, this.#onLoad);
-      if (refreshed !== undefined) return refreshed.value;
-    } catch (error) {
-      failure = { error };
-    } finally {
-      if (result?.kind === 'granted')
-        await this.#awaitBriefly(releaseLease(this.#deps, lease, result.version));
+  /** Waits for a refresh. If it fails or is slow, gives the old value, provided that still exists. */
+  async #refreshOrKeep(version: bigint): Promise<Outcome> {
+    const { clock } = this.#deps;
+    const softEndMs = clock.monotonicMs() + this.#policy.softMs;
+    const lease = await ignoreOutage(awaitLease(this.#deps, this.#refreshLease(), softEndMs));
+    let refresh: Promise<Outcome | undefined> | undefined;
+    // Without a lease there is no soft limit, or each call would leave another load running.
+    if (lease === undefined) refresh = this.#refresh(version, undefined);
+    else if (lease.response.kind === 'granted') {
+      refresh = this.#refresh(version, lease.response.version);
+      const leftMs = Math.max(0, Math.ceil(softEndMs - clock.monotonicMs()));
+      const isSlow = Number.isFinite(leftMs) && !(await this.#settlesWithin(refresh, leftMs));
+      const kept = isSlow ? await this.#readAgain() : undefined;
+      if (kept !== undefined) {
+        refresh.catch((error) => this.#report(error));
+        return kept;
+      }
     }
+    const refreshed = await refresh;
+    if (refreshed !== undefined && 'value' in refreshed) return refreshed;
+    return (await this.#readAgain()) ?? refreshed ?? this.#loadMissing();
+  }
+
+  /** A stale value is read again before it is served, since it may have been deleted meanwhile. */
+  async #readAgain(): Promise<Outcome | undefined> {
+    const lastCall = this.#deps.lastCall();
     const entry = (await this.#get())?.response;
-    if (entry !== undefined) return entry.value;
-    if (failure !== undefined) throw failure.error;
-    return this.#loadMissing();
+    return entry && { value: entry.value, lastCall };
   }
 
   /** Replaces the value of `version`. Resolves to undefined if another client was first. */
-  async #refresh(version: bigint, onLoad?: () => void): Promise<{ value: unknown } | undefined> {
-    if ((await this.#get())?.response?.version !== version) return undefined;
-    const tags = await this.#snapshot();
-    if (tags === undefined) return undefined;
-    onLoad?.();
-    const value = await this.#load();
-    const write =
-      value === undefined
-        ? delRequest(this.#key, { ifVersion: version }, false)
-        : this.#setRequest(value, tags, version);
-    await this.#awaitBriefly(this.#store(write));
-    return { value };
+  async #refresh(version: bigint, leaseVersion: bigint | undefined): Promise<Outcome | undefined> {
+    const { call, retryMs } = this.#policy;
+    const lease = this.#refreshLease();
+    const held =
+      leaseVersion === undefined
+        ? undefined
+        : new HeldLease(this.#deps, lease, leaseVersion, this.#onVoid);
+    let write: Request | undefined;
+    let failureMark: Request | undefined;
+    try {
+      if ((await this.#get())?.response?.version !== version) return undefined;
+      const tags = await this.#snapshot(held);
+      if (tags === undefined) return undefined;
+      held?.keepWhile(() => this.#hasVersion(version));
+      const outcome = await this.#runLoader((value) => {
+        write =
+          value === undefined
+            ? delRequest(this.#key, { ifVersion: version }, false)
+            : this.#setRequest(value, tags, version);
+      });
+      if ('error' in outcome && retryMs > 0)
+        failureMark = setRequest(lease.key, '', { ttl: retryMs }, false);
+      return outcome;
+    } finally {
+      const stored = write === undefined ? Promise.resolve() : this.#deps.store(write, call);
+      await this.#awaitWrite(stored.finally(() => held?.end(failureMark)));
+    }
+  }
+
+  #hasVersion(version: bigint): Promise<boolean> {
+    return this.#deps.submit(
+      metaRequest(this.#key),
+      (response) => readExists(response) && response.version() === version,
+      this.#policy.call,
+    );
   }
 }
 
-/** Resolves to undefined if the call fails, but rethrows errors in the caller's arguments. */
-async function ignoreCacheFailure<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
+/** Resolves to undefined if the call fails, but rethrows a refusal. */
+async function ignoreOutage<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
   try {
     return { response: await call };
   } catch (error) {
-    if (error instanceof InvalidArgumentError || error instanceof SerializerMismatchError)
-      throw error;
+    if (error instanceof OrlopError && REFUSALS.has(error.code)) throw error;
     return undefined;
   }
 }

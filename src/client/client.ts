@@ -61,7 +61,8 @@ import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
-import type { GetOrSetOptions } from './getOrSetOptions.js';
+import { safeListener } from './events.js';
+import type { GetOrSetOptions, Loader } from './getOrSetOptions.js';
 import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
 import { NearCache, type NearCacheStats } from './nearCache/nearCache.js';
 import {
@@ -207,6 +208,8 @@ export class Client<V = unknown> {
         submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
       submit,
       store: (request, options) => this.#call(() => request, readApplied, options),
+      renew: (request, options) => this.#call(() => request, readApplied, options),
+      emit: safeListener(this.#settings.onEvent),
       watchKey: (key, wake) => this.#changes.watchKey(key, wake),
     });
   }
@@ -267,12 +270,12 @@ export class Client<V = unknown> {
    * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
    * One caller among all clients runs its loader, and the others get that value. A write or delete
    * of the key meanwhile keeps it from being stored. If the cache fails, the value is still loaded.
-   * Rejects only if `load` fails, its result is a value that `set` refuses, the stored value is
-   * that of another serializer, or an argument is invalid.
+   * Rejects if `load` fails or exceeds `hardTimeout`, its result is a value that `set` refuses, the
+   * stored value is unreadable, or a node refuses the call, as with `ForbiddenError`.
    */
   getOrSet<T extends V | undefined>(
     key: Key,
-    load: () => T | Promise<T>,
+    load: Loader<T>,
     options?: GetOrSetOptions,
   ): Promise<T> {
     return this.#readThrough.read(key, load, this.#codec, options) as Promise<T>;

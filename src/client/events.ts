@@ -1,6 +1,7 @@
+import type { Key } from '../protocol/apiTypes.js';
 import type { OrlopError } from '../protocol/errors.js';
 
-/** Connection and topology events, passed to `onEvent`. Handling them is optional. */
+/** Events of the client, passed to `onEvent`. Handling them is optional. */
 export type ClientEvent =
   | {
       /** A connection completed its handshake. */
@@ -31,6 +32,12 @@ export type ClientEvent =
       readonly version: number;
       /** The names of the member nodes. */
       readonly nodes: readonly string[];
+    }
+  | {
+      /** `getOrSet` could not store or refresh a value, and no call rejects with that error. */
+      readonly type: 'storeFailed';
+      readonly key: Key;
+      readonly error: OrlopError;
     }
   | {
       /** `close` has completed. */

@@ -6,18 +6,25 @@ import { InvalidArgumentError } from '../protocol/errors.js';
 import { EXPIRY_OPTIONS, parseTtl, setRequest } from '../protocol/requestBuilders.js';
 import { checkTags } from '../protocol/taggedEntry.js';
 import { MAX_LEASE_MS, MAX_TTL_MS } from '../protocol/wire.js';
-import type { CallOptions } from './options.js';
+import { type CallOptions, MAX_TIMER_MS } from './options.js';
+
+/** Computes the value of a `getOrSet`. `signal` is aborted at the `hardTimeout`. */
+export type Loader<T = unknown> = (context: { readonly signal: AbortSignal }) => T | Promise<T>;
 
 /** Options of `getOrSet`. Durations are milliseconds or strings such as `'10s'`. */
 export interface GetOrSetOptions extends Expiry, CallOptions {
-  /**
-   * How long other callers wait for the loader before one takes over. Default: 10 s; at most 1 h.
-   */
+  /** After this long the load fails with `TimeoutError` and its signal aborts. Default: 1 min. */
+  readonly hardTimeout?: number | string | undefined;
+  /** How long other callers wait for a load whose process has died. Default: 10 s; at most 1 h. */
   readonly leaseTime?: number | string | undefined;
   /** For this long after `ttl`, return the old value and refresh it in the background. */
   readonly staleWhileRevalidate?: number | string | undefined;
   /** For this long after `ttl`, return the old value if the loader fails. */
   readonly staleIfError?: number | string | undefined;
+  /** Within `staleIfError`, return the old value after this long, while the load goes on. */
+  readonly softTimeout?: number | string | undefined;
+  /** For this long after a failed refresh, return the old value without loading. Default: 5 s. */
+  readonly retryDelay?: number | string | undefined;
   /** Shortens `ttl` by a random share of up to this fraction, from 0 to 1. Default: 0. */
   readonly jitter?: number | undefined;
   /** The tags of the value; see `invalidateTags`. A stored value that lacks one is loaded again. */
@@ -29,6 +36,10 @@ export interface LoadPolicy {
   readonly call: CallOptions;
   readonly tags: readonly string[];
   readonly leaseMs: number;
+  readonly hardMs: number;
+  /** Infinity without `softTimeout`. */
+  readonly softMs: number;
+  readonly retryMs: number;
   readonly revalidateMs: number;
   /** How long a value is kept after its `ttl`. */
   readonly staleMs: number;
@@ -37,9 +48,12 @@ export interface LoadPolicy {
 }
 
 const DEFAULT_LEASE_MS = 10_000;
+const DEFAULT_HARD_TIMEOUT_MS = 60_000;
+const DEFAULT_RETRY_DELAY_MS = 5000;
 const NAMES = new Set([
   ...EXPIRY_OPTIONS,
   ...['leaseTime', 'staleWhileRevalidate', 'staleIfError', 'jitter', 'tags'],
+  ...['hardTimeout', 'softTimeout', 'retryDelay'],
 ]);
 
 function durationMs(name: string, duration: number | string, minMs: number, maxMs: number): number {
@@ -71,11 +85,19 @@ export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
     throw new InvalidArgumentError('jitter must be a number from 0 to 1');
   if (ttlMs === undefined && (staleMs > 0 || jitter > 0))
     throw new InvalidArgumentError('staleWhileRevalidate, staleIfError and jitter need a ttl');
+  const { hardTimeout = DEFAULT_HARD_TIMEOUT_MS, softTimeout } = options;
+  const { retryDelay = DEFAULT_RETRY_DELAY_MS } = options;
+  const hardMs = durationMs('hardTimeout', hardTimeout, 1, MAX_TIMER_MS);
+  const retryMs = durationMs('retryDelay', retryDelay, 0, MAX_LEASE_MS);
+  const softMs =
+    softTimeout === undefined ? Infinity : durationMs('softTimeout', softTimeout, 1, MAX_TIMER_MS);
+  if (softTimeout !== undefined && staleMs === revalidateMs)
+    throw new InvalidArgumentError('softTimeout needs a staleIfError above staleWhileRevalidate');
   const expiry = (random: Random): Expiry =>
     ttlMs === undefined
       ? { expiresAt }
       : { ttl: Math.ceil(ttlMs * (1 - jitter * random.fraction())) + staleMs };
   const tags = options.tags === undefined ? [] : checkTags(options.tags);
   const call = { timeoutMs, level, retryWrites, nearCache };
-  return { call, tags, leaseMs, revalidateMs, staleMs, expiry };
+  return { call, tags, leaseMs, hardMs, softMs, retryMs, revalidateMs, staleMs, expiry };
 }

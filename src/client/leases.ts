@@ -1,26 +1,26 @@
-/** Takes, awaits, fills and releases the leases of missing keys (`docs/internals/protocol.md`). */
+/** Takes, awaits, renews, fills and releases the leases of missing keys (ADR 59). */
 import type { Clock } from '../base/clock.js';
-import type { Timers } from '../base/timers.js';
-import type { Key, Meta } from '../protocol/apiTypes.js';
+import { ignore } from '../base/ignore.js';
+import type { Timer, Timers } from '../base/timers.js';
+import type { Key } from '../protocol/apiTypes.js';
 import {
   BusyError,
   DisconnectedError,
-  errorOfStatus,
   OutcomeUnknownError,
   ShuttingDownError,
   TimeoutError,
   UnavailableError,
 } from '../protocol/errors.js';
-import type { Request } from '../protocol/request.js';
-import { STATUS } from '../protocol/status.js';
 import {
-  FLAG_NO_VALUE,
-  FLAG_TTL,
-  FLAG_VERSION,
-  OP_FILL,
-  OP_LEASE,
-  TYPE_TAGGED,
-} from '../protocol/wire.js';
+  fillRequest,
+  type LeaseResult,
+  leaseRequest,
+  readLease,
+  releaseRequest,
+  renewRequest,
+} from '../protocol/leaseRequests.js';
+import type { Request } from '../protocol/request.js';
+import { TYPE_TAGGED } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
@@ -30,24 +30,22 @@ export interface LeaseDeps {
   /** Sends a request. It fails instead of waiting for a node whose circuit breaker is open. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
   /** Sends a write. It ignores the circuit breaker, because other clients wait for this write. */
-  store(request: Request, options: CallOptions): Promise<unknown>;
+  store(request: Request, options: CallOptions): Promise<boolean>;
+  /** Like `store`, for a renewal. It need not keep its order with other requests. */
+  renew(request: Request, options: CallOptions): Promise<boolean>;
   /** See `ChangeStreams.watchKey`. */
   watchKey(key: Key, wake: () => void): () => void;
 }
 
-export interface LeaseRequest {
+export interface LeaseRequest<T = unknown> {
   readonly key: Key;
   readonly leaseMs: number;
   readonly call: CallOptions;
   /** Reads the key's value, if the response has one. */
-  readonly read: ReadResult<Meta<unknown> | undefined>;
+  readonly read: ReadResult<T>;
   /** The version of a stored value that the lease may replace. */
   readonly replaces?: bigint | undefined;
 }
-
-export type LeaseResult =
-  | { readonly kind: 'value'; readonly entry: Meta<unknown> | undefined }
-  | { readonly kind: 'granted' | 'held'; readonly version: bigint; readonly remainingMs: number };
 
 /**
  * A caller waits for a holder and for its successor. If loaders keep failing or finding nothing,
@@ -61,6 +59,8 @@ const POLL_MS = 1000;
  * the failure of the granting node would start the loaders of all waiters at once.
  */
 const FAILOVER_MS = 10_000;
+/** A holder renews at least this often, which is also how soon it learns that its load is void. */
+const MAX_RENEWAL_PERIOD_MS = 1000;
 const NODE_FAILURES = [
   BusyError,
   DisconnectedError,
@@ -71,22 +71,22 @@ const NODE_FAILURES = [
 ] as const;
 
 /** Asks for a lease once. */
-export function tryLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseResult> {
-  const { key, leaseMs, replaces } = lease;
-  const flags = FLAG_TTL | (replaces === undefined ? 0 : FLAG_VERSION);
-  const request = { id: 0, opcode: OP_LEASE, flags, key, ttlMs: leaseMs, version: replaces ?? 0n };
-  const read: ReadResult<LeaseResult> = (response) => {
-    const { status } = response;
-    if (status !== STATUS.OK && status !== STATUS.EXISTS) throw errorOfStatus(status);
-    if (response.hasValue) return { kind: 'value', entry: lease.read(response) };
-    const kind = status === STATUS.OK ? 'granted' : 'held';
-    return { kind, version: response.version() ?? 0n, remainingMs: response.ttlMs() ?? 0 };
-  };
-  return deps.submit({ ...request, encoding: TYPE_TAGGED }, read, lease.call);
+export function tryLease<T>(deps: LeaseDeps, lease: LeaseRequest<T>): Promise<LeaseResult<T>> {
+  const { key, leaseMs, replaces, read, call } = lease;
+  const request = { ...leaseRequest(key, leaseMs, replaces), encoding: TYPE_TAGGED };
+  return deps.submit(request, (response) => readLease(response, read), call);
 }
 
-/** Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value. */
-export async function awaitLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseResult> {
+/**
+ * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
+ * the monotonic time `deadlineMs` has passed.
+ */
+export async function awaitLease<T>(
+  deps: LeaseDeps,
+  lease: LeaseRequest<T>,
+  deadlineMs = Number.POSITIVE_INFINITY,
+): Promise<LeaseResult<T>> {
+  let held: LeaseResult<T> | undefined;
   const holders = new Set<bigint>();
   let unwatch: (() => void) | undefined;
   let wake = (): void => {};
@@ -101,12 +101,15 @@ export async function awaitLease(deps: LeaseDeps, lease: LeaseRequest): Promise<
       try {
         const result = await tryLease(deps, lease);
         if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
+        held = result;
         waitUntilMs = deps.clock.monotonicMs() + Math.min(result.remainingMs, FAILOVER_MS);
       } catch (error) {
         if (remainingMs() <= 0 || !NODE_FAILURES.some((kind) => error instanceof kind)) throw error;
       }
+      const allowedMs = deadlineMs - deps.clock.monotonicMs();
+      if (held !== undefined && allowedMs <= 0) return held;
       unwatch ??= deps.watchKey(lease.key, () => wake());
-      const timer = deps.timers.after(Math.min(Math.ceil(remainingMs()), POLL_MS), wake);
+      const timer = deps.timers.after(Math.ceil(Math.min(remainingMs(), allowedMs, POLL_MS)), wake);
       await woken;
       timer.cancel();
     }
@@ -115,17 +118,70 @@ export async function awaitLease(deps: LeaseDeps, lease: LeaseRequest): Promise<
   }
 }
 
-/** Converts an unconditional SET to the FILL of the lease `version`. */
-export function fillRequest(set: Request, version: bigint): Request {
-  return { ...set, opcode: OP_FILL, flags: (set.flags ?? 0) | FLAG_VERSION, version };
+/** Resolves to whether the key still has the lease. Only the granting node needs the renewal. */
+function renewLease(deps: LeaseDeps, lease: LeaseRequest, version: bigint): Promise<boolean> {
+  const options = { timeoutMs: lease.call.timeoutMs, level: 'one', retryWrites: true } as const;
+  return deps.renew(renewRequest(lease.key, version, lease.leaseMs), options);
 }
 
-/** Lets the next caller have the lease. Never rejects, since the lease also ends by itself. */
-export async function releaseLease(
-  deps: LeaseDeps,
-  { key, call }: Pick<LeaseRequest, 'key' | 'call'>,
-  version: bigint,
-): Promise<void> {
-  const request = { id: 0, opcode: OP_FILL, flags: FLAG_VERSION | FLAG_NO_VALUE, key, version };
-  await deps.store(request, call).catch(() => {});
+/** A granted lease, which is renewed until `end`. */
+export class HeldLease {
+  readonly #deps: LeaseDeps;
+  readonly #lease: LeaseRequest;
+  readonly #version: bigint;
+  readonly #onVoid: () => void;
+  readonly #timers: Timer[] = [];
+  #isKept = true;
+
+  /** `onVoid` is called if the lease turns out to be lost, or a check of `keepWhile` fails. */
+  constructor(deps: LeaseDeps, lease: LeaseRequest, version: bigint, onVoid: () => void) {
+    this.#deps = deps;
+    this.#lease = lease;
+    this.#version = version;
+    this.#onVoid = onVoid;
+    this.keepWhile(() => renewLease(deps, lease, version));
+  }
+
+  /** Runs `check` periodically, and releases the lease once it resolves to false. */
+  keepWhile(check: () => Promise<boolean>): void {
+    if (!this.#isKept) return;
+    let isPending = false;
+    const run = async (): Promise<void> => {
+      if (isPending) return;
+      isPending = true;
+      // A failed request says nothing about the lease.
+      const isValid = await check().catch(() => true);
+      isPending = false;
+      if (isValid || !this.#isKept) return;
+      this.#stop();
+      void this.#release();
+      this.#onVoid();
+    };
+    const periodMs = Math.min(Math.ceil(this.#lease.leaseMs / 3), MAX_RENEWAL_PERIOD_MS);
+    this.#timers.push(this.#deps.timers.every(periodMs, run).unref());
+  }
+
+  /** Fills the lease with the value of `set`. Without one, or if that rejects, releases it. */
+  async end(set?: Request): Promise<void> {
+    let isSettled = false;
+    try {
+      if (set === undefined) return;
+      await this.#deps.store(fillRequest(set, this.#version), this.#lease.call);
+      isSettled = true;
+    } finally {
+      this.#stop();
+      if (!isSettled) await this.#release();
+    }
+  }
+
+  #stop(): void {
+    this.#isKept = false;
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  /** Never rejects, since the lease also ends by itself. */
+  #release(): Promise<unknown> {
+    const { key, call } = this.#lease;
+    return this.#deps.store(releaseRequest(key, this.#version), call).catch(ignore);
+  }
 }

@@ -2,12 +2,13 @@
  * Request coalescing for `getOrSet` (as in Go's singleflight): the concurrent calls of one client
  * for a key share one attempt (`cacheAside.ts`), which coordinates with other clients.
  *
- * If this client writes the key during a load, later callers start a new one. Each caller gets its
- * own copy of the value, as it would from the cache. Only callers whose serializers have the same
- * format share a load.
+ * A caller takes a result only if the read or load behind it began after the call did. An older one
+ * may predate a write that the caller knows to be complete, through any client. Such a caller waits
+ * for the attempt to end or to be voided, and then shares a second one, which is usually a hit.
+ *
+ * Each caller gets its own copy of the value, as it would from the cache.
  */
 
-import type { Timer } from '../base/timers.js';
 import type { Key } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
@@ -15,8 +16,8 @@ import { checkKey } from '../protocol/requestBuilders.js';
 import { readText } from '../protocol/text.js';
 import { encodeValue, encodingOf } from '../protocol/value.js';
 import type { Batch } from './batchCall.js';
-import { CacheAside, type CacheAsideDeps, type Load } from './cacheAside.js';
-import { type GetOrSetOptions, loadPolicyOf } from './getOrSetOptions.js';
+import { CacheAside, type CacheAsideDeps, type Load, type Outcome } from './cacheAside.js';
+import { type GetOrSetOptions, type Loader, loadPolicyOf } from './getOrSetOptions.js';
 
 /** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
 function mapKeyOf(key: Key): string {
@@ -26,56 +27,16 @@ function mapKeyOf(key: Key): string {
   return text.includes('\ufffd') ? `\ud800${key.join()}` : text;
 }
 
-const loadIdOf = (format: string, key: Key): string => `${format}\n${mapKeyOf(key)}`;
+const loadIdOf = (variant: string, key: Key): string => `${variant}\n${mapKeyOf(key)}`;
 
-/** A load in progress, shared by all callers for its key. */
-class PendingLoad {
+/** An attempt in progress, shared by all callers for its key. */
+interface PendingLoad {
   readonly codec: Codec;
-  readonly value: Promise<unknown>;
+  readonly outcome: Promise<Outcome>;
+  /** Resolves when the attempt has ended or its load is void. */
+  readonly ended: Promise<Pick<Outcome, 'lastCall' | 'isHit'>>;
   /** Copies the value for callers that joined the load. */
-  copy: ((codec: Codec) => unknown) | undefined;
-  readonly #deps: CacheAsideDeps;
-  /** Adds an attempt; the first to finish settles `value`. */
-  #race: (attempt: Promise<unknown>) => void = () => {};
-  /** Whether an attempt is running whose loader has not exceeded the lease time. */
-  #hasActiveAttempt = false;
-  #isSettled = false;
-  /** The callers whose loaders have not run. The latest takes over from a loader that hangs. */
-  readonly #waiting: Load[] = [];
-  #timer: Timer | undefined;
-
-  constructor(deps: CacheAsideDeps, codec: Codec, onSettled: () => void) {
-    this.#deps = deps;
-    this.codec = codec;
-    this.value = new Promise((resolve, reject) => {
-      this.#race = (attempt) => void attempt.then(resolve, reject);
-    }).finally(() => {
-      this.#isSettled = true;
-      this.#timer?.cancel();
-      onSettled();
-    });
-  }
-
-  join(load: Load): void {
-    if (this.#hasActiveAttempt) this.#waiting.push(load);
-    else this.#attempt(load);
-  }
-
-  #attempt(load: Load): void {
-    this.#hasActiveAttempt = true;
-    const onLoad = (): void => this.#limitLoader(load.policy.leaseMs);
-    this.#race(new CacheAside(this.#deps, load, onLoad).run());
-  }
-
-  #limitLoader(leaseMs: number): void {
-    if (this.#isSettled) return;
-    this.#timer?.cancel();
-    this.#timer = this.#deps.timers.after(leaseMs, () => {
-      this.#hasActiveAttempt = false;
-      const next = this.#waiting.pop();
-      if (next !== undefined) this.#attempt(next);
-    });
-  }
+  copy?: (codec: Codec) => unknown;
 }
 
 /** The pending `getOrSet` loads of one client. */
@@ -83,51 +44,71 @@ export class ReadThrough {
   readonly #deps: CacheAsideDeps;
   /** By `loadIdOf`. */
   readonly #loads = new Map<string, PendingLoad>();
-  /** The formats of all codecs that have been used. */
-  readonly #formats = new Set<string>();
+  /** The combinations of format and read options in use. Only equal ones share an attempt. */
+  readonly #variants = new Set<string>();
+  /** Calls are numbered in the order in which they begin. */
+  #lastCall = 0;
 
   /** The writes of `deps` must not call `invalidate`. */
-  constructor(deps: CacheAsideDeps) {
-    this.#deps = deps;
+  constructor(deps: Omit<CacheAsideDeps, 'lastCall'>) {
+    this.#deps = { ...deps, lastCall: () => this.#lastCall };
   }
 
   /** Resolves to the cached value, or else to the result of `load`. Rejects if `load` fails. */
   async read(
     key: Key,
-    load: () => unknown,
+    load: Loader,
     codec: Codec,
     options: GetOrSetOptions = {},
   ): Promise<unknown> {
-    const policy = loadPolicyOf(key, options);
+    let policy = loadPolicyOf(key, options);
     if (typeof load !== 'function') {
       throw new InvalidArgumentError('the loader must be a function');
     }
-    this.#formats.add(codec.format);
-    const id = loadIdOf(codec.format, key);
-    const existing = this.#loads.get(id);
-    const pending = existing ?? this.#startLoad(id, codec);
+    const variant = `${codec.format}\n${options.level} ${options.nearCache !== false}`;
+    this.#variants.add(variant);
+    const id = loadIdOf(variant, key);
     // The caller may reuse its buffer while the load is pending.
     const ownKey = typeof key === 'string' ? key : Uint8Array.from(key);
-    pending.join({ key: ownKey, codec, policy, load });
-    if (existing === undefined) return pending.value;
-    const value = await pending.value;
-    pending.copy ??= copierOf(value, pending.codec);
-    return pending.copy(codec);
+    const call = ++this.#lastCall;
+    while (true) {
+      const existing = this.#loads.get(id);
+      const pending = existing ?? this.#start(id, { key: ownKey, codec, policy, load });
+      const { lastCall, isHit } = await pending.ended;
+      if (call > lastCall) {
+        // A near cache may not know yet that a tag of the loaded value was invalidated.
+        if (!isHit) policy = { ...policy, call: { ...policy.call, nearCache: false } };
+        continue;
+      }
+      const outcome = await pending.outcome;
+      if ('error' in outcome) throw outcome.error;
+      if (existing === undefined) return outcome.value;
+      pending.copy ??= copierOf(outcome.value, pending.codec);
+      return pending.copy(codec);
+    }
   }
 
-  #startLoad(id: string, codec: Codec): PendingLoad {
-    const pending = new PendingLoad(this.#deps, codec, () => {
-      if (this.#loads.get(id) === pending) this.#loads.delete(id);
+  #start(id: string, load: Load): PendingLoad {
+    let resolve: (end: Awaited<PendingLoad['ended']>) => void = () => {};
+    const ended: PendingLoad['ended'] = new Promise((settle) => {
+      resolve = settle;
     });
+    const end: typeof resolve = (result) => {
+      if (this.#loads.get(id) === pending) this.#loads.delete(id);
+      resolve(result);
+    };
+    const outcome = new CacheAside(this.#deps, load, (lastCall) => end({ lastCall })).run();
+    const pending = { codec: load.codec, outcome, ended };
+    void outcome.then(end);
     this.#loads.set(id, pending);
     return pending;
   }
 
-  /** Keeps later callers from joining the pending load of `key`, or any if it is undefined. */
+  /** Spares later callers the wait for the pending load of `key`, or of any if it is undefined. */
   invalidate(key: Key | undefined): void {
     if (this.#loads.size === 0) return;
     if (key === undefined) this.#loads.clear();
-    else for (const format of this.#formats) this.#loads.delete(loadIdOf(format, key));
+    else for (const variant of this.#variants) this.#loads.delete(loadIdOf(variant, key));
   }
 
   /** Invalidates the loads of a batch's keys. Throws `InvalidArgumentError` for an invalid key. */

@@ -209,12 +209,17 @@ export class Tags {
     options: CallOptions,
   ): Promise<boolean> {
     if (!required.every((tag) => entry.tags.has(tag))) return false;
-    return this.#isValid(entry, NO_TAGS, this.#begin(fromNode(options)));
+    return this.isCurrent(entry.tags, options);
+  }
+
+  /** Whether none of the tags has been invalidated since the snapshot. */
+  async isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean> {
+    return this.#isValid({ tags }, NO_TAGS, this.#begin(fromNode(options)));
   }
 
   /** `named` has the current tokens of the tags that the entry must have. */
   async #isValid(
-    { tags }: TaggedEntry,
+    { tags }: Pick<TaggedEntry, 'tags'>,
     named: ReadonlyMap<string, string | undefined>,
     step: Step,
   ): Promise<boolean> {

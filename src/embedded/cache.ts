@@ -20,11 +20,14 @@ import type {
 import { checkOptions, toArray } from '../protocol/arguments.js';
 import { type Codec, codecOf, createCodec, DEFAULT_CODEC } from '../protocol/codec.js';
 import {
+  BusyError,
   ClosedError,
   InternalError,
   InvalidArgumentError,
-  StatusError,
+  NoSpaceError,
+  TooLargeError,
 } from '../protocol/errors.js';
+import { fillRequest, leaseRequest, readLease, releaseRequest } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
 import {
   checkKey,
@@ -53,6 +56,7 @@ import {
 import type { SerializerOption } from '../protocol/serializer.js';
 import { STATUS } from '../protocol/status.js';
 import type { TypedValue } from '../protocol/typedValue.js';
+import { MAX_LEASE_MS } from '../protocol/wire.js';
 import { Lane, LaneTrap } from '../store/lane.js';
 import type { ArenaStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
@@ -205,7 +209,8 @@ export class Cache<V = unknown> {
 
   /**
    * Read-through get: on a miss, calls `load` and returns its result, storing it if it fits and is
-   * not undefined. Several threads may load a key concurrently; the first write wins.
+   * not undefined. Several threads may load a key concurrently; the first write wins. A write or
+   * delete of the key during the load keeps the result from being stored.
    */
   getOrSet<T extends V | undefined>(key: Key, load: () => T, options?: Expiry): T {
     checkOptions(options, EXPIRY_OPTIONS);
@@ -213,14 +218,34 @@ export class Cache<V = unknown> {
     setRequest(key, '', options, false);
     const found = this.get(key);
     if (found !== undefined) return found as T;
-    const value = load();
-    if (value === undefined) return value;
+    // A thread cannot wait for another, so they all load under the same lease.
+    const lease = this.#executeIfPossible(leaseRequest(key, MAX_LEASE_MS), (response) =>
+      readLease(response, this.#codec.readGet),
+    );
+    if (lease?.kind === 'value') return lease.entry as T;
+    let isSettled = false;
     try {
-      this.set(key, value as V, { ...options, ifAbsent: true });
-    } catch (error) {
-      if (!(error instanceof StatusError)) throw error;
+      const value = load();
+      if (value === undefined) return value;
+      const set = setRequest(key, this.#codec.encode(value), options, false);
+      if (lease !== undefined)
+        isSettled = this.#executeIfPossible(fillRequest(set, lease.version), readApplied) ?? false;
+      return value;
+    } finally {
+      if (!isSettled && lease?.kind === 'granted' && !this.#lease.closed)
+        this.#executeIfPossible(releaseRequest(key, lease.version), readApplied);
     }
-    return value;
+  }
+
+  /** Returns undefined if the store has no room for the write. */
+  #executeIfPossible<T>(request: Request, read: Read<T>): T | undefined {
+    try {
+      return this.#execute(request, read);
+    } catch (error) {
+      if ([TooLargeError, NoSpaceError, BusyError].some((kind) => error instanceof kind))
+        return undefined;
+      throw error;
+    }
   }
 
   /**

@@ -94,6 +94,19 @@ it('a delete through any node voids the result', async () => {
   }
 });
 
+it.each(['del', 'tag'])('a call after a %s by another client gets a new load', async (name) => {
+  const options = { level: 'quorum', leaseTime: '10m', tags: [name] } as const;
+  // The first load ends only after the second, which therefore must not wait for it.
+  const load = async (): Promise<string> => {
+    const grantedMs = Date.now();
+    await waitFor(() => expect(Date.now()).toBeGreaterThan(grantedMs));
+    if (name === 'del') await clients[1].del(name, { level: 'quorum' });
+    else await clients[1].invalidateTags([name], { level: 'quorum' });
+    return `old, then ${await clients[0].getOrSet(name, () => 'new', options)}`;
+  };
+  expect(await clients[0].getOrSet(name, load, options)).toBe('old, then new');
+});
+
 it('a Redis DEL voids the result', async () => {
   const load = (): Promise<string> => clients[1].call('DEL', 'redis').then(() => 'late');
   await clients[0].getOrSet('redis', load);

@@ -113,6 +113,19 @@ describe('a near cache', () => {
     expect([await read(2), await read(3), await client.get('loaded')]).toEqual([2, 2, 2]);
   });
 
+  it.each(['del', 'tag'])("gives no older load to a call after another's %s", async (name) => {
+    const client = open();
+    const options = { tags: [`late ${name}`] };
+    let late: Promise<string> | undefined;
+    const load = async (): Promise<string> => {
+      await cached(client, () => client.get(`orlop:tag:late ${name}`));
+      await (name === 'del' ? other.del(name) : other.invalidateTags(options.tags));
+      late = client.getOrSet(name, () => 'new', options);
+      return 'old';
+    };
+    expect([await client.getOrSet(name, load, options), await late]).toEqual(['old', 'new']);
+  });
+
   it('keeps its contents over a reconnect, except for what was written meanwhile', async () => {
     const forwarder = new PortForwarder();
     onTestFinished(() => forwarder.close());

@@ -236,7 +236,8 @@ it('needs access to the keys of its tags', async () => {
     await shop.set('shop:1', 1, { tags: ['shop:all'] });
     expect(await shop.get('shop:1')).toBe(1);
     await expect(shop.invalidateTags(['bank:all'])).rejects.toMatchObject({ code: 'FORBIDDEN' });
-    expect(await shop.getOrSet('shop:2', () => 2, { tags: ['bank:all'] })).toBe(2);
+    const loaded = shop.getOrSet('shop:2', () => 2, { tags: ['bank:all'] });
+    await expect(loaded).rejects.toMatchObject({ code: 'FORBIDDEN' });
     expect(await shop.has('shop:2')).toBe(false);
 
     await using other = connect(server.url, { token: keyOf('untagged') });

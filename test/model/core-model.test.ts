@@ -137,6 +137,7 @@ const fill = fc.oneof(
     fc.constant('right'),
   ),
   template(OP.FILL, fc.constant({}), fc.constant(FLAG.NO_VALUE), fc.constant('right')),
+  template(OP.FILL, shortTtl, fc.constant(FLAG.NO_VALUE), fc.constantFrom('right', 'wrong')),
 );
 
 const anyTemplate = fc.oneof(

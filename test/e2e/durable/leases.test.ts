@@ -11,7 +11,7 @@ const STRATEGIES = byTier({
   ci: ['multi-master', 'primary-replica'],
   nightly: ['multi-master', 'primary-replica', 'chain'],
 });
-const LONG = { leaseTime: '10m' };
+const LONG = { leaseTime: '10m', hardTimeout: '10m' };
 const ALL = { level: 'all' } as const;
 
 /** Enough keys that each node grants the leases of some. */
@@ -96,10 +96,12 @@ describe.each(STRATEGIES)('%s', (strategy) => {
     for (const client of [...clients, ...clients]) await client.getMany(keys);
     await cluster.at(2).stop('SIGKILL');
     await waitFor(() => clients[1].delMany(deleted, { level: 'quorum' }));
+    const late = Promise.all(deleted.map((key) => clients[0].getOrSet(key, () => undefined)));
     // Only the keys whose leases were lost are loaded again.
     await waitFor(() => expect(load).toHaveBeenCalled());
     await finish();
     await waiters;
+    expect(await late).not.toContain('held');
     const loaded = load.mock.calls.flat();
     expect(loaded).toEqual([...new Set(loaded)]);
     expect(await clients[1].getMany(keys)).not.toContain(undefined);

@@ -374,9 +374,14 @@ class ResponseChecker {
   fill(existing: Item | undefined, stored: Item | undefined): CheckResult {
     if (existing?.leaseEndMs === undefined || existing.version !== this.#request.version)
       return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
-    const { value, encoding = 0 } = this.#request;
+    const { value, encoding = 0, ttlMs } = this.#request;
     const version = existing.version + 1n;
     const tombstone = has(this.#request, FLAG.NO_VALUE);
+    if (tombstone && ttlMs !== undefined) {
+      const leaseEndMs = this.#requestedExpiry();
+      const renewed = { ...existing, leaseEndMs, expiryMs: leaseEndMs + TOMBSTONE_GRACE_MS };
+      return { mismatch: this.#status(STATUS.OK), after: renewed };
+    }
     const expiryMs = this.#storedExpiry(tombstone ? this.#nowMs : this.#requestedExpiry(), version);
     const after = { value: bytesOf(value), encoding, version, expiryMs, tombstone };
     return { mismatch: this.#status(STATUS.OK), after };

@@ -1,9 +1,10 @@
 /** `getOrSet` against the core, with a manual clock. Watches never connect, so waiters poll. */
+import { randomBytes } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import type { GetOrSetOptions } from '../../../src/client/getOrSetOptions.js';
+import type { GetOrSetOptions, Loader } from '../../../src/client/getOrSetOptions.js';
 import { OP_HELLO, REQUEST_OPCODE_AT } from '../../../src/protocol/wire.js';
-import { CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
+import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
 import { FakeEnvironment, type FakeSocket, track } from './support/fakeEnvironment.js';
 
 const KEY = 'user:7';
@@ -15,16 +16,20 @@ class Fleet {
   readonly rig = new Rig({ memoryBytes: 8 * MIB, maxValueBytes: 1024 });
   /** While set, the node executes no requests. */
   isDown = false;
-  readonly #sockets: FakeSocket[] = [];
+  /** The responses to these clients are held back. */
+  readonly delayed = new Set<Client>();
+  readonly #clients = new Map<FakeSocket, { client: Client; responses: Uint8Array[] }>();
 
   constructor() {
     this.env.nowMs = START_MS;
+    // The tokens of tags must differ.
+    Object.assign(this.env.runtime.random, { bytes: randomBytes });
     this.rig.permissions = CLIENT_PERMISSIONS;
   }
 
   connect(): Client {
     const client = this.env.connectAndHandshake();
-    this.#sockets.push(this.env.socket);
+    this.#clients.set(this.env.socket, { client, responses: [] });
     return client;
   }
 
@@ -34,14 +39,23 @@ class Fleet {
       await this.env.tick();
       if (this.isDown) return;
       this.rig.nowMs = this.env.nowMs;
-      isBusy = this.#sockets.some(({ frames }) => frames.length > 0);
-      for (const socket of this.#sockets) {
+      isBusy = false;
+      for (const [socket, { client, responses }] of this.#clients) {
         for (const frame of socket.frames.splice(0)) {
           if (frame[REQUEST_OPCODE_AT] === OP_HELLO) continue;
-          for (const { bytes } of this.rig.send(frame)) socket.events.onMessage(bytes);
+          for (const { bytes } of this.rig.send(frame)) responses.push(Uint8Array.from(bytes));
         }
+        if (this.delayed.has(client)) continue;
+        isBusy ||= responses.length > 0;
+        for (const bytes of responses.splice(0)) socket.events.onMessage(bytes);
       }
     }
+  }
+
+  /** Stops the requests of `client` for good, as if its process had died. */
+  kill(client: Client): void {
+    for (const [socket, entry] of this.#clients)
+      if (entry.client === client) this.#clients.delete(socket);
   }
 
   async wait(seconds: number): Promise<void> {
@@ -52,8 +66,10 @@ class Fleet {
   /** Starts a call whose loader the test ends. */
   async start(options?: GetOrSetOptions, client = this.connect()) {
     const loader = { calls: 0, resolve(_value: unknown): void {}, reject(_error: Error): void {} };
-    const load = (): Promise<unknown> =>
+    const signals: AbortSignal[] = [];
+    const load: Loader = ({ signal }) =>
       new Promise((resolve, reject) => {
+        signals.push(signal);
         Object.assign(loader, { calls: loader.calls + 1, resolve, reject });
       });
     const result = track(client.getOrSet(KEY, load, options));
@@ -63,7 +79,7 @@ class Fleet {
       else loader.resolve(outcome);
       return this.settle();
     };
-    return { client, loader, result, end };
+    return { client, loader, signals, result, end };
   }
 }
 
@@ -134,6 +150,11 @@ describe('on one client, a value', () => {
     { leaseTime: 'never' },
     { ttl: 1, staleIfError: -1 },
     { ttl: 1, staleWhileRevalidate: true },
+    { hardTimeout: 0 },
+    { hardTimeout: '30d' },
+    { retryDelay: -1 },
+    { ttl: 1, softTimeout: '1s' },
+    { ttl: 1, staleIfError: 5, softTimeout: 0 },
     { ttl: 1, jitter: 1.5 },
     { jitter: 0.1 },
     { ttl: 'never', staleWhileRevalidate: '1s' },
@@ -151,23 +172,37 @@ describe('on one client, a value', () => {
     expect(result.value).toBe('old');
   });
 
-  test('is loaded by a later caller once a hung loader has used its lease time', async () => {
+  test('is loaded by a later caller once a hung loader has reached its hardTimeout', async () => {
     const fleet = new Fleet();
-    const hung = await fleet.start({ leaseTime: '3s' });
+    const hung = await fleet.start({ hardTimeout: '3s' });
     const joined = track(hung.client.getOrSet(KEY, () => 'new'));
     await fleet.wait(2);
-    expect(joined.state).toBe('pending');
+    expect([joined.state, hung.signals[0]?.aborted]).toEqual(['pending', false]);
     await fleet.wait(1);
-    expect([hung.result.value, joined.value, fleet.rig.get(KEY)]).toEqual(['new', 'new', 'new']);
+    expect(hung.result.error).toMatchObject({ code: 'TIMEOUT' });
+    expect(hung.signals[0]?.reason).toBe(hung.result.error);
+    await hung.end('late');
+    expect([joined.value, fleet.rig.get(KEY)]).toEqual(['new', 'new']);
   });
 
   test('is loaded by a third caller if the second loader hangs too', async () => {
     const fleet = new Fleet();
-    const hung = await fleet.start({ leaseTime: '1s' });
-    const joined = track(hung.client.getOrSet(KEY, () => 'new'));
-    const second = await fleet.start({ leaseTime: '1s' }, hung.client);
-    await fleet.wait(2);
-    expect([second.loader.calls, joined.value, fleet.rig.get(KEY)]).toEqual([1, 'new', 'new']);
+    const hung = await fleet.start({ hardTimeout: '1s' });
+    const second = await fleet.start({ hardTimeout: '1s' }, hung.client);
+    await fleet.wait(1);
+    const third = track(hung.client.getOrSet(KEY, () => 'new'));
+    await fleet.wait(1);
+    expect([second.loader.calls, third.value, fleet.rig.get(KEY)]).toEqual([1, 'new', 'new']);
+  });
+
+  test('is loaded once more for all later callers if it was not stored', async () => {
+    const fleet = new Fleet();
+    const { client, end } = await fleet.start();
+    const later = [await fleet.start({}, client), await fleet.start({}, client)];
+    await end(undefined);
+    await later[0]?.end(undefined);
+    expect(later.map(({ loader }) => loader.calls)).toEqual([1, 0]);
+    expect(later.map(({ result }) => result.state)).toEqual(['fulfilled', 'fulfilled']);
   });
 
   test.each([
@@ -215,7 +250,7 @@ describe('among several clients', () => {
   test('one takes over from a hung loader, and none waits for a third', async () => {
     const fleet = new Fleet();
     const calls = [];
-    for (let n = 0; n < 4; n++) calls.push(await fleet.start({ leaseTime: '2s' }));
+    for (let n = 0; n < 4; n++) calls.push(await fleet.start({ hardTimeout: '2s' }));
     const loads = [];
     for (let second = 0; second < 5; second++) {
       loads.push(calls.filter(({ loader }) => loader.calls > 0).length);
@@ -223,7 +258,30 @@ describe('among several clients', () => {
     }
     expect(loads).toEqual([1, 1, 2, 2, 4]);
     await calls[0]?.end('late');
-    expect([calls[0]?.result.value, fleet.rig.get(KEY)]).toEqual(['late', undefined]);
+    expect([calls[0]?.result.state, fleet.rig.get(KEY)]).toEqual(['rejected', undefined]);
+  });
+
+  // SandeepVashishtha/Eventra#19040
+  test.each([[[]], [['t']]])('a load may outlast its leaseTime (tags %j)', async (tags) => {
+    const fleet = new Fleet();
+    const options = { leaseTime: '2s', tags };
+    const [first, second] = [await fleet.start(options), await fleet.start(options)];
+    const third = await fleet.start(options, first.client);
+    await fleet.wait(7);
+    await first.end('slow');
+    await fleet.wait(1);
+    expect([second.result.value, third.result.value]).toEqual(['slow', 'slow']);
+    expect([second.loader.calls, third.loader.calls]).toEqual([0, 0]);
+  });
+
+  test('one takes over when the lease of a dead process ends', async () => {
+    const fleet = new Fleet();
+    const [first, second] = [await fleet.start({ leaseTime: '3s' }), await fleet.start()];
+    fleet.kill(first.client);
+    await fleet.wait(2);
+    expect(second.loader.calls).toBe(0);
+    await fleet.wait(1);
+    expect(second.loader.calls).toBe(1);
   });
 
   test('a slow node still gets all fills, for which other clients wait', async () => {
@@ -266,12 +324,99 @@ describe('among several clients', () => {
     expect(loader.calls).toBe(1);
   });
 
-  test('a client that may not write loads for itself', async () => {
+  test.each([
+    ['may not read', 'FORBIDDEN', (rig: Rig) => Object.assign(rig, { permissions: 0 })],
+    ['may not write', 'FORBIDDEN', (rig: Rig) => Object.assign(rig, { permissions: 1 })],
+    [
+      'finds a collection',
+      'WRONG_TYPE',
+      (rig: Rig) => {
+        rig.permissions = ALL_PERMISSIONS;
+        rig.set(KEY, 'x', { encoding: 0x20 });
+      },
+    ],
+  ])('a client that %s is refused with %s', async (_, code, prepare) => {
     const fleet = new Fleet();
-    fleet.rig.permissions = 1;
+    prepare(fleet.rig);
+    const { result, loader } = await fleet.start();
+    expect([result.error, loader.calls]).toMatchObject([{ code }, 0]);
+  });
+
+  test('a value that cannot be stored is returned and reported', async () => {
+    const fleet = new Fleet();
     const { result, end } = await fleet.start();
-    await end('own');
-    expect([result.value, fleet.rig.get(KEY)]).toEqual(['own', undefined]);
+    await end('v'.repeat(2000));
+    expect(result.state).toBe('fulfilled');
+    const event = { type: 'storeFailed', key: KEY, error: { code: 'TOO_LARGE' } };
+    expect(fleet.env.events.at(-1)).toMatchObject(event);
+  });
+});
+
+// ZiggyCreatures/FusionCache#625 and #535
+describe.each([
+  ...DELETES.slice(0, 1),
+  ['clear', (client: Client) => client.clear()],
+  ['set', (client: Client) => client.set(KEY, 'new', { tags: ['t'] })],
+  ['invalidateTags', (client: Client) => client.invalidateTags(['t'])],
+] as const)('a call that begins after %s gets the new value', (_, change) => {
+  const OPTIONS = { ttl: '1s', staleIfError: '1m', tags: ['t'] };
+
+  async function changeAndRead(fleet: Fleet, reader: Client, writer = fleet.connect()) {
+    const changed = track(change(writer));
+    await fleet.settle();
+    expect(changed.state).toBe('fulfilled');
+    const late = track(reader.getOrSet(KEY, () => 'new', OPTIONS));
+    await fleet.settle();
+    return late;
+  }
+
+  describe.each(['load', 'refresh'])('during a %s', (kind) => {
+    async function begin() {
+      const fleet = new Fleet();
+      if (kind === 'refresh') {
+        await (await fleet.start(OPTIONS)).end('stale');
+        await fleet.wait(2);
+      }
+      return { fleet, ...(await fleet.start(OPTIONS)) };
+    }
+
+    test.each(['old', undefined, FAILURE])('that ends with %s', async (outcome) => {
+      const { fleet, client, end } = await begin();
+      const late = await changeAndRead(fleet, client);
+      await end(outcome);
+      expect(late.value).toBe('new');
+    });
+
+    test.each(['the same', 'another'])('that hangs, if %s client wrote', async (writer) => {
+      const { fleet, client, end, result } = await begin();
+      const late = await changeAndRead(fleet, client, writer === 'another' ? undefined : client);
+      await fleet.wait(2);
+      expect(late.value).toBe('new');
+      await end('old');
+      expect(result.value).toBe('old');
+    });
+
+    test('whose write is not yet acknowledged', async () => {
+      const { fleet, client, end } = await begin();
+      fleet.delayed.add(client);
+      await end('old');
+      const late = await changeAndRead(fleet, client);
+      fleet.delayed.clear();
+      await fleet.settle();
+      expect(late.value).toBe('new');
+    });
+  });
+
+  test('while the response to a hit is on its way', async () => {
+    const fleet = new Fleet();
+    const { client, end } = await fleet.start(OPTIONS);
+    await end('old');
+    fleet.delayed.add(client);
+    const early = await fleet.start(OPTIONS, client);
+    const late = await changeAndRead(fleet, client);
+    fleet.delayed.clear();
+    await fleet.settle();
+    expect([early.result.value, late.value]).toEqual(['old', 'new']);
   });
 });
 
@@ -300,12 +445,63 @@ describe('a stale value', () => {
     expect(fleet.rig.scan()).toEqual([KEY]);
   });
 
-  test('is refreshed again only after the lease time if the refresh fails', async () => {
+  test.each([3, 7])('is served for retryDelay after a failed refresh (%d s old)', async (age) => {
+    const fleet = await storedAgo(age);
+    const options = { ...OPTIONS, leaseTime: '1m', retryDelay: '2s' };
+    await (await fleet.start(options)).end(FAILURE);
+    await fleet.wait(1);
+    const { result, loader } = await fleet.start(options);
+    expect([result.value, loader.calls]).toEqual(['old', 0]);
+    await fleet.wait(1);
+    expect((await fleet.start(options)).loader.calls).toBe(1);
+  });
+
+  test('is refreshed once by a load that outlasts its leaseTime', async () => {
     const fleet = await storedAgo(3);
-    await (await fleet.start(OPTIONS)).end(FAILURE);
+    const first = await fleet.start(OPTIONS);
+    await fleet.wait(3);
     expect((await fleet.start(OPTIONS)).loader.calls).toBe(0);
+    await first.end('new');
+    expect(fleet.rig.get(KEY)).toBe('new');
+  });
+
+  test('is served to every caller after softTimeout, while one load goes on', async () => {
+    const fleet = await storedAgo(7);
+    const options = { ...OPTIONS, softTimeout: '1s' };
+    const first = await fleet.start(options);
+    const calls = [first, await fleet.start(options, first.client), await fleet.start(options)];
+    expect(calls.map(({ result }) => result.state)).toEqual(['pending', 'pending', 'pending']);
+    await fleet.wait(1);
+    calls.push(await fleet.start(options, first.client));
+    await fleet.wait(1);
+    expect(calls.map(({ result }) => result.value)).toEqual(['old', 'old', 'old', 'old']);
+    expect(calls.map(({ loader }) => loader.calls)).toEqual([1, 0, 0, 0]);
+    await first.end('new');
+    expect([fleet.rig.get(KEY), first.signals[0]?.aborted]).toEqual(['new', false]);
+  });
+
+  test('is not served after softTimeout if it was deleted', async () => {
+    const fleet = await storedAgo(7);
+    const { result, end } = await fleet.start({ ...OPTIONS, softTimeout: '1s' });
+    fleet.rig.delete(KEY);
     await fleet.wait(2);
-    expect((await fleet.start(OPTIONS)).loader.calls).toBe(1);
+    await end('loaded');
+    expect(result.value).toBe('loaded');
+  });
+
+  test('is served after hardTimeout, which aborts the load', async () => {
+    const fleet = await storedAgo(7);
+    const { result, signals } = await fleet.start({ ...OPTIONS, hardTimeout: '1s' });
+    await fleet.wait(1);
+    expect([result.value, signals[0]?.aborted]).toEqual(['old', true]);
+  });
+
+  test('is served if its background refresh is refused, which is reported', async () => {
+    const fleet = await storedAgo(3);
+    fleet.rig.permissions = 1;
+    expect((await fleet.start(OPTIONS)).result.value).toBe('old');
+    const event = { type: 'storeFailed', error: { code: 'FORBIDDEN' } };
+    expect(fleet.env.events.at(-1)).toMatchObject(event);
   });
 
   test.each([3, 7])('does not return by a refresh after a delete (%d s old)', async (seconds) => {
@@ -333,7 +529,7 @@ describe('a stale value', () => {
 
   test('is returned if the loader fails, until staleIfError has passed', async () => {
     const fleet = await storedAgo(7);
-    const first = await fleet.start(OPTIONS);
+    const first = await fleet.start({ ...OPTIONS, retryDelay: 0 });
     await first.end(FAILURE);
     const second = await fleet.start(OPTIONS);
     await fleet.wait(3);

@@ -21,6 +21,10 @@ function fill(rig: Rig, version: bigint, more: Partial<Request> = { value: 'fill
   return rig.call({ op: OP.FILL, key: 'k', version, ...more }).status;
 }
 
+function renew(rig: Rig, version: bigint, ttlMs = 1000): number {
+  return fill(rig, version, { flags: FLAG.NO_VALUE, ttlMs });
+}
+
 function mergeDelete(rig: Rig, version: bigint, expiryMs = rig.nowMs + DAY_MS): number {
   return rig.call({ op: OP.MERGE, key: 'k', flags: FLAG.TOMBSTONE, version, expiryMs }).status;
 }
@@ -64,10 +68,27 @@ describeBuilds('leases', (open) => {
       const rig = setUp();
       const version = take(rig);
       write(rig);
+      expect(renew(rig, version)).toBe(STATUS.NOT_FOUND);
       expect([fill(rig, version), rig.get('k')]).toEqual([STATUS.NOT_FOUND, value]);
       rig.delete('k');
       take(rig);
       expect(fill(rig, version)).toBe(STATUS.NOT_FOUND);
+    });
+
+    test('a renewal extends the lease by at most an hour, and keeps its version', () => {
+      const rig = setUp();
+      const version = take(rig);
+      rig.nowMs += 900;
+      expect([renew(rig, version + 1n), renew(rig, version)]).toEqual([
+        STATUS.NOT_FOUND,
+        STATUS.OK,
+      ]);
+      rig.nowMs += 900;
+      expect(lease(rig)).toMatchObject({ status: STATUS.EXISTS, version, ttlMs: 100 });
+      renew(rig, version, DAY_MS);
+      expect(lease(rig).ttlMs).toBe(MAX_LEASE_MS);
+      expect([fill(rig, version), rig.get('k')]).toEqual([STATUS.OK, 'filled']);
+      expect(rig.store.stats()).toMatchObject({ items: 1, tombstones: 0 });
     });
 
     test('a release frees the key at once, and only its holder can release it', () => {
@@ -123,6 +144,7 @@ describeBuilds('leases', (open) => {
     const version = take(rig);
     const deleted = BigInt(rig.nowMs + 5) << 22n;
     rig.nowMs += 10;
+    renew(rig, version);
     fill(rig, version);
     expect([mergeDelete(rig, deleted), rig.get('k')]).toEqual([STATUS.OK, undefined]);
   });

@@ -156,6 +156,20 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     expect([...cache.scan()]).toEqual(['n']);
   });
 
+  test.each([
+    ['del', () => cache.del('k'), undefined],
+    ['clear', () => cache.clear(), undefined],
+    ['set', () => cache.set('k', 'new'), 'new'],
+    ['another getOrSet', () => cache.getOrSet('k', () => 'new'), 'new'],
+    ['del and getOrSet', () => [cache.del('k'), cache.getOrSet('k', () => 'new')], 'new'],
+  ])('getOrSet stores nothing after %s during its load', (_, change, stored) => {
+    const load = (): string => {
+      change();
+      return 'old';
+    };
+    expect([cache.getOrSet('k', load), cache.get('k')]).toEqual(['old', stored]);
+  });
+
   test('is closed by Symbol.dispose', () => {
     cache[Symbol.dispose]();
     expect(() => cache.get('k')).toThrow(ClosedError);

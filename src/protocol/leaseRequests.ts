@@ -1,0 +1,44 @@
+/** Builds the requests of leases, and reads the response to LEASE (`docs/internals/protocol.md`). */
+import type { Key } from './apiTypes.js';
+import { errorOfStatus } from './errors.js';
+import type { Request } from './request.js';
+import type { ResponseReader } from './responseReader.js';
+import { STATUS } from './status.js';
+import { FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, OP_FILL, OP_LEASE } from './wire.js';
+
+export type LeaseResult<T> =
+  | { readonly kind: 'value'; readonly entry: T }
+  | { readonly kind: 'granted' | 'held'; readonly version: bigint; readonly remainingMs: number };
+
+/** `replaces` is the version of a stored value that counts as missing. */
+export function leaseRequest(key: Key, leaseMs: number, replaces?: bigint): Request {
+  const flags = FLAG_TTL | (replaces === undefined ? 0 : FLAG_VERSION);
+  return { id: 0, opcode: OP_LEASE, flags, key, ttlMs: leaseMs, version: replaces ?? 0n };
+}
+
+/** `readValue` reads the key's value, if the response has one. */
+export function readLease<T>(
+  response: ResponseReader,
+  readValue: (response: ResponseReader) => T,
+): LeaseResult<T> {
+  const { status } = response;
+  if (status !== STATUS.OK && status !== STATUS.EXISTS) throw errorOfStatus(status);
+  if (response.hasValue) return { kind: 'value', entry: readValue(response) };
+  const kind = status === STATUS.OK ? 'granted' : 'held';
+  return { kind, version: response.version() ?? 0n, remainingMs: response.ttlMs() ?? 0 };
+}
+
+/** Converts an unconditional SET to the FILL of the lease `version`. */
+export function fillRequest(set: Request, version: bigint): Request {
+  return { ...set, opcode: OP_FILL, flags: (set.flags ?? 0) | FLAG_VERSION, version };
+}
+
+export function releaseRequest(key: Key, version: bigint): Request {
+  return { id: 0, opcode: OP_FILL, flags: FLAG_VERSION | FLAG_NO_VALUE, key, version };
+}
+
+/** Makes the lease `version` end `leaseMs` from now. */
+export function renewRequest(key: Key, version: bigint, leaseMs: number): Request {
+  const flags = FLAG_VERSION | FLAG_NO_VALUE | FLAG_TTL;
+  return { id: 0, opcode: OP_FILL, flags, key, version, ttlMs: leaseMs };
+}
