@@ -234,7 +234,7 @@ export class CacheAside {
     if (result.kind === 'granted') await this.#refresh(version, result.version);
   }
 
-  /** Waits for a refresh. If it fails or is slow, gives the old value, provided that still exists. */
+  /** Waits for a refresh. If it fails or is slow, gives the old value if that still exists. */
   async #refreshOrKeep(version: bigint): Promise<Outcome> {
     const { clock } = this.#deps;
     const softEndMs = clock.monotonicMs() + this.#policy.softMs;

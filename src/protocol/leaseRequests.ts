@@ -1,4 +1,4 @@
-/** Builds the requests of leases, and reads the response to LEASE (`docs/internals/protocol.md`). */
+/** The requests of leases, and the response to LEASE (`docs/internals/protocol.md`). */
 import type { Key } from './apiTypes.js';
 import { errorOfStatus } from './errors.js';
 import type { Request } from './request.js';
