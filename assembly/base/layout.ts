@@ -92,6 +92,7 @@ export const H_WATERMARKS_AT: u32 = 184;
 
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;
+/** The highest of H_CLEAR_VERSIONS. */
 export const H_CLEAR_VERSION: u32 = 320;
 /** Clears up to this version are not reported in quorum reads. Written by the host. */
 export const H_LOCAL_CLEAR_VERSION: u32 = 328;
@@ -136,6 +137,16 @@ export const H_ALLOCATIONS: u32 = 1996;
 /** The number of segments the ghost has taken, and their offsets (u32 each). */
 export const H_GHOST_GROWN: u32 = 1984;
 export const H_GHOST_SEGMENTS: u32 = 2048;
+/** One u64 per target of a clear: see `version.ts`. */
+export const H_CLEAR_VERSIONS: u32 = 2560;
+/** Written by the host: the quota of each database, a u32 of bytes (`quota.ts`). */
+export const H_QUOTA_BYTES: u32 = 2752;
+/** Written by the host: masks of the databases with an enforced quota, and with each mode. */
+export const H_QUOTAS: u32 = 2816;
+export const H_QUOTAS_NOEVICTION: u32 = 2820;
+export const H_QUOTAS_VOLATILE: u32 = 2824;
+/** One u64 per database: see `evictionWatermark.ts`. */
+export const H_DATABASE_WATERMARKS: u32 = 2880;
 /** The block of u64 gauges written by `collectGauges`. */
 export const H_GAUGES: u32 = 1024;
 
@@ -168,6 +179,8 @@ export const L_FILLED: u32 = 752;
 export const L_CURSORS: u32 = 768;
 /** The current batch: 64 request slots, see `slot.ts`. */
 export const L_BATCH: u32 = 1024;
+/** The lane's counters for each database: see `quota.ts`. */
+export const L_DATABASES: u32 = 3584;
 /** Scratch space for `cleanerBatch.ts` and `sample.ts`. */
 export const L_SCRATCH: u32 = 4096;
 /** Hashes of evicted keys not yet written to the ghost: see `ghost.ts`. */
@@ -210,6 +223,10 @@ export let itemsMax: u32 = 0;
 export let tierMinBytes: u32 = 0;
 /** The limit on disk data referenced by stubs, in MiB; 0 = none. */
 export let tierMib: u32 = 0;
+/** The masks at H_QUOTAS and after it, limited to the enforced quotas. */
+export let quotas: u32 = 0;
+export let noevictionQuotas: u32 = 0;
+export let volatileQuotas: u32 = 0;
 export let inboxBytes_: u32 = 0;
 export let outboxBytes_: u32 = 0;
 export let feedBytes_: u32 = 0;
@@ -257,6 +274,9 @@ export function readGeometry(n: u32): void {
   itemsMax = load<u32>(H_ITEMS_MAX);
   tierMinBytes = load<u32>(H_TIER_MIN_BYTES);
   tierMib = load<u32>(H_TIER_MIB);
+  quotas = load<u32>(H_QUOTAS);
+  noevictionQuotas = quotas & load<u32>(H_QUOTAS_NOEVICTION);
+  volatileQuotas = quotas & load<u32>(H_QUOTAS_VOLATILE);
   key0 = load<u64>(H_KEY0);
   key1 = load<u64>(H_KEY1);
   readBuffers(n);

@@ -1,18 +1,18 @@
 /**
- * CLEAR: invalidates every item at or below the clear's version.
+ * CLEAR: invalidates every item of its target, one database or all, at or below its version.
  *
  * With a version, the request replays a clear from the data log, a peer or another arena, and has
  * no effect unless it is newer than the last clear. The response then carries the highest version
- * that any lane's clock allows. While that is below the clear's version, no thread can be about to
- * overwrite a cleared item with a version above the clear.
+ * of any lane's clock or of another target's clear. While that is below the clear's version, no
+ * thread can be about to overwrite a cleared item with a version above the clear.
  */
 import { COUNTER_CLEAR_MISS, COUNTER_CLEAR_OK, count } from "../base/counters";
-import { H_CLEAR_VERSION } from "../base/layout";
+import { CLEAR_ALL } from "../base/database";
 import { FLAG_VERSION, RESPONSE_VERSION, STATUS_EXISTS, STATUS_OK } from "../base/wire";
-import { clearUpTo, latestClock, versionOfClear } from "../memory/version";
+import { clearUpTo, latestBesides, targetVersion, versionOfClear } from "../memory/version";
 import { dropRecord, prepareClear, publishRecord, writeClear } from "../table/feed";
 import { DEFERRED, DONE } from "./outcome";
-import { field, has } from "./request";
+import { field, has, kind } from "./request";
 import { respond, respondStatus } from "./response";
 
 export function clear(): u32 {
@@ -20,8 +20,8 @@ export function clear(): u32 {
   if (has(FLAG_VERSION)) return mergeClear(field(FLAG_VERSION));
   while (true) {
     const version = versionOfClear();
-    writeClear(version);
-    if (clearUpTo(version)) break;
+    writeClear(kind(), version);
+    if (clearUpTo(kind(), version)) break;
   }
   publishRecord();
   count(COUNTER_CLEAR_OK);
@@ -30,19 +30,19 @@ export function clear(): u32 {
 }
 
 function mergeClear(version: u64): u32 {
-  if (version <= atomic.load<u64>(H_CLEAR_VERSION)) {
+  if (version <= max<u64>(targetVersion(CLEAR_ALL), targetVersion(kind()))) {
     dropRecord();
     count(COUNTER_CLEAR_MISS);
     return respondClock(STATUS_EXISTS);
   }
-  writeClear(version);
-  clearUpTo(version);
+  writeClear(kind(), version);
+  clearUpTo(kind(), version);
   publishRecord();
   count(COUNTER_CLEAR_OK);
   return respondClock(STATUS_OK);
 }
 
 function respondClock(status: u32): u32 {
-  store<u64>(respond(status, RESPONSE_VERSION, 0, 0), latestClock());
+  store<u64>(respond(status, RESPONSE_VERSION, 0, 0), latestBesides(kind()));
   return DONE;
 }

@@ -3,6 +3,7 @@
  * order in which `docs/internals/protocol.md` lists their statuses.
  */
 import { COUNTER_GET_ERROR, COUNTER_UNKNOWN, count } from "../base/counters";
+import { CLEAR_TARGETS } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
@@ -155,6 +156,7 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
 @inline
 function isKindValid(op: u32, permissions: u32): bool {
   if (kind() <= KIND_MAX) return true;
+  if (op == OP_CLEAR) return kind() < CLEAR_TARGETS;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
   const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
   if (kind() == TYPE_ANY) return op == OP_GET && isOwn;

@@ -1,5 +1,6 @@
 /** GET, including the PEEK form that peers use for quorum reads and repair. */
 import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
+import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
@@ -9,7 +10,7 @@ import {
 import { itemType } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
-import { clearVersion } from "../memory/version";
+import { clearVersionOf } from "../memory/version";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
@@ -71,10 +72,12 @@ function miss(hash: u64, item: u32): u32 {
 /**
  * Responds to a peer's lookup of an absent key with the version of its tombstone or dead item, if
  * any, and the higher of its eviction watermark and the clear version. In a quorum read the body is
- * the version of the cluster's last clear, which overrules the older copies of other replicas.
+ * the version of the cluster's last clear of the key's database, which overrules the older copies
+ * of other replicas.
  */
 function respondAbsent(hash: u64, item: u32): u32 {
   const flags = item == 0 ? RESPONSE_CURSOR : RESPONSE_VERSION | RESPONSE_CURSOR;
+  const clearVersion = clearVersionOf(databaseOf(keyAt, keyLength));
   const hasClear = has(FLAG_VERSION) && clearVersion > atomic.load<u64>(H_LOCAL_CLEAR_VERSION);
   let at = respond(STATUS_NOT_FOUND, flags, 0, hasClear ? FIELD_BYTES : 0);
   if (item != 0) {

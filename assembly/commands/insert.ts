@@ -21,8 +21,9 @@ import {
   ITEM_MERGED, STATE_DEAD, STATE_LIVE, STATE_PENDING, decideItem, itemBytes, itemFlags, itemHasKey,
   itemKeyAt, itemKeyLength, itemPolicyState, itemState, itemVersion, segmentOfItem,
 } from "../memory/item";
+import { isCleared } from "../memory/itemStatus";
 import { addDead } from "../memory/segment";
-import { clearVersion, floorVersion, readClearVersion } from "../memory/version";
+import { floorVersion, readClearVersion } from "../memory/version";
 import { accountInsert } from "../table/entry";
 import { growChain } from "../table/overflow";
 import {
@@ -34,6 +35,9 @@ import { evictFromChain, mayGrow } from "../eviction/chainEviction";
 /** The item that `resolve` is deciding on, and the offset of its entry. */
 let current: u32 = 0;
 let currentAt: u32 = 0;
+
+/** Whether the last insert was aborted because its chain could neither grow nor evict. */
+export let wasChainFull: bool = false;
 
 const SCAN_NO_CONFLICT: u32 = 0;
 const SCAN_RETRY: u32 = 1;
@@ -47,6 +51,12 @@ export function insertItem(hash: u64, item: u32): bool {
   const word = entryOf(hash, item) | ENTRY_TENTATIVE;
   const policyState = itemPolicyState(item);
   const at = freeAt != 0 && swapEntry(freeAt, 0, word) ? freeAt : installEntry(hash, word);
+  wasChainFull = at == 0;
+  if (wasChainFull) {
+    decideItem(item, STATE_DEAD);
+    addDead(segmentOfItem(item), itemBytes(item));
+    return false;
+  }
   current = item;
   currentAt = at;
   do {
@@ -65,13 +75,14 @@ export function insertItem(hash: u64, item: u32): bool {
   return false;
 }
 
-/** Installs `word` in an empty entry, making one if necessary; returns its offset. */
+/** Installs `word` in an empty entry, making one if necessary; returns its offset, or 0. */
 function installEntry(hash: u64, word: u64): u32 {
   const home = bucketOf(hash);
   while (true) {
     const at = installInChain(home, word);
     if (at != 0) return at;
-    if (!mayGrow(home) || !growChain(home)) evictFromChain(home);
+    if (mayGrow(home) && growChain(home)) continue;
+    if (!evictFromChain(home) && !growChain(home)) return 0;
   }
 }
 
@@ -132,7 +143,7 @@ export function abortInserts(hash: u64, keyAt: u32, keyLength: u32): void {
 function isOutdated(hash: u64, item: u32): bool {
   const version = itemVersion(item);
   readClearVersion();
-  if (version <= clearVersion) return true;
+  if (isCleared(item)) return true;
   return (itemFlags(item) & ITEM_MERGED) == 0 && floorVersion(hash) >= version;
 }
 

@@ -9,7 +9,7 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL, RESPONSE_VERSION,
-  STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK,
+  STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
 } from "../base/wire";
 import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
 import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
@@ -22,7 +22,8 @@ import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { respond, respondStatus, respondValue } from "./response";
 import {
-  NO_MEMORY, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present, write,
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present,
+  write,
 } from "./write";
 
 /**
@@ -74,6 +75,7 @@ export function fill(hash: u64): u32 {
       versionOfFill(present), expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
+    if (result == OVER_QUOTA) return rejectWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
     respondStatus(STATUS_OK);

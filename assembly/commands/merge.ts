@@ -7,10 +7,10 @@
  * with as CURSOR, 0 for none, and the merge fails if the key has changed since.
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
-import { H_CLEAR_VERSION } from "../base/layout";
+import { databaseOf } from "../base/database";
 import {
   FLAG_CURSOR, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE, FLAG_VERSION,
-  STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
+  STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
@@ -20,25 +20,22 @@ import {
   compareValue, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { isStub, setLocation, stubLength } from "../memory/stub";
-import { nowMs, recordMerged } from "../memory/version";
+import { clearVersionOf, nowMs, recordMerged } from "../memory/version";
+import { rejectWith } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { respondStatus } from "./response";
 import { mergeLocation, writeStub } from "./tier";
 import {
-  NO_MEMORY, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
 } from "./write";
 
 /** Applies the request's record unless the stored item is at least as new. */
 export function merge(hash: u64): u32 {
   if (has(FLAG_IF_PRESENT)) return mergeLocation(hash);
   const fit = checkFits(keyLength, valueLength);
-  if (fit != STATUS_OK) {
-    count(COUNTER_MERGE_ERROR);
-    respondStatus(fit);
-    return DONE;
-  }
+  if (fit != STATUS_OK) return rejectWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);
   const tombstone: u32 = has(FLAG_TOMBSTONE) ? ITEM_TOMBSTONE : 0;
   beginWrite();
@@ -49,7 +46,7 @@ export function merge(hash: u64): u32 {
       respondStatus(STATUS_VERSION_MISMATCH);
       return DONE;
     }
-    if (version <= atomic.load<u64>(H_CLEAR_VERSION)) return respondSuperseded();
+    if (version <= clearVersionOf(databaseOf(keyAt, keyLength))) return respondSuperseded();
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
       // A record with a disk location is the one that the stub already points at.
       return has(FLAG_LOCATION) ? respondSuperseded() : awaitValue(present);
@@ -58,6 +55,7 @@ export function merge(hash: u64): u32 {
     recordMerged(version);
     const result = writeMerged(hash, version, tombstone);
     if (result == NO_MEMORY) return DEFERRED;
+    if (result == OVER_QUOTA) return rejectWith(COUNTER_MERGE_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_MERGE_OK);
     respondStatus(STATUS_OK);

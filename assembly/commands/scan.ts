@@ -10,19 +10,21 @@
  * grow at the front, which only pushes unvisited entries further back. A key that is deleted and
  * set again may be returned twice or not at all.
  *
- * With PEEK, used by peers, tombstones are included and each key is followed by its version and its
- * value fingerprint (`fingerprint.ts`). With PEEK and WITH_META, only live keys are listed, and the
- * length of the value takes the place of the fingerprint.
+ * It lists the database of its prefix. With PEEK, used by peers, it lists all databases, tombstones
+ * are included, and each key is followed by its version and its value fingerprint
+ * (`fingerprint.ts`). With PEEK and WITH_META, only live keys are listed, and the length of the
+ * value takes the place of the fingerprint.
  */
 import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
+import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, outboxAt_, tableAt, tableBuckets } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_META, RESPONSE_CURSOR,
   RESPONSE_HEADER_BYTES, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
-import { STATE_LIVE, itemKeyAt, itemKeyLength, itemState } from "../memory/item";
+import { STATE_LIVE, itemDatabase, itemKeyAt, itemKeyLength, itemState } from "../memory/item";
 import { isAlive, isVisibleToPeers, replicatedVersion, valueLength } from "../memory/itemStatus";
 import { isStub, stubLength } from "../memory/stub";
 import {
@@ -145,6 +147,7 @@ function append(entry: u64, home: u32, from: u32): void {
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return;
   const length = itemKeyLength(item);
   if (length < keyLength || !sameBytes(itemKeyAt(item), keyAt, keyLength)) return;
+  if (!has(FLAG_PEEK) && itemDatabase(item) != databaseOf(keyAt, keyLength)) return;
   if (has(FLAG_PEEK) && !has(FLAG_WITH_META) ? !isVisibleToPeers(item) : !isAlive(item)) return;
   const to = bodyAt + bodyBytes;
   store<u16>(to, u16(length));

@@ -2,18 +2,18 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_KEEP_TTL, FLAG_RETURN_OLD, FLAG_VERSION, FLAG_WITH_META,
-  STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
+  STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { ITEM_LOCATED, itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
-import { checkConditions, rejectWrongType, returnsWrongType } from "./condition";
+import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respondStatus, respondWrite } from "./response";
+import { respondWrite } from "./response";
 import {
-  NO_MEMORY, WRITTEN, beginWrite, checkFits, current, lookUp, lookUpForBlindWrite, nextVersion,
-  write, written,
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, lookUpForBlindWrite,
+  nextVersion, write, written,
 } from "./write";
 
 /** Flags that make the outcome depend on the existing item. */
@@ -22,11 +22,7 @@ const CONDITIONAL_FLAGS: u32 = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT |
 
 export function set(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
-  if (fit != STATUS_OK) {
-    count(COUNTER_SET_ERROR);
-    respondStatus(fit);
-    return DONE;
-  }
+  if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
   beginWrite();
   let isBlind = !has(CONDITIONAL_FLAGS);
   while (true) {
@@ -44,6 +40,7 @@ export function set(hash: u64): u32 {
       hash, keyAt, keyLength, valueAt, valueLength, kind(), ITEM_LOCATED, version, expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
+    if (result == OVER_QUOTA) return rejectWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
     respondWrite(STATUS_OK, written, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);

@@ -18,10 +18,11 @@ import {
 } from "../base/wire";
 import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
 import {
-  ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
-  lifetimeFor,
+  ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemDatabase, itemExpiryMs, itemFlags, itemKind,
+  itemVersion, lifetimeFor,
 } from "../memory/item";
 import { buildItem, discardPending } from "../memory/pendingItem";
+import { ITEM_CHARGE, exceedsQuota, isPersistent } from "../memory/quota";
 import { buildStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
@@ -77,6 +78,10 @@ function promote(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     const stub = current;
     if (!matchesStub(stub) || stubLength(stub) != valueLength) return finish(false);
+    const bytes = keyLength + valueLength + ITEM_CHARGE;
+    if (exceedsQuota(itemDatabase(stub), bytes, isPersistent(stub) ? bytes : 0, true)) {
+      return finish(false);
+    }
     const flags = ITEM_LOCATED | (itemFlags(stub) & ITEM_MERGED);
     const item = buildItem(
       pool, itemVersion(stub), itemExpiryMs(stub), flags, false, keyAt, keyLength, valueAt,

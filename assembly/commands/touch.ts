@@ -1,14 +1,18 @@
 /** TOUCH: changes or removes a key's expiry. */
-import { COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from "../base/counters";
-import { FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH } from "../base/wire";
+import { COUNTER_TOUCH_ERROR, COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from "../base/counters";
+import {
+  FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
+} from "../base/wire";
 import { isStub } from "../memory/stub";
 import { versionOfTouch } from "../memory/version";
-import { checkConditions } from "./condition";
+import { checkConditions, rejectWith } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
 import { respondStatus, respondWrite } from "./response";
-import { NO_MEMORY, WRITTEN, beginWrite, current, lookUp, rewrite, written } from "./write";
+import {
+  NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, rewrite, written,
+} from "./write";
 
 export function touch(hash: u64): u32 {
   beginWrite();
@@ -27,6 +31,7 @@ export function touch(hash: u64): u32 {
     if (isStub(current)) return awaitValue(current);
     const result = rewrite(hash, versionOfTouch(current), expiryMs());
     if (result == NO_MEMORY) return DEFERRED;
+    if (result == OVER_QUOTA) return rejectWith(COUNTER_TOUCH_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_TOUCH_OK);
     respondWrite(STATUS_OK, written, has(FLAG_WITH_META), 0);

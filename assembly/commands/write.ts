@@ -2,15 +2,23 @@
  * The write path shared by all commands: build the item, prepare its feed record, install it over
  * the existing entry or in a free one, then publish the record.
  */
+import { databaseOf } from "../base/database";
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
-import { ITEM_TOMBSTONE } from "../memory/item";
-import { isAlive } from "../memory/itemStatus";
+import { pin, unpin } from "../memory/epoch";
+import { holdsGate } from "../memory/exclusiveSection";
+import { ITEM_MERGED, ITEM_TOMBSTONE, itemKeyAt, itemKeyLength } from "../memory/item";
+import { isAlive, valueLength } from "../memory/itemStatus";
 import {
   FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, releasePendingPages,
 } from "../memory/pendingItem";
+import {
+  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, usesQuota,
+} from "../memory/quota";
 import { isStub } from "../memory/stub";
-import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
+import {
+  readClearVersion, readFloor, setClock, versionAfter, versionOfInsert,
+} from "../memory/version";
 import { replaceEntry } from "../table/entry";
 import { dropRecord, fitsFeed, prepareItem, publishRecord } from "../table/feed";
 import {
@@ -20,13 +28,16 @@ import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolForNew,
 } from "../policy/policy";
 import { enforceItemLimit } from "../eviction/itemLimit";
-import { insertItem } from "./insert";
+import { isSweepingCleared, sweepForQuota } from "../eviction/sweep";
+import { insertItem, wasChainFull } from "./insert";
 
 export const WRITTEN: u32 = 0;
 /** Another thread changed the key concurrently: retry. */
 export const CONFLICT: u32 = 1;
 /** No memory or no space in the feed; nothing was changed. */
 export const NO_MEMORY: u32 = 2;
+/** The quota of the key's database refuses the write. */
+export const OVER_QUOTA: u32 = 3;
 
 /** The entry of the current key, as found by `lookUp`. */
 let at: u32 = 0;
@@ -93,11 +104,50 @@ function poolFor(hash: u64, policyState: u32): u32 {
   return u32(chosenPool);
 }
 
+/**
+ * Returns WRITTEN if the quota has room for a change by `bytes`, of which `persistentBytes` have no
+ * TTL. Expired and cleared items use the quota until they are swept, so it sweeps before refusing.
+ */
+function checkQuota(database: u32, bytes: i32, persistentBytes: i32, hasSlack: bool): u32 {
+  if (!exceedsQuota(database, bytes, persistentBytes, hasSlack)) return WRITTEN;
+  if (sweepForQuota(database)) return isSweepingCleared() ? NO_MEMORY : CONFLICT;
+  countRefusal(database);
+  return OVER_QUOTA;
+}
+
+/** `checkQuota` for the host, before it commits several writes together. `now` is Unix ms. */
+export function checkQuotaAt(database: u32, bytes: i32, persistentBytes: i32, now: f64): u32 {
+  setClock(u64(now));
+  pin();
+  readClearVersion();
+  let result = CONFLICT;
+  while (result == CONFLICT) result = checkQuota(database, bytes, persistentBytes, false);
+  unpin();
+  return result;
+}
+
+/**
+ * `checkQuota` for replacing `present`. A merge has slack, because replicas are not equally full.
+ * So has a write in the exclusive section, which the host has checked together with the others.
+ */
+function checkWrite(keyAt: u32, keyLength: u32, length: u32, expiryMs: u64, isMerge: bool): u32 {
+  const overhead = keyLength + ITEM_CHARGE;
+  const added = overhead + length;
+  const removed = present != 0 && usesQuota(present) ? overhead + valueLength(present) : 0;
+  const persistent = (expiryMs == 0 ? added : 0) - (removed && isPersistent(present) ? removed : 0);
+  const database = databaseOf(keyAt, keyLength);
+  return checkQuota(database, added - removed, persistent, isMerge || holdsGate());
+}
+
 /** Publishes a value for the key passed to `lookUp`. */
 export function write(
   hash: u64, keyAt: u32, keyLength: u32, valueAt: u32, length: u32, kind: u32, flags: u32,
   version: u64, expiryMs: u64,
 ): u32 {
+  if ((flags & ITEM_TOMBSTONE) == 0 && mayExceedQuota(keyAt, keyLength, length)) {
+    const room = checkWrite(keyAt, keyLength, length, expiryMs, (flags & ITEM_MERGED) != 0);
+    if (room != WRITTEN) return room;
+  }
   const pending = present == 0;
   const isHit = current != 0 && !isStub(current) && (flags & ITEM_TOMBSTONE) == 0;
   const policyState = isHit ? policyStateAfter(current) : initialPolicyState();
@@ -123,7 +173,7 @@ export function publish(hash: u64, item: u32, at: u32, entry: u64): u32 {
     if (!insertItem(hash, item)) {
       releasePendingPages(item);
       dropRecord();
-      return CONFLICT;
+      return wasChainFull ? NO_MEMORY : CONFLICT;
     }
   } else if (!replaceEntry(at, entry, hash, item, false)) {
     abortWrite(item);
@@ -149,6 +199,12 @@ export function abortWrite(item: u32): void {
 
 /** Republishes the current value with a new expiry. The key must be alive. */
 export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
+  const keyAt = itemKeyAt(current);
+  const keyLength = itemKeyLength(current);
+  if (mayExceedQuota(keyAt, keyLength, valueLength(current))) {
+    const room = checkWrite(keyAt, keyLength, valueLength(current), expiryMs, false);
+    if (room != WRITTEN) return room;
+  }
   const policyState = policyStateAfter(current);
   const item = buildCopy(current, poolFor(hash, policyState), version, expiryMs, policyState);
   if (item == 0) return NO_MEMORY;

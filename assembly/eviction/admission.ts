@@ -8,6 +8,7 @@ import { randomBelow } from "../base/random";
 import { attachedLanes } from "../memory/allocator";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_POLICY_STATE } from "../memory/item";
+import { isProtectedByQuota } from "../memory/quota";
 import { awaitsDisk } from "../memory/stub";
 import { countRegion, regionOf } from "../table/regionCounts";
 import { entryItem, findItem, foundAt, foundEntry, isTentative } from "../table/table";
@@ -121,6 +122,7 @@ function admitNext(): u32 {
 }
 
 function isAdmitted(item: u32, victim: u32): bool {
+  if (isProtectedByQuota(item)) return true;
   // The value is not on disk yet, so evicting it now could not leave a stub.
   if (awaitsDisk(item)) return true;
   const frequency = sketchFrequency(hashOfItem(item));

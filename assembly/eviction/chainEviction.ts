@@ -13,6 +13,7 @@ import { segments, tableBuckets } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion, segmentOfItem } from "../memory/item";
 import { isAlive, isCleared, isExpired, isExpiryTombstone } from "../memory/itemStatus";
+import { countEviction, isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
   POOL_STUB, isUnderPressure, openedSince, segmentWord, wordPool, wordStamp,
 } from "../memory/segment";
@@ -34,7 +35,8 @@ const LOAD_FIRST_PERCENT: u64 = 40;
 const LOAD_FURTHER_PERCENT: u64 = 67;
 /** A segment is young until 1/n of all segments were opened after it: half the small pool. */
 const YOUNG_SHARE: u32 = 2 * 100 / SMALL_SHARE_PERCENT;
-const ORDER_LAST: u64 = u64.MAX_VALUE;
+const ORDER_NEVER: u64 = u64.MAX_VALUE;
+const ORDER_LAST: u64 = ORDER_NEVER - 1;
 const ORDER_SCORE_SHIFT: u64 = 48;
 const ORDER_QUEUE_SHIFT: u64 = 40;
 
@@ -49,6 +51,7 @@ export function mayGrow(home: u32): bool {
 /** Eviction order, lowest first: dead items, then by eviction score, then by `queueOrder`. */
 function evictionOrder(item: u32): u64 {
   if (isExpired(item) || isCleared(item) || isExpiryTombstone(item)) return 0;
+  if (isProtectedByQuota(item)) return ORDER_NEVER;
   if (isProtected(item)) return ORDER_LAST;
   return (u64(evictionScore(item)) << ORDER_SCORE_SHIFT) + queueOrder(item);
 }
@@ -96,18 +99,23 @@ function chooseVictim(home: u32, useFullOrder: bool): void {
   } while (bucket);
 }
 
-/** Frees one entry of the chain starting at bucket `home`. */
-export function evictFromChain(home: u32): void {
+/** Frees one entry of the chain at bucket `home`. Returns false if quotas protect all. */
+export function evictFromChain(home: u32): bool {
+  refreshQuotas();
   chooseVictim(home, false);
   const first = victimAt != 0 ? evictionOrder(entryItem(victim)) : 0;
   if (first >> ORDER_SCORE_SHIFT != 0) chooseVictim(home, true);
-  if (victimAt == 0) return;
+  if (victimAt == 0) return true;
   const item = entryItem(victim);
+  if (evictionOrder(item) == ORDER_NEVER) return false;
   const hash = hashOfItem(item);
   const pool = wordPool(segmentWord(segmentOfItem(item)));
   const alive = isAlive(item);
   const policyState = itemPolicyState(item);
-  if (!removeEntry(victimAt, victim, hash, itemVersion(item))) return;
+  if (!removeEntry(victimAt, victim, hash, itemVersion(item))) return true;
   count(COUNTER_EVICTED_CHAIN);
-  if (alive) onEvicted(hash, pool, policyState);
+  if (!alive) return true;
+  countEviction(item);
+  onEvicted(hash, pool, policyState);
+  return true;
 }

@@ -13,6 +13,9 @@
  * and a write is waiting, the segment after an almost fully kept one may keep at most half of its
  * bytes, which bounds the cost of an eviction.
  *
+ * An item that a quota protects is never evicted. If it cannot be relocated, cleaning stops at it,
+ * and resumes when a segment is free.
+ *
  *   cleaner state (per lane)   0 segment header u32, 0 = none | 4 next item u32 | 8 mode u32
  *                              12 bytes kept u32
  */
@@ -37,6 +40,7 @@ import {
 import { isCleared, isExpired, isExpiryTombstone } from "../memory/itemStatus";
 import { closeIdlePageSegments, freePages } from "../memory/pages";
 import { pagesNeeded } from "../memory/pendingItem";
+import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
   POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, retireSegment, segmentBase,
   segmentDead, segmentUsed, segmentWord, swapWord, wordOf, wordPool, wordStamp, wordState,
@@ -93,6 +97,8 @@ let keptAlmostAll: bool = false;
 let isWriteWaiting: bool = false;
 /** Items kept since the last eviction. */
 let keptInRow: u32 = 0;
+/** Whether the last batch stopped at an item that it could neither relocate nor evict. */
+let isStuck: bool = false;
 
 @inline
 function cleanerState(): u32 {
@@ -172,7 +178,7 @@ function needsFreeSegment(): bool {
 
 /**
  * Walks about `budget` bytes. Claims a new segment only if one is needed or `always` is set.
- * Returns false if there was none to claim.
+ * Returns false if there was none to claim, or if it is stuck.
  */
 function clean(budget: u32, always: bool): bool {
   let walked: u32 = 0;
@@ -187,6 +193,7 @@ function clean(budget: u32, always: bool): bool {
     }
     const compacts = load<u32>(cleanerState(), CLEANER_MODE) == MODE_COMPACT;
     const bytes = cleanBatch(CLEANER_BATCH_SIZE);
+    if (isStuck) return false;
     walked += compacts ? bytes / COMPACTED_PER_FREED : bytes;
   }
   return true;
@@ -253,11 +260,16 @@ function cleanBatch(limit: u32): u32 {
     item += itemBytes(item);
   }
   prefetchCleanerBatch(first, slot);
+  refreshQuotas();
+  isStuck = false;
   for (let at = first; at < slot; at += CLEANER_SLOT_BYTES) {
     const hash = load<u64>(at, CLEANER_SLOT_HASH);
     if (findItemWithHint(load<u32>(at, CLEANER_SLOT_ENTRY), hash, load<u32>(at))) {
       cleanItem(load<u32>(at), hash, pool);
     }
+    if (!isStuck) continue;
+    item = load<u32>(at);
+    break;
   }
   flushGhost();
   store<u32>(cleanerState(), item, CLEANER_NEXT);
@@ -326,7 +338,7 @@ function evictWhenFull(item: u32, hash: u64, at: u32, entry: u64, pool: u32): vo
 
 @inline
 function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  const mustKeep = isProtected(item);
+  const mustKeep = isProtected(item) || isProtectedByQuota(item);
   if (pool == POOL_STUB || !(mustKeep || shouldKeep(item, pool))) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_POLICY);
     return;
@@ -346,6 +358,8 @@ function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): vo
 }
 
 function evict(item: u32, hash: u64, at: u32, entry: u64, pool: u32, cause: u32): void {
+  isStuck = isProtectedByQuota(item);
+  if (isStuck) return;
   const policyState = itemPolicyState(item);
   if (!evictOrStub(at, entry, hash, item)) return;
   keptInRow = 0;

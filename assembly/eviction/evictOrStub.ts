@@ -6,6 +6,7 @@ import {
   ITEM_LIFETIME, ITEM_MERGED, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
+import { countEviction } from "../memory/quota";
 import { LOCATION_NONE, buildStub, isStub, itemLocation } from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
 
@@ -26,11 +27,14 @@ function buildStubOf(item: u32): u32 {
 @inline
 export function evictOrStub(at: u32, entry: u64, hash: u64, item: u32): bool {
   const stub = tierMinBytes != 0 ? buildStubOf(item) : 0;
-  if (stub == 0) return removeEntry(at, entry, hash, itemVersion(item));
-  if (!replaceEntry(at, entry, hash, stub, false)) {
+  if (stub == 0) {
+    if (!removeEntry(at, entry, hash, itemVersion(item))) return false;
+  } else if (replaceEntry(at, entry, hash, stub, false)) {
+    count(COUNTER_TIER_DEMOTED);
+  } else {
     undoAllocation(CURSOR_STUB, stub);
     return false;
   }
-  count(COUNTER_TIER_DEMOTED);
+  countEviction(item);
   return true;
 }

@@ -11,6 +11,7 @@ import { randomBelow } from "../base/random";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion } from "../memory/item";
 import { isCleared, isExpired, isExpiryTombstone, itemFootprint } from "../memory/itemStatus";
+import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { poolOfItem, removeDead, removeEntry } from "../table/entry";
 import {
@@ -48,6 +49,7 @@ export function evictSampled(): u32 {
 
 /** Takes a sample; returns the bytes of the dead items it removed on the way. */
 export function sample(): u32 {
+  refreshQuotas();
   const wanted = sampleSize();
   let seen: u32 = 0;
   let reclaimed: u32 = 0;
@@ -108,7 +110,7 @@ function consider(at: u32): u32 {
     return removeEntry(at, entry, hashOfItem(item), itemVersion(item)) ? itemFootprint(item) : 0;
   }
   const pool = candidatePool(item);
-  if (pool == NO_POOL || isProtected(item)) return 0;
+  if (pool == NO_POOL || isProtected(item) || isProtectedByQuota(item)) return 0;
   offerCandidate(pool, at, entry, evictionScore(item));
   return 0;
 }
@@ -142,9 +144,10 @@ export function evictCandidate(pool: u32, slot: u32): u32 {
   return evictEntry(at, entry);
 }
 
-/** Evicts the item of an entry; returns its bytes, or 0 if the entry has changed. */
+/** Evicts the item of an entry; returns its bytes, or 0 if it has changed or is protected. */
 export function evictEntry(at: u32, entry: u64): u32 {
   const item = entryItem(entry);
+  if (isProtectedByQuota(item)) return 0;
   const hash = hashOfItem(item);
   const pool = poolOfItem(item);
   const policyState = itemPolicyState(item);

@@ -22,7 +22,7 @@ import {
 } from "../memory/itemStatus";
 import { buildTombstone, discardTombstone } from "../memory/pendingItem";
 import { isStub } from "../memory/stub";
-import { readClearVersion, setClock } from "../memory/version";
+import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
 import { removeDead, removeEntry, replaceEntry } from "../table/entry";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
@@ -40,6 +40,14 @@ const PASSES_LAZY: u64 = 2;
 const PASS_EIGHTHS: u64 = 8;
 /** A lane sweeps eagerly while it finds more than one expired item per this many buckets. */
 const EAGER_BUCKETS: u32 = 16;
+
+/** The blocks that a write sweeps before its quota refuses it. */
+const QUOTA_BLOCKS: u32 = 64;
+
+/** When a write last swept, the clears that it knew of, and the blocks left of their pass. */
+let quotaSweptMs: u64 = 0;
+let quotaSweptVersion: u64 = 0;
+let quotaBlocksLeft: u32 = 0;
 
 let sink: u64 = 0;
 /** Blocks this lane is behind, multiplied by the arena's bytes. */
@@ -95,6 +103,29 @@ export function sweepIncrementally(allocated: u32): void {
   }
   eager = removed * EAGER_BUCKETS > swept * BLOCK_BUCKETS;
   debt = min<u64>(debt, blockCost);
+}
+
+/**
+ * Sweeps a little for a database whose quota is full: once per millisecond, or without pause for
+ * one pass after a clear of it. Returns false if it did not sweep. The caller must be pinned.
+ */
+export function sweepForQuota(database: u32): bool {
+  const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
+  if (clearVersionOf(database) > quotaSweptVersion) {
+    quotaSweptVersion = clearVersion;
+    quotaBlocksLeft = blocks;
+  }
+  if (quotaBlocksLeft == 0 && quotaSweptMs == nowMs) return false;
+  quotaSweptMs = nowMs;
+  for (let n: u32 = 0; n < QUOTA_BLOCKS; n++) sweepBlock(blocks, true);
+  quotaBlocksLeft -= min<u32>(quotaBlocksLeft, QUOTA_BLOCKS);
+  return true;
+}
+
+/** Whether `sweepForQuota` has yet to finish its pass after a clear. */
+@inline
+export function isSweepingCleared(): bool {
+  return quotaBlocksLeft != 0;
 }
 
 function prefetchItems(from: u32, to: u32): void {

@@ -25,6 +25,7 @@ import {
 } from "../memory/item";
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
+import { mayExceedQuota } from "../memory/quota";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { accountSimpleReplace } from "../table/entry";
 import { publishRecord } from "../table/feed";
@@ -120,6 +121,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
     const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     const length = at + requestSize(at) - keyAt - keyLength;
     if (length > u32(lengthMax)) break;
+    if (mayExceedQuota(keyAt, keyLength, length)) break;
     let expiryMs: u64 = 0;
     if (flagsAt(at) & FLAG_TTL) {
       const ttlMs = load<u64>(at, REQUEST_HEADER_BYTES);
@@ -166,7 +168,7 @@ export function overwrite(
     abortWrite(item);
     return 0;
   }
-  accountSimpleReplace(old, ITEM_HEADER_BYTES + keyLength + length, policyState);
+  accountSimpleReplace(old, item, ITEM_HEADER_BYTES + keyLength + length, policyState);
   publishRecord();
   onWritten(hash, false);
   return item;

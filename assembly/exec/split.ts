@@ -16,9 +16,10 @@
  * `split` stops before CLEAR, SCAN and malformed input, which the host handles.
  *
  * Slots are those of Redis Cluster: CRC16/XMODEM of the key, or of its non-empty hash tag in
- * braces, modulo 16384. The CRC uses slicing-by-8: table k holds the CRC of a byte followed by k
- * zero bytes.
+ * braces, modulo 16384, without the database prefix. The CRC uses slicing-by-8: table k holds the
+ * CRC of a byte followed by k zero bytes.
  */
+import { prefixLength } from "../base/database";
 import { BUFFER_ALIGN, alignUp } from "../base/layout";
 import { OP_CLEAR, OP_SCAN, REQUEST_HEADER_BYTES } from "../base/wire";
 import { slotOfKey } from "../table/evictionWatermark";
@@ -142,7 +143,7 @@ function writeParts(end: u32, arenas: u32): void {
 /** The slot of the key at `at`. Keys that contain an opening brace take a slower path. */
 export function slotOf(at: u32, length: u32): u32 {
   const end = at + length;
-  let from = at;
+  let from = at + prefixLength(at, length);
   let crc: u32 = 0;
   let hasBrace: u64 = 0;
   for (; from + 8 <= end; from += 8) {

@@ -14,8 +14,8 @@
  * between cores.
  */
 import {
-  H_LANES_ATTACHED, L_CURSORS, L_FILLED, lane, laneAt, laneBlock, segmentBytes, segmentShift,
-  segments,
+  H_LANES_ATTACHED, L_CURSORS, L_FILLED, lane, laneAt, laneBlock, quotas, segmentBytes,
+  segmentShift, segments,
 } from "../base/layout";
 import {
   NEVER_EXPIRES, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY,
@@ -75,16 +75,19 @@ export function attachedLanes(): u32 {
   return atomic.load<u32>(H_LANES_ATTACHED);
 }
 
-/** Free segments that writes must leave for items relocated by the cleaners. */
+/**
+ * Free segments that writes must leave for items relocated by the cleaners. With quotas a cleaner
+ * cannot evict what it fails to relocate, so it must be able to open a segment in both pools.
+ */
 @inline
 export function survivorReserve(): u32 {
-  return attachedLanes() + 1;
+  return (attachedLanes() + 1) << u32(quotas != 0);
 }
 
 /** The minimum number of free segments for all attached lanes together. */
 @inline
 export function minFreeSegments(): u32 {
-  return 2 * attachedLanes() + 2 + extraFree();
+  return survivorReserve() + attachedLanes() + 1 + extraFree();
 }
 
 export function isMemoryLow(): bool {

@@ -33,6 +33,7 @@
  * Items are aligned to two bytes. Only the state is read with atomic loads.
  */
 import { sameBytes } from "../base/bytes";
+import { databaseOf } from "../base/database";
 import {
   SEGMENT_HEADER_BYTES, VERSION_COUNTER_BITS, alignUp, segmentShift, segmentsAt, storeAt,
 } from "../base/layout";
@@ -160,6 +161,11 @@ export function itemEncoding(item: u32): u32 {
 @inline
 export function itemKeyAt(item: u32): u32 {
   return item + itemHeaderBytes(item);
+}
+
+@inline
+export function itemDatabase(item: u32): u32 {
+  return databaseOf(itemKeyAt(item), itemKeyLength(item));
 }
 
 @inline

@@ -18,11 +18,11 @@
 import { copyBytes } from "../base/bytes";
 import { FEED_PEERS, H_FEED_CONSUMERS, pageBytes, pageShift } from "../base/layout";
 import {
-  ITEM_PAGED, ITEM_TOMBSTONE, itemBytes, itemExpiryMs, itemFlags, itemInlineAt, itemInlineLength,
-  itemKind, itemVersion,
+  ITEM_PAGED, ITEM_TOMBSTONE, itemBytes, itemDatabase, itemExpiryMs, itemFlags, itemInlineAt,
+  itemInlineLength, itemKind, itemVersion,
 } from "./item";
 import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
-import { clearVersion, nowMs } from "./version";
+import { clearVersion, clearVersionOf, nowMs } from "./version";
 
 /** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */
 export const TOMBSTONE_GRACE_MS: u64 = 24 * 3600 * 1000;
@@ -76,7 +76,11 @@ export function isExpired(item: u32): bool {
 
 @inline
 export function isCleared(item: u32): bool {
-  return itemVersion(item) <= clearVersion;
+  return itemVersion(item) <= clearVersion && isClearedInDatabase(item);
+}
+
+function isClearedInDatabase(item: u32): bool {
+  return itemVersion(item) <= clearVersionOf(itemDatabase(item));
 }
 
 /** Whether the item is visible to reads: not expired, not cleared and not a tombstone. */

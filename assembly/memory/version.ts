@@ -15,10 +15,14 @@
  * With replication, a touch copies a value that another node may have replaced or deleted already.
  * It therefore takes old + 1 whatever the clock shows, and other writes add REPLICATED_STEP instead
  * of 1, so that they win over the touches of the item that they replace.
+ *
+ * A clear has a target: one database or all. It raises its target's version, and then the maximum
+ * over all targets. New versions exceed the maximum, so most items need only that comparison.
  */
+import { CLEAR_ALL, CLEAR_TARGETS } from "../base/database";
 import {
-  FLOORS, H_CLEAR_VERSION, H_OBSERVED_VERSION, L_NOW, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt,
-  laneAt, laneBlock, lanes,
+  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_OBSERVED_VERSION, L_NOW, L_VERSION_MAX,
+  VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
 } from "../base/layout";
 import { ITEM_MERGED, itemFlags, itemVersion } from "./item";
 
@@ -40,7 +44,7 @@ const REPLICATED_STEP: u64 = 1024;
 export let nowMs: u64 = 0;
 /** The lowest version allowed at the current time. */
 export let clockVersion: u64 = 0;
-/** Items at or below it were cleared. */
+/** The highest version of any clear. No item above it is cleared. */
 export let clearVersion: u64 = 0;
 /** The floor read by the last `readFloor` of a merged item. */
 let mergedFloor: u64 = 0;
@@ -63,6 +67,26 @@ export function setClock(now: u64): void {
 @inline
 export function readClearVersion(): void {
   clearVersion = atomic.load<u64>(H_CLEAR_VERSION);
+}
+
+@inline
+export function targetVersion(target: u32): u64 {
+  return atomic.load<u64>(H_CLEAR_VERSIONS + (target << 3));
+}
+
+/**
+ * Items of the database at or below this version are cleared. A clear that has yet to raise the
+ * maximum is completed here, so that no later write gets a version below it.
+ */
+export function clearVersionOf(database: u32): u64 {
+  const version = max<u64>(targetVersion(CLEAR_ALL), targetVersion(database + 1));
+  if (version > clearVersion) raiseClearVersion(version);
+  return version;
+}
+
+export function raiseClearVersion(version: u64): void {
+  raise(H_CLEAR_VERSION, version);
+  readClearVersion();
 }
 
 @inline
@@ -188,11 +212,24 @@ export function versionOfClear(): u64 {
 }
 
 /**
- * Clears up to `version`. Returns false if a clock has reached it meanwhile; the caller retries
- * with a higher one. Versions issued above it come from threads that saw the clear, and survive.
+ * The highest version that a thread may write above without having seen the clear of `target`: it
+ * follows its clock, and the clears of other targets.
  */
-export function clearUpTo(version: u64): bool {
-  raise(H_CLEAR_VERSION, version);
-  readClearVersion();
-  return latestClock() < version;
+export function latestBesides(target: u32): u64 {
+  let top = latestClock();
+  for (let other: u32 = 0; other < CLEAR_TARGETS; other++) {
+    if (other != target) top = max<u64>(top, targetVersion(other));
+  }
+  return top;
+}
+
+/**
+ * Clears `target` up to `version`. Returns false if a clock or another clear has reached it
+ * meanwhile; the caller retries with a higher one. Versions issued above it come from threads that
+ * saw the clear, and survive.
+ */
+export function clearUpTo(target: u32, version: u64): bool {
+  raise(H_CLEAR_VERSIONS + (target << 3), version);
+  raiseClearVersion(version);
+  return latestBesides(target) < version;
 }

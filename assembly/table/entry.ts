@@ -19,6 +19,7 @@ import {
   isCleared, isExpired, isExpiryTombstone, isPaged, isTombstone,
 } from "../memory/itemStatus";
 import { chargePages, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
+import { chargeDatabase, chargeSpecial } from "../memory/quota";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { raiseFloor } from "../memory/version";
@@ -60,6 +61,7 @@ function countTombstone(item: u32, all: u32, deleted: u32): void {
 export function accountInsert(item: u32, policyState: u32, samePages: bool): void {
   countInsert(itemLength(item), policyState);
   if (itemFlags(item) & ITEM_SPECIAL_FLAGS) accountSpecialInsert(item, samePages);
+  else chargeDatabase(item, itemBytes(item), 1);
 }
 
 @inline
@@ -70,6 +72,7 @@ function countInsert(length: u32, policyState: u32): void {
 }
 
 function accountSpecialInsert(item: u32, samePages: bool): void {
+  chargeSpecial(item, 1);
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_ADDED, COUNTER_DELETED_ADDED);
   if (isStub(item)) accountStubInsert(item);
   if (!isPaged(item)) return;
@@ -91,6 +94,7 @@ function setRemoving(item: u32): void {
 @inline
 function accountRemove(item: u32, keepPages: bool): void {
   if (itemFlags(item) & ITEM_SPECIAL_FLAGS) accountSpecialRemove(item, keepPages);
+  else chargeDatabase(item, itemBytes(item), -1);
   countRemove(item, itemLength(item), itemBytes(item));
 }
 
@@ -102,16 +106,19 @@ function countRemove(item: u32, length: u32, bytes: u32): void {
   addDead(segmentOfItem(item), bytes);
 }
 
-/** Fast-path accounting for a live, simple item overwritten by a simple item of `length` bytes. */
+/** Fast-path accounting for a live, simple item overwritten by a simple one of `length` bytes. */
 @inline
-export function accountSimpleReplace(old: u32, length: u32, policyState: u32): void {
+export function accountSimpleReplace(old: u32, item: u32, length: u32, policyState: u32): void {
   const oldLength = ITEM_HEADER_BYTES + shortKeyLength(old) + shortValueLength(old);
   countInsert(length, policyState);
   countRemove(old, oldLength, alignUp(oldLength, ITEM_ALIGN));
+  chargeDatabase(item, alignUp(length, ITEM_ALIGN), 1);
+  chargeDatabase(old, alignUp(oldLength, ITEM_ALIGN), -1);
   markUnlinked(old);
 }
 
 function accountSpecialRemove(item: u32, keepPages: bool): void {
+  chargeSpecial(item, -1);
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_REMOVED, COUNTER_DELETED_REMOVED);
   if (isStub(item)) accountStubRemove(item);
   if (!isPaged(item)) return;

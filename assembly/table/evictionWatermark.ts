@@ -11,9 +11,15 @@
  * while replication consumes the feed.
  *
  *   H_WATERMARKS_AT + 8 * slot   version u64
+ *
+ * A database with a quota also has a watermark of its own, and the lower of the two applies.
+ * Otherwise the evictions of other databases would keep its missed writes from being repaired.
  */
-import { FEED_PEERS, H_FEED_CONSUMERS, H_WATERMARKS_AT } from "../base/layout";
-import { itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
+import { databaseOf, prefixLength } from "../base/database";
+import {
+  FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT, quotas,
+} from "../base/layout";
+import { itemDatabase, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { floorVersion, raise } from "../memory/version";
 
 export const WATERMARK_SLOTS: u32 = 16384;
@@ -39,8 +45,9 @@ function indexOf(at: u32, end: u32, byte: u32): u32 {
 }
 
 /** The slot of a key, as in `split.ts`, whose CRC tables are in a different memory. */
-export function slotOfKey(at: u32, length: u32): u32 {
-  const end = at + length;
+export function slotOfKey(keyAt: u32, length: u32): u32 {
+  const end = keyAt + length;
+  const at = keyAt + prefixLength(keyAt, length);
   const open = indexOf(at, end, OPEN_BRACE);
   const close = indexOf(open, end, CLOSE_BRACE);
   const tagged = close < end && close > open + 1;
@@ -59,11 +66,16 @@ function raiseSlotWatermark(item: u32): void {
   if (table == 0) return;
   const slot = slotOfKey(itemKeyAt(item), itemKeyLength(item));
   raise(table + (slot << 3), itemVersion(item));
+  const database = itemDatabase(item);
+  if ((quotas >> database) & 1) raise(H_DATABASE_WATERMARKS + (database << 3), itemVersion(item));
 }
 
 /** The eviction watermark of a key's slot, or its version floor if there is no table. */
 export function evictionWatermark(hash: u64, keyAt: u32, keyLength: u32): u64 {
   const table = load<u32>(H_WATERMARKS_AT);
   if (table == 0) return floorVersion(hash);
-  return atomic.load<u64>(table + (slotOfKey(keyAt, keyLength) << 3));
+  const watermark = atomic.load<u64>(table + (slotOfKey(keyAt, keyLength) << 3));
+  const database = databaseOf(keyAt, keyLength);
+  if (((quotas >> database) & 1) == 0) return watermark;
+  return min<u64>(watermark, atomic.load<u64>(H_DATABASE_WATERMARKS + (database << 3)));
 }

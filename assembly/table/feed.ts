@@ -24,7 +24,7 @@
 import { copyBytes } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "../base/counters";
 import {
-  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_CLEAR_VERSION, H_FEED_CONSUMERS,
+  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS,
   L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
   feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
@@ -34,7 +34,7 @@ import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
-import { floorVersion, setReplicated } from "../memory/version";
+import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
 import { entryItem, find, foundEntry } from "./table";
 
 export const RECORD_FILLER: u32 = 0;
@@ -48,6 +48,7 @@ export const RECORD_PURGE: u32 = 5;
 export const FEED_FRONT_BYTES: u32 = 1 << 20;
 
 const RECORD_KIND: u32 = 4;
+const RECORD_ENCODING: u32 = 5;
 const RECORD_KEY_LENGTH: u32 = 6;
 const RECORD_VERSION: u32 = 8;
 const RECORD_EXPIRY: u32 = 16;
@@ -214,11 +215,11 @@ export function prepareClear(): bool {
 }
 
 /** Writes the record of an upcoming clear into the space reserved by `prepareClear`. */
-export function writeClear(version: u64): void {
+export function writeClear(target: u32, version: u64): void {
   if (!feedEnabled) return;
   const end = load<u32>(laneAt, L_FEED_PREPARED);
   const at = feedAt_ + ((end - RECORD_HEADER_BYTES) & (feedBytes_ - 1));
-  writeRecordHeader(at, RECORD_CLEAR, 0, 0, version, 0, 0);
+  writeRecordHeader(at, RECORD_CLEAR, target, 0, version, 0, 0);
   store<u32>(at, RECORD_HEADER_BYTES);
 }
 
@@ -259,7 +260,10 @@ function wasApplied(at: u32): bool {
   const kind = u32(load<u8>(at, RECORD_KIND));
   if (kind == RECORD_FILLER) return true;
   if (kind == RECORD_CLEAR) {
-    return atomic.load<u64>(H_CLEAR_VERSION) >= load<u64>(at, RECORD_VERSION);
+    const cleared = targetVersion(u32(load<u8>(at, RECORD_ENCODING)));
+    // The thread may have died between the two steps of `clearUpTo`.
+    raiseClearVersion(cleared);
+    return cleared >= load<u64>(at, RECORD_VERSION);
   }
   const keyAt = at + RECORD_HEADER_BYTES;
   const keyLength = u32(load<u16>(at, RECORD_KEY_LENGTH));

@@ -5,6 +5,7 @@
  */
 
 import { systemClock } from '../../src/base/clock.js';
+import { NO_CLEARS } from '../../src/base/databases.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
 import type { SendBatch } from '../../src/cluster/repair/batches.js';
@@ -64,7 +65,7 @@ class Replica {
       onRepairRequested: () => {},
       stateFlags: () => 0,
       deletionHorizonMs: () => 0,
-      clearVersion: () => 0n,
+      clearVersions: () => NO_CLEARS,
       sharedWith: () => () => true,
     });
     const serve = (_: number, handler: RpcHandler): void => {
@@ -142,7 +143,7 @@ function depsOf(local: Replica, remote: Replica): RepairSessionDeps {
     sendRemote: remote.send,
     sendLocalBatch: local.sendBatch,
     sendRemoteBatch: remote.sendBatch,
-    requestClearVersion: (callback) => systemTimers.soon(() => callback(0n)),
+    requestClearVersions: (callback) => systemTimers.soon(() => callback(NO_CLEARS)),
     nowMs: () => Date.now(),
     sendToHandler: (request, callback) => {
       systemTimers.soon(() => remote.handler?.('own', request, callback));

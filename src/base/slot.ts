@@ -7,6 +7,7 @@
  * otherwise it is the whole key. Keys with the same tag share a slot: `{user:7}:cart` and
  * `{user:7}:name`.
  */
+import { prefixLength } from './databases.js';
 
 export const SLOTS = 16_384;
 
@@ -60,8 +61,13 @@ function seek(bytes: Uint8Array, at: number, end: number, byte: number): number 
   return found;
 }
 
-/** The slot of the key in `bytes[start, end)`. */
+/** The slot of the stored key in `bytes[start, end)`. It is the same in every database. */
 export function slotOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
+  return slotOfName(bytes, start + prefixLength(bytes, start, end), end);
+}
+
+/** The slot of a key as an application names it. */
+export function slotOfName(bytes: Uint8Array, start = 0, end = bytes.length): number {
   const open = seek(bytes, start, end, OPEN_BRACE);
   const close = seek(bytes, open, end, CLOSE_BRACE);
   const tagged = close < end && close > open + 1;

@@ -8,6 +8,7 @@
  * have run, and its later requests wait for the batch. Those of nodes need no order, because merges
  * commute and a coordinator orders the requests that it forwards.
  */
+import { clearVersionOf, databaseOf } from '../base/databases.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
 import { requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
@@ -24,7 +25,10 @@ import { type Update, type UpdateDeps, updateOf } from './siblings/siblingWrites
 import type { Deliver, Stage } from './stage.js';
 
 export interface ComputedWritesDeps extends CallRunnerDeps {
-  readonly store: Pick<Store, 'clearVersion' | 'geometry' | 'arenaOf' | 'isPublishing'>;
+  readonly store: Pick<
+    Store,
+    'clearVersions' | 'quotas' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
+  >;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
   readonly deliver: Deliver;
@@ -104,7 +108,8 @@ export class ComputedWrites implements Stage {
   constructor(deps: ComputedWritesDeps) {
     this.#deps = deps;
     const { store, clock, nextDot } = deps;
-    const clearVersion = (): bigint => store.clearVersion;
+    const clearVersion = (key: Uint8Array): bigint =>
+      clearVersionOf(store.clearVersions, databaseOf(key));
     this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
     this.#writer = new SiblingWriter(deps.executor, deps.timers, store.geometry.maxValueBytes);
   }

@@ -4,6 +4,7 @@
  *
  *   kind u8 | key length u16 | version u64 | key
  */
+import { databaseOf, prefixLength } from '../base/databases.js';
 import { ProtocolError } from './errors.js';
 import { readText } from './text.js';
 
@@ -11,7 +12,7 @@ import { readText } from './text.js';
 export const CHANGE_SET = 1;
 /** A delete, also of an absent key, or a lease. */
 export const CHANGE_DELETE = 2;
-/** All keys were deleted. It has no key. */
+/** All keys of a database were deleted, or of all. Its key is the `keyOfClear`. */
 export const CHANGE_CLEAR = 3;
 /** Changes may have been missed. It has neither key nor version. */
 export const CHANGE_RESET = 4;
@@ -55,6 +56,15 @@ export class ChangeReader {
 
   version(): bigint {
     return this.view.getBigUint64(this.at + CHANGE_VERSION_AT, true);
+  }
+
+  database(): number {
+    return databaseOf(this.bytes, this.keyAt, this.end);
+  }
+
+  /** Makes the other methods see the key's name. */
+  skipDatabase(): void {
+    this.keyAt += prefixLength(this.bytes, this.keyAt, this.end);
   }
 
   /** A view of the key. */

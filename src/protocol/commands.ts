@@ -313,3 +313,8 @@ export function isReadModifyWrite(opcode: number, flags: number): boolean {
   if (BY_OPCODE[opcode]?.access === 'read-modify-write') return true;
   return (flags & CONDITION_FLAGS) !== 0 && isRoutedWrite(opcode);
 }
+
+/** Whether its key, or its prefix of keys, belongs to a database if it is sent to the cache. */
+export function usesDatabase(opcode: number): boolean {
+  return isRouted(opcode) || opcode === OP_SCAN || opcode === OP_WATCH || opcode === OP_UNWATCH;
+}

@@ -1,4 +1,7 @@
 /** Encodes requests. The layout is described in `wire.ts`. */
+
+import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../base/databases.js';
+import { isRouted, usesDatabase } from './commands.js';
 import { InvalidArgumentError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import {
@@ -38,6 +41,8 @@ export interface Request {
   limit?: number;
   /** Absolute expiry in Unix milliseconds; needs `FLAG_EXPIRY`. */
   expiryMs?: number;
+  /** If it is set, `key` is a name in this database. Otherwise it is the stored key. */
+  database?: number | undefined;
   /** A string is written as UTF-8. */
   key?: string | Uint8Array;
   /** The encoded value; a string is written as UTF-8. */
@@ -67,26 +72,43 @@ function writeHeader(writer: FrameWriter, request: Request, flags: number): void
   writer.at = at + REQUEST_HEADER_BYTES;
 }
 
-function throwKeyTooLong(writer: FrameWriter, start: number, keyBytes: number): never {
-  writer.at = start;
-  throw new InvalidArgumentError(
-    `the key is ${keyBytes} bytes long; the maximum is ${MAX_KEY_BYTES}`,
-  );
+function throwKeyTooLong(keyBytes: number, prefixBytes: number): never {
+  const [bytes, maxBytes] = [keyBytes - prefixBytes, MAX_KEY_BYTES - prefixBytes];
+  throw new InvalidArgumentError(`the key is ${bytes} bytes long; the maximum is ${maxBytes}`);
 }
 
-function writeKey(writer: FrameWriter, start: number, key: string | Uint8Array): void {
+/** The longest name that a key like `name` can have. */
+export function maxNameBytes(database: number, name: Uint8Array): number {
+  return MAX_KEY_BYTES - (needsPrefix(database, name) ? PREFIX_BYTES : 0);
+}
+
+/** An empty key stays empty, and so invalid. An empty prefix of keys still names its database. */
+function hasPrefix({ opcode, namespace = 0, key = '' }: Request, database: number): boolean {
+  if (typeof key === 'string' ? database === 0 : !needsPrefix(database, key)) return false;
+  return namespace === 0 && usesDatabase(opcode) && (key.length > 0 || !isRouted(opcode));
+}
+
+function writeKey(writer: FrameWriter, start: number, request: Request, database?: number): void {
   const keyAt = writer.at;
-  writer.data(key);
+  if (database !== undefined && hasPrefix(request, database))
+    writer.u16(PREFIX_MARK | (database << 8));
+  const nameAt = writer.at;
+  if (request.key !== undefined) writer.data(request.key);
   const keyBytes = writer.at - keyAt;
-  if (keyBytes > MAX_KEY_BYTES) throwKeyTooLong(writer, start, keyBytes);
+  if (keyBytes > MAX_KEY_BYTES) throwKeyTooLong(keyBytes, nameAt - keyAt);
   writer.view.setUint16(start + REQUEST_KEY_LENGTH_AT, keyBytes, true);
 }
 
-function writeRequest(writer: FrameWriter, request: Request, start: number): void {
+function writeRequest(
+  writer: FrameWriter,
+  request: Request,
+  start: number,
+  database?: number,
+): void {
   const flags = request.flags ?? 0;
   writeHeader(writer, request, flags);
   if (flags & FIELD_FLAGS) writeFields(writer, request, flags);
-  if (request.key !== undefined) writeKey(writer, start, request.key);
+  writeKey(writer, start, request, request.database ?? database);
   if (request.value !== undefined) writer.data(request.value);
   writer.view.setUint32(start, writer.at - start, true);
 }
@@ -96,13 +118,14 @@ const FIXED_BYTES = REQUEST_HEADER_BYTES + 7 * 8;
 
 /**
  * Appends a request and returns its size in bytes. Throws `InvalidArgumentError` for an oversized
- * key or a lone surrogate, in which case nothing is appended.
+ * key or a lone surrogate, in which case nothing is appended. `database` is the default of
+ * `request.database`.
  */
-export function encodeRequest(writer: FrameWriter, request: Request): number {
+export function encodeRequest(writer: FrameWriter, request: Request, database?: number): number {
   const start = writer.at;
   writer.reserve(FIXED_BYTES);
   try {
-    writeRequest(writer, request, start);
+    writeRequest(writer, request, start, database);
   } catch (error) {
     writer.at = start;
     throw error;
@@ -113,7 +136,7 @@ export function encodeRequest(writer: FrameWriter, request: Request): number {
 /** Encodes a single request into a newly allocated frame. Throws like `encodeRequest`. */
 export function requestFrame(request: Request): Uint8Array<ArrayBuffer> {
   const { key = '', value = '' } = request;
-  const writer = new FrameWriter(FIXED_BYTES + key.length + value.length);
+  const writer = new FrameWriter(FIXED_BYTES + PREFIX_BYTES + key.length + value.length);
   encodeRequest(writer, request);
   return writer.frame();
 }

@@ -3,6 +3,7 @@
  * core does before it looks up the key. Used by tests, and by the server for requests that it
  * handles outside the core, such as the handshake.
  */
+import { CLEAR_TARGETS } from '../base/databases.js';
 import { copyBytes } from './bytes.js';
 import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
@@ -225,7 +226,8 @@ export class RequestReader {
     const isTyped =
       (isType && (opcode === OP_GET || opcode === OP_MERGE)) ||
       (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));
-    if (this.reserved !== 0 || (encoding > ENCODING_CUSTOM && !isTyped)) return false;
+    const maxEncoding = opcode === OP_CLEAR ? CLEAR_TARGETS - 1 : ENCODING_CUSTOM;
+    if (this.reserved !== 0 || (encoding > maxEncoding && !isTyped)) return false;
     return (this.flags & ~syntax.flags) === 0;
   }
 

@@ -1,4 +1,5 @@
 /** The requests that read and write an item as it is stored, whatever its type. */
+import { databaseOf, nameOf } from '../base/databases.js';
 import { RESTORE_COLLECTION } from './collections.js';
 import type { Request } from './request.js';
 import { encodeCall } from './resp/call.js';
@@ -21,6 +22,7 @@ export class AnyTypeRead {
   #type: number | undefined = 0;
   #typedReads = 0;
 
+  /** `key` is the stored key. */
   constructor(key: Uint8Array, flags: number) {
     this.#key = key;
     this.#flags = flags;
@@ -29,7 +31,8 @@ export class AnyTypeRead {
   /** The request to send next. */
   get request(): Request {
     const flags = this.#type === undefined ? FLAG_NO_VALUE : this.#flags;
-    return { id: 0, opcode: OP_GET, key: this.#key, flags, encoding: this.#type ?? 0 };
+    const [database, key] = [databaseOf(this.#key), nameOf(this.#key)];
+    return { id: 0, opcode: OP_GET, database, key, flags, encoding: this.#type ?? 0 };
   }
 
   /** Takes the response to `request`. Returns true if it is the result: the item, or a failure. */
@@ -44,6 +47,7 @@ export class AnyTypeRead {
 }
 
 export interface StoredCollection {
+  /** The stored key. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly encoding: number;
@@ -57,8 +61,9 @@ export function restoreCollectionRequest(
   ifAbsent: boolean,
 ): Request {
   const text = (word: string | number): Uint8Array => ENCODER.encode(String(word));
-  const command = [text(RESTORE_COLLECTION), key, text(encoding), text(expiryMs), value];
-  const watched = ifAbsent ? [{ key, version: 0n }] : [];
+  const name = nameOf(key);
+  const command = [text(RESTORE_COLLECTION), name, text(encoding), text(expiryMs), value];
+  const watched = ifAbsent ? [{ key: name, version: 0n }] : [];
   const call = encodeCall({ version: 2, commands: [command], watched });
-  return { id: 0, opcode: OP_CALL, key, value: call };
+  return { id: 0, opcode: OP_CALL, database: databaseOf(key), key: name, value: call };
 }

@@ -85,7 +85,7 @@ export const OP_INCR = 0x14;
 export const OP_MERGE = 0x15;
 /** Lists keys, page by page. */
 export const OP_SCAN = 0x16;
-/** Deletes all keys. */
+/** Deletes the keys of one database or of all: its encoding byte is a `clearTarget`. */
 export const OP_CLEAR = 0x17;
 /** Runs Redis commands on the owner of their keys: see `resp/call.ts`. */
 export const OP_CALL = 0x18;
@@ -242,7 +242,7 @@ export const ENCODING_PROTOBUF = 4;
 /** The value is the name of an application's serializer and its output. The highest encoding. */
 export const ENCODING_CUSTOM = 5;
 
-/** Maximum key size in bytes. */
+/** Maximum size of a stored key in bytes. */
 export const MAX_KEY_BYTES = 65_535;
 /** Maximum TTL in milliseconds: 2^30 - 1 seconds, a little over 34 years. */
 export const MAX_TTL_MS = (2 ** 30 - 1) * 1000;

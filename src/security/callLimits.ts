@@ -3,13 +3,12 @@
  * tell which commands a script will run, and the executing node does not know the client, so the
  * limits travel in the request. A client that sends limits of its own can only restrict itself.
  */
-import { KeyScope, viewOf } from './roles.js';
+import { isKeyPrefix, type KeyPrefix, KeyScope, viewOf } from './roles.js';
 
 export interface CallLimitsData {
   readonly user: string;
-  /** Key prefixes. */
-  readonly read: readonly string[];
-  readonly write: readonly string[];
+  readonly read: readonly KeyPrefix[];
+  readonly write: readonly KeyPrefix[];
   /** Names of native commands. */
   readonly denied: readonly string[];
   readonly maxKeyBytes: number;
@@ -67,8 +66,8 @@ function destinationOf(name: string): number {
   return name === 'copy' ? 1 : name.endsWith('store') ? 0 : -1;
 }
 
-const includes = (scope: KeyScope, key: Uint8Array): boolean =>
-  scope.hasAllKeys || scope.includes(viewOf(key), 0, key.length);
+const includes = (scope: KeyScope, key: Uint8Array, database: number): boolean =>
+  scope.hasDatabase(database) || scope.includesName(database, viewOf(key), 0, key.length);
 
 const NO_KEY_ACCESS: Refusal = { rule: 'role', text: 'NOPERM No permissions to access a key' };
 const KEY_TOO_LONG: Refusal = { rule: 'size', text: 'ERR the key exceeds the size limit' };
@@ -93,7 +92,8 @@ export class CallLimits {
     try {
       const data = JSON.parse(json) as CallLimitsData;
       const isValid =
-        [[data.user], data.read, data.write, data.denied].every(isNames) &&
+        [[data.user], data.denied].every(isNames) &&
+        [data.read, data.write].every((list) => Array.isArray(list) && list.every(isKeyPrefix)) &&
         [data.maxKeyBytes, data.maxValueBytes].every(Number.isInteger);
       return isValid ? new CallLimits(data) : undefined;
     } catch {
@@ -110,6 +110,7 @@ export class CallLimits {
     { name, category, group }: LimitedCommand,
     args: readonly Buffer[],
     keys: readonly Buffer[],
+    database: number,
   ): Refusal | undefined {
     const isRead = category === 'read';
     if ((isRead ? this.#readable : this.#writable).isEmpty) return this.#refuse('role', name);
@@ -122,16 +123,16 @@ export class CallLimits {
     for (const [n, key] of keys.entries()) {
       const writes = !isRead && (destination < 0 || n === destination);
       const reads = !isBlind && n !== destination;
-      if (writes && !includes(this.#writable, key)) return NO_KEY_ACCESS;
-      if (reads && !includes(this.#readable, key)) return NO_KEY_ACCESS;
+      if (writes && !includes(this.#writable, key, database)) return NO_KEY_ACCESS;
+      if (reads && !includes(this.#readable, key, database)) return NO_KEY_ACCESS;
       if (key.length > this.#data.maxKeyBytes) return KEY_TOO_LONG;
     }
     return undefined;
   }
 
   /** A watch reveals as much as a read. */
-  mayWatch(key: Uint8Array): boolean {
-    return includes(this.#readable, key) && !this.#data.denied.includes('get');
+  mayWatch(key: Uint8Array, database: number): boolean {
+    return includes(this.#readable, key, database) && !this.#data.denied.includes('get');
   }
 
   #refuse(rule: Refusal['rule'], name: string): Refusal {

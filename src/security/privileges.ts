@@ -1,4 +1,5 @@
 /** The privileges of a set of roles, under the firewall's denied commands and size limits. */
+import { databaseOf, isDatabase, prefixLength } from '../base/databases.js';
 import {
   type Category,
   COMMANDS,
@@ -16,6 +17,7 @@ import {
   FLAG_RETURN_OLD,
   fieldsIn,
   OP_CALL,
+  OP_CLEAR,
   OP_COMPARE,
   OP_GET,
   OP_INCR,
@@ -28,6 +30,7 @@ import {
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
+  REQUEST_NAMESPACE_AT,
   REQUEST_OPCODE_AT,
   SIZE_AT,
 } from '../protocol/wire.js';
@@ -56,6 +59,7 @@ const NO_LIMIT = 2 ** 30;
 const HEADER_BYTES = REQUEST_HEADER_BYTES;
 const LENGTH_AT = SIZE_AT;
 const OPCODE_AT = REQUEST_OPCODE_AT;
+const NAMESPACE_AT = REQUEST_NAMESPACE_AT;
 const FLAGS_AT = REQUEST_FLAGS_AT;
 const KEY_LENGTH_AT = REQUEST_KEY_LENGTH_AT;
 
@@ -102,8 +106,10 @@ export class Privileges {
       NATIVE_COMMANDS.some((name) => this.#deniedCommands.includes(name));
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
+    const mayFlush = write.wholeDatabases !== 0 && !this.#deniedCommands.includes('clear');
     this.permissions =
-      allowed.reduce((mask, { permission }) => mask | permission, 0) & ~PERMISSION.merge;
+      allowed.reduce((mask, { permission }) => mask | permission, mayFlush ? PERMISSION.clear : 0) &
+      ~PERMISSION.merge;
     for (const command of allowed) {
       // An administrative command must reach the audit log, which the fast path skips.
       if (command.routed && command.category !== 'admin')
@@ -152,7 +158,9 @@ export class Privileges {
       const category = this.readable.isEmpty ? 'write' : 'read';
       return this.checkOperation({ name: command.name, category });
     }
-    const rule = this.checkOperation(command);
+    // A database may also be cleared by a role that can write all of its keys.
+    const isFlush = opcode === OP_CLEAR && this.#isWritable(request.encoding);
+    const rule = this.checkOperation(isFlush ? { name: command.name, category: 'write' } : command);
     if (rule !== undefined) return rule;
     if ((requiredPermissions(opcode, flags) & ~this.permissions) !== 0) return 'role';
     // Filtering the keys is not enough: the cursor reveals whether any key matched the prefix.
@@ -170,10 +178,19 @@ export class Privileges {
     const namesChannel =
       opcode === OP_PUBLISH || (opcode === OP_SUBSCRIBE && (flags & FLAG_PATTERN) === 0);
     if (!command.routed && !namesChannel) return undefined;
-    if (!this.#scopeFor(command, flags).includes(viewOf(frame), keyAt, valueAt)) return 'role';
+    const isInDatabase = !namesChannel && request.namespace === 0;
+    const database = isInDatabase ? databaseOf(frame, keyAt, valueAt) : 0;
+    const nameAt = isInDatabase ? keyAt + prefixLength(frame, keyAt, valueAt) : keyAt;
+    if (!this.#scopeFor(command, flags).includesName(database, viewOf(frame), nameAt, valueAt))
+      return 'role';
     const isTooLarge =
-      valueAt - keyAt > this.#maxKeyBytes || (command.value && end - valueAt > this.#maxValueBytes);
+      valueAt - nameAt > this.#maxKeyBytes ||
+      (command.value && end - valueAt > this.#maxValueBytes);
     return isTooLarge ? 'size' : undefined;
+  }
+
+  #isWritable(clearTarget: number): boolean {
+    return isDatabase(clearTarget - 1) && this.#scopes.write.hasDatabase(clearTarget - 1);
   }
 
   /** Every step of a transaction must be permitted, whichever branch would run. */
@@ -206,10 +223,16 @@ export class Privileges {
       const keyAt = at + HEADER_BYTES + (flags === 0 ? 0 : FIELD_BYTES * fieldsIn(flags));
       const keyEnd = keyAt + keyBytes;
       // Signed, to stay an integer. A size of 2 GiB or more is negative, and is rejected below.
-      at += view.getInt32(at + LENGTH_AT, true);
+      const size = view.getInt32(at + LENGTH_AT, true);
+      at += size;
       if (keyEnd > at || at > length) return -1;
       if (keyBytes > maxKeyBytes || at - keyEnd > maxValueBytes) return -1;
-      if (!scope.includes(view, keyAt, keyEnd)) return -1;
+      // A strong key has no database prefix.
+      const isIncluded =
+        view.getUint16(at - size + NAMESPACE_AT, true) === 0
+          ? scope.includes(view, keyAt, keyEnd)
+          : scope.includesName(0, view, keyAt, keyEnd);
+      if (!isIncluded) return -1;
     }
     return at === length ? count : -1;
   }

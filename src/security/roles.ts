@@ -1,10 +1,21 @@
-/** Roles: permissions by command category and key prefix. Whatever no role grants is denied. */
+/** Roles: permissions by command category, database and key prefix. All else is denied. */
+import {
+  ALL_DATABASES,
+  DATABASES,
+  databaseOf,
+  maskOf,
+  nameOf,
+  PREFIX_BYTES,
+  PREFIX_MARK,
+} from '../base/databases.js';
 import { CATEGORIES, type Category } from '../protocol/commands.js';
 
 export interface Grant {
   readonly allow: readonly Category[];
   /** Without it, the grant covers all keys. */
   readonly prefixes?: readonly string[] | undefined;
+  /** Without it, the grant covers all databases. Channels and strong keys count as database 0. */
+  readonly databases?: readonly number[] | undefined;
 }
 
 export type Roles = ReadonlyMap<string, readonly Grant[]>;
@@ -24,6 +35,8 @@ export function roleNames(defined: Roles | undefined): string[] {
 interface EncodedPrefix {
   readonly view: DataView;
   readonly length: number;
+  /** A mask. */
+  readonly databases: number;
 }
 
 export function viewOf(bytes: Uint8Array): DataView {
@@ -40,48 +53,91 @@ const startsWith = (bytes: DataView, at: number, prefix: DataView, length: numbe
   return true;
 };
 
+/** A prefix of names in all databases, or in those of a mask. */
+export type KeyPrefix = string | readonly [prefix: string, databases: number];
+
+const partsOf = (prefix: KeyPrefix): Exclude<KeyPrefix, string> =>
+  typeof prefix === 'string' ? [prefix, ALL_DATABASES] : prefix;
+
+const keyPrefix = (prefix: string, databases: number): KeyPrefix =>
+  databases === ALL_DATABASES ? prefix : [prefix, databases];
+
+export function isKeyPrefix(value: unknown): value is KeyPrefix {
+  if (!Array.isArray(value)) return typeof value === 'string';
+  return typeof value[0] === 'string' && Number.isInteger(value[1]);
+}
+
 /** The keys that start with one of some prefixes. */
 export class KeyScope {
   readonly isEmpty: boolean;
   readonly hasAllKeys: boolean;
-  readonly prefixes: readonly string[];
+  /** The mask of the databases of which it has all keys. */
+  readonly wholeDatabases: number;
+  readonly prefixes: readonly KeyPrefix[];
   /** Indexed by their first byte, so that a key is compared with few of them. */
   readonly #byFirstByte: EncodedPrefix[][] = Array.from({ length: 256 }, () => []);
 
-  constructor(prefixes: readonly string[]) {
+  constructor(prefixes: readonly KeyPrefix[]) {
+    const masks = new Map<string, number>();
+    for (const [prefix, databases] of prefixes.map(partsOf))
+      masks.set(prefix, databases | (masks.get(prefix) ?? 0));
     this.isEmpty = prefixes.length === 0;
-    this.hasAllKeys = prefixes.includes('');
+    this.wholeDatabases = masks.get('') ?? 0;
+    this.hasAllKeys = this.wholeDatabases === ALL_DATABASES;
     this.prefixes = prefixes;
-    for (const prefix of this.hasAllKeys ? [] : new Set(prefixes)) {
+    for (const [prefix, databases] of masks) {
       const bytes = new TextEncoder().encode(prefix);
-      this.#byFirstByte[bytes[0] as number]?.push({ view: viewOf(bytes), length: bytes.length });
+      const encoded = { view: viewOf(bytes), length: bytes.length, databases };
+      this.#byFirstByte[bytes[0] as number]?.push(encoded);
     }
   }
 
-  /** Whether it has the key from `at` to `end`. */
+  hasDatabase(database: number): boolean {
+    return ((this.wholeDatabases >> database) & 1) !== 0;
+  }
+
+  /** Whether it has the stored key from `at` to `end`. */
   includes(bytes: DataView, at: number, end: number): boolean {
     if (this.hasAllKeys) return true;
+    const isMarked = end - at >= PREFIX_BYTES && bytes.getUint8(at) === PREFIX_MARK;
+    const database = isMarked ? bytes.getUint8(at + 1) : DATABASES;
+    return database < DATABASES
+      ? this.includesName(database, bytes, at + PREFIX_BYTES, end)
+      : this.includesName(0, bytes, at, end);
+  }
+
+  /** Whether it has the key of `database` whose name is from `at` to `end`. */
+  includesName(database: number, bytes: DataView, at: number, end: number): boolean {
+    if (this.hasDatabase(database)) return true;
     if (at >= end) return false;
     const prefixes = this.#byFirstByte[bytes.getUint8(at)] as EncodedPrefix[];
     for (let n = 0; n < prefixes.length; n++) {
-      const { view, length } = prefixes[n] as EncodedPrefix;
-      if (length <= end - at && startsWith(bytes, at, view, length)) return true;
+      const { view, length, databases } = prefixes[n] as EncodedPrefix;
+      if (((databases >> database) & 1) === 0 || length > end - at) continue;
+      if (startsWith(bytes, at, view, length)) return true;
     }
     return false;
   }
 
-  /** Whether it has any key that starts with `prefix`. */
+  /** Whether it has any key of the database of the stored `prefix` that starts with it. */
   hasKeysUnder(prefix: Uint8Array): boolean {
-    const overlaps = ({ view, length }: EncodedPrefix): boolean =>
-      startsWith(viewOf(prefix), 0, view, Math.min(length, prefix.length));
-    return this.hasAllKeys || this.#byFirstByte.flat().some(overlaps);
+    const [database, name] = [databaseOf(prefix), nameOf(prefix)];
+    const overlaps = ({ view, length, databases }: EncodedPrefix): boolean =>
+      ((databases >> database) & 1) !== 0 &&
+      startsWith(viewOf(name), 0, view, Math.min(length, name.length));
+    return this.hasDatabase(database) || this.#byFirstByte.flat().some(overlaps);
   }
 
   intersect(other: KeyScope): KeyScope {
-    const within = (inner: readonly string[], outer: readonly string[]): string[] =>
-      inner.filter((prefix) => outer.some((shorter) => prefix.startsWith(shorter)));
-    const [own, others] = [this.prefixes, other.prefixes];
-    return new KeyScope([...within(own, others), ...within(others, own)]);
+    const common: KeyPrefix[] = [];
+    for (const [own, ownMask] of this.prefixes.map(partsOf)) {
+      for (const [theirs, mask] of other.prefixes.map(partsOf)) {
+        const [shorter, longer] = own.length < theirs.length ? [own, theirs] : [theirs, own];
+        if (longer.startsWith(shorter) && ownMask & mask)
+          common.push(keyPrefix(longer, ownMask & mask));
+      }
+    }
+    return new KeyScope(common);
   }
 }
 
@@ -89,6 +145,10 @@ export class KeyScope {
 export function scopeOf(names: readonly string[], defined: Roles, category: Category): KeyScope {
   const grants = names.flatMap((name) => BUILT_IN_ROLES.get(name) ?? defined.get(name) ?? []);
   return new KeyScope(
-    grants.flatMap(({ allow, prefixes = [''] }) => (allow.includes(category) ? prefixes : [])),
+    grants
+      .filter(({ allow }) => allow.includes(category))
+      .flatMap(({ prefixes = [''], databases }) =>
+        prefixes.map((prefix) => keyPrefix(prefix, databases ? maskOf(databases) : ALL_DATABASES)),
+      ),
   );
 }

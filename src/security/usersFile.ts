@@ -1,7 +1,9 @@
 /** The format of `users-file`, as described in docs/security.md. */
+
 import { z } from 'zod';
+import { DATABASES } from '../base/databases.js';
 import { didYouMean } from '../base/suggestion.js';
-import { choiceField, textField } from '../config/fields.js';
+import { choiceField, integerField, textField } from '../config/fields.js';
 import { CATEGORIES } from '../protocol/commands.js';
 import { API_KEY_HASH, PASSWORD_HASH } from './credentialHashing.js';
 import { BUILT_IN_ROLES, type Roles, roleNames } from './roles.js';
@@ -32,9 +34,13 @@ const grant = mapping({
   prefixes: list(textField(/[^*]$/, PREFIX_RULE))
     .min(1, 'must not be empty; omit it to allow all keys')
     .optional(),
+  databases: list(integerField(0, DATABASES - 1))
+    .min(1, 'must not be empty; omit it to allow all databases')
+    .optional(),
 }).refine(
-  ({ allow, prefixes }) => !prefixes || allow.every((one) => one === 'read' || one === 'write'),
-  'admin and monitor cover all keys; grant them in an entry without prefixes',
+  ({ allow, prefixes, databases }) =>
+    !(prefixes || databases) || allow.every((one) => one === 'read' || one === 'write'),
+  'admin and monitor cover all keys; grant them in an entry without prefixes or databases',
 );
 
 const user = mapping({

@@ -2,6 +2,14 @@
  * An arena is one shared WebAssembly memory holding items and their hash table, plus the compiled
  * core that operates on it. Each thread accesses it through its own lane.
  */
+import {
+  type ClearVersions,
+  DATABASES,
+  maskOfModes,
+  NO_CLEARS,
+  QUOTA_MODES,
+  type Quota,
+} from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { formatSize, MIB } from '../base/sizes.js';
@@ -51,6 +59,8 @@ export interface ArenaOptions extends GeometryOptions {
   readonly promotion?: number | undefined;
   /** Maximum number of items, 1 to 2^31-1. By default only memory limits it. */
   readonly maxItems?: number | undefined;
+  /** At most one for each database. None by default. */
+  readonly quotas?: readonly Quota[] | undefined;
   /** Disabled by default. */
   readonly tier?: TierOptions | undefined;
   readonly build?: CoreBuild | undefined;
@@ -64,6 +74,7 @@ export interface ArenaHandle {
   readonly memory: WasmMemory;
   readonly module: WasmModule;
   readonly geometry: ArenaGeometry;
+  readonly quotas: readonly Quota[];
 }
 
 const FEED_BITS = { log: 'FEED_LOG', peers: 'FEED_PEERS', watch: 'FEED_WATCH' };
@@ -90,12 +101,16 @@ export class Arena {
       memory: createMemory(geometry.pages),
       module: loadCore(options.build ?? 'release'),
       geometry,
+      quotas: options.quotas ?? [],
     };
     adviseHugePages(handle.memory, geometry.storeBytes);
     const core = instantiateCore(handle.module, handle.memory);
     format(core, geometry, options);
     if (geometry.feedBytes > 0) placeEvictionWatermarks(core, handle);
-    return new Arena(handle, core);
+    writeQuotas(core, handle);
+    const arena = new Arena(handle, core);
+    arena.enforceQuotas(true);
+    return arena;
   }
 
   /** Attaches to an arena created on another thread. */
@@ -105,6 +120,12 @@ export class Arena {
 
   get geometry(): ArenaGeometry {
     return this.handle.geometry;
+  }
+
+  /** Applies to the lanes that are opened afterwards. Usage is counted in any case. */
+  enforceQuotas(on: boolean): void {
+    const words = new Uint32Array(this.handle.memory.buffer);
+    words[this.constant('H_QUOTAS') / 4] = on ? maskOfModes(this.handle.quotas, ...QUOTA_MODES) : 0;
   }
 
   /** Opens lane `index` for this thread. The caller must ensure no other thread holds it. */
@@ -143,19 +164,24 @@ export class Arena {
 
   /**
    * Restores version state after loading persisted data; call it before the store serves requests.
-   * Later writes get versions above `highest` regardless of the clock, items at or below `cleared`
-   * count as cleared, and absent keys count as evicted up to `evictionWatermark`.
+   * Later writes get versions above `highest` regardless of the clock, the clears of `cleared`
+   * apply, and absent keys count as evicted up to `evictionWatermark`.
    */
-  restoreVersions(highest: bigint, cleared: bigint, evictionWatermark = 0n): void {
+  restoreVersions(highest: bigint, cleared: ClearVersions, evictionWatermark = 0n): void {
     const words = new Uint32Array(this.handle.memory.buffer);
     const floorsAt = (words[this.constant('H_FLOORS_AT') / 4] ?? 0) / 8;
     const floors = this.constant('FLOORS');
     for (let floor = floorsAt; floor < floorsAt + floors; floor++) this.#raise(floor, highest);
-    this.#raise(this.constant('H_CLEAR_VERSION') / 8, cleared);
+    for (const [target, version] of cleared.entries()) {
+      this.#raise(this.constant('H_CLEAR_VERSIONS') / 8 + target, version);
+      this.#raise(this.constant('H_CLEAR_VERSION') / 8, version);
+    }
     this.observeVersion(highest);
     const watermarksAt = (words[this.constant('H_WATERMARKS_AT') / 4] ?? 0) / 8;
     const slots = watermarksAt === 0 ? 0 : this.constant('WATERMARK_SLOTS');
     for (let slot = 0; slot < slots; slot++) this.#raise(watermarksAt + slot, evictionWatermark);
+    for (let database = 0; database < DATABASES; database++)
+      this.#raise(this.constant('H_DATABASE_WATERMARKS') / 8 + database, evictionWatermark);
   }
 
   /** The highest version written, merged, cleared, restored or observed. */
@@ -168,9 +194,9 @@ export class Arena {
     this.#raise(this.constant('H_OBSERVED_VERSION') / 8, version);
   }
 
-  /** Items at or below this version are cleared; 0n if there was no clear. */
-  get clearVersion(): bigint {
-    return Atomics.load(this.#counters, this.constant('H_CLEAR_VERSION') / 8);
+  get clearVersions(): ClearVersions {
+    const first = this.constant('H_CLEAR_VERSIONS') / 8;
+    return NO_CLEARS.map((_, target) => Atomics.load(this.#counters, first + target));
   }
 
   /** Keeps clears up to `version` out of the responses to quorum reads. */
@@ -241,8 +267,9 @@ function hashWords(options: ArenaOptions): Uint32Array {
 }
 
 /** The item limit as the core expects it: 0 means unlimited. */
-function itemLimit({ maxItems }: ArenaOptions): number {
+function itemLimit({ maxItems, quotas = [] }: ArenaOptions): number {
   if (maxItems === undefined) return 0;
+  if (quotas.length > 0) throw new InputError('maxItems cannot be combined with quotas');
   if (Number.isInteger(maxItems) && maxItems >= 1 && maxItems <= MAX_ITEMS_MAX) return maxItems;
   throw new InputError(`maxItems must be an integer from 1 to ${MAX_ITEMS_MAX}, got ${maxItems}`);
 }
@@ -283,6 +310,30 @@ function format(core: Core, geometry: ArenaGeometry, options: ArenaOptions): voi
       '(including the main and data log threads) and values of ' +
       `${formatSize(geometry.maxValueBytes)}: it must be at least ${Math.ceil(needed / 1024)}kb`,
   );
+}
+
+/** Segments that a lane may be filling or keeping free. */
+const SEGMENTS_PER_LANE = 7;
+/** Replicated writes may exceed a quota by this factor. */
+const QUOTA_SLACK = 1.25;
+
+/** Throws `InputError` if the protected items could leave no segment for other writes. */
+function writeQuotas(core: Core, { memory, geometry, quotas }: ArenaHandle): void {
+  if (quotas.length === 0) return;
+  const words = new Uint32Array(memory.buffer);
+  const at = (name: string): number => core.constant(name) / 4;
+  const segments = (words[at('H_SEGMENTS')] ?? 0) - SEGMENTS_PER_LANE * (geometry.lanes + 1);
+  const maxBytes = (segments * 2 ** (words[at('H_SEGMENT_SHIFT')] ?? 0)) / QUOTA_SLACK;
+  if (quotas.reduce((sum, { bytes }) => sum + bytes, 0) > maxBytes) {
+    throw new InputError(
+      `memory ${formatSize(geometry.storeBytes)} with ${geometry.lanes} threads (including the ` +
+        `main and data log threads) has room for quotas of ${Math.floor(maxBytes / 1024)}kb: ` +
+        'lower the quotas or raise the memory',
+    );
+  }
+  for (const { database, bytes } of quotas) words[at('H_QUOTA_BYTES') + database] = bytes;
+  words[at('H_QUOTAS_NOEVICTION')] = maskOfModes(quotas, 'noeviction');
+  words[at('H_QUOTAS_VOLATILE')] = maskOfModes(quotas, 'volatile');
 }
 
 /** Places the eviction watermarks, which only replication needs, after the lane buffers. */

@@ -55,6 +55,7 @@ export interface CoreFunctions {
   haveLanesLeft(): number;
   openGate(lane: number): void;
   checkFits(keyLength: number, valueLength: number): number;
+  checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
   feedFreeBytes(): number;
   collectGauges(): number;
   countersAt(lane: number): number;

@@ -17,6 +17,9 @@ import type { Core, CoreFunctions } from './core.js';
 import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
 
+/** The core's NO_MEMORY, as a result of `checkQuotaAt`. */
+const QUOTA_WAIT = 2;
+
 /**
  * One thread's access to a store with any number of arenas: frames in, messages out. `Lane`
  * implements it directly, so a single-arena store adds no overhead.
@@ -386,6 +389,22 @@ export class Lane implements StoreLane {
   /** The status with which a SET of this size would be refused, or 0. */
   checkFits(keyLength: number, valueLength: number): number {
     return this.#core.checkFits(keyLength, valueLength);
+  }
+
+  /**
+   * Whether the database's quota allows a change by `bytes`, of which `persistentBytes` have no
+   * TTL. It is `wait` while cleared items that use the quota are being swept.
+   */
+  checkQuota(
+    database: number,
+    bytes: number,
+    persistentBytes: number,
+    nowMs: number,
+  ): 'ok' | 'wait' | 'refused' {
+    const result = this.#guard(() =>
+      this.#core.checkQuotaAt(database, bytes, persistentBytes, nowMs),
+    );
+    return result === 0 ? 'ok' : result === QUOTA_WAIT ? 'wait' : 'refused';
   }
 
   /** Free bytes in this lane's feed; Infinity if writes are not published. */

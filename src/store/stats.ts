@@ -1,4 +1,5 @@
 /** Reads the core's per-lane counters and gauges, and aggregates them over lanes and arenas. */
+import { DATABASES } from '../base/databases.js';
 import type { Core } from './core.js';
 
 /** Commands that the core counts, named as in its counters. */
@@ -74,6 +75,16 @@ export interface MemoryUse {
   readonly minStoreBytes: number;
 }
 
+export interface DatabaseStats {
+  /** Includes expired and cleared keys until they are swept. */
+  readonly keys: number;
+  /** The memory that counts towards a quota. */
+  readonly bytes: number;
+  readonly evicted: number;
+  /** Writes that its quota has refused. */
+  readonly refused: number;
+}
+
 /** Cumulative counters since the arena was created, and current gauges. */
 export interface ArenaStats {
   readonly commands: Readonly<Record<Command, CommandCounts>>;
@@ -98,6 +109,8 @@ export interface ArenaStats {
   readonly segments: SegmentCounts;
   readonly memory: MemoryUse;
   readonly tier: TierCounts;
+  /** By database. */
+  readonly databases: readonly DatabaseStats[];
 }
 
 const WORD_BYTES = 8;
@@ -173,6 +186,36 @@ function readTier(counter: Read): TierCounts {
   };
 }
 
+function readDatabases(core: Core, words: BigUint64Array, lanes: number): DatabaseStats[] {
+  const view = new DataView(words.buffer);
+  const { functions, constant } = core;
+  const [stride, keysAt, bytesAt, evictedAt, refusedAt] = [
+    constant('DATABASE_COUNTERS_BYTES'),
+    constant('DATABASE_KEYS'),
+    constant('DATABASE_BYTES'),
+    constant('DATABASE_EVICTED'),
+    constant('DATABASE_REFUSED'),
+  ];
+  const offset = constant('L_DATABASES') - constant('L_COUNTERS');
+  const blocks = Array.from({ length: lanes }, (_, n) => (functions.countersAt(n) >>> 0) + offset);
+  const long = (at: number): number =>
+    Number(BigInt.asIntN(64, Atomics.load(words, at / WORD_BYTES)));
+  return Array.from({ length: DATABASES }, (_, database) => {
+    const sum = (read: (at: number) => number): number =>
+      blocks.reduce((total, block) => total + read(block + database * stride), 0);
+    return {
+      // A lane that only inserts or only removes wraps around, but the sum does not.
+      keys: Math.max(0, sum((at) => view.getInt32(at + keysAt, true)) | 0),
+      bytes: Math.max(
+        0,
+        sum((at) => long(at + bytesAt)),
+      ),
+      evicted: sum((at) => long(at + evictedAt)),
+      refused: sum((at) => view.getUint32(at + refusedAt, true)),
+    };
+  });
+}
+
 /**
  * Sums the counters of all lanes and reads the gauges. Lanes keep running, so the result is not an
  * atomic snapshot.
@@ -205,6 +248,7 @@ export function readStats(core: Core, words: BigUint64Array, lanes: number): Are
     segments: readSegments(gauge),
     memory: readMemory(gauge),
     tier: readTier(counter),
+    databases: readDatabases(core, words, lanes),
   };
 }
 
@@ -233,6 +277,7 @@ export function sumStats(all: readonly ArenaStats[]): ArenaStats {
   const sum = deepSum<ArenaStats>(all);
   return {
     ...sum,
+    databases: Object.values(sum.databases),
     commands: { ...sum.commands, clear: first.commands.clear },
     segments: { ...sum.segments, bytes: first.segments.bytes },
   };

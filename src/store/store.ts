@@ -3,6 +3,7 @@
  * opens the same lane in every arena, and a feed consumer reads each lane's feed in every arena. In
  * the common single-arena case, the arena's lanes are used directly.
  */
+import { type ClearVersions, higherVersion, mergeClears, type Quota } from '../base/databases.js';
 import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
@@ -18,9 +19,7 @@ import { type ArenaStats, sumStats } from './stats.js';
 
 const RUN_ID_BYTES = 8;
 
-const higher = (a: bigint, b: bigint): bigint => (a > b ? a : b);
-
-/** Memory, item and stub limits are totals over all arenas. */
+/** Memory, item and stub limits and quotas are totals over all arenas. */
 export interface StoreOptions extends ArenaOptions {
   /** Number of arenas, 1 to 256. If 0 or omitted, the fewest that hold the memory. */
   readonly arenas?: number | undefined;
@@ -53,7 +52,11 @@ export class Store {
     const { tier } = options;
     const stubs = Math.ceil((tier?.stubs ?? 0) / shares.length);
     const bytes = tier?.bytes && tier.bytes / shares.length;
-    const common = { ...options, hashKey, tier: tier && { ...tier, bytes, stubs } };
+    const quotas = options.quotas?.map((quota) => ({
+      ...quota,
+      bytes: Math.floor(quota.bytes / shares.length),
+    }));
+    const common = { ...options, hashKey, quotas, tier: tier && { ...tier, bytes, stubs } };
     const arenas = shares.map((share) => createArena({ ...common, ...share }, shares.length));
     // Never use the seeded generator here: two stores would get the same run id.
     return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas);
@@ -101,13 +104,13 @@ export class Store {
   }
 
   /** See `Arena.restoreVersions`. */
-  restoreVersions(highest: bigint, cleared: bigint, evictionWatermark = 0n): void {
+  restoreVersions(highest: bigint, cleared: ClearVersions, evictionWatermark = 0n): void {
     for (const arena of this.arenas) arena.restoreVersions(highest, cleared, evictionWatermark);
   }
 
   /** See `Arena.highestVersion`. */
   get highestVersion(): bigint {
-    return this.arenas.map((arena) => arena.highestVersion).reduce(higher);
+    return this.arenas.map((arena) => arena.highestVersion).reduce(higherVersion);
   }
 
   /** See `Arena.observeVersion`. */
@@ -115,9 +118,19 @@ export class Store {
     for (const arena of this.arenas) arena.observeVersion(version);
   }
 
-  /** See `Arena.clearVersion`. */
-  get clearVersion(): bigint {
-    return this.arenas.map((arena) => arena.clearVersion).reduce(higher);
+  get clearVersions(): ClearVersions {
+    return this.arenas.map((arena) => arena.clearVersions).reduce(mergeClears);
+  }
+
+  /** The quotas of all arenas together. */
+  get quotas(): Quota[] {
+    const { length } = this.arenas;
+    return this.#first.handle.quotas.map((quota) => ({ ...quota, bytes: quota.bytes * length }));
+  }
+
+  /** See `Arena.enforceQuotas`. */
+  enforceQuotas(on: boolean): void {
+    for (const arena of this.arenas) arena.enforceQuotas(on);
   }
 
   /** See `Arena.setLocalClearVersion`. */

@@ -1,6 +1,8 @@
 /** In-process replicas for testing anti-entropy repair. */
+
 import { expect } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
+import { type ClearVersions, NO_CLEARS } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
 import { localBatchSender, type SendBatch } from '../../src/cluster/repair/batches.js';
@@ -43,7 +45,7 @@ export class TestReplica {
   readonly repairHandler: RepairHandler;
   isRecovering = false;
   /** The cluster's latest clear version. */
-  #clearVersion = 0n;
+  #clearVersions = NO_CLEARS;
   /** Selects the requests from a peer that get no response. */
   shouldDrop: (request: Uint8Array) => boolean = () => false;
 
@@ -55,7 +57,7 @@ export class TestReplica {
       send: this.send,
       onRepairRequested: () => {},
       deletionHorizonMs: () => this.rig.nowMs,
-      clearVersion: () => this.#clearVersion,
+      clearVersions: () => this.#clearVersions,
       stateFlags: () => (this.isRecovering ? 1 : 0),
       sharedWith: (_, cluster, number) =>
         cluster === CLUSTER && number === 1 ? isShared : undefined,
@@ -93,8 +95,8 @@ export class TestReplica {
     else this.sendBatch(batch);
   };
 
-  readonly requestClearVersion = (callback: (version: bigint | undefined) => void): void => {
-    systemTimers.soon(() => callback(this.#clearVersion));
+  readonly requestClearVersions = (callback: (versions: ClearVersions) => void): void => {
+    systemTimers.soon(() => callback(this.#clearVersions));
   };
 
   /** Runs a repair session against `other`. Every `loss`th handler response is lost. */
@@ -111,7 +113,7 @@ export class TestReplica {
           random: seededRandom(seed),
           nowMs: () => this.rig.nowMs,
           maxSkewMs,
-          requestClearVersion: other.requestClearVersion,
+          requestClearVersions: other.requestClearVersions,
           sendLocal: this.send,
           sendRemote: other.sendFromPeer,
           sendLocalBatch: this.sendBatch,
@@ -151,7 +153,7 @@ export class TestReplica {
   clear(version: bigint): void {
     const { status } = this.rig.call({ op: OP.CLEAR, flags: FLAG.VERSION, version });
     expect(status).toBe(STATUS.OK);
-    this.#clearVersion = version;
+    this.#clearVersions = this.rig.store.clearVersions;
   }
 
   /** The stored version of a key. */

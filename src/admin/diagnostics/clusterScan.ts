@@ -5,6 +5,7 @@
  * move to owners that have been scanned already, so the scan starts again and repeats keys.
  */
 
+import { nameOf } from '../../base/databases.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
@@ -25,6 +26,7 @@ const MAX_NODE_PAGES = 4;
 const MAX_PAGE_BYTES = 96 * 1024;
 
 export interface NodePageRequest extends KeyCursor {
+  readonly database: number;
   readonly prefix: string;
   readonly limit: number;
   /** Selects the keys whose kind has one of these `TYPE_…` values; 0 is a string. */
@@ -34,7 +36,7 @@ export interface NodePageRequest extends KeyCursor {
 }
 
 export type NodePage =
-  /** `keys` are in base64, and `position` is 0 after the node's last page. */
+  /** `keys` are names in base64, and `position` is 0 after the node's last page. */
   | {
       readonly keys: readonly string[];
       readonly count?: number;
@@ -78,14 +80,14 @@ export class ClusterScan {
 
   /** Rejects with `StatusError` for a bad cursor, or if keys would be missing. */
   async page(request: KeyListRequest): Promise<KeyPage> {
-    const { prefix, limit } = request;
+    const { database, prefix, limit } = request;
     const given = request.cursor === undefined ? undefined : decodeCursor(request.cursor);
     if (given === undefined && request.cursor !== undefined) throw badCursor();
     let cursor: KeyCursor | undefined = given?.version === this.#version ? given : this.#start([]);
     const keys: Buffer[] = [];
     for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && keys.length < limit; n++) {
       this.#check(cursor);
-      const page = await this.fetch({ ...cursor, prefix, limit: limit - keys.length });
+      const page = await this.fetch({ ...cursor, database, prefix, limit: limit - keys.length });
       if (page === undefined || 'refusal' in page) {
         if (page?.refusal === 'cursor') throw badCursor();
         if (page?.refusal === 'topology')
@@ -100,7 +102,9 @@ export class ClusterScan {
     }
     const scope = new KeyScope(request.readable);
     return {
-      keys: keys.filter((key) => scope.includes(viewOf(key), 0, key.length)).map(jsonKeyOf),
+      keys: keys
+        .filter((key) => scope.includesName(database, viewOf(key), 0, key.length))
+        .map(jsonKeyOf),
       cursor: cursor === undefined ? null : encodeCursor(cursor),
     };
   }
@@ -155,12 +159,12 @@ export class ClusterScan {
   async nodePage(request: NodePageRequest): Promise<NodePage> {
     const { send, runId, incompleteReason } = this.#deps;
     if (incompleteReason() !== undefined) return { refusal: 'incomplete' };
-    const { skipped, types, isCount } = request;
+    const { database, skipped, types, isCount } = request;
     const keys: string[] = [];
     let cursor = request.run === runId ? BigInt(request.position) : 0n;
     let [limit, bytes, count] = [request.limit, 0, 0];
     for (let n = 0; n < MAX_SCANS && limit > 0; n++) {
-      const page = await scanLocally(send, { key: request.prefix, cursor, limit });
+      const page = await scanLocally(send, { database, key: request.prefix, cursor, limit });
       if (page === undefined) return { refusal: 'cursor' };
       if (request.version !== this.#version) return { refusal: 'topology' };
       if (bytes + page.body.length > MAX_PAGE_BYTES) {
@@ -173,7 +177,7 @@ export class ClusterScan {
       if (selected === undefined) return { refusal: 'incomplete' };
       count += selected.length;
       for (const key of isCount ? [] : selected) {
-        keys.push(Buffer.from(key).toString('base64'));
+        keys.push(Buffer.from(nameOf(key)).toString('base64'));
         bytes += key.length;
       }
       cursor = page.cursor;

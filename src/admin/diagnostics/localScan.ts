@@ -16,7 +16,7 @@ import {
 /** Resolves to undefined if the store rejects the request, as it does with an unknown cursor. */
 export function scanLocally(
   send: SendRequest,
-  fields: Pick<Request, 'key' | 'cursor' | 'limit' | 'flags'>,
+  fields: Pick<Request, 'database' | 'key' | 'cursor' | 'limit' | 'flags'>,
 ): Promise<Page | undefined> {
   const flags = FLAG_CURSOR | FLAG_LIMIT | (fields.flags ?? 0);
   return new Promise((resolve) => {

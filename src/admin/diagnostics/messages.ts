@@ -1,7 +1,9 @@
 /** The requests behind the diagnostic routes, and the reports of threads and nodes. */
+
 import type { HotKey } from '../../pipeline/hotKeys.js';
 import type { SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/diagnostics.js';
+import type { KeyPrefix } from '../../security/roles.js';
 
 /** The name of a node that has none, because gossip is disabled. */
 export const STANDALONE = 'standalone';
@@ -13,16 +15,17 @@ export interface DiagnosticRequest {
   readonly scope: 'node' | 'cluster';
   readonly sinceMs: number;
   /** The prefixes of the keys that the caller may read. */
-  readonly readable: readonly string[];
+  readonly readable: readonly KeyPrefix[];
 }
 
 export interface KeyListRequest {
+  readonly database: number;
   readonly prefix: string;
   readonly limit: number;
   /** Not validated yet. */
   readonly cursor: string | undefined;
   /** The prefixes of the keys that the caller may read. */
-  readonly readable: readonly string[];
+  readonly readable: readonly KeyPrefix[];
 }
 
 /** The data that each server thread keeps for itself. */

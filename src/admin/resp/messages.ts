@@ -4,6 +4,7 @@ export interface ScanRequest {
   /** 0, or a cursor of an earlier page from any node. */
   readonly cursor: number;
   readonly limit: number;
+  readonly database: number;
   readonly prefix: string;
   /** Selects the keys whose kind has one of these `TYPE_…` values; 0 is a string. */
   readonly types?: readonly number[] | undefined;
@@ -14,7 +15,7 @@ export interface ScanRequest {
 }
 
 export interface ScanResult {
-  /** In base64. */
+  /** Their names, in base64. */
   readonly keys: readonly string[];
   readonly count: number;
   /** Below 2^53; 0 after the last page. */

@@ -1,6 +1,8 @@
 /** `orlop log`: inspects, verifies and salvages a data directory without connecting to a node. */
+
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
+import { higherVersion } from '../../base/databases.js';
 import { systemRandom } from '../../base/random.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { readKeyFile } from '../../config/keys.js';
@@ -64,7 +66,7 @@ function toJson(file: FileReport): object {
   const versions = {
     lowest: String(footer.minVersion),
     highest: String(footer.maxVersion),
-    cleared: String(footer.clearVersion),
+    cleared: String(footer.clearVersions.reduce(higherVersion)),
   };
   const counts = { blocks, records, puts, removes, clears, bytes };
   return {

@@ -19,7 +19,7 @@ import { copyBytes } from '../../protocol/bytes.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_CLEAR, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
+import { OP_CLEAR, REQUEST_ENCODING_AT, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { type Member, membersOf } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
@@ -31,7 +31,7 @@ import type { ReplicaAccess } from './quorumRead.js';
 export interface CoordinatedClearDeps
   extends ReplicaAccess,
     Pick<DispatcherDeps, 'maxWaitingBytes' | 'whenExecuted' | 'deliver'> {
-  readonly store: Pick<Store, 'clearVersion' | 'observeVersion'>;
+  readonly store: Pick<Store, 'clearVersions' | 'observeVersion'>;
   readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** Whether some of a session's requests for keys wait for other nodes. */
   readonly holdsKeys: (session: Session) => boolean;
@@ -120,10 +120,11 @@ export class CoordinatedClear {
         this.#finish(clear, status);
         return;
       }
-      const version = store.clearVersion;
+      const target = clear.request[REQUEST_ENCODING_AT] as number;
+      const version = store.clearVersions[target] as bigint;
       this.#askLiveMembers(
         clear,
-        (member, confirm) => this.#send(member, version, clear.deadlineMs, confirm),
+        (member, confirm) => this.#send(member, target, version, clear.deadlineMs, confirm),
         () => this.#finish(clear, clear.failed.size === 0 ? STATUS.OK : STATUS.OUTCOME_UNKNOWN),
       );
     };
@@ -131,13 +132,19 @@ export class CoordinatedClear {
   }
 
   /** If the version is too far ahead of the member's clock, tries again once it no longer is. */
-  #send(member: Member, version: bigint, deadlineMs: number, confirm: Confirm): void {
+  #send(
+    member: Member,
+    target: number,
+    version: bigint,
+    deadlineMs: number,
+    confirm: Confirm,
+  ): void {
     const { forwarder, clock, timers } = this.#deps;
-    forwarder.request(member, replicatedClearRequest(version), deadlineMs, (response) => {
+    forwarder.request(member, replicatedClearRequest(target, version), deadlineMs, (response) => {
       const limit = response?.status === STATUS.FUTURE_TIMESTAMP ? response.version() : undefined;
       const delayMs = limit === undefined ? 0 : versionTimeMs(version) - versionTimeMs(limit) + 1;
       if (delayMs > 0 && clock.monotonicMs() + delayMs < deadlineMs)
-        timers.after(delayMs, () => this.#send(member, version, deadlineMs, confirm));
+        timers.after(delayMs, () => this.#send(member, target, version, deadlineMs, confirm));
       else confirm(isMerged(response));
     });
   }

@@ -10,6 +10,7 @@
  * It copies no key that this node has evicted or cleared, and nothing while the clusters are
  * separated (`remoteContacts.ts`).
  */
+import { CLEAR_ALL, DATABASES, NO_CLEARS, storedKey } from '../../base/databases.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { TokenBucket } from '../../base/tokenBucket.js';
@@ -34,7 +35,7 @@ export interface ResyncDeps extends Runtime {
   /** The view of the local cluster. */
   readonly view: ClusterView;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs'>;
-  readonly store: Pick<Store, 'clearVersion' | 'isRejectingWrites'>;
+  readonly store: Pick<Store, 'clearVersions' | 'isRejectingWrites'>;
   readonly maxValueBytes: number;
   readonly sendLocal: SendRequest;
   readonly sendLocalBatch: SendBatch;
@@ -207,11 +208,11 @@ export class Resync {
   ): Promise<string | undefined> {
     const { lastContact, store } = this.#deps;
     if (store.isRejectingWrites) return 'this node rejects writes';
-    const remoteClearVersion = await this.#probe(member, version);
+    const remoteClearVersion = await this.#probeAll(member, version);
     if (remoteClearVersion === undefined || this.#isStopped)
       return 'the remote node is recovering or does not respond';
     // A cleared cluster neither holds nor accepts an older key, so no earlier delete matters.
-    for (const clearVersion of [remoteClearVersion, store.clearVersion])
+    for (const clearVersion of [remoteClearVersion, store.clearVersions[CLEAR_ALL] ?? 0n])
       lastContact.advance({ clusterId, timeMs: versionTimeMs(clearVersion) });
     if (lastContact.isSeparated(clusterId)) return 'the clusters are separated';
     const pass = this.#passOf(source);
@@ -247,12 +248,24 @@ export class Resync {
     this.stats.runs++;
   }
 
+  /** Like `#probe`, for the version up to which all of the member's databases are cleared. */
+  async #probeAll(member: Member, topologyVersion: number): Promise<bigint | undefined> {
+    let lowest: bigint | undefined;
+    for (let database = 0; database < DATABASES && lowest !== 0n; database++) {
+      const version = await this.#probe(member, topologyVersion, database);
+      if (version === undefined) return undefined;
+      if (lowest === undefined || version < lowest) lowest = version;
+    }
+    return lowest;
+  }
+
   /**
-   * Resolves to the member's clear version, or undefined if it cannot serve a resync now. A
-   * recovering node, which may hold deleted keys, declines a peek at `quorum`.
+   * Resolves to the member's clear version of a database, or undefined if it cannot serve a resync
+   * now. A recovering node, which may hold deleted keys, declines a peek at `quorum`.
    */
-  #probe(member: Member, topologyVersion: number): Promise<bigint | undefined> {
-    const request = quorumPeekRequest(PROBE_KEY, LEVEL_QUORUM, topologyVersion, false);
+  #probe(member: Member, topologyVersion: number, database: number): Promise<bigint | undefined> {
+    const key = storedKey(database, PROBE_KEY);
+    const request = quorumPeekRequest(key, LEVEL_QUORUM, topologyVersion, false);
     return new Promise((resolve) =>
       this.#senderTo(member)(request, (response) => {
         const replica = response && decodeReplicaResponse(member.id, response);
@@ -289,11 +302,11 @@ export class Resync {
               deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS,
             }),
           // A clear stays in its cluster.
-          requestClearVersion: (callback) => callback(0n),
+          requestClearVersions: (callback) => callback(NO_CLEARS),
         },
         {
           cursor: pass.cursor,
-          aboveVersion: store.clearVersion,
+          cleared: store.clearVersions,
           isWanted: (key) => view.holds(key),
           // The link may reconnect between two requests, to a member that has restarted.
           shouldContinue: () =>

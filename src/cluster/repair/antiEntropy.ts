@@ -11,6 +11,7 @@
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
  * and rollback to the rebalancer.
  */
+import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
@@ -49,10 +50,10 @@ export interface RepairSchedulerDeps
   readonly sendLocalBatch: SendBatch;
   /** Returns the member if its replication link is up. */
   readonly connected: (id: string) => Member | undefined;
-  /** The latest CLEAR version that this node knows; 0n if none. */
-  readonly clearVersion: () => bigint;
-  /** Called with the latest CLEAR version that a peer knows. */
-  readonly onPeerClearVersion?: (version: bigint) => void;
+  /** The latest clears that this node knows. */
+  readonly clearVersions: () => ClearVersions;
+  /** Called with the latest clears that a peer knows. */
+  readonly onPeerClearVersions?: (versions: ClearVersions) => void;
   /** Whether the node started with no keys. */
   readonly isEmpty: boolean;
   /** Absent without a data directory. */
@@ -142,7 +143,7 @@ export class RepairScheduler {
           ? 0
           : this.staleCheck.deletionHorizonMs,
       // The writes of a demoted node, its clears included, must not spread.
-      clearVersion: () => (view.isDemoted ? 0n : deps.clearVersion()),
+      clearVersions: () => (view.isDemoted ? NO_CLEARS : deps.clearVersions()),
       stateFlags: () => deps.progress.replicaState.flags,
     });
     this.#catchUpGate = new CatchUpGate(deps);
@@ -361,10 +362,10 @@ export class RepairScheduler {
   #streamDeps(id: string): StreamDeps {
     const { timers, clock, sendLocal, sendLocalBatch } = this.#deps;
     const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
-    const requestClearVersion: StreamDeps['requestClearVersion'] = (callback) =>
-      this.client.requestClearVersion(id, (version) => {
-        if (version !== undefined) this.#deps.onPeerClearVersion?.(version);
-        callback(version);
+    const requestClearVersions: StreamDeps['requestClearVersions'] = (callback) =>
+      this.client.requestClearVersions(id, (versions) => {
+        if (versions !== undefined) this.#deps.onPeerClearVersions?.(versions);
+        callback(versions);
       });
     return {
       timers,
@@ -372,7 +373,7 @@ export class RepairScheduler {
       sendRemote,
       sendLocalBatch,
       sendRemoteBatch: (batch) => this.sendBatchToPeer(id, batch),
-      requestClearVersion,
+      requestClearVersions,
       nowMs: () => clock.nowMs(),
     };
   }

@@ -1,13 +1,14 @@
 /**
- * Decides whether the store's clear version applies to the whole cluster.
+ * Decides whether the store's clear versions apply to the whole cluster.
  *
  * The data log keeps the clear version, so it survives restarts and compaction, and peers copy it
  * before each repair or stream. A clear from before this node had peers must not spread: adding
- * the node would erase the cluster's older keys. The node therefore records its clear version at
- * the moment it first has peers in a cluster, and only a higher one is the cluster's. Saving that
- * baseline, instead of each clear, leaves no moment at which the log has a clear that the record
- * lacks.
+ * the node would erase the cluster's older keys. The node therefore records its highest clear
+ * version at the moment it first has peers in a cluster, and only a higher one is the cluster's.
+ * Saving that baseline, instead of each clear, leaves no moment at which the log has a clear that
+ * the record lacks.
  */
+import { type ClearVersions, higherVersion } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Store } from '../../store/store.js';
@@ -27,7 +28,7 @@ export interface ClearBaselineStore {
 }
 
 export interface ClusterClearDeps {
-  readonly store: Pick<Store, 'clearVersion' | 'setLocalClearVersion'>;
+  readonly store: Pick<Store, 'clearVersions' | 'setLocalClearVersion'>;
   readonly log: Logger;
   /** Absent without a data directory. */
   readonly clearBaseline?: ClearBaselineStore | undefined;
@@ -47,15 +48,15 @@ export class ClusterClear {
     deps.store.setLocalClearVersion(this.#localVersion);
   }
 
-  /** The version of the latest clear of the cluster that this node knows; 0n if none. */
-  get version(): bigint {
-    const { clearVersion } = this.#deps.store;
-    return clearVersion > this.#localVersion ? clearVersion : 0n;
+  /** The latest clears of the cluster that this node knows. */
+  get versions(): ClearVersions {
+    const { clearVersions } = this.#deps.store;
+    return clearVersions.map((version) => (version > this.#localVersion ? version : 0n));
   }
 
   /** Call with each topology. `isReplicating` says that the node has, or once had, peers in it. */
   onTopology(cluster: string, isReplicating: boolean): void {
-    const { clearVersion } = this.#deps.store;
+    const clearVersion = this.#deps.store.clearVersions.reduce(higherVersion);
     const known = this.#baseline?.cluster === cluster ? this.#baseline.version : ALL_VERSIONS;
     // The store is below the baseline if the tail of its log was lost.
     const version = known < clearVersion ? known : clearVersion;
@@ -63,9 +64,14 @@ export class ClusterClear {
   }
 
   /** A clear that a peer reports is the cluster's, even if it arrived before the topology. */
-  onPeerVersion(version: bigint): void {
+  onPeerVersions(versions: ClearVersions): void {
     const baseline = this.#baseline;
-    if (version === baseline?.version) this.#setBaseline({ ...baseline, version: 0n });
+    if (baseline === undefined || !versions.includes(baseline.version)) return;
+    // Earlier clears of other databases may still be local.
+    const version = this.#deps.store.clearVersions
+      .filter((own, target) => own <= baseline.version && own !== versions[target])
+      .reduce(higherVersion, 0n);
+    this.#setBaseline({ ...baseline, version });
   }
 
   #setBaseline(baseline: ClearBaseline | undefined): void {

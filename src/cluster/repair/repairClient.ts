@@ -1,7 +1,13 @@
 /** The client side of the repair protocol (`repairMessage.ts`). */
+import type { ClearVersions } from '../../base/databases.js';
 import type { Timers } from '../../base/timers.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { decodeRepairResponse, decodeU64, encodeRepairRequest } from './repairMessage.js';
+import {
+  decodeClearVersions,
+  decodeRepairResponse,
+  decodeU64,
+  encodeRepairRequest,
+} from './repairMessage.js';
 
 export interface RepairClientDeps {
   readonly timers: Timers;
@@ -40,27 +46,28 @@ export class RepairClient {
 
   /** Fetches the Unix time in milliseconds up to which a peer knows of all deletions. */
   requestDeletionHorizon(id: string, callback: (horizonMs: number | undefined) => void): void {
-    this.#requestNumber(id, 'deletionHorizon', (ms) =>
+    this.#fetch(id, 'deletionHorizon', decodeU64, (ms) =>
       callback(ms === undefined ? undefined : Number(ms)),
     );
   }
 
   /** Fetches a peer's `ReplicaState` flags. Works without a replication link. */
   requestReplicaState(id: string, callback: (flags: number | undefined) => void): void {
-    this.#requestNumber(id, 'replicaState', (bits) =>
+    this.#fetch(id, 'replicaState', decodeU64, (bits) =>
       callback(bits === undefined ? undefined : Number(bits)),
     );
   }
 
-  /** Fetches the latest CLEAR version that a peer knows; 0n if none. */
-  requestClearVersion(id: string, callback: (version: bigint | undefined) => void): void {
-    this.#requestNumber(id, 'clearVersion', callback);
+  /** Fetches the latest clears that a peer knows. */
+  requestClearVersions(id: string, callback: (versions: ClearVersions | undefined) => void): void {
+    this.#fetch(id, 'clearVersion', decodeClearVersions, callback);
   }
 
-  #requestNumber(
+  #fetch<T>(
     id: string,
     kind: 'deletionHorizon' | 'clearVersion' | 'replicaState',
-    callback: (value: bigint | undefined) => void,
+    decode: (body: Uint8Array) => T | undefined,
+    callback: (value: T | undefined) => void,
   ): void {
     const { timers, isConnected } = this.#deps;
     if (kind !== 'replicaState' && !isConnected(id)) {
@@ -69,7 +76,7 @@ export class RepairClient {
     }
     this.request(id, encodeRepairRequest({ kind }), (response) => {
       const decoded = decodeRepairResponse(response);
-      callback(decoded?.kind === 'ok' ? decodeU64(decoded.body) : undefined);
+      callback(decoded?.kind === 'ok' ? decode(decoded.body) : undefined);
     });
   }
 }

@@ -2,7 +2,9 @@
  * The server side of the repair protocol (`repairMessage.ts`). Holds at most one hash tree per
  * requesting peer. Scans run one at a time, and idle trees expire.
  */
+
 import type { Clock } from '../../base/clock.js';
+import type { ClearVersions } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
 import type { ScanEntry } from '../../pipeline/scan.js';
 import { hasRecoveringFlags } from '../replication/replicaState.js';
@@ -34,8 +36,8 @@ export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'timers' | 'send'>
   readonly onRepairRequested: (peer: string) => void;
   /** The Unix time in milliseconds up to which this node knows of all deletions. */
   readonly deletionHorizonMs: () => number;
-  /** The latest CLEAR version that this node knows; 0n if none. */
-  readonly clearVersion: () => bigint;
+  /** The latest clears that this node knows. */
+  readonly clearVersions: () => ClearVersions;
   /** This node's `ReplicaState` flags. */
   readonly stateFlags: () => number;
 }
@@ -99,7 +101,7 @@ export class RepairHandler {
       );
     }
     if (request.kind === 'clearVersion') {
-      return encodeRepairResponse('ok', encodeU64(this.#deps.clearVersion()));
+      return encodeRepairResponse('ok', Buffer.concat(this.#deps.clearVersions().map(encodeU64)));
     }
     if (request.kind === 'replicaState') {
       return encodeRepairResponse('ok', encodeU64(BigInt(this.#deps.stateFlags())));

@@ -8,17 +8,19 @@
  *            3 page             tree u32, from u32: one page of that list
  *            4 repair           asks the receiver to repair from the sender
  *            5 deletionHorizon  the time up to which the receiver knows of all deletions
- *            6 clearVersion     the latest CLEAR version
+ *            6 clearVersion     the latest CLEAR version of each target
  *            7 replicaState     the receiver's `ReplicaState` flags
  *
  *   response 0 rejected         different topology, or an unknown or expired tree
  *            1 pending          the scan is still running
  *            2 ok               begin: tree u32, recovering u32 (0 or 1)
  *                               digests: 12 bytes each; page: entries as in a SCAN page
- *                               deletionHorizon: Unix ms u64; clearVersion: u64, 0 if none
+ *                               deletionHorizon: Unix ms u64
+ *                               clearVersion: 17 x u64, 0 if none
  *                               replicaState: flags u64
  *            3 tooMany          list: too many keys to list
  */
+import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
 import { FieldReader, FieldWriter, FormatError, tryDecode } from '../../base/fields.js';
 import type { Depth } from './hashTree.js';
 
@@ -131,6 +133,13 @@ export function encodeU64(value: bigint): Uint8Array {
 export function decodeU64(bytes: Uint8Array): bigint | undefined {
   if (bytes.length !== 8) return undefined;
   return new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0, true);
+}
+
+/** Decodes the body of a `clearVersion` response; undefined if the length is wrong. */
+export function decodeClearVersions(bytes: Uint8Array): ClearVersions | undefined {
+  if (bytes.length !== 8 * NO_CLEARS.length) return undefined;
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  return NO_CLEARS.map((_, target) => view.getBigUint64(8 * target, true));
 }
 
 /** Returns undefined if the request is malformed. */

@@ -12,6 +12,7 @@
  * expired and evicted keys are not resurrected. The scan cursor stays valid while the peer is
  * running, so an interrupted stream can resume.
  */
+import { type ClearVersions, clearVersionOf, databaseOf, NO_CLEARS } from '../../base/databases.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { type SendRequest, scanPages, selectEntries } from '../../pipeline/scan.js';
 import { isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
@@ -24,16 +25,16 @@ export interface StreamDeps extends RecordFetcherDeps {
   readonly sendRemote: SendRequest;
   /** Sends a request to the local store. */
   readonly sendLocal: SendRequest;
-  /** Fetches the latest CLEAR version that the peer knows; 0n if none. */
-  readonly requestClearVersion: (callback: (version: bigint | undefined) => void) => void;
+  /** Fetches the latest clears that the peer knows. */
+  readonly requestClearVersions: (callback: (versions: ClearVersions | undefined) => void) => void;
 }
 
 /** A `StreamRequest` with the extra page statistics that repair sessions need. */
 export interface StreamOptions extends Omit<StreamRequest, 'source' | 'onPage'> {
   /** Set for newly owned partitions, where the local eviction watermark does not apply. */
   readonly ignoreWatermark?: boolean;
-  /** Keys with this version or a lower one are skipped. */
-  readonly aboveVersion?: bigint;
+  /** Keys that these clears have removed are skipped. */
+  readonly cleared?: ClearVersions;
   readonly onPage: (page: StreamPage & Applied & { readonly keys: number }) => number;
 }
 
@@ -55,7 +56,7 @@ export function streamFrom(deps: StreamDeps, options: StreamOptions): void {
 
 function streamKeys(deps: StreamDeps, options: StreamOptions): void {
   const { shouldContinue, isWanted, onPage, done, ignoreWatermark = false } = options;
-  const { aboveVersion = 0n } = options;
+  const { cleared = NO_CLEARS } = options;
   let cursor = options.cursor;
   const fetcher = new RecordFetcher(deps, {
     shouldContinue,
@@ -74,7 +75,8 @@ function streamKeys(deps: StreamDeps, options: StreamOptions): void {
       const view = new DataView(page.body.buffer, page.body.byteOffset, page.body.byteLength);
       const wanted = selectEntries(page, (bytes, start, end) => {
         keys++;
-        if (aboveVersion > 0n && view.getBigUint64(end, true) <= aboveVersion) return false;
+        const clearVersion = clearVersionOf(cleared, databaseOf(bytes, start, end));
+        if (clearVersion > 0n && view.getBigUint64(end, true) <= clearVersion) return false;
         return isWanted(bytes.subarray(start, end));
       });
       compareVersions(deps.sendLocalBatch, page, wanted, ignoreWatermark, ({ missing, known }) => {
@@ -112,20 +114,27 @@ export function mapConcurrently<T, R>(
 export type ClearResult = Pick<FetchResult, 'failed' | 'deferredUntilMs'>;
 
 /**
- * Fetches the peer's latest CLEAR version and applies it locally. Never throws.
+ * Fetches the peer's latest clears and applies them locally. Never throws.
  *
  * CLEAR leaves no per-key tombstones, so comparing keys cannot detect a missed one. The cleared
  * keys would survive here and spread to new owners.
  */
 export function applyMissedClear(deps: StreamDeps, done: (result: ClearResult) => void): void {
-  const { requestClearVersion, sendLocal, nowMs, maxSkewMs = Number.POSITIVE_INFINITY } = deps;
-  const finish = (failed: boolean, deferredUntilMs = Number.POSITIVE_INFINITY): void =>
-    done({ failed, deferredUntilMs });
-  requestClearVersion((version) => {
-    const dueMs = versionTimeMs(version ?? 0n) - maxSkewMs;
-    if (version === undefined) finish(true);
-    else if (version === 0n) finish(false);
-    else if (dueMs > nowMs()) finish(false, dueMs);
-    else sendLocal(replicatedClearRequest(version), (response) => finish(!isMerged(response)));
+  const { requestClearVersions, sendLocal, nowMs, maxSkewMs = Number.POSITIVE_INFINITY } = deps;
+  requestClearVersions((versions) => {
+    let deferredUntilMs = Number.POSITIVE_INFINITY;
+    const requests: Uint8Array[] = [];
+    for (const [target, version] of versions?.entries() ?? []) {
+      if (version === 0n) continue;
+      const dueMs = versionTimeMs(version) - maxSkewMs;
+      if (dueMs > nowMs()) deferredUntilMs = Math.min(deferredUntilMs, dueMs);
+      else requests.push(replicatedClearRequest(target, version));
+    }
+    mapConcurrently<Uint8Array, boolean>(
+      requests,
+      (request, callback) => sendLocal(request, (response) => callback(isMerged(response))),
+      (merged) =>
+        done({ failed: versions === undefined || merged.includes(false), deferredUntilMs }),
+    );
   });
 }

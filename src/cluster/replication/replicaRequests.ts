@@ -117,9 +117,9 @@ export function isMerged(response: ResponseReader | undefined): boolean {
   return response?.status === STATUS.OK || response?.status === STATUS.EXISTS;
 }
 
-/** Builds the CLEAR that removes everything up to `version`, and is not replicated further. */
-export function replicatedClearRequest(version: bigint): Uint8Array {
-  return requestFrame({ id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, version });
+/** Builds the CLEAR that clears `target` up to `version`, and is not replicated further. */
+export function replicatedClearRequest(target: number, version: bigint): Uint8Array {
+  return requestFrame({ id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, encoding: target, version });
 }
 
 /** Builds the DELETE that drops one version of a key locally without leaving a tombstone. */

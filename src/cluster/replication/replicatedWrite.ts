@@ -64,11 +64,7 @@ export function encodeReplicatedWrite(
   view.setUint32(at + REQUEST_OPCODE_AT, isClear ? OP_CLEAR : OP_MERGE, true);
   view.setUint16(at + REQUEST_FLAGS_AT, flags, true);
   view.setUint16(at + REQUEST_KEY_LENGTH_AT, isClear ? 0 : record.keyLength, true);
-  view.setUint32(
-    at + REQUEST_KEY_LENGTH_AT + 2,
-    isRemoval || isClear ? 0 : record.encoding << 16,
-    true,
-  );
+  view.setUint32(at + REQUEST_KEY_LENGTH_AT + 2, isRemoval ? 0 : record.encoding << 16, true);
   view.setBigUint64(at + REQUEST_HEADER_BYTES, record.version(), true);
   const keyAt = at + REQUEST_HEADER_BYTES + fieldBytes;
   if (hasExpiry) {

@@ -12,10 +12,11 @@
  * was down may still have the key.
  *
  * Clears are the exception. A slower thread may log a write after the clear that removed it, so the
- * highest clear is always copied.
+ * highest clear of each target is always copied.
  */
 
 import type { Clock } from '../../base/clock.js';
+import type { ClearVersions } from '../../base/databases.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { STATUS } from '../../protocol/status.js';
@@ -58,8 +59,8 @@ export interface CompactTask {
   readonly store: StoreHandle;
   /** A lane reserved for this job. */
   readonly lane: number;
-  /** The highest clear version in the input files, which is copied to the output. */
-  readonly clearVersion: bigint;
+  /** The highest clears in the input files, which are copied to the output. */
+  readonly clearVersions: ClearVersions;
   /** Read rate limit. */
   readonly bytesPerSecond: number;
   /** Cancellation flag: a nonzero first word stops the job. */
@@ -121,7 +122,7 @@ class Compaction {
   }
 
   run(): CompactResult {
-    this.#copyClear();
+    this.#copyClears();
     for (const file of this.#task.files) {
       const damage = this.#copy(file);
       if (damage !== undefined || this.#stopped) return this.#result(damage);
@@ -139,11 +140,11 @@ class Compaction {
     return { damage, stopped: this.#stopped, records: footer.records, bytes: length };
   }
 
-  #copyClear(): void {
-    const { clearVersion } = this.#task;
-    if (clearVersion === 0n) return;
-    const fields = { kind: 'clear', encoding: 0, version: clearVersion, expiryMs: 0 } as const;
-    this.#file.add(encodeRecord({ ...fields, key: EMPTY, value: EMPTY }));
+  #copyClears(): void {
+    for (const [encoding, version] of this.#task.clearVersions.entries()) {
+      const fields = { kind: 'clear', encoding, version, expiryMs: 0 } as const;
+      if (version !== 0n) this.#file.add(encodeRecord({ ...fields, key: EMPTY, value: EMPTY }));
+    }
   }
 
   #copy({ number, end }: LoadFile): DamageLocation | undefined {

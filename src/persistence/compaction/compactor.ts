@@ -17,6 +17,7 @@
  * disk-only values. The worst-case write amplification is then 2.5.
  */
 
+import { type ClearVersions, mergeClears, NO_CLEARS } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
@@ -104,7 +105,7 @@ export interface CompactorDeps extends Runtime {
 interface Batch {
   readonly files: readonly ManifestFile[];
   readonly bytes: number;
-  readonly clearVersion: bigint;
+  readonly clearVersions: ClearVersions;
   readonly maxVersion: bigint;
 }
 
@@ -250,7 +251,7 @@ export class Compactor {
     const files: ManifestFile[] = [];
     const targetBytes = batchBytes(this.#limitBytes(), this.#deps.fileBytes);
     const maxBytes = Math.min(2 * targetBytes, MAX_BATCH_BYTES, device.freeBytes(folder));
-    let [bytes, clearVersion, maxVersion] = [0, 0n, 0n];
+    let [bytes, clearVersions, maxVersion] = [0, NO_CLEARS, 0n];
     for (const file of manifest.files) {
       if (file.number === before || bytes >= targetBytes) break;
       const fileBytes = file.end ?? sizeOf(device, folder, file.number);
@@ -259,16 +260,16 @@ export class Compactor {
       if (footer === undefined) throw new Error(`log file ${file.number} has no footer`);
       files.push(file);
       bytes += fileBytes;
-      clearVersion = footer.clearVersion > clearVersion ? footer.clearVersion : clearVersion;
+      clearVersions = mergeClears(clearVersions, footer.clearVersions);
       maxVersion = footer.maxVersion > maxVersion ? footer.maxVersion : maxVersion;
     }
-    return { files, bytes, clearVersion, maxVersion };
+    return { files, bytes, clearVersions, maxVersion };
   }
 
   async #compactBatch(batch: Batch, manifest: Manifest, rotation: Rotation): Promise<boolean> {
     const { folder, jobs, log, store, lane, clock, walState } = this.#deps;
     const { number, before } = rotation;
-    const { files, clearVersion, maxVersion } = batch;
+    const { files, clearVersions, maxVersion } = batch;
     const startMs = clock.monotonicMs();
     const isUrgent = walState.status !== RUNNING || this.#sizeRatio() > URGENT_SIZE_RATIO;
     const bytesPerSecond = isUrgent ? Number.MAX_SAFE_INTEGER : BYTES_PER_SECOND;
@@ -277,7 +278,7 @@ export class Compactor {
       ...shared,
       files: files.map((file) => ({ number: file.number, end: file.end })),
       header: this.#header(number, manifest.node),
-      clearVersion,
+      clearVersions,
     });
     const { damage, stopped, records, bytes } = result;
     const added = records > 0 ? number : undefined;

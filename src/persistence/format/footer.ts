@@ -4,15 +4,19 @@
  *
  *    0 records u32       4 puts u32          8 removes u32       12 clears u32
  *   16 bytes of puts and removes u64        24 lowest version of a put or remove u64, 0 = none
- *   32 highest version u64                  40 highest version of a clear u64, 0 = none
- *   48 age histogram: base u64, Unix ms     56 bucket width u64, ms
- *   64 bytes per bucket, 64 × u32
+ *   32 highest version u64
+ *   40 age histogram: base u64, Unix ms     48 bucket width u64, ms
+ *   56 bytes per bucket, 64 × u32
+ *  312 highest version of a clear, for each target, 17 × u64, 0 = none
  */
+import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js';
 import { u64Of } from '../../protocol/bytes.js';
 import { AGE_BUCKETS, AgeHistogram } from './ageHistogram.js';
 import type { RecordCursor } from './record.js';
 
-export const FOOTER_BYTES = 64 + AGE_BUCKETS * 4;
+const BUCKETS_AT = 56;
+const CLEARS_AT = BUCKETS_AT + AGE_BUCKETS * 4;
+export const FOOTER_BYTES = CLEARS_AT + CLEAR_TARGETS * 8;
 const U32_MAX = 2 ** 32 - 1;
 
 export class Footer {
@@ -22,14 +26,13 @@ export class Footer {
   clears = 0;
   /** Total size of the put and remove records, including headers. */
   bytes = 0;
+  clearVersions = NO_CLEARS;
   readonly ages = new AgeHistogram();
   // Versions are kept as two 32-bit halves to avoid a BigInt allocation per record.
   #minHigh = U32_MAX;
   #minLow = U32_MAX;
   #maxHigh = 0;
   #maxLow = 0;
-  #clearHigh = 0;
-  #clearLow = 0;
 
   /** Not stored: derived from the other counts. */
   get purges(): number {
@@ -46,11 +49,6 @@ export class Footer {
     return u64Of(this.#maxLow, this.#maxHigh);
   }
 
-  /** The highest version of a clear, or 0 if there is none. */
-  get clearVersion(): bigint {
-    return u64Of(this.#clearLow, this.#clearHigh);
-  }
-
   /** Accounts for the cursor's current record. */
   add(cursor: RecordCursor): void {
     const { kind } = cursor;
@@ -62,7 +60,9 @@ export class Footer {
     if (kind === 'purge') return;
     if (kind === 'clear') {
       this.clears++;
-      this.#updateClear(high, low);
+      this.clearVersions = this.clearVersions.map((version, target) =>
+        target === cursor.encoding ? higherVersion(version, cursor.version()) : version,
+      );
       return;
     }
     if (kind === 'put' || kind === 'strongPut') this.puts++;
@@ -76,12 +76,6 @@ export class Footer {
     if (high < this.#maxHigh || (high === this.#maxHigh && low <= this.#maxLow)) return;
     this.#maxHigh = high;
     this.#maxLow = low;
-  }
-
-  #updateClear(high: number, low: number): void {
-    if (high < this.#clearHigh || (high === this.#clearHigh && low <= this.#clearLow)) return;
-    this.#clearHigh = high;
-    this.#clearLow = low;
   }
 
   #updateMin(high: number, low: number): void {
@@ -98,18 +92,15 @@ export class Footer {
       view.setUint32(index * 4, count, true);
     });
     const times = [BigInt(ages.baseMs), BigInt(ages.bucketMs)];
-    const long = [
-      BigInt(this.bytes),
-      this.minVersion,
-      this.maxVersion,
-      this.clearVersion,
-      ...times,
-    ];
+    const long = [BigInt(this.bytes), this.minVersion, this.maxVersion, ...times];
     long.forEach((value, index) => {
       view.setBigUint64(16 + index * 8, value, true);
     });
     ages.bytes.forEach((count, bucket) => {
-      view.setUint32(64 + bucket * 4, Math.min(count, U32_MAX), true);
+      view.setUint32(BUCKETS_AT + bucket * 4, Math.min(count, U32_MAX), true);
+    });
+    this.clearVersions.forEach((version, target) => {
+      view.setBigUint64(CLEARS_AT + target * 8, version, true);
     });
     return bytes;
   }
@@ -128,9 +119,11 @@ export class Footer {
     footer.bytes = long(16);
     if (footer.puts + footer.removes > 0) footer.#updateMin(word(28), word(24));
     footer.#updateMax(word(36), word(32));
-    footer.#updateClear(word(44), word(40));
-    const buckets = Array.from({ length: AGE_BUCKETS }, (_, bucket) => word(64 + bucket * 4));
-    footer.ages.restore(long(48), long(56), buckets);
+    footer.clearVersions = NO_CLEARS.map((_, n) => view.getBigUint64(CLEARS_AT + n * 8, true));
+    const buckets = Array.from({ length: AGE_BUCKETS }, (_, bucket) =>
+      word(BUCKETS_AT + bucket * 4),
+    );
+    footer.ages.restore(long(40), long(48), buckets);
     return footer;
   }
 }

@@ -31,7 +31,7 @@ const KIND_NAMES: readonly (RecordKind | undefined)[] = [
 /** A decoded record. */
 export interface LogRecord {
   readonly kind: RecordKind;
-  /** Type and encoding of the value, as on the wire. */
+  /** Type and encoding of the value, or the target of a clear, as on the wire. */
   readonly encoding: number;
   readonly version: bigint;
   /** Unix milliseconds, 0 for never. */

@@ -2,6 +2,7 @@
  * One loader thread of recovery. Several loaders replay different files of the log into the same
  * store in parallel. Order does not matter, because every record is merged by version.
  */
+import { type ClearVersions, clearVersionOf, DATABASES, databaseOf } from '../../base/databases.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
@@ -55,8 +56,11 @@ export interface LoadTask {
   readonly beforeMs: number;
   /** Whether to load unexpired replicated tombstones regardless of age. */
   readonly tombstones?: boolean;
-  /** Records up to this version were removed by a clear. */
-  readonly clearVersion: bigint;
+  /** A mask of databases whose records are loaded regardless of age. */
+  readonly databases?: number;
+  /** Whether the mode `keys` skips the puts that have an expiry. */
+  readonly skipsExpiring?: boolean;
+  readonly clearVersions: ClearVersions;
   readonly mode: LoadMode;
   /** The current time in Unix ms, frozen for the duration of recovery. */
   readonly nowMs: number;
@@ -92,8 +96,8 @@ class Loader {
   readonly #deps: LoadDeps;
   readonly #progress: LoadProgress;
   readonly #replayer: Replayer;
-  readonly #clearHigh: number;
-  readonly #clearLow: number;
+  /** By database, the halves of its clear version. */
+  readonly #cleared: readonly { readonly high: number; readonly low: number }[];
   readonly #hotKeys: HotKeyFilter | undefined;
   readonly #purges: PurgeIndex | undefined;
   readonly #maxValueBytes: number;
@@ -110,8 +114,10 @@ class Loader {
       nowMs: task.nowMs,
       pause: deps.pause,
     });
-    this.#clearHigh = Number(task.clearVersion >> 32n);
-    this.#clearLow = Number(task.clearVersion & 0xffff_ffffn);
+    this.#cleared = Array.from({ length: DATABASES }, (_, database) => {
+      const version = clearVersionOf(task.clearVersions, database);
+      return { high: Number(version >> 32n), low: Number(version & 0xffff_ffffn) };
+    });
     this.#hotKeys = task.hotKeys && new HotKeyFilter(task.hotKeys);
     this.#purges = task.purges && new PurgeIndex(task.purges);
     this.#maxValueBytes = store.geometry.maxValueBytes;
@@ -162,7 +168,8 @@ class Loader {
     const { mode, nowMs } = this.#task;
     const { kind, expiryMs } = cursor;
     if (mode === 'keys') {
-      if (kind === 'put') this.#hotKeys?.add(bytes, cursor.keyAt, cursor.valueAt);
+      const isSkipped = kind !== 'put' || (this.#task.skipsExpiring && expiryMs !== 0);
+      if (!isSkipped) this.#hotKeys?.add(bytes, cursor.keyAt, cursor.valueAt);
     } else if (kind === 'remove') {
       this.#replayer.remove(bytes, cursor);
     } else if (expiryMs !== 0 && expiryMs <= nowMs) {
@@ -198,12 +205,14 @@ class Loader {
     );
   }
 
-  /** Applies the clear version, the time range and the hot-key filter. */
+  /** Applies the clears, the databases, the time range and the hot-key filter. */
   #isSelected(bytes: Uint8Array, cursor: RecordCursor): boolean {
     const high = cursor.versionHigh();
     const low = cursor.versionLow();
-    if (high < this.#clearHigh) return false;
-    if (high === this.#clearHigh && low <= this.#clearLow) return false;
+    const database = databaseOf(bytes, cursor.keyAt, cursor.valueAt);
+    const cleared = this.#cleared[database] as { high: number; low: number };
+    if (high < cleared.high || (high === cleared.high && low <= cleared.low)) return false;
+    if (((this.#task.databases ?? 0) >> database) & 1) return true;
     const timeMs = high * 2 ** 10 + (low >>> 22);
     if (timeMs >= this.#task.sinceMs && timeMs < this.#task.beforeMs) return true;
     if (this.#task.tombstones && this.#isLiveTombstone(cursor)) return true;

@@ -19,6 +19,9 @@
  * only records that are in memory. Without a disk tier, the keys of compacted files are collected
  * first, up to a share of memory, and loaded regardless of age (`hotKeyFilter.ts`).
  *
+ * The keys that a quota never lets be evicted are loaded first, regardless of age. Quotas are not
+ * enforced meanwhile: a database may exceed its quota until the deletes in the log are replayed.
+ *
  * Version times may not separate records: after the clock was ahead, all versions share one
  * millisecond until it catches up. Recovery then selects the keys of the newest files instead.
  *
@@ -38,6 +41,7 @@
  */
 
 import type { Clock } from '../../base/clock.js';
+import { maskOfModes } from '../../base/databases.js';
 import type { Timers } from '../../base/timers.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { Store } from '../../store/store.js';
@@ -112,23 +116,37 @@ export interface RecoveryDeps {
   readonly onProgress: (progress: RecoveryProgress) => void;
 }
 
+/**
+ * The keys that are loaded regardless of age: all of the `noeviction` and `volatile` databases, or
+ * if those do not fit, of the latter only the keys that have been written without an expiry.
+ */
+type Reserved = 'databases' | 'persistent';
+
 /** Replays a log into a new store. Throws `LogDamageError`. */
 export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const startMs = deps.clock.monotonicMs();
   const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
   const purges = totals.purges > 0 ? PurgeIndex.create(totals.purges) : undefined;
-  for (
-    let [tries, fill] = [0, INITIAL_FILL];
-    tries < MAX_ATTEMPTS;
-    tries++, fill *= RETRY_FILL_FACTOR
-  ) {
+  const reserved: Reserved[] = ['databases', 'persistent'];
+  let [tries, fill] = [0, INITIAL_FILL];
+  let needsPurges = purges !== undefined;
+  while (tries < MAX_ATTEMPTS) {
     const attempt = new Attempt(deps, totals, fill, purges);
-    if (!(await attempt.run(tries === 0))) continue;
+    if (needsPurges) await attempt.indexPurges();
+    needsPurges = false;
+    if (!(await attempt.loadReserved(reserved[0]))) {
+      reserved.shift();
+      continue;
+    }
+    const isLoaded = await attempt.run(tries++ === 0);
+    fill *= RETRY_FILL_FACTOR;
+    if (!isLoaded) continue;
+    attempt.store.enforceQuotas(true);
     const { floor } = deps.opened.manifest;
     const maxVersion = totals.maxVersion > floor ? totals.maxVersion : floor;
     attempt.store.restoreVersions(
       maxVersion,
-      totals.clearVersion,
+      totals.clearVersions,
       attempt.evictionWatermark(maxVersion),
     );
     return { ...attempt.result(), tookMs: deps.clock.monotonicMs() - startMs };
@@ -158,7 +176,7 @@ function hasSpareMemory(store: Store): boolean {
 
 /** The interval [sinceMs, beforeMs), in Unix milliseconds. */
 type TimeRange = Pick<LoadTask, 'sinceMs' | 'beforeMs'>;
-type PassFilter = TimeRange & Pick<LoadTask, 'mode' | 'tombstones'>;
+type PassFilter = TimeRange & Pick<LoadTask, 'mode' | 'tombstones' | 'databases' | 'skipsExpiring'>;
 
 const EMPTY_RANGE: TimeRange = { sinceMs: 0, beforeMs: 0 };
 const FULL_RANGE: TimeRange = { sinceMs: 0, beforeMs: Number.POSITIVE_INFINITY };
@@ -195,7 +213,31 @@ class Attempt {
     this.#fill = fill;
     this.#purges = purges;
     this.store = deps.makeStore();
+    this.store.enforceQuotas(false);
     this.#nowMs = deps.clock.nowMs();
+  }
+
+  indexPurges(): Promise<void> {
+    return this.#load({ ...FULL_RANGE, mode: 'purges' });
+  }
+
+  /** Returns false if anything was evicted. */
+  async loadReserved(reserved: Reserved | undefined): Promise<boolean> {
+    const { quotas } = this.store;
+    const volatile = maskOfModes(quotas, 'volatile');
+    let databases = maskOfModes(quotas, 'noeviction') | volatile;
+    const fits = this.#totals.bytes <= loadBudget(this.store, this.#fill);
+    if (reserved === undefined || databases === 0 || fits) return true;
+    let keys: HotKeyFilter | undefined;
+    if (reserved === 'persistent' && volatile !== 0) {
+      databases &= ~volatile;
+      keys = HotKeyFilter.create(this.#totals.writes, 1);
+      const filter = { mode: 'keys', databases: volatile, skipsExpiring: true } as const;
+      await this.#load({ ...EMPTY_RANGE, ...filter }, keys);
+    }
+    const mode = this.#deps.tier ? 'located' : 'values';
+    await this.#load({ ...EMPTY_RANGE, mode, databases }, keys);
+    return !this.#hasEvicted();
   }
 
   /**
@@ -208,7 +250,6 @@ class Attempt {
     const valueBudget =
       this.#deps.tier && bytes > budgetBytes ? budgetBytes * VALUES_SHARE : budgetBytes;
     const reservedBytes = budgetBytes - valueBudget;
-    if (isFirst && this.#purges) await this.#load({ ...FULL_RANGE, mode: 'purges' });
     const hot = isFirst && bytes > budgetBytes ? await this.#findHotKeys(budgetBytes) : NO_HOT_KEYS;
     const tombstones = isFirst && bytes > budgetBytes ? this.#countTombstones(budgetBytes) : 0;
     const tombstoneBytes = this.#deps.tier ? 0 : tombstones * STUB_BYTES;
@@ -340,7 +381,7 @@ class Attempt {
     candidates = this.#deps.opened.files,
   ): Promise<void> {
     const { opened, lanes, load, timers, onProgress } = this.#deps;
-    const wanted = hotKeys ? { ...range, ...FULL_RANGE } : range;
+    const wanted = hotKeys || range.databases ? { ...range, ...FULL_RANGE } : range;
     const files = candidates.filter((file) => mayContain(file, wanted));
     if (files.length === 0) return;
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
@@ -350,14 +391,14 @@ class Attempt {
       onProgress({ share, records: progress.sum('records') });
     });
     const { folder } = opened;
-    const { clearVersion } = this.#totals;
+    const { clearVersions } = this.#totals;
     const store = this.store.handle;
     const shared = {
       folder,
       files,
       store,
       progress: progress.buffer,
-      clearVersion,
+      clearVersions,
       nowMs: this.#nowMs,
     };
     const filter = { ...range, hotKeys: hotKeys?.buffer, purges: this.#purges?.buffer };

@@ -1,4 +1,5 @@
 /** Aggregates the footers of all log files, for planning recovery. */
+import { type ClearVersions, higherVersion, mergeClears, NO_CLEARS } from '../../base/databases.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { AGE_BUCKETS } from '../format/ageHistogram.js';
 import type { Footer } from '../format/footer.js';
@@ -53,19 +54,18 @@ export interface Totals {
   readonly removes: number;
   readonly purges: number;
   readonly maxVersion: bigint;
-  readonly clearVersion: bigint;
+  readonly clearVersions: ClearVersions;
   readonly ages: MergedHistogram;
 }
 
 export function sumFooters(footers: readonly Footer[]): Totals {
-  const max = (a: bigint, b: bigint): bigint => (a > b ? a : b);
   return {
     bytes: footers.reduce((sum, { bytes }) => sum + bytes, 0),
     writes: footers.reduce((sum, { puts, removes }) => sum + puts + removes, 0),
     removes: footers.reduce((sum, { removes }) => sum + removes, 0),
     purges: footers.reduce((sum, { purges }) => sum + purges, 0),
-    maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(max, 0n),
-    clearVersion: footers.map(({ clearVersion }) => clearVersion).reduce(max, 0n),
+    maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),
+    clearVersions: footers.map(({ clearVersions }) => clearVersions).reduce(mergeClears, NO_CLEARS),
     ages: new MergedHistogram(footers),
   };
 }

@@ -1,7 +1,9 @@
 /** One attempt at a call: reads each key from the store once, and buffers the writes. */
+
 import type { Random } from '../../base/random.js';
+import { maxNameBytes } from '../../protocol/request.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Item, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
 
@@ -13,6 +15,7 @@ export type Interruption = 'wait' | 'disk' | 'exclusive';
 
 export interface KeyspaceOptions {
   readonly access: StoreAccess;
+  readonly database: number;
   readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
@@ -40,6 +43,7 @@ const ENTRY_OVERHEAD_BYTES = 256;
 const sizeOf = (item: Item | undefined): number => item?.value.length ?? 0;
 
 export class BufferedKeyspace implements Keyspace {
+  readonly database: number;
   readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
@@ -56,6 +60,7 @@ export class BufferedKeyspace implements Keyspace {
 
   constructor(options: KeyspaceOptions) {
     this.#options = options;
+    this.database = options.database;
     this.nowMs = options.nowMs;
     this.random = options.random;
     this.maxValueBytes = options.maxValueBytes;
@@ -108,16 +113,25 @@ export class BufferedKeyspace implements Keyspace {
     const { access, fetched } = this.#options;
     for (const key of keys) {
       const name = key.toString('latin1');
-      if (this.#entries.has(name) || fetched?.has(name) || !isStorable(key)) continue;
-      this.#entries.set(name, { key, item: undefined, version: undefined, isWritten: false });
-      const stored = access.read(key, true, this.nowMs);
+      if (this.#entries.has(name) || fetched?.has(name) || !this.#isStorable(key)) continue;
+      this.#entries.set(name, this.#newEntry(key));
+      const stored = access.read(this.database, key, true, this.nowMs);
       if (typeof stored === 'object' && stored.value === undefined) this.keysOnDisk.push(key);
     }
   }
 
+  #newEntry(key: Buffer): Entry {
+    return { database: this.database, key, item: undefined, version: undefined, isWritten: false };
+  }
+
+  #isStorable(key: Buffer): boolean {
+    return key.length > 0 && key.length <= maxNameBytes(this.database, key);
+  }
+
   #entryOf(key: Buffer): Entry {
     if (this.interruption !== undefined) this.#interrupt(this.interruption);
-    if (!isStorable(key)) this.#fail(`ERR a key must have 1 to ${MAX_KEY_BYTES} bytes`);
+    if (!this.#isStorable(key))
+      this.#fail(`ERR a key must have 1 to ${maxNameBytes(this.database, key)} bytes`);
     const name = key.toString('latin1');
     const known = this.#entries.get(name);
     if (known !== undefined) return known;
@@ -126,7 +140,7 @@ export class BufferedKeyspace implements Keyspace {
     if (this.#entries.size > 0 && !this.#options.isExclusive) this.#interrupt('exclusive');
     this.#charge(ENTRY_OVERHEAD_BYTES + key.length);
     // A script's arguments may be views on memory that it reuses.
-    const entry = { key: Buffer.from(key), item: undefined, version: undefined, isWritten: false };
+    const entry = this.#newEntry(Buffer.from(key));
     this.#entries.set(name, entry);
     return entry;
   }
@@ -135,7 +149,7 @@ export class BufferedKeyspace implements Keyspace {
     const entry = this.#entryOf(key);
     if (entry.isWritten || entry.version !== undefined) return entry;
     const { access, isReadOnly, fetched } = this.#options;
-    let stored = access.read(key, !isReadOnly, this.nowMs);
+    let stored = access.read(this.database, key, !isReadOnly, this.nowMs);
     if (stored === MUST_WAIT) this.#interrupt('wait');
     if (stored !== undefined && stored.value === undefined) {
       // The value may have been evicted again since it was fetched.
@@ -182,8 +196,4 @@ export class BufferedKeyspace implements Keyspace {
     }
     throw new ReplyError(text);
   }
-}
-
-function isStorable({ length }: Uint8Array): boolean {
-  return length > 0 && length <= MAX_KEY_BYTES;
 }

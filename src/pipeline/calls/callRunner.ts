@@ -221,6 +221,7 @@ export class CallRunner {
     const { maxValueBytes } = store.geometry;
     const keyspace = new BufferedKeyspace({
       access: this.#access,
+      database: prepared.database,
       nowMs: clock.nowMs(),
       random: this.#random,
       maxValueBytes: Math.min(maxValueBytes, prepared.limits?.maxValueBytes ?? maxValueBytes),
@@ -295,7 +296,7 @@ export class CallRunner {
 
   /** A write can still fail if the disk fails or memory runs out while the others are stored. */
   #commitAll(writes: readonly Entry[], nowMs: number): Outcome {
-    const room = this.#access.checkRoom(writes);
+    const room = this.#access.checkRoom(writes, nowMs);
     if (room !== STATUS.OK) return room === MUST_WAIT ? 'stalled' : room;
     for (const [n, write] of writes.entries()) {
       let status = this.#access.write(write, undefined, nowMs);
@@ -318,7 +319,7 @@ export class CallRunner {
     for (const { value } of fetched.values()) bytes += value.length;
     const fetchNext = async (remaining: Buffer[]): Promise<void> => {
       for (let key = remaining.pop(); key && !prepared.failure; key = remaining.pop()) {
-        const item = await this.#fetchOne(key);
+        const item = await this.#fetchOne(prepared.database, key);
         if (typeof item === 'object') fetched.set(key.toString('latin1'), item);
         else if (item !== STATUS.NOT_FOUND) prepared.failure = item;
         bytes += typeof item === 'object' ? item.value.length : 0;
@@ -330,12 +331,18 @@ export class CallRunner {
     prepared.stalledSinceMs = undefined;
   }
 
-  #fetchOne(key: Buffer): Promise<StoredItem | number> {
+  #fetchOne(database: number, key: Buffer): Promise<StoredItem | number> {
     const { executor } = this.#deps;
     const fetcher = this.#fetcher;
     if (fetcher.slot < 0) executor.open(fetcher);
     return new Promise((resolve) => {
-      const request = requestFrame({ id: 0, opcode: wire.OP_GET, flags: FETCH_FLAGS, key });
+      const request = requestFrame({
+        id: 0,
+        opcode: wire.OP_GET,
+        flags: FETCH_FLAGS,
+        database,
+        key,
+      });
       const frame = fetcher.expect(request, (response) => {
         if (response?.status === STATUS.OK) resolve(itemOf(response));
         else resolve(response?.status ?? STATUS.INTERNAL);

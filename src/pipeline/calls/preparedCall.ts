@@ -1,5 +1,6 @@
 /** A decoded and validated CALL request, and what its attempts have learned so far. */
-import { slotOf } from '../../base/slot.js';
+import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
+import { slotOfName } from '../../base/slot.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { type DecodedCall, decodeCall } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
@@ -40,6 +41,8 @@ export class PreparedCall {
   readonly call: DecodedCall<Buffer>;
   readonly limits: CallLimits | undefined;
   readonly deadlineMs: number;
+  /** That of the request's key. The commands and watches have names in it. */
+  readonly database: number;
   /** The valid commands, and the keys that they and the watches name. */
   readonly commands: KeyspaceCommand[] = [];
   readonly keys: Buffer[];
@@ -67,8 +70,9 @@ export class PreparedCall {
     const call = decodeCall(bytes, request.valueAt);
     const limits = call?.limits && limitsOf(call.limits);
     if (call === undefined || (call.limits && limits === undefined)) return STATUS.BAD_REQUEST;
-    if (limits && !call.watched.every(({ key }) => limits.mayWatch(key))) return STATUS.FORBIDDEN;
     const key = bytes.subarray(request.keyAt, request.valueAt);
+    if (limits && !call.watched.every((watch) => limits.mayWatch(watch.key, databaseOf(key))))
+      return STATUS.FORBIDDEN;
     const prepared = new PreparedCall({ call, limits, key, request, principal, view });
     return prepared.keys.every((other) => prepared.#isLocal(other)) ? prepared : STATUS.CROSS_SLOT;
   }
@@ -85,7 +89,8 @@ export class PreparedCall {
     this.call = call;
     this.limits = parts.limits;
     this.deadlineMs = request.deadlineMs;
-    this.#key = parts.key;
+    this.database = databaseOf(parts.key);
+    this.#key = nameOf(parts.key);
     this.#view = view;
     this.#principal = parts.principal;
     const keys = call.watched.map(({ key }): Buffer => key);
@@ -112,9 +117,10 @@ export class PreparedCall {
   #isLocal(key: Buffer): boolean {
     if (!this.hasPeers) return true;
     const view = this.#view;
-    if (slotOf(key) !== slotOf(this.#key)) return false;
-    const isRanged = view.topology?.partitioner === 'range';
-    return !isRanged || view.partitionOf(key) === view.partitionOf(this.#key);
+    if (slotOfName(key) !== slotOfName(this.#key)) return false;
+    if (view.topology?.partitioner !== 'range') return true;
+    const partitionOf = (name: Buffer) => view.partitionOf(storedKey(this.database, name));
+    return partitionOf(key) === partitionOf(this.#key);
   }
 
   readonly refuseKey = (key: Buffer): string | undefined => {
@@ -126,7 +132,7 @@ export class PreparedCall {
     if (this.limits === undefined) return undefined;
     const command = findCallCommand(name);
     if (command === undefined) throw new Error(`${name} is not in the command table`);
-    const refusal = this.limits.check(command, args, keysOf(command.keys, args));
+    const refusal = this.limits.check(command, args, keysOf(command.keys, args), this.database);
     if (refusal !== undefined && this.#principal instanceof ClientPrincipal)
       this.#principal.recordRefusal(refusal.rule, name);
     return refusal?.text;

@@ -1,4 +1,5 @@
 /** Synchronous reads and writes on a lane that the executor has lent (`Executor.lendLane`). */
+import { maskOfModes, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -11,7 +12,10 @@ import { takePendingReads } from '../../store/pendingReads.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Store } from '../../store/store.js';
 
-export type AccessedStore = Pick<Store, 'arenaOf' | 'geometry' | 'isPublishing'>;
+export type AccessedStore = Pick<
+  Store,
+  'arenaOf' | 'geometry' | 'isPublishing' | 'quotas' | 'constant'
+>;
 
 export interface StoredItem extends Item {
   readonly version: bigint;
@@ -21,6 +25,8 @@ export interface StoredItem extends Item {
 export type Stub = Omit<StoredItem, 'value'> & { readonly value: undefined };
 
 export interface Write {
+  readonly database: number;
+  /** The key's name. */
   readonly key: Buffer;
   /** Undefined deletes the key. */
   readonly item: Item | undefined;
@@ -50,16 +56,23 @@ export function itemOf(response: ResponseReader): StoredItem {
 export class StoreAccess {
   readonly #lanes: readonly Lane[];
   readonly #store: AccessedStore;
+  /** The mask of the databases whose quota can refuse a write. */
+  readonly #limited: number;
+  readonly #itemCharge: number;
   readonly #frame = new FrameWriter();
   readonly #response = new ResponseReader();
 
   constructor({ arenaLanes }: StoreLane, store: AccessedStore) {
     this.#lanes = arenaLanes;
     this.#store = store;
+    this.#limited = maskOfModes(store.quotas, 'noeviction', 'volatile');
+    this.#itemCharge = store.constant('ITEM_CHARGE');
   }
 
+  /** A name has the same slot, and so the same arena, in every database. */
   #laneOf(key: Uint8Array): Lane {
-    return this.#lanes[this.#lanes.length === 1 ? 0 : this.#store.arenaOf(key)] as Lane;
+    const arena = this.#lanes.length === 1 ? 0 : this.#store.arenaOf(storedKey(0, key));
+    return this.#lanes[arena] as Lane;
   }
 
   /** Leaves the response in the outbox, unless it returns false. */
@@ -85,13 +98,14 @@ export class StoreAccess {
 
   /** A peek counts neither as a hit nor as an access. Returns undefined for an absent key. */
   read(
+    database: number,
     key: Buffer,
     isPeek: boolean,
     nowMs: number,
   ): StoredItem | Stub | undefined | typeof MUST_WAIT {
     const lane = this.#laneOf(key);
     const flags = isPeek ? READ_FLAGS | wire.FLAG_PEEK : READ_FLAGS;
-    const request = { id: 0, opcode: wire.OP_GET, flags, encoding: wire.TYPE_ANY, key };
+    const request = { id: 0, opcode: wire.OP_GET, flags, encoding: wire.TYPE_ANY, database, key };
     if (!this.#execute(lane, request, nowMs)) return MUST_WAIT;
     if (lane.next()) {
       const response = this.#readResponse(lane);
@@ -107,8 +121,18 @@ export class StoreAccess {
    * Returns the status or `MUST_WAIT`. With a `version`, 0n for an absent key, it returns
    * VERSION_MISMATCH if the key has changed.
    */
-  write({ key, item, stored }: Write, version: bigint | undefined, nowMs: number): number {
-    const request: Request = { id: 0, opcode: wire.OP_DELETE, key, version: version ?? 0n };
+  write(
+    { database, key, item, stored }: Write,
+    version: bigint | undefined,
+    nowMs: number,
+  ): number {
+    const request: Request = {
+      id: 0,
+      opcode: wire.OP_DELETE,
+      database,
+      key,
+      version: version ?? 0n,
+    };
     let flags = version === undefined ? 0 : wire.FLAG_VERSION;
     if (item !== undefined) {
       if (version === 0n) flags = wire.FLAG_IF_ABSENT;
@@ -138,18 +162,19 @@ export class StoreAccess {
   }
 
   /**
-   * In the exclusive section: returns OK if the arenas and their feeds can take all the writes now,
-   * `MUST_WAIT` if a feed's consumers are behind, and otherwise the error status.
+   * In the exclusive section: returns OK if the arenas, their feeds and the quota can take all the
+   * writes now, `MUST_WAIT` if they can later, and otherwise the error status.
    */
-  checkRoom(writes: readonly Write[]): number {
+  checkRoom(writes: readonly Write[], nowMs: number): number {
     const { feedBytes, keysOnlyFeeds } = this.#store.geometry;
     const records = new Map<Lane, { total: number; largest: number }>();
-    for (const { key, item } of writes) {
+    for (const { database, key, item } of writes) {
       const lane = this.#laneOf(key);
       const valueBytes = item?.value.length ?? 0;
-      const status = item === undefined ? STATUS.OK : lane.checkFits(key.length, valueBytes);
+      const keyBytes = key.length + (needsPrefix(database, key) ? PREFIX_BYTES : 0);
+      const status = item === undefined ? STATUS.OK : lane.checkFits(keyBytes, valueBytes);
       if (status !== STATUS.OK) return status;
-      const bytes = RECORD_OVERHEAD_BYTES + key.length + (keysOnlyFeeds ? 0 : valueBytes);
+      const bytes = RECORD_OVERHEAD_BYTES + keyBytes + (keysOnlyFeeds ? 0 : valueBytes);
       const { total = 0, largest = 0 } = records.get(lane) ?? {};
       records.set(lane, { total: total + bytes, largest: Math.max(largest, bytes) });
     }
@@ -160,6 +185,35 @@ export class StoreAccess {
       if (total + largest > feedBytes) return STATUS.NO_SPACE;
       status = MUST_WAIT;
     }
-    return status;
+    return status === STATUS.OK ? this.#checkQuota(writes, nowMs) : status;
+  }
+
+  /** The writes of a call are all in one database. */
+  #checkQuota(writes: readonly Write[], nowMs: number): number {
+    const database = writes[0]?.database ?? 0;
+    if (((this.#limited >> database) & 1) === 0) return STATUS.OK;
+    const changes = new Map<Lane, { bytes: number; persistentBytes: number }>();
+    for (const { key, item, stored } of writes) {
+      const lane = this.#laneOf(key);
+      const change = changes.get(lane) ?? { bytes: 0, persistentBytes: 0 };
+      changes.set(lane, change);
+      // A blind write has not read the item that it replaces.
+      const old = stored ?? this.read(database, key, true, nowMs);
+      if (old === MUST_WAIT) return MUST_WAIT;
+      for (const [counted, sign] of [
+        [item, 1],
+        [old, -1],
+      ] as const) {
+        if (counted?.value === undefined) continue;
+        const bytes = sign * (this.#itemCharge + key.length + counted.value.length);
+        change.bytes += bytes;
+        if (counted.expiryMs === undefined) change.persistentBytes += bytes;
+      }
+    }
+    for (const [lane, { bytes, persistentBytes }] of changes) {
+      const result = lane.checkQuota(database, bytes, persistentBytes, nowMs);
+      if (result !== 'ok') return result === 'wait' ? MUST_WAIT : STATUS.NO_SPACE;
+    }
+    return STATUS.OK;
   }
 }

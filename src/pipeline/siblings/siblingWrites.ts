@@ -53,8 +53,8 @@ export type Update = (stored: StoredItem | undefined) => CoreWrite | number;
 export interface UpdateDeps {
   readonly nextDot: () => Dot;
   readonly nowMs: () => number;
-  /** Versions up to this one have been cleared. */
-  readonly clearVersion: () => bigint;
+  /** Versions of the key up to this one have been cleared. */
+  readonly clearVersion: (key: Uint8Array) => bigint;
 }
 
 interface Write {
@@ -133,7 +133,8 @@ function merge(deps: UpdateDeps, incoming: Write & StoredItem & { register: Regi
     };
     if (stored?.register === undefined) return mergeAs(version, incoming, false);
     // A join would bring back the siblings of a late hint after their clear or expiry.
-    const isGone = version <= deps.clearVersion() || (expiryMs !== 0 && expiryMs <= deps.nowMs());
+    const isGone =
+      version <= deps.clearVersion(key) || (expiryMs !== 0 && expiryMs <= deps.nowMs());
     if (isGone && version < stored.version) return STATUS.EXISTS;
     const value = encodeRegister(key, join(stored.register, incoming.register));
     const highest = version > stored.version ? version : stored.version;

@@ -1,4 +1,5 @@
 /** The commands on keys of any type. */
+import { isDatabase } from '../../base/databases.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR, status } from '../../protocol/resp/reply.js';
 import { TYPE_MASK } from '../../protocol/wire.js';
@@ -54,25 +55,28 @@ function renameNx(keyspace: Keyspace, args: Arguments): Reply {
   return Number(move(keyspace, args, false));
 }
 
-/** There is only database 0. */
-export function checkDatabase(bytes: Buffer): void {
+/** Throws `ReplyError` unless `bytes` are the number of a database. */
+export function parseDatabase(bytes: Buffer): number {
   const index = parseInteger(bytes);
   if (index < -INT32_LIMIT || index >= INT32_LIMIT) {
     throw new ReplyError(
       `ERR value is out of range, value must between ${-INT32_LIMIT} and ${INT32_LIMIT - 1}`,
     );
   }
-  if (index !== 0) throw new ReplyError('ERR DB index is out of range');
+  if (!isDatabase(index)) throw new ReplyError('ERR DB index is out of range');
+  return index;
 }
 
 function copy(keyspace: Keyspace, args: Arguments): Reply {
-  let replaces = false;
+  const { database = 0 } = keyspace;
+  let [replaces, target] = [false, database];
   for (let at = 3; at < args.length; at++) {
     const option = keyword(args[at]);
     if (option === 'REPLACE') replaces = true;
-    else if (option === 'DB' && at + 1 < args.length) checkDatabase(argument(args, ++at));
+    else if (option === 'DB' && at + 1 < args.length) target = parseDatabase(argument(args, ++at));
     else throw new ReplyError(SYNTAX_ERROR);
   }
+  if (target !== database) throw new ReplyError('ERR Copying to another database is not supported');
   const source = argument(args, 1);
   const destination = argument(args, 2);
   if (source.equals(destination)) {

@@ -21,6 +21,8 @@ export interface Item {
  * `ReplyError`, for example for a value that is too large.
  */
 export interface Keyspace {
+  /** The database that all its keys are in. Default: 0. */
+  readonly database?: number;
   /** Unix milliseconds; constant during a call. */
   readonly nowMs: number;
   readonly random: Random;

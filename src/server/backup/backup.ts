@@ -17,11 +17,11 @@ import type { Timer, Timers } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import { entriesOf } from '../../pipeline/scan.js';
 import { Session } from '../../pipeline/session.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   ENCODING_RAW,
@@ -132,7 +132,8 @@ export class Backup extends Session {
   }
 
   #scan(): void {
-    const flags = FLAG_CURSOR | FLAG_LIMIT;
+    // This form lists the live keys of all databases.
+    const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
     this.#frame.clear();
     const fields = { cursor: this.#cursor, limit: PAGE_KEYS, key: '' };
     encodeRequest(this.#frame, { id: 0, opcode: OP_SCAN, flags, ...fields });
@@ -189,7 +190,7 @@ export class Backup extends Session {
       if (response.status !== STATUS.OK)
         throw new Error(`SCAN failed with status ${response.status}`);
       this.#cursor = response.cursor() ?? 0n;
-      this.#keys = decodeRawScanPage(response.bytes, response.bodyAt, response.bodyEnd);
+      this.#keys = entriesOf({ cursor: this.#cursor, body: response.body() }).map(({ key }) => key);
       if (this.#deps.cache !== 'keys') return;
       for (const key of this.#keys) this.#writer.put(KEY_FIELDS, key, NO_VALUE);
       this.#keys = [];

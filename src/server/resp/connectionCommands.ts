@@ -12,7 +12,7 @@ import {
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
 import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
-import { checkDatabase } from '../../redis/datatypes/keys.js';
+import { parseDatabase } from '../../redis/datatypes/keys.js';
 import { type Arguments, arityError } from '../../redis/datatypes/redisCommand.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
@@ -84,8 +84,12 @@ function ping(client: ConnectionState, args: Arguments): Reply {
   return args[1] ?? PONG;
 }
 
-function select(_: ConnectionState, args: Arguments): Reply {
-  checkDatabase(argument(args, 1));
+function select(client: ConnectionState, args: Arguments): Reply {
+  const database = parseDatabase(argument(args, 1));
+  // A transaction runs in one database, and that includes its watched keys.
+  if (database !== client.database && client.transaction.watched.size > 0)
+    throw new ReplyError('ERR SELECT is not allowed while keys are watched');
+  client.database = database;
   return OK;
 }
 
@@ -117,7 +121,14 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
     summary: 'Replies with its argument.',
     run: (_, args) => argument(args, 1),
   },
-  { ...TRAITS, name: 'select', arity: 2, summary: 'Accepts database 0 only.', run: select },
+  {
+    ...TRAITS,
+    name: 'select',
+    arity: 2,
+    inTransaction: 'refused',
+    summary: 'Selects one of 16 databases.',
+    run: select,
+  },
   {
     ...ALWAYS,
     name: 'quit',

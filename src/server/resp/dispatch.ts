@@ -45,12 +45,17 @@ function findCommand(name: string, args: Arguments): Command {
 /**
  * The pipeline authorizes it again. Checking here refuses it as a whole, and before it is queued.
  */
-function authorizeKeyed(principal: ClientPrincipal, command: Command, args: Arguments): void {
+function authorizeKeyed(
+  principal: ClientPrincipal,
+  command: Command,
+  args: Arguments,
+  database: number,
+): void {
   if (!('keys' in command)) return;
   const { name, group, category } = command;
   if (category !== 'read' && category !== 'write') return;
   const keys = keysOf(command.keys, args);
-  const refusal = principal.callLimits?.check({ name, group, category }, args, keys);
+  const refusal = principal.callLimits?.check({ name, group, category }, args, keys, database);
   if (refusal === undefined) return;
   principal.recordRefusal(refusal.rule, name);
   throw new ReplyError(refusal.text);
@@ -80,7 +85,8 @@ function check(client: ConnectionState, command: Command, args: Arguments): void
   const { principal } = client;
   if (principal instanceof ClientPrincipal) {
     if (local !== undefined) authorize(principal, local);
-    else if (principal.privileges.restrictsCalls) authorizeKeyed(principal, command, args);
+    else if (principal.privileges.restrictsCalls)
+      authorizeKeyed(principal, command, args, client.database);
   }
   if (client.subscriptionCount > 0 && client.version === 2 && !local?.isAllowedWhenSubscribed) {
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';

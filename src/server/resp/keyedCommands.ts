@@ -1,10 +1,12 @@
 /** Sends commands on keys into the pipeline: as a CALL, or in a cluster key by key. */
-import { slotOf } from '../../base/slot.js';
+
+import { slotOfName } from '../../base/slot.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
+import { maxNameBytes } from '../../protocol/request.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, MAX_KEY_BYTES, OP_DELETE, OP_GET } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, OP_DELETE, OP_GET } from '../../protocol/wire.js';
 import { type Arguments, type KeySpec, keysOf } from '../../redis/datatypes/redisCommand.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT, statusErrorText } from './errorReplies.js';
@@ -25,22 +27,23 @@ const KEY_BY_KEY = new Map([
 ]);
 
 /** Throws `ReplyError` for a key that cannot be stored. */
-export function checkKey({ length }: Uint8Array): void {
-  if (length === 0 || length > MAX_KEY_BYTES)
-    throw new ReplyError(`ERR a key must have 1 to ${MAX_KEY_BYTES} bytes`);
+export function checkKey({ database }: ConnectionState, key: Uint8Array): void {
+  const maxBytes = maxNameBytes(database, key);
+  if (key.length === 0 || key.length > maxBytes)
+    throw new ReplyError(`ERR a key must have 1 to ${maxBytes} bytes`);
 }
 
 function spansSlots({ host }: ConnectionState, keys: readonly Uint8Array[]): boolean {
   if (keys.length < 2 || !host.hasPeers) return false;
-  const slot = slotOf(keys[0] as Uint8Array);
-  return keys.some((key) => slotOf(key) !== slot);
+  const slot = slotOfName(keys[0] as Uint8Array);
+  return keys.some((key) => slotOfName(key) !== slot);
 }
 
 /** The key that routes a CALL. Throws `ReplyError` if the keys cannot be used together here. */
 export function routingKeyOf(client: ConnectionState, keys: readonly Uint8Array[]): Uint8Array {
   const [first] = keys;
   if (first === undefined) return NO_KEY;
-  checkKey(first);
+  checkKey(client, first);
   if (spansSlots(client, keys)) throw new ReplyError(CROSS_SLOT);
   const redirect = client.redirect?.(first, 0, first.length);
   if (redirect !== undefined) throw new ReplyError(redirect);
@@ -65,7 +68,7 @@ export function startKeyedCommand(
 
 /** If any request fails, its error is the whole reply. */
 function startKeyByKey(client: ConnectionState, request: typeof GET, keys: Buffer[]): void {
-  keys.forEach(checkKey);
+  for (const key of keys) checkKey(client, key);
   const sequence = client.replies.reserve();
   const maxBytes = maxUnreadBytes(client.host.thread.limits);
   const values = new Array<Reply>(request === GET ? keys.length : 0).fill(null);

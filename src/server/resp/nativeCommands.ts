@@ -3,6 +3,7 @@
  * their responses to replies, without allocating. It takes only the forms whose replies are certain
  * to equal those of the `KeyspaceCommand`; every other form, valid or not, travels as a CALL.
  */
+import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import type { Limits } from '../../pipeline/limits.js';
 import { requiredPermissions } from '../../protocol/commands.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
@@ -143,7 +144,7 @@ export class NativeRequest {
     if (command === undefined) return undefined;
     if (command.count === 0 ? count < 3 : count !== command.count) return undefined;
     const keyBytes = (bounds[3] as number) - (bounds[2] as number);
-    if (keyBytes === 0 || keyBytes > MAX_KEY_BYTES) return undefined;
+    if (keyBytes === 0 || keyBytes > MAX_KEY_BYTES - PREFIX_BYTES) return undefined;
     this.#flags = command.flags;
     this.#field = 0;
     return command === GET || this.#translateArguments(parser, command) ? command : undefined;
@@ -181,17 +182,25 @@ export class NativeRequest {
   }
 
   /** Appends the request for the command that `translate` has just returned. */
-  encode(frame: FrameWriter, parser: CommandParser, command: NativeCommand, id: number): void {
+  encode(
+    frame: FrameWriter,
+    parser: CommandParser,
+    command: NativeCommand,
+    id: number,
+    database: number,
+  ): void {
     const { view: source, bounds } = parser;
     const keyAt = bounds[2] as number;
     const keyEnd = bounds[3] as number;
     const valueAt = bounds[2 * command.valueAt] as number;
     const valueEnd = command.valueAt === 0 ? valueAt : (bounds[2 * command.valueAt + 1] as number);
-    frame.reserve(REQUEST_HEADER_BYTES + FIELD_BYTES + keyEnd - keyAt + valueEnd - valueAt);
+    const prefixBytes = needsPrefix(database, parser.bytes, keyAt, keyEnd) ? PREFIX_BYTES : 0;
+    const keyBytes = prefixBytes + keyEnd - keyAt;
+    frame.reserve(REQUEST_HEADER_BYTES + FIELD_BYTES + keyBytes + valueEnd - valueAt);
     const { view, at: start } = frame;
     view.setInt32(start + 4, id, true);
     view.setInt32(start + 8, command.opcode, true);
-    view.setInt32(start + 12, this.#flags | ((keyEnd - keyAt) << 16), true);
+    view.setInt32(start + 12, this.#flags | (keyBytes << 16), true);
     view.setInt32(start + 16, 0, true);
     let at = start + REQUEST_HEADER_BYTES;
     const field = this.#field;
@@ -200,7 +209,8 @@ export class NativeRequest {
       view.setInt32(at + 4, Math.floor(field / TWO_32), true);
       at += FIELD_BYTES;
     }
-    frame.at = at;
+    if (prefixBytes !== 0) view.setUint16(at, PREFIX_MARK | (database << 8), true);
+    frame.at = at + prefixBytes;
     copyRange(source, keyAt, keyEnd, frame);
     if (valueEnd > valueAt) copyRange(source, valueAt, valueEnd, frame);
     view.setInt32(start, frame.at - start, true);

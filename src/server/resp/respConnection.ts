@@ -122,6 +122,14 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.replies.version = version;
   }
 
+  get database(): number {
+    return this.session.database;
+  }
+
+  set database(database: number) {
+    this.session.database = database;
+  }
+
   get principal(): Principal {
     return this.session.principal;
   }
@@ -149,7 +157,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return [
       `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
-      `flags=${flags || 'N'} db=0 multi=${transaction.queued?.length ?? -1}`,
+      `flags=${flags || 'N'} db=${this.database} multi=${transaction.queued?.length ?? -1}`,
       `watch=${transaction.watched.size} qbuf=${this.#parser.unreadBytes}`,
       `omem=${this.replies.unsentBytes} user=${userNameOf(this.principal)} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
@@ -385,6 +393,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.transaction = new Transaction();
     this.version = 2;
     this.name = '';
+    this.database = 0;
     this.#token = undefined;
     this.session.principal = UNAUTHENTICATED;
   }

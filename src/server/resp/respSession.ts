@@ -60,6 +60,8 @@ function sizeOf({ commands, watched }: Call): number {
 }
 
 export class RespSession extends Session {
+  /** The database of the requests that are added. */
+  database = 0;
   readonly #thread: ProtocolHost;
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
@@ -105,7 +107,7 @@ export class RespSession extends Session {
     const { bounds, count } = parser;
     this.#makeRoom((bounds[2 * count - 1] as number) - (bounds[0] as number));
     const id = (this.#replies.reserve() << REPLY_KIND_BITS) | command.replyKind;
-    request.encode(frame, parser, command, id);
+    request.encode(frame, parser, command, id, this.database);
   }
 
   /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
@@ -117,7 +119,7 @@ export class RespSession extends Session {
       ? this.#register(callback)
       : (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.encoded;
     const start = frame.at;
-    encodeRequest(frame, { id, opcode: OP_CALL, key });
+    encodeRequest(frame, { id, opcode: OP_CALL, key }, this.database);
     writeCall(frame, call);
     frame.view.setUint32(start + SIZE_AT, frame.at - start, true);
   }
@@ -125,7 +127,7 @@ export class RespSession extends Session {
   /** Like `addNative`, for a valid request that fits in a frame. */
   addRequest(request: Omit<Request, 'id'>, callback: ResponseCallback): void {
     this.#makeRoom((request.key?.length ?? 0) + (request.value?.length ?? 0));
-    encodeRequest(frame, { ...request, id: this.#register(callback) });
+    encodeRequest(frame, { ...request, id: this.#register(callback) }, this.database);
   }
 
   #register(callback: ResponseCallback): number {

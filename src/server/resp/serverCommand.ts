@@ -37,6 +37,8 @@ export interface RespClient {
   readonly isClosed: boolean;
   version: RespVersion;
   name: string;
+  /** The selected database. The keys of its commands and requests are names in it. */
+  database: number;
   /** While it is above 0, a RESP2 client may send only commands with `isAllowedWhenSubscribed`. */
   subscriptionCount: number;
   /** If set, it is asked about the first key of every keyed command and transaction. */

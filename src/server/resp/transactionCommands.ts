@@ -140,7 +140,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
 
 async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
   const { watched } = client.transaction;
-  named.forEach(checkKey);
+  for (const key of named) checkKey(client, key);
   routingKeyOf(client, named);
   const keys = named.filter((key) => !watched.has(key.toString('latin1')));
   charge(client, keys);

@@ -5,6 +5,7 @@
  * It has no tail of its own in the feeds, but shares that of replication. While the node
  * replicates, the replicator moves the tail and calls `record` first. Otherwise the recorder does.
  */
+import { keyOfClear } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { CHANGE_CLEAR, CHANGE_DELETE, CHANGE_SET } from '../../protocol/changes.js';
@@ -63,7 +64,9 @@ export class ChangeRecorder {
     if (feed.position === head) return;
     while (((head - feed.position) | 0) > 0 && feed.next()) {
       const kind = KINDS[feed.kind];
-      if (kind !== undefined) ring.append(kind, feed.version(), feed.key());
+      if (kind === undefined) continue;
+      const key = kind === CHANGE_CLEAR ? keyOfClear(feed.encoding) : feed.key();
+      ring.append(kind, feed.version(), key);
     }
     ring.publish();
     ring.wakeIfAsleep();

@@ -1,4 +1,5 @@
 /** The prefixes and keys that one connection watches. */
+import { DATABASES, databaseOf } from '../../base/databases.js';
 import { binaryName, CHANGE_CLEAR, ChangeReader, MAX_WATCHED } from '../../protocol/changes.js';
 import type { KeyScope } from '../../security/roles.js';
 
@@ -6,10 +7,25 @@ import type { KeyScope } from '../../security/roles.js';
 const OVERHEAD_BYTES = 64;
 const MAX_CONNECTION_BYTES = 16 * 1024 * 1024;
 
+/** Most streams read the same block, so it is examined once. */
+const hasOnlyDatabaseZero = new WeakMap<Uint8Array, boolean>();
+
+function isInDatabaseZero(changes: Uint8Array): boolean {
+  let result = hasOnlyDatabaseZero.get(changes);
+  if (result !== undefined) return result;
+  result = true;
+  for (const change = new ChangeReader(changes); result && change.next(); )
+    result = change.database() === 0;
+  hasOnlyDatabaseZero.set(changes, result);
+  return result;
+}
+
 export class WatchFilter {
   bytes = 0;
   readonly #prefixes = new Map<string, Uint8Array>();
   readonly #keys = new Set<string>();
+  /** The number of prefixes and keys in each database. */
+  readonly #counts = new Array<number>(DATABASES).fill(0);
   /** Rules out most changes without building their names. */
   readonly #keysByLength = new Map<number, number>();
 
@@ -22,6 +38,7 @@ export class WatchFilter {
     if (entries.size >= (isExact ? MAX_WATCHED.keys : MAX_WATCHED.prefixes)) return false;
     if (bytes > Math.min(freeBytes, MAX_CONNECTION_BYTES - this.bytes)) return false;
     this.bytes += bytes;
+    this.#countDatabase(key, 1);
     if (isExact) {
       this.#keys.add(name);
       this.#countLength(key.length, 1);
@@ -32,7 +49,13 @@ export class WatchFilter {
   remove(key: Uint8Array, isExact: boolean): void {
     if (!(isExact ? this.#keys : this.#prefixes).delete(binaryName(key))) return;
     this.bytes -= key.length + OVERHEAD_BYTES;
+    this.#countDatabase(key, -1);
     if (isExact) this.#countLength(key.length, -1);
+  }
+
+  #countDatabase(key: Uint8Array, change: 1 | -1): void {
+    const database = databaseOf(key);
+    this.#counts[database] = (this.#counts[database] ?? 0) + change;
   }
 
   #countLength(length: number, change: 1 | -1): void {
@@ -44,14 +67,18 @@ export class WatchFilter {
   /** Returns the changes that match and are in `scope`, in as few parts as possible. */
   select(changes: Uint8Array, scope: KeyScope): Uint8Array[] {
     if (this.bytes === 0 || scope.isEmpty || changes.length === 0) return [];
-    if (scope.hasAllKeys && this.#prefixes.has('')) return [changes];
+    if (scope.hasDatabase(0) && this.#prefixes.has('') && isInDatabaseZero(changes))
+      return [changes];
     const parts: Uint8Array[] = [];
     const change = new ChangeReader(changes);
     let from = 0;
     while (change.next()) {
       const { kind, view, at, keyAt, end } = change;
-      if (kind === CHANGE_CLEAR || (scope.includes(view, keyAt, end) && this.#matches(change)))
-        continue;
+      const isSelected =
+        kind === CHANGE_CLEAR
+          ? keyAt === end || this.#counts[change.database()] !== 0
+          : scope.includes(view, keyAt, end) && this.#matches(change);
+      if (isSelected) continue;
       if (at > from) parts.push(changes.subarray(from, at));
       from = end;
     }
@@ -60,7 +87,8 @@ export class WatchFilter {
   }
 
   #matches(change: ChangeReader): boolean {
-    for (const prefix of this.#prefixes.values()) if (change.keyStartsWith(prefix)) return true;
+    for (const prefix of this.#prefixes.values())
+      if (change.keyStartsWith(prefix) && change.database() === databaseOf(prefix)) return true;
     return (
       this.#keysByLength.has(change.end - change.keyAt) && this.#keys.has(binaryName(change.key()))
     );

@@ -115,7 +115,13 @@ test('a key list starts again after a restart, and is refused if keys may be mis
   const { run, deps, diagnostics } = createNode();
   run(frameOf(set(0, 'a', ''), set(1, 'b', '')));
   const page = ({ keyList }: NodeDiagnostics, cursor?: string | null) =>
-    keyList.page({ prefix: '', limit: 1, cursor: cursor ?? undefined, readable: [''] });
+    keyList.page({
+      database: 0,
+      prefix: '',
+      limit: 1,
+      cursor: cursor ?? undefined,
+      readable: [''],
+    });
   const { keys, cursor } = await page(diagnostics);
   expect((await page(diagnostics, cursor)).keys).not.toEqual(keys);
   expect((await page(new NodeDiagnostics({ ...deps, runId: 'next' }), cursor)).keys).toEqual(keys);

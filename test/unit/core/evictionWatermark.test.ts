@@ -2,7 +2,9 @@
  * The per-slot eviction watermark rises when a node drops a version, but not when it purges a key
  * that it no longer owns.
  */
+
 import { expect, test } from 'vitest';
+import { NO_CLEARS } from '../../../src/base/databases.js';
 import { slotOf } from '../../../src/base/slot.js';
 import { describeStores, type Open } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
@@ -64,7 +66,7 @@ describeStores('the eviction watermark', (open) => {
 
   test('is not raised by restoring the version floor', () => {
     const rig = open({ feedBytes: 4 * MIB });
-    rig.store.restoreVersions(1n << 60n, 0n);
+    rig.store.restoreVersions(1n << 60n, NO_CLEARS);
     expect(watermark(rig, 'key')).toBe(0n);
   });
 });

@@ -6,7 +6,9 @@
  * directory. It loads the previous run's hints at startup and is flushed after each replication
  * tick. One `HintDispatcher` per peer replays them.
  */
+
 import type { Clock } from '../../../base/clock.js';
+import { keyOfClear } from '../../../base/databases.js';
 import { messageOf } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Random } from '../../../base/random.js';
@@ -14,7 +16,7 @@ import type { Config } from '../../../config/config.js';
 import { type Device, encryptedDevice } from '../../../persistence/disk/device.js';
 import { DataKeys } from '../../../persistence/disk/encryption.js';
 import { RequestReader } from '../../../protocol/requestReader.js';
-import { FLAG_VERSION } from '../../../protocol/wire.js';
+import { FLAG_VERSION, OP_CLEAR } from '../../../protocol/wire.js';
 import { HintBuffer, type HintLimits } from './hintBuffer.js';
 import { HintFile, readHints } from './hintFile.js';
 
@@ -96,7 +98,8 @@ export class HintStore {
     for (const frame of frames) {
       const reader = new RequestReader(frame);
       while (reader.next()) {
-        const key = Buffer.from(reader.key()).toString('latin1');
+        const bytes = reader.opcode === OP_CLEAR ? keyOfClear(reader.encoding) : reader.key();
+        const key = Buffer.from(bytes).toString('latin1');
         const version = reader.field(FLAG_VERSION) ?? 0n;
         if (version < minVersion) continue;
         const record = frame.slice(reader.at, reader.end);

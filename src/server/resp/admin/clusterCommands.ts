@@ -1,6 +1,6 @@
 /** The commands with which Redis Cluster clients find the node of a key. */
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
-import { SLOTS, slotOf } from '../../../base/slot.js';
+import { SLOTS, slotOfName } from '../../../base/slot.js';
 import { map, OK, type Reply, verbatim } from '../../../protocol/resp/reply.js';
 import { encodeReply } from '../../../protocol/resp/replyWriter.js';
 import { argument } from '../../../redis/datatypes/arguments.js';
@@ -110,7 +110,7 @@ export const CLUSTER_COMMANDS: readonly ServerCommand[] = [
     name: 'cluster|keyslot',
     arity: 3,
     summary: 'Returns the hash slot of a key.',
-    run: (_, args) => slotOf(argument(args, 2)),
+    run: (_, args) => slotOfName(argument(args, 2)),
   },
   {
     ...COMMON,

@@ -1,5 +1,7 @@
-/** The commands on all keys of the cluster. */
+/** The commands on all keys of a database. */
+
 import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
+import { CLEAR_ALL, clearTarget, storedKey } from '../../../base/databases.js';
 import { sleep } from '../../../base/timers.js';
 import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
@@ -52,16 +54,17 @@ function membersFor(client: RespClient): string[] | undefined {
 
 async function scanPage(client: RespClient, cursor: number, filter: Filter): Promise<Page> {
   const { pattern, ...rest } = filter;
+  const { database } = client;
   const prefix = literalPrefixOf(pattern);
   const scope = readableKeys(client.principal);
   // The cursor would reveal whether any key has the prefix.
-  if (!scope.hasKeysUnder(Buffer.from(prefix)))
+  if (!scope.hasKeysUnder(storedKey(database, Buffer.from(prefix))))
     return { keys: [], count: 0, cursor: 0, isRestarted: false };
-  const request = { ...rest, cursor, prefix, members: membersFor(client) };
+  const request = { ...rest, cursor, database, prefix, members: membersFor(client) };
   const page = await client.host.thread.handleAdmin('respScan', request);
   const keys = page.keys
     .map((key) => Buffer.from(key, 'base64'))
-    .filter((key) => scope.includes(viewOf(key), 0, key.length))
+    .filter((key) => scope.includesName(database, viewOf(key), 0, key.length))
     .filter((key) => pattern === undefined || matchesGlob(pattern, key));
   return { ...page, keys, count: filter.isCount ? page.count : keys.length };
 }
@@ -121,17 +124,20 @@ async function keys(client: RespClient, args: Arguments): Promise<Reply> {
 }
 
 async function countKeys(client: RespClient): Promise<Reply> {
-  const filter = { limit: MAX_COUNT, isCount: readableKeys(client.principal).hasAllKeys };
+  const filter = {
+    limit: MAX_COUNT,
+    isCount: readableKeys(client.principal).hasDatabase(client.database),
+  };
   let count = 0;
   for await (const page of allPages(client, filter))
     count = page.count + (page.isRestarted ? 0 : count);
   return count;
 }
 
-async function flush(client: RespClient, args: Arguments): Promise<Reply> {
+async function flush(client: RespClient, args: Arguments, target: number): Promise<Reply> {
   const hasValidMode = args.length === 2 && ['SYNC', 'ASYNC'].includes(keyword(args[1]));
   if (args.length > 1 && !hasValidMode) throw new ReplyError(SYNTAX_ERROR);
-  const { status } = await client.request({ opcode: OP_CLEAR });
+  const { status } = await client.request({ opcode: OP_CLEAR, encoding: target });
   if (status !== STATUS.OK) throw new StatusError(status);
   return OK;
 }
@@ -174,13 +180,7 @@ async function wait(client: RespClient, args: Arguments): Promise<Reply> {
   return replicas;
 }
 
-const FLUSH = {
-  arity: -1,
-  group: 'server',
-  category: 'admin',
-  isAuthorizedByPipeline: true,
-  run: flush,
-} as const;
+const FLUSH = { arity: -1, group: 'server', isAuthorizedByPipeline: true } as const;
 
 export const DATABASE_COMMANDS: readonly ServerCommand[] = [
   {
@@ -207,8 +207,20 @@ export const DATABASE_COMMANDS: readonly ServerCommand[] = [
     summary: 'Counts the keys by scanning them.',
     run: countKeys,
   },
-  { ...FLUSH, name: 'flushall', summary: 'Removes all keys of the cluster.' },
-  { ...FLUSH, name: 'flushdb', summary: 'The same as `FLUSHALL`.' },
+  {
+    ...FLUSH,
+    name: 'flushall',
+    category: 'admin',
+    summary: 'Removes the keys of all databases in the cluster.',
+    run: (client, args) => flush(client, args, CLEAR_ALL),
+  },
+  {
+    ...FLUSH,
+    name: 'flushdb',
+    category: 'write',
+    summary: 'Removes the keys of the selected database in the cluster.',
+    run: (client, args) => flush(client, args, clearTarget(client.database)),
+  },
   {
     name: 'wait',
     arity: 3,

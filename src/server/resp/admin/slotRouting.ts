@@ -4,7 +4,7 @@
  * See docs/adr/0056-a-second-port-for-redis-cluster-clients.md.
  */
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
-import { slotOf } from '../../../base/slot.js';
+import { slotOfName } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../ports/protocolServer.js';
 import type { Redirect, RespClient } from '../serverCommand.js';
@@ -58,7 +58,7 @@ export class SlotRouting {
     return (bytes, at, end) => {
       const map = this.#latest;
       if (map === undefined || this.#unchangedRefreshes < SETTLED_REFRESHES) return undefined;
-      const slot = slotOf(bytes, at, end);
+      const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
       if (master === map.self || READ_ONLY.get(client)) return undefined;
       return `MOVED ${slot} ${master.host}:${master.port}`;

@@ -1,6 +1,7 @@
 /** Routing by the coordinator while owners are slow, unreachable or restarted. */
 
 import { describe, expect, test } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { Coordinator } from '../../../../src/cluster/coordinator/coordinator.js';
 import type { PendingWrite } from '../../../../src/cluster/coordinator/writeAcks.js';
@@ -103,7 +104,7 @@ function withoutStore(timers: ManualTimers) {
     clearVersion: () => 0n,
     store: {
       highestVersion: 0n,
-      clearVersion: 0n,
+      clearVersions: NO_CLEARS,
       isRejectingWrites: false,
       observeVersion: () => {},
     },

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
@@ -115,7 +116,7 @@ function setUp(
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
     progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore },
-    store: { clearVersion: 0n, isRejectingWrites: false },
+    store: { clearVersions: NO_CLEARS, isRejectingWrites: false },
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,
     sendLocal: ignore,

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { Resync, type ResyncDeps } from '../../../../src/cluster/remote/resync.js';
@@ -41,7 +42,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     view: new ClusterView(),
     progress: { maxVersionLeadMs: () => 500 },
-    store: { clearVersion: 0n, isRejectingWrites: false },
+    store: { clearVersions: NO_CLEARS, isRejectingWrites: false },
     maxValueBytes: 1024,
     sendLocal: ignore,
     sendLocalBatch: ignore,

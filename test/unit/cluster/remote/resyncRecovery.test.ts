@@ -1,5 +1,7 @@
 /** Resyncs between real stores, over links that fail, in virtual time. */
+
 import { describe, expect, it } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
@@ -120,7 +122,7 @@ function setUp() {
   remote.fill('key');
   const local = new PipelineHarness(1, 64 * MIB, MIB);
   const { timers, view, pipeline } = local;
-  const store = { clearVersion: 0n, isRejectingWrites: false };
+  const store = { clearVersions: NO_CLEARS, isRejectingWrites: false };
   const warnings: object[] = [];
   view.identify('a');
   view.setTopology(firstTopology([member('a')]));

@@ -1,5 +1,7 @@
 /** Scheduling of anti-entropy repair. */
+
 import { describe, expect, test, vi } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
@@ -75,7 +77,7 @@ class Fixture {
       }),
       sendLocal: this.a.send,
       sendLocalBatch: this.a.sendBatch,
-      clearVersion: () => 0n,
+      clearVersions: () => NO_CLEARS,
       isReadOnly: () => this.isReadOnly,
       isEmpty: false,
       connected: (id) => (id === 'b' ? peer : undefined),

@@ -1,5 +1,7 @@
 /** Repair sessions between two stores on the release core. */
+
 import { describe, expect, test } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { slotOf } from '../../../../src/base/slot.js';
 import { systemTimers } from '../../../../src/base/timers.js';
@@ -92,7 +94,7 @@ describe('repair session', () => {
   test('does not resurrect an evicted key behind an older tombstone', async () => {
     const [a, b] = [new TestReplica(), new TestReplica()];
     for (const key of ['evicted', 'missed']) a.merge(key, FIRST_VERSION, true);
-    a.rig.store.restoreVersions(FIRST_VERSION + 2n, 0n, FIRST_VERSION + 2n);
+    a.rig.store.restoreVersions(FIRST_VERSION + 2n, NO_CLEARS, FIRST_VERSION + 2n);
     b.merge('evicted', FIRST_VERSION + 1n);
     b.merge('missed', FIRST_VERSION + 3n);
     expect(await a.repairWith(b)).toMatchObject({ complete: true, repaired: 1 });
@@ -271,7 +273,7 @@ describe('streaming', () => {
     const deps = {
       timers: systemTimers,
       nowMs: () => a.rig.nowMs,
-      requestClearVersion: b.requestClearVersion,
+      requestClearVersions: b.requestClearVersions,
       sendRemote: b.sendFromPeer,
       sendRemoteBatch: b.sendBatchFromPeer,
       sendLocal: a.send,

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { loadFiles } from '../../../../src/persistence/recovery/load.js';
 import { LoadProgress } from '../../../../src/persistence/recovery/loadProgress.js';
@@ -24,7 +25,7 @@ test('a small value skipped by the stub pass still shadows older values', () => 
     purges: undefined,
     sinceMs: 0,
     beforeMs: Number.POSITIVE_INFINITY,
-    clearVersion: 0n,
+    clearVersions: NO_CLEARS,
     mode: 'stubs',
     nowMs,
   } as const;

@@ -1,0 +1,166 @@
+/**
+ * The usage of each database, and its quota. As in Memshare, all databases share the segments, and
+ * eviction skips the items that a quota protects:
+ *
+ *   mode         protected                             writes that are refused
+ *   default      all items while within the quota      none
+ *   noeviction   all items                             those that exceed the quota
+ *   volatile     as by default, and all without a TTL  those whose items without a TTL exceed it
+ *
+ * Each lane counts with plain stores, like `counters.ts`. It sums all lanes' counters only after it
+ * has written or evicted STEP_BYTES, or near a limit, so a quota is exact to that much per lane.
+ * Tombstones and stubs use no quota, and it does not protect them.
+ *
+ *   counters, per lane and database   0 bytes i64 | 8 bytes without a TTL i64 | 16 evictions u64
+ *                                     24 keys i32 | 28 refused writes u32
+ */
+import { databaseOf } from "../base/database";
+import {
+  H_QUOTA_BYTES, L_DATABASES, laneAt, laneBlock, lanes, noevictionQuotas, quotas, volatileQuotas,
+} from "../base/layout";
+import { ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase } from "./item";
+import { isTombstone, itemFootprint } from "./itemStatus";
+import { isStub } from "./stub";
+
+export const DATABASE_COUNTERS_BYTES: u32 = 32;
+export const DATABASE_BYTES: u32 = 0;
+const DATABASE_PERSISTENT: u32 = 8;
+export const DATABASE_EVICTED: u32 = 16;
+export const DATABASE_KEYS: u32 = 24;
+export const DATABASE_REFUSED: u32 = 28;
+
+/** An item's share of the table. */
+const ENTRY_CHARGE: u32 = 16;
+/** The least that an item is charged besides its key and value. */
+export const ITEM_CHARGE: u32 = ITEM_HEADER_BYTES + ENTRY_CHARGE;
+const STEP_BYTES: u32 = 16 << 10;
+
+/** Masks of databases as of the last `refreshQuotas`. */
+let withinQuota: u32 = 0;
+let nearLimit: u32 = 0;
+/** Bytes that this lane has written or evicted since then. */
+let uncheckedBytes: u32 = STEP_BYTES;
+
+@inline
+function countersOf(database: u32): u32 {
+  return laneAt + L_DATABASES + database * DATABASE_COUNTERS_BYTES;
+}
+
+@inline
+function add<T extends number>(at: u32, n: T): void {
+  store<T>(at, load<T>(at) + n);
+}
+
+@inline
+function includes(mask: u32, database: u32): bool {
+  return ((mask >> database) & 1) != 0;
+}
+
+@inline
+export function isPersistent(item: u32): bool {
+  return load<u32>(item, ITEM_LIFETIME) == LIFETIME_NONE;
+}
+
+/** Counts an item of `bytes` that entered the table (`sign` 1) or left it (-1). */
+@inline
+export function chargeDatabase(item: u32, bytes: u32, sign: i32): void {
+  const at = countersOf(itemDatabase(item));
+  const charge = i64(bytes + ENTRY_CHARGE) * sign;
+  add<i64>(at + DATABASE_BYTES, charge);
+  if (isPersistent(item)) add<i64>(at + DATABASE_PERSISTENT, charge);
+  add<i32>(at + DATABASE_KEYS, sign);
+}
+
+/** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */
+export function chargeSpecial(item: u32, sign: i32): void {
+  if (usesQuota(item)) chargeDatabase(item, itemFootprint(item), sign);
+  else if (isStub(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, sign);
+}
+
+@inline
+export function usesQuota(item: u32): bool {
+  return !isTombstone(item) && !isStub(item);
+}
+
+/** Counts the eviction of an item from memory. */
+export function countEviction(item: u32): void {
+  if (!usesQuota(item)) return;
+  const database = itemDatabase(item);
+  add<u64>(countersOf(database) + DATABASE_EVICTED, 1);
+  if (includes(quotas, database)) step(itemFootprint(item));
+}
+
+export function countRefusal(database: u32): void {
+  add<u32>(countersOf(database) + DATABASE_REFUSED, 1);
+}
+
+function total(database: u32, counter: u32): i64 {
+  const offset = L_DATABASES + database * DATABASE_COUNTERS_BYTES + counter;
+  let sum: i64 = 0;
+  for (let n: u32 = 0; n < lanes; n++) sum += atomic.load<i64>(laneBlock(n) + offset);
+  return sum;
+}
+
+@inline
+function quotaOf(database: u32): i64 {
+  return i64(load<u32>(H_QUOTA_BYTES + (database << 2)));
+}
+
+/** The bytes that count towards refusing writes. */
+@inline
+function limitedBytes(database: u32): i64 {
+  return total(database, includes(volatileQuotas, database) ? DATABASE_PERSISTENT : DATABASE_BYTES);
+}
+
+/** Sums the counters of the databases with a quota. Call before evicting. */
+export function refreshQuotas(): void {
+  withinQuota = nearLimit = uncheckedBytes = 0;
+  for (let rest = quotas; rest != 0; rest &= rest - 1) {
+    const database = ctz(rest);
+    const quota = quotaOf(database);
+    if (total(database, DATABASE_BYTES) <= quota) withinQuota |= 1 << database;
+    if (limitedBytes(database) + i64(lanes * STEP_BYTES) > quota) nearLimit |= 1 << database;
+  }
+}
+
+/** Returns whether the step was complete, and the masks were refreshed. */
+@inline
+function step(bytes: u32): bool {
+  uncheckedBytes += bytes;
+  if (uncheckedBytes <= STEP_BYTES) return false;
+  refreshQuotas();
+  return true;
+}
+
+@inline
+export function isProtectedByQuota(item: u32): bool {
+  return quotas != 0 && isProtectedInDatabase(item);
+}
+
+function isProtectedInDatabase(item: u32): bool {
+  const mask = withinQuota | noevictionQuotas | (isPersistent(item) ? volatileQuotas : 0);
+  return includes(mask, itemDatabase(item)) && usesQuota(item);
+}
+
+/** Whether a write of a value of `length` bytes has to be checked with `exceedsQuota`. */
+@inline
+export function mayExceedQuota(keyAt: u32, keyLength: u32, length: u32): bool {
+  const limited = noevictionQuotas | volatileQuotas;
+  if (limited == 0) return false;
+  const database = databaseOf(keyAt, keyLength);
+  if (!includes(limited, database)) return false;
+  return step(keyLength + length + ITEM_CHARGE) || includes(nearLimit, database);
+}
+
+/**
+ * Whether the database's mode refuses a change by `bytes`, of which `persistentBytes` have no TTL.
+ * With `hasSlack`, the quota is a quarter higher.
+ */
+export function exceedsQuota(
+  database: u32, bytes: i32, persistentBytes: i32, hasSlack: bool,
+): bool {
+  if (!includes(noevictionQuotas | volatileQuotas, database)) return false;
+  const added = includes(volatileQuotas, database) ? persistentBytes : bytes;
+  const quota = quotaOf(database);
+  return added > 0 && limitedBytes(database) + added > quota + (hasSlack ? quota >> 2 : 0);
+}
