@@ -7,13 +7,12 @@
 import { asBuffer } from '../base/asBuffer.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { decodeLimits } from '../protocol/resp/call.js';
-import { KeyScope, viewOf } from './roles.js';
+import { isKeyPrefix, type KeyPrefix, KeyScope, viewOf } from './roles.js';
 
 export interface CallLimitsData {
   readonly user: string;
-  /** Key prefixes. */
-  readonly read: readonly string[];
-  readonly write: readonly string[];
+  readonly read: readonly KeyPrefix[];
+  readonly write: readonly KeyPrefix[];
   /** Names of native commands. */
   readonly denied: readonly string[];
   readonly maxKeyBytes: number;
@@ -38,8 +37,8 @@ export interface Refusal {
 /** The native commands whose denial also denies Redis commands on keys. */
 export const NATIVE_COMMANDS: readonly string[] = ['get', 'set', 'delete', 'touch', 'incr'];
 
-const includes = (scope: KeyScope, key: Uint8Array): boolean =>
-  scope.hasAllKeys || scope.includes(viewOf(key), 0, key.length);
+const includes = (scope: KeyScope, key: Uint8Array, database: number): boolean =>
+  scope.hasDatabase(database) || scope.includesName(database, viewOf(key), 0, key.length);
 
 const NO_KEY_ACCESS: Refusal = { rule: 'role', text: 'NOPERM No permissions to access a key' };
 const KEY_TOO_LONG: Refusal = { rule: 'size', text: 'ERR the key exceeds the size limit' };
@@ -95,7 +94,8 @@ export class CallLimits {
     try {
       const data = JSON.parse(json) as CallLimitsData;
       const isValid =
-        [[data.user], data.read, data.write, data.denied].every(isNames) &&
+        [[data.user], data.denied].every(isNames) &&
+        [data.read, data.write].every((list) => Array.isArray(list) && list.every(isKeyPrefix)) &&
         [data.maxKeyBytes, data.maxValueBytes, data.maxWork].every(Number.isInteger);
       return isValid ? new CallLimits(data) : undefined;
     } catch {
@@ -111,7 +111,7 @@ export class CallLimits {
    * Refuses a command that cannot be permitted whatever it does with its keys. A script is only
    * checked for its category: each command that it runs is checked itself.
    */
-  check(command: LimitedCommand, keys: readonly Buffer[]): Refusal | undefined {
+  check(command: LimitedCommand, keys: readonly Buffer[], database: number): Refusal | undefined {
     const { name, category, group, countsAs = [category === 'read' ? 'get' : 'set'] } = command;
     const scope = category === 'read' ? this.#readable : this.#writable;
     if (scope.isEmpty) return this.#refuse('role', name);
@@ -120,22 +120,22 @@ export class CallLimits {
       return this.#refuse('denied_command', name);
     let hasKeyInScope = keys.length === 0;
     for (const key of keys) {
-      if (includes(scope, key)) hasKeyInScope = true;
-      else if (!includes(this.#readable, key)) return NO_KEY_ACCESS;
+      if (includes(scope, key, database)) hasKeyInScope = true;
+      else if (!includes(this.#readable, key, database)) return NO_KEY_ACCESS;
       if (key.length > this.#data.maxKeyBytes) return KEY_TOO_LONG;
     }
     return hasKeyInScope ? undefined : NO_KEY_ACCESS;
   }
 
-  checkAccess(key: Uint8Array, access: 'read' | 'write'): Refusal | undefined {
+  checkAccess(key: Uint8Array, access: 'read' | 'write', database: number): Refusal | undefined {
     const scope = access === 'read' ? this.#readable : this.#writable;
-    return includes(scope, key) ? undefined : NO_KEY_ACCESS;
+    return includes(scope, key, database) ? undefined : NO_KEY_ACCESS;
   }
 
   /** A watch reveals as much as a read. */
-  checkWatch(key: Uint8Array): Refusal | undefined {
+  checkWatch(key: Uint8Array, database: number): Refusal | undefined {
     if (this.#data.denied.includes('get')) return this.#refuse('denied_command', 'watch');
-    return this.checkAccess(key, 'read');
+    return this.checkAccess(key, 'read', database);
   }
 
   #refuse(rule: Refusal['rule'], name: string): Refusal {

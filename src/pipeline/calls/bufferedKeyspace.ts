@@ -2,8 +2,9 @@
 
 import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
+import { maxNameBytes } from '../../protocol/request.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Access, Item, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
@@ -17,6 +18,7 @@ export type Interruption = 'wait' | 'disk' | 'exclusive';
 export interface KeyspaceOptions {
   readonly access: StoreAccess;
   readonly user: string;
+  readonly database: number;
   readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
@@ -46,6 +48,7 @@ const sizeOf = (item: Item | undefined): number => item?.value.length ?? 0;
 
 export class BufferedKeyspace implements Keyspace {
   readonly user: string;
+  readonly database: number;
   readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
@@ -63,6 +66,7 @@ export class BufferedKeyspace implements Keyspace {
   constructor(options: KeyspaceOptions) {
     this.#options = options;
     this.user = options.user;
+    this.database = options.database;
     this.nowMs = options.nowMs;
     this.random = options.random;
     this.maxValueBytes = options.maxValueBytes;
@@ -122,10 +126,10 @@ export class BufferedKeyspace implements Keyspace {
     const { access, fetched } = this.#options;
     for (const key of keys) {
       const name = mapKeyOf(key);
-      if (this.#entries.has(name) || fetched?.has(name) || !isStorable(key)) continue;
-      this.#entries.set(name, { key, item: undefined, version: undefined, isWritten: false });
+      if (this.#entries.has(name) || fetched?.has(name) || !this.#isStorable(key)) continue;
+      this.#entries.set(name, this.#newEntry(key));
       chargeWork(COST.key);
-      const stored = access.read(key, true, this.nowMs);
+      const stored = access.read(this.database, key, true, this.nowMs);
       if (typeof stored === 'object' && stored.value === undefined) this.keysOnDisk.push(key);
     }
   }
@@ -135,9 +139,18 @@ export class BufferedKeyspace implements Keyspace {
     if (refusal !== undefined) this.#fail(refusal);
   }
 
+  #newEntry(key: Buffer): Entry {
+    return { database: this.database, key, item: undefined, version: undefined, isWritten: false };
+  }
+
+  #isStorable(key: Buffer): boolean {
+    return key.length > 0 && key.length <= maxNameBytes(this.database, key);
+  }
+
   #entryOf(key: Buffer): Entry {
     if (this.interruption !== undefined) this.#interrupt(this.interruption);
-    if (!isStorable(key)) this.#fail(`ERR a key must have 1 to ${MAX_KEY_BYTES} bytes`);
+    if (!this.#isStorable(key))
+      this.#fail(`ERR a key must have 1 to ${maxNameBytes(this.database, key)} bytes`);
     const name = mapKeyOf(key);
     const known = this.#entries.get(name);
     if (known !== undefined) return known;
@@ -146,7 +159,7 @@ export class BufferedKeyspace implements Keyspace {
     if (this.#entries.size > 0 && !this.#options.isExclusive) this.#interrupt('exclusive');
     this.#reserve(ENTRY_OVERHEAD_BYTES + key.length);
     // A script's arguments may be views on memory that it reuses.
-    const entry = { key: Buffer.from(key), item: undefined, version: undefined, isWritten: false };
+    const entry = this.#newEntry(Buffer.from(key));
     this.#entries.set(name, entry);
     return entry;
   }
@@ -155,7 +168,7 @@ export class BufferedKeyspace implements Keyspace {
     const entry = this.#entryOf(key);
     if (entry.isWritten || entry.version !== undefined) return entry;
     const { access, isReadOnly, fetched } = this.#options;
-    let stored = access.read(key, !isReadOnly, this.nowMs);
+    let stored = access.read(this.database, key, !isReadOnly, this.nowMs);
     if (stored === MUST_WAIT) this.#interrupt('wait');
     if (stored !== undefined && stored.value === undefined) {
       // The value may have been evicted again since it was fetched.
@@ -204,8 +217,4 @@ export class BufferedKeyspace implements Keyspace {
     }
     throw new ReplyError(text);
   }
-}
-
-function isStorable({ length }: Uint8Array): boolean {
-  return length > 0 && length <= MAX_KEY_BYTES;
 }

@@ -23,6 +23,7 @@ function parseOrigin(json: Buffer | undefined): Origin | undefined {
 
 export class CallGuard {
   readonly #limits: CallLimits;
+  readonly #database: number;
   readonly #origin: Buffer | undefined;
   /** Those of the latest attempt, so that a repeated call does not count them twice. */
   #refusals: { readonly rule: Rule; readonly name: string }[] = [];
@@ -31,7 +32,8 @@ export class CallGuard {
   #args: Arguments | undefined;
   #refusedArgs: Arguments | undefined;
 
-  constructor(limits: CallLimits, origin: Buffer | undefined) {
+  constructor(limits: CallLimits, origin: Buffer | undefined, database: number) {
+    this.#database = database;
     this.#limits = limits;
     this.#origin = origin;
   }
@@ -40,7 +42,9 @@ export class CallGuard {
   beginAttempt(watched: readonly WatchedKey[]): boolean {
     this.endAttempt();
     if (watched.length > 0) this.#name = 'watch';
-    return watched.every(({ key }) => this.#keep(this.#limits.checkWatch(key)) === undefined);
+    return watched.every(
+      ({ key }) => this.#keep(this.#limits.checkWatch(key, this.#database)) === undefined,
+    );
   }
 
   /** Forgets an attempt that will be repeated. */
@@ -56,11 +60,11 @@ export class CallGuard {
     if (command === undefined) throw new Error(`${name} is not in the command table`);
     this.#name = name;
     this.#args = args;
-    return this.#keep(this.#limits.check(command, keysOf(command.keys, args)));
+    return this.#keep(this.#limits.check(command, keysOf(command.keys, args), this.#database));
   }
 
   refuseAccess(key: Buffer, access: Access): string | undefined {
-    return this.#keep(this.#limits.checkAccess(key, access));
+    return this.#keep(this.#limits.checkAccess(key, access, this.#database));
   }
 
   /** The call's status if the command that has just run was refused, rather than a script's. */

@@ -1,6 +1,6 @@
 /** A decoded and validated CALL request, and what its attempts have learned so far. */
-
-import { slotOf } from '../../base/slot.js';
+import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
+import { slotOfName } from '../../base/slot.js';
 import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { type DecodedCall, decodeCall, decodeLimits } from '../../protocol/resp/call.js';
@@ -56,6 +56,8 @@ export class PreparedCall {
   readonly limits: CallLimits | undefined;
   readonly guard: CallGuard | undefined;
   readonly deadlineMs: number;
+  /** That of the request's key. The commands and watches have names in it. */
+  readonly database: number;
   /** The valid commands. */
   readonly commands = new Set<KeyspaceCommand>();
   readonly hasPeers: boolean;
@@ -81,12 +83,14 @@ export class PreparedCall {
 
   constructor(header: CallHeader, view: CallView, work: WorkLimits) {
     const { bytes, request, limits, origin } = header;
+    const key = bytes.subarray(request.keyAt, request.valueAt);
+    this.database = databaseOf(key);
     this.user = limits?.user ?? DEFAULT_USER;
     this.limits = limits;
-    this.guard = limits && new CallGuard(limits, origin);
+    this.guard = limits && new CallGuard(limits, origin, this.database);
     this.deadlineMs = request.deadlineMs;
     this.#header = header;
-    this.#key = bytes.subarray(request.keyAt, request.valueAt);
+    this.#key = nameOf(key);
     this.#view = view;
     this.#work = work;
     this.#decoding = new WorkBudget(work, limits?.maxWork);
@@ -154,9 +158,10 @@ export class PreparedCall {
   #isLocal(key: Buffer): boolean {
     if (!this.hasPeers) return true;
     const view = this.#view;
-    if (slotOf(key) !== slotOf(this.#key)) return false;
-    const isRanged = view.topology?.partitioner === 'range';
-    return !isRanged || view.partitionOf(key) === view.partitionOf(this.#key);
+    if (slotOfName(key) !== slotOfName(this.#key)) return false;
+    if (view.topology?.partitioner !== 'range') return true;
+    const partitionOf = (name: Buffer) => view.partitionOf(storedKey(this.database, name));
+    return partitionOf(key) === partitionOf(this.#key);
   }
 
   readonly refuseKey = (key: Buffer): string | undefined => {

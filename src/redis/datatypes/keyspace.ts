@@ -26,6 +26,8 @@ export interface Item {
 export interface Keyspace {
   /** Each user's scripts run in a Lua state of their own. */
   readonly user: string;
+  /** The database that all its keys are in. Default: 0. */
+  readonly database?: number;
   /** Unix milliseconds; constant during a call. */
   readonly nowMs: number;
   readonly random: Random;

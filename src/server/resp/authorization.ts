@@ -19,9 +19,11 @@ export function refusalOf(
   principal: ClientPrincipal,
   command: Command,
   args: Arguments,
+  database: number,
 ): { readonly rule: Rule; readonly text: string } | undefined {
   const { name, category, countsAs = [] } = command;
-  if ('keys' in command) return principal.callLimits.check(command, keysOf(command.keys, args));
+  if ('keys' in command)
+    return principal.callLimits.check(command, keysOf(command.keys, args), database);
   const rule = principal.privileges.checkCommand(category, countsAs);
   return rule && { rule, text: noPermissionError(principal, name) };
 }
@@ -30,7 +32,7 @@ export function refusalOf(
 export function authorize(client: ConnectionState, command: Command, args: Arguments): void {
   const { principal } = client;
   if (!(principal instanceof ClientPrincipal)) return;
-  const refusal = refusalOf(principal, command, args);
+  const refusal = refusalOf(principal, command, args, client.database);
   if (refusal === undefined) return;
   principal.recordRefusal(refusal.rule, command.name);
   // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded.
