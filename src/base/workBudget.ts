@@ -21,6 +21,8 @@ export const COST = {
   step: 0.015,
   /** Creating an object, such as a view, a string or the entry of a map. */
   object: 0.3,
+  /** Making a string of some bytes, and finding it in a large map. */
+  lookup: 0.5,
   /** Parsing or printing a number. */
   number: 0.5,
   /** Looking up and starting a command. */

@@ -7,7 +7,7 @@ const MAX_HASHED_BYTES = 16_383;
 
 /** Equal only for equal bytes. Charges the running budget for the string and its lookup. */
 export function mapKeyOf(bytes: Buffer, start = 0, end = bytes.length): string {
-  chargeWork(COST.object + (end - start) * COST.textByte);
+  chargeWork(COST.lookup + (end - start) * COST.textByte);
   if (end - start <= MAX_HASHED_BYTES) return bytes.toString('latin1', start, end);
   // The mark is no Latin-1 character, so a digest differs from every short key.
   return `\u0100${createHash('sha256').update(bytes.subarray(start, end)).digest('base64')}`;

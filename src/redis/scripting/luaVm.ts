@@ -34,7 +34,7 @@ const SCRATCH_BYTES = 16 * 1024;
 /** The module's data and both stacks, which are mostly untouched. */
 const RESERVED_BYTES = 6 * MIB;
 /** In units of work: an iteration of any loop of the interpreter, and raising a Lua error. */
-const ITERATION_COST = 0.005;
+const ITERATION_COST = 0.008;
 const LONG_JUMP_COST = 10;
 /** Thrown to unwind the stack for C's `longjmp`, with which Lua raises errors. */
 const LONG_JUMP = Symbol('longjmp');
