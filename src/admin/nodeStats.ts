@@ -22,6 +22,8 @@ export interface NodeStats {
   readonly clockIssue?: string | undefined;
   /** How a full or failed disk currently impairs the node, if it does. */
   readonly diskIssue?: string | undefined;
+  /** Set while an I/O thread is stuck. Peers never get it, because the node is then silent. */
+  readonly threadIssue?: string | undefined;
   /** Set in a peer's response: its cluster id, or empty if it has no cluster. */
   readonly cluster?: string;
   /** Set in a peer's response: its topology version, or 0 if it has no cluster. */

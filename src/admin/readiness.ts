@@ -13,7 +13,9 @@ import type { ClusterView } from '../topology/view.js';
 export interface NotReadyReason {
   readonly code:
     | 'SHUTTING_DOWN'
+    | 'THREAD_STUCK'
     | 'STARTING'
+    | 'RESTARTING'
     | 'DISK_FAILED'
     | 'CLOCK_SKEW'
     | 'NO_MAJORITY'
@@ -23,7 +25,10 @@ export interface NotReadyReason {
 
 /** Every thread has its own view of these. */
 export interface ReadinessSources {
-  readonly sharedState: Pick<SharedState, 'state' | 'waitReason' | 'isRaftCatchingUp'>;
+  readonly sharedState: Pick<
+    SharedState,
+    'state' | 'waitReason' | 'isRaftCatchingUp' | 'stuckThreads' | 'areAllThreadsUnavailable'
+  >;
   readonly cluster: ClusterView;
   /** Absent on a standalone node. */
   readonly progress?: ReplicationProgress | undefined;
@@ -35,6 +40,14 @@ export interface ReadinessSources {
 export const STARTING_MESSAGE = 'the node is not ready yet';
 const RAFT_CATCHING_UP_REASON = 'this node does not vote in all its Raft groups yet';
 
+/** Why this node should be restarted, for `/livez`; undefined if it is live. */
+export function notLiveReason({
+  stuckThreads,
+}: Pick<SharedState, 'stuckThreads'>): NotReadyReason | undefined {
+  if (stuckThreads === 0) return undefined;
+  return { code: 'THREAD_STUCK', message: 'an I/O thread is stuck' };
+}
+
 /**
  * Why this node should get no traffic; undefined if it is ready. `/readyz`, gRPC health, Consul and
  * systemd only translate this. A caller may exclude the one condition that it tolerates.
@@ -45,10 +58,14 @@ export function notReadyReason(
 ): NotReadyReason | undefined {
   const { state } = sharedState;
   if (state === DRAINING) return statusReason('SHUTTING_DOWN');
+  const notLive = notLiveReason(sharedState);
+  if (notLive !== undefined) return notLive;
   if (state !== SERVING) {
     const waitReason = cluster.topology === undefined ? sharedState.waitReason : '';
     return { code: 'STARTING', message: waitReason || STARTING_MESSAGE };
   }
+  if (sharedState.areAllThreadsUnavailable)
+    return { code: 'RESTARTING', message: 'all I/O threads are restarting' };
   if (log?.walState.status === FAILED) return statusReason('DISK_FAILED');
   if (progress?.isSkewExceeded) return { code: 'CLOCK_SKEW', message: clockSkewMessage(progress) };
   if (cluster.isInMinority && excluded !== 'NO_MAJORITY')

@@ -202,8 +202,8 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...down.map((id) => downIssue(id, members)),
     ...unresponsive.map((id) => `${id} did not report its state`),
     ...foreignNodeIssues(sources),
-    ...[...sources.stats].flatMap(([id, { clockIssue, diskIssue }]) =>
-      [clockIssue, diskIssue].flatMap((issue) => (issue ? [`${id} ${issue}`] : [])),
+    ...[...sources.stats].flatMap(([id, { clockIssue, diskIssue, threadIssue }]) =>
+      [clockIssue, diskIssue, threadIssue].flatMap((issue) => (issue ? [`${id} ${issue}`] : [])),
     ),
     ...recovering.map((id) => `${id} is recovering`),
     ...catchingUp.map(({ id }) => `${id} is demoted until it has caught up`),

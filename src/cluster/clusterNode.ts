@@ -201,6 +201,8 @@ export interface ClusterOptions {
   readonly strong?: Pick<RaftGroups, 'isVoter' | 'holdsKeys' | 'savedShards'> | undefined;
   /** Whether the node is ready for clients, as reported to Consul. */
   readonly isReady?: (() => boolean) | undefined;
+  /** While this is true, gossip is neither sent nor received, as if the node had failed. */
+  readonly isSilent?: (() => boolean) | undefined;
   /** Called when the key file changes. */
   readonly rekey: (keys: readonly Uint8Array[]) => void;
   /** The shared buffer of sampled client requests. */
@@ -319,6 +321,19 @@ function providerSources(
   });
 }
 
+function withSilence(socket: UdpSocket, isSilent: () => boolean = () => false): UdpSocket {
+  return {
+    ...socket,
+    send: (endpoint, bytes) => {
+      if (!isSilent()) socket.send(endpoint, bytes);
+    },
+    onDatagram: (handler) =>
+      socket.onDatagram((endpoint, bytes) => {
+        if (!isSilent()) handler(endpoint, bytes);
+      }),
+  };
+}
+
 async function openNetwork(options: ClusterOptions): Promise<Network> {
   const { config: nodeConfig, port, log, view } = options;
   const config = nodeConfig.cluster;
@@ -326,7 +341,8 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
   const host = await resolveHost(bindHost(nodeConfig));
   const gossipPort = config.gossipPort ?? (nodeConfig.port === 0 ? 0 : port + 1);
   const isExposed = !isLoopback(host) || !isLoopback(config.advertise?.host ?? host);
-  const socket = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock), isExposed);
+  const udp = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock), isExposed);
+  const socket = withSilence(udp, options.isSilent);
   const bootId = Buffer.from(systemRandom.bytes(8)).toString('hex');
   let keys = config.keys ?? [];
   const rekey = (next: readonly Uint8Array[]): void => {

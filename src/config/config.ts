@@ -286,6 +286,8 @@ export interface Config {
   readonly maxBackpressureBytes: number;
   /** How long a partially received frame may take to complete. */
   readonly frameTimeoutMs: number;
+  /** How long an I/O thread may be unresponsive before it counts as stuck. */
+  readonly threadTimeoutMs: number;
   /** How long shutdown waits for in-flight requests. */
   readonly drainMs: number;
   /** Requests that take at least this long enter the slow log. */

@@ -228,6 +228,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],
+    threadTimeoutMs: values['thread-timeout'],
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],
     corsOrigins: values['cors-origins']?.split(','),

@@ -226,6 +226,13 @@ const limits = {
     placeholder: 'time',
     help: 'how long a partially received frame may take to complete',
   } satisfies Setting<number>,
+  'thread-timeout': {
+    schema: durationField(1000, HOUR_MS),
+    defaultValue: () => 15_000,
+    format: formatDurationExactly,
+    placeholder: 'time',
+    help: 'how long an I/O thread may be unresponsive before the node reports it as stuck',
+  } satisfies Setting<number>,
   'drain-timeout': {
     schema: durationField(0, HOUR_MS),
     defaultValue: () => 5_000,

@@ -173,6 +173,14 @@ function threadCountersOf(shared: SharedState): ThreadCounters[] {
   return Array.from({ length: shared.lanes }, (_, lane) => shared.counters(lane));
 }
 
+function threadFamilies(shared: SharedState): Family[] {
+  const failures = shared.counters(0)[COUNTER.threadFailures] ?? 0;
+  return [
+    scalar('counter', 'orlop_io_thread_failures_total', 'I/O threads that have failed', failures),
+    scalar('gauge', 'orlop_io_threads_stuck', 'Unresponsive I/O threads', shared.stuckThreads),
+  ];
+}
+
 function loopDelays(shared: SharedState): Family {
   const help = 'Recent event loop delay by thread; thread 0 is the main thread';
   // Prometheus reserves the label `quantile` for summaries, which also need a sum and a count.
@@ -397,6 +405,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...(sources.tls === undefined ? [] : [certificateExpiry(sources.tls.current.cert)]),
     rpcCalls(snapshot),
     loopDelays(sources.shared),
+    ...threadFamilies(sources.shared),
     durations(sources.shared),
     ...processFamilies(snapshot, sources),
   ];

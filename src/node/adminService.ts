@@ -126,6 +126,9 @@ export class AdminService {
     const remotes = this.#replicator?.remotes?.reports();
     const memoryBytes = store.memory.usedBytes;
     const diskIssue = log?.issue;
-    return { keys, memoryBytes, uptimeMs, recovering, clockIssue, diskIssue, remotes, ...raft };
+    const isStuck = this.#sources.shared.stuckThreads > 0;
+    const threadIssue = isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined;
+    const issues = { clockIssue, diskIssue, threadIssue };
+    return { keys, memoryBytes, uptimeMs, recovering, ...issues, remotes, ...raft };
   };
 }

@@ -30,6 +30,7 @@ import type { BrokerMessage } from '../services/pubsub/broker.js';
 import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
+import { installHeapLimitHandler } from './heapLimit.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
 import { applyViewUpdate } from './threadMessages.js';
 import type { ThreadPorts, ThreadPortsFactory } from './threadPorts.js';
@@ -103,7 +104,8 @@ export class IoThread {
 
   /** Throws if the listener cannot be loaded. */
   static async start(port: MessagePort, data: IoThreadData): Promise<IoThread> {
-    const { listener, protocols } = data;
+    const { listener, protocols, heapLimitHandler } = data;
+    if (heapLimitHandler !== undefined) installHeapLimitHandler(heapLimitHandler);
     const ports = protocols.length > 0 ? await import('./threadPorts.js') : undefined;
     const createPorts = await ports?.loadThreadPorts(protocols);
     return new IoThread(port, data, await loadListener(listener), createPorts);
@@ -143,7 +145,8 @@ export class IoThread {
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
     else if (message.kind === 'tls') this.#replaceTls(message.tls);
     else if (message.kind === 'close') void this.#close();
-    else throw new Error('injected failure');
+    else if (message.kind === 'ping') this.#post({ kind: 'pong' });
+    else throw new Error(message.reason);
   }
 
   #replaceTls(tls: TlsCredentials): void {

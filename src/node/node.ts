@@ -240,7 +240,7 @@ class RunningNode implements Node {
       log,
       storage: raftStorage,
       view: this.#view,
-      forwarder: () => this.#thread.forwarder,
+      forwarder: () => (this.#isStuck ? undefined : this.#thread.forwarder),
       isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
       onCatchingUp: (isCatchingUp) => {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;
@@ -286,6 +286,11 @@ class RunningNode implements Node {
     });
   }
 
+  /** A stuck node sends neither gossip nor Raft messages, so that its peers take over. */
+  get #isStuck(): boolean {
+    return this.#sharedState.stuckThreads > 0;
+  }
+
   #createThread(): ServerThread {
     const limits = limitsOf(this.#config, this.threads, openFilesMax());
     checkResourceLimits(this.#config, limits, this.#log);
@@ -306,6 +311,7 @@ class RunningNode implements Node {
       changeRing: this.#changeRing.buffer,
       cluster: this.#view,
       log: this.#dataLog,
+      refusesClients: this.threads > 0,
       onFailure: (error) => this.#onFailure(error),
     });
   }
@@ -348,7 +354,7 @@ class RunningNode implements Node {
     return new AdminService(sources, this.#diagnostics);
   }
 
-  /** Fatal: unlike an I/O thread, the main thread cannot be replaced. */
+  /** Fatal: the main thread has failed, or an I/O thread that cannot be replaced. */
   #onFailure(error: unknown): void {
     const stack = error instanceof Error ? error.stack : undefined;
     this.#log.error({ reason: messageOf(error), stack }, 'node failed');
@@ -455,6 +461,7 @@ class RunningNode implements Node {
       hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
       recoveryGate: replicator.repairs.recoveryGate,
       strong: this.#strong.groups,
+      isSilent: () => this.#isStuck,
       isReady: () => this.notReadyReason === undefined,
     });
   }
@@ -514,7 +521,7 @@ class RunningNode implements Node {
       this.#ports?.replaceTls(tls);
       this.#supervisor?.replaceTls(tls);
     });
-    // Start the threads first, or early sockets would stay on the main thread permanently.
+    // Start the threads first, or early clients would be refused.
     await this.#startThreads(listener);
     await this.#loadingServer?.close();
     await listener.listen(bindHost(this.#config), port);
@@ -555,6 +562,8 @@ class RunningNode implements Node {
       dataLog: this.#dataLog,
       recoverLane: (lane) =>
         this.#thread.guard(() => this.#lane.recoverLane(lane, this.#clock.nowMs())),
+      threadTimeoutMs: this.#config.threadTimeoutMs,
+      onFatal: (error) => this.#onFailure(error),
     });
     await this.#supervisor.start(this.threads);
   }
@@ -610,9 +619,11 @@ class RunningNode implements Node {
     this.#listener?.stop();
     this.#ports?.close();
     await this.#cluster?.close();
-    await this.#supervisor?.close();
+    const haveThreadsStopped = (await this.#supervisor?.close()) ?? true;
     await this.#listener?.close();
     this.#thread.stop();
-    await this.#dataLog?.close(() => this.#replicator?.repairs.recoveryGate.onCleanShutdown());
+    await this.#dataLog?.close(() => {
+      if (haveThreadsStopped) this.#replicator?.repairs.recoveryGate.onCleanShutdown();
+    });
   }
 }

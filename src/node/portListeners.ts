@@ -9,15 +9,19 @@ export class PortListeners {
   /** The ports that `listen` has bound. */
   readonly bound: { [Name in PortProtocol]?: number } = {};
   readonly #ports: ProtocolPorts;
-  /** Serves the sockets that are accepted while no I/O thread is attached. */
+  /** Serves the sockets if there are no I/O threads, or if they cannot be handed any. */
   readonly #local: ThreadPorts;
   readonly #distributors = new Map<PortProtocol, SocketDistributor>();
 
-  private constructor(ports: ProtocolPorts, local: ThreadPorts) {
+  private constructor(ports: ProtocolPorts, local: ThreadPorts, servesLocally: boolean) {
     this.#ports = ports;
     this.#local = local;
-    for (const name of namesOf(ports))
-      this.#distributors.set(name, new SocketDistributor((socket) => local.accept(name, socket)));
+    for (const name of namesOf(ports)) {
+      const distributor = new SocketDistributor((socket) =>
+        servesLocally ? local.accept(name, socket) : socket.destroy(),
+      );
+      this.#distributors.set(name, distributor);
+    }
   }
 
   static async load(
@@ -26,7 +30,8 @@ export class PortListeners {
     tls: { readonly current: TlsCredentials } | undefined,
   ): Promise<PortListeners> {
     const create = await loadThreadPorts(namesOf(ports));
-    return new PortListeners(ports, create(thread, tls?.current));
+    const servesLocally = !thread.refusesClients || !canHandOffSockets();
+    return new PortListeners(ports, create(thread, tls?.current), servesLocally);
   }
 
   /** The protocols that I/O threads serve: none if sockets cannot be handed to them. */

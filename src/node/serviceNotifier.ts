@@ -3,7 +3,7 @@
  *
  * READY does not wait for the cluster: nodes that are started one after another would otherwise
  * wait for a majority that is started only once they are ready. All timers run on the main event
- * loop, so the watchdog expires if that loop hangs.
+ * loop, so the watchdog expires if that loop hangs. It is not fed while an I/O thread is stuck.
  */
 import { execFile } from 'node:child_process';
 import { getSystemErrorName, promisify } from 'node:util';
@@ -20,6 +20,8 @@ const NOT_READY_STATUSES = {
   RECOVERING: 'recovering',
   CLOCK_SKEW: 'clock skew',
   DISK_FAILED: 'disk failed',
+  THREAD_STUCK: 'thread stuck',
+  RESTARTING: 'restarting threads',
   SHUTTING_DOWN: 'draining',
 } as const;
 
@@ -75,7 +77,10 @@ export class ServiceNotifier {
     this.#phaseTimer = timers.every(EXTEND_INTERVAL_MS, () => this.#notify(extension)).unref();
     if (watchdogMs === undefined) return;
     const periodMs = Math.min(watchdogMs / 2, MAX_TIMER_MS);
-    this.#watchdog = timers.every(periodMs, () => this.#notify({ WATCHDOG: '1' })).unref();
+    const feed = (): void => {
+      if (this.#status !== NOT_READY_STATUSES.THREAD_STUCK) this.#notify({ WATCHDOG: '1' });
+    };
+    this.#watchdog = timers.every(periodMs, feed).unref();
   }
 
   /** Reports that the node listens, and from then on every change of `status`. */

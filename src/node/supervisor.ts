@@ -5,6 +5,10 @@
  *
  *   starting ─ready─▶ serving ─failed─▶ detached ─closed─▶ terminated ─exit─▶ recovered ─▶ starting
  *                        └────drain───▶ drained ─close─▶ closed ─▶ terminated
+ *
+ * A thread that runs out of heap fails in the same way. One that stops answering pings is stuck: it
+ * gets no new sockets, and the node reports itself as not live until the thread answers again. A
+ * failed thread that is also stuck can never be replaced, so the node exits. See ADR 9.
  */
 
 import { Worker } from 'node:worker_threads';
@@ -12,12 +16,14 @@ import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.j
 import type { AdminFailure, AdminHandler, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
+import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
 import { packageFile } from '../base/packageRoot.js';
+import { MIB } from '../base/sizes.js';
 import type { Timers } from '../base/timers.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
-import { COUNTER, type SharedState } from '../pipeline/counters.js';
+import { COUNTER, increment, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
@@ -26,6 +32,8 @@ import type { DrainScope } from '../server/serverThread.js';
 import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
+import { createHeapLimitHandler } from './heapLimit.js';
+import { Heartbeats } from './heartbeats.js';
 import type { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
@@ -57,6 +65,9 @@ export interface SupervisorDeps {
   readonly dataLog: LogLink | undefined;
   /** Frees the locks and memory that a dead thread's lane still holds in the store. */
   readonly recoverLane: (lane: number) => void;
+  readonly threadTimeoutMs: number;
+  /** Called if a failed thread cannot be replaced. The node must shut down. */
+  readonly onFatal: (error: Error) => void;
 }
 
 /**
@@ -76,9 +87,19 @@ interface Thread {
   readonly worker: Worker;
   readonly submitStrong: SubmitStrong;
   readonly broker: BrokerLink;
-  target: HandOffTarget | undefined;
-  portTargets?: PortTargets;
+  /** Set once the thread is ready. */
+  targets: { readonly main: HandOffTarget; readonly ports: PortTargets } | undefined;
+  /** Whether the listeners hand it sockets. */
+  isAttached: boolean;
+  /** Why it has failed, if it has. */
+  failure: string | undefined;
   drained: boolean;
+}
+
+/** Node's exit terminates and joins all threads, which with a stuck one would abort or hang. */
+function exitWithoutThreads(code: number): void {
+  loadNativeFunction('void _exit(int)')?.(code);
+  process.kill(process.pid, 'SIGKILL');
 }
 
 export class Supervisor {
@@ -86,6 +107,9 @@ export class Supervisor {
   readonly #threads = new Map<number, Thread>();
   /** The callbacks that wait for reports, by id. */
   readonly #inspections = new Map<number, (report: ThreadReports[ThreadTopic]) => void>();
+  /** By lane, so that replacements which keep failing to start count too. */
+  readonly #stuckLanes = new Set<number>();
+  #heartbeats: Heartbeats | undefined;
   #nextInspection = 0;
   #starting = false;
   #stopping = false;
@@ -113,16 +137,26 @@ export class Supervisor {
   async start(count: number): Promise<void> {
     this.#starting = true;
     for (let lane = 1; lane <= count; lane++) this.#spawn(lane);
-    await this.#waitUntil(() => this.#servingCount() === count || this.#threads.size < count);
+    await this.#waitUntil(() => this.#serving.length === count || this.#threads.size < count);
     this.#starting = false;
     if (this.#threads.size < count)
       throw new Error(`an I/O thread failed to start: ${this.#lastFailure}`);
+    if (count === 0) return;
+    this.#heartbeats = new Heartbeats({
+      count,
+      timeoutMs: this.#deps.threadTimeoutMs,
+      timers: this.#deps.timers,
+      ping: (lane) => this.#postToLane(lane, { kind: 'ping' }),
+      onTimeout: (lane) => this.#onTimeout(lane),
+    });
   }
 
-  #servingCount(): number {
-    let count = 0;
-    for (const { target } of this.#threads.values()) if (target !== undefined) count++;
-    return count;
+  get #serving(): Thread[] {
+    return [...this.#threads.values()].filter(({ isAttached }) => isAttached);
+  }
+
+  get #responsive(): Thread[] {
+    return [...this.#threads.values()].filter(({ lane }) => !this.#stuckLanes.has(lane));
   }
 
   #spawn(lane: number): void {
@@ -136,6 +170,7 @@ export class Supervisor {
     const broker = this.#deps.broker.connect((message) =>
       this.#post(thread, { kind: 'pubsub', message }),
     );
+    const heapLimitHandler = createHeapLimitHandler((bytes) => this.#onHeapLimit(thread, bytes));
     const workerData: IoThreadData = {
       store,
       lane,
@@ -145,6 +180,7 @@ export class Supervisor {
       sharedState: sharedState.buffer,
       subscriptions: broker.subscriptions,
       changeRing: this.#deps.changeRing,
+      heapLimitHandler: heapLimitHandler?.address,
       limits,
       security: security.state,
       log,
@@ -165,13 +201,16 @@ export class Supervisor {
       worker,
       submitStrong,
       broker,
-      target: undefined,
+      targets: undefined,
+      isAttached: false,
+      failure: undefined,
       drained: false,
     };
     this.#threads.set(lane, thread);
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
-    worker.on('error', (error) => this.#logFailure(thread, messageOf(error), error.stack));
+    worker.on('error', (error) => this.#onFailure(thread, messageOf(error), error.stack));
     worker.on('exit', broker.close);
+    worker.on('exit', () => heapLimitHandler?.release());
     worker.on('exit', () => this.#onExit(thread));
   }
 
@@ -185,25 +224,24 @@ export class Supervisor {
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
     else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
     else if (message.kind === 'report') this.#inspections.get(message.id)?.(message.report);
+    else if (message.kind === 'pong') this.#onHeartbeat(thread);
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
     this.#notify();
   }
 
   #onReady(thread: Thread, target: HandOffTarget, portTargets: PortTargets): void {
-    thread.target = target;
-    thread.portTargets = portTargets;
+    thread.targets = { main: target, ports: portTargets };
     this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
     this.#failedStarts = 0;
-    if (!this.#stopping) this.#deps.listener.attach(target);
-    if (!this.#stopping) this.#deps.ports?.attach(portTargets);
+    this.#onHeartbeat(thread);
+    this.#attach(thread);
     this.#deps.log.debug({ lane: thread.lane }, 'I/O thread ready');
   }
 
   /** Collects the reports of the serving threads, omitting those that do not respond in time. */
   async inspect<Topic extends ThreadTopic>(topic: Topic): Promise<ThreadReports[Topic][]> {
-    const serving = [...this.#threads.values()].filter(({ target }) => target !== undefined);
-    const reports = await Promise.all(serving.map((thread) => this.#inspect(thread, topic)));
+    const reports = await Promise.all(this.#serving.map((thread) => this.#inspect(thread, topic)));
     return reports.filter((report) => report !== undefined) as ThreadReports[Topic][];
   }
 
@@ -227,10 +265,11 @@ export class Supervisor {
   }
 
   #retarget(thread: Thread, target: HandOffTarget): void {
-    // A thread that has failed or is closing must get no more sockets.
-    if (thread.target === undefined || this.#stopping) return;
-    this.#deps.listener.detach(thread.target);
-    thread.target = target;
+    if (thread.targets === undefined || this.#stopping) return;
+    const previous = thread.targets.main;
+    thread.targets = { ...thread.targets, main: target };
+    if (!thread.isAttached) return;
+    this.#deps.listener.detach(previous);
     this.#deps.listener.attach(target);
   }
 
@@ -246,26 +285,82 @@ export class Supervisor {
     thread.worker.postMessage(message);
   }
 
+  #postToLane(lane: number, message: ToIoThread): void {
+    this.#threads.get(lane)?.worker.postMessage(message);
+  }
+
   #broadcast(message: ToIoThread): void {
     for (const thread of this.#threads.values()) this.#post(thread, message);
   }
 
   #onFailure(thread: Thread, reason: string, stack: string | undefined): void {
-    this.#logFailure(thread, reason, stack);
+    if (thread.failure !== undefined) return;
+    const { log, sharedState } = this.#deps;
+    thread.failure = reason;
+    this.#lastFailure = reason;
+    log.error({ lane: thread.lane, reason, stack }, 'I/O thread failed; restarting it');
+    increment(sharedState.counters(0), COUNTER.threadFailures);
+    // A serving or stuck thread gets a whole timeout to close its sockets.
+    if (thread.targets !== undefined) this.#heartbeats?.reset(thread.lane);
     this.#detach(thread);
     this.#post(thread, { kind: 'close' });
   }
 
-  #logFailure(thread: Thread, reason: string, stack: string | undefined): void {
-    const { log } = this.#deps;
-    this.#lastFailure = reason;
-    log.error({ lane: thread.lane, reason, stack }, 'I/O thread failed; restarting it');
+  #onHeapLimit(thread: Thread, limitBytes: number): void {
+    const reason = `out of memory: its heap reached the limit of ${Math.round(limitBytes / MIB)} MiB`;
+    this.#post(thread, { kind: 'fail', reason });
+    this.#onFailure(thread, reason, undefined);
+    // Node can close its own sockets, so only a thread with uWebSockets.js has to finish its work.
+    if (this.#deps.listenerName === 'portable') void thread.worker.terminate();
+  }
+
+  #onHeartbeat(thread: Thread): void {
+    const { lane, failure } = thread;
+    if (failure !== undefined) return;
+    this.#heartbeats?.reset(lane);
+    if (!this.#stuckLanes.delete(lane)) return;
+    this.#deps.log.info({ lane }, 'I/O thread responds again');
+    this.#attach(thread);
+    this.#publishCounts();
+  }
+
+  #onTimeout(lane: number): void {
+    const { log, threadTimeoutMs: timeoutMs, onFatal } = this.#deps;
+    const thread = this.#threads.get(lane);
+    if (!this.#stuckLanes.has(lane))
+      log.error({ lane, timeoutMs }, 'I/O thread stuck; failing health checks until it responds');
+    this.#stuckLanes.add(lane);
+    if (thread !== undefined) this.#detach(thread);
+    this.#publishCounts();
+    this.#notify();
+    if (thread?.failure === undefined || this.#stopping) return;
+    onFatal(new Error(`I/O thread ${lane} has failed and does not stop: ${thread.failure}`));
+  }
+
+  /** Does nothing unless the thread is fit to serve. */
+  #attach(thread: Thread): void {
+    const { lane, targets, isAttached, failure } = thread;
+    if (targets === undefined || isAttached || failure !== undefined) return;
+    if (this.#stopping || this.#stuckLanes.has(lane)) return;
+    thread.isAttached = true;
+    this.#deps.listener.attach(targets.main);
+    this.#deps.ports?.attach(targets.ports);
+    this.#publishCounts();
   }
 
   #detach(thread: Thread): void {
-    if (thread.target !== undefined) this.#deps.listener.detach(thread.target);
-    if (thread.portTargets !== undefined) this.#deps.ports?.detach(thread.portTargets);
-    thread.target = undefined;
+    if (thread.targets === undefined || !thread.isAttached) return;
+    thread.isAttached = false;
+    this.#deps.listener.detach(thread.targets.main);
+    this.#deps.ports?.detach(thread.targets.ports);
+    this.#publishCounts();
+  }
+
+  #publishCounts(): void {
+    const { sharedState } = this.#deps;
+    const counters = sharedState.counters(0);
+    counters[COUNTER.stuckThreads] = this.#stuckLanes.size;
+    counters[COUNTER.unavailableThreads] = sharedState.lanes - 1 - this.#serving.length;
   }
 
   #onExit(thread: Thread): void {
@@ -295,22 +390,27 @@ export class Supervisor {
     this.#stopping = true;
     for (const thread of this.#threads.values()) thread.drained = false;
     this.#broadcast({ kind: 'drain', drainMs, scope });
-    await this.#waitUntil(() => [...this.#threads.values()].every(({ drained }) => drained));
+    await this.#waitUntil(() => this.#responsive.every(({ drained }) => drained));
   }
 
-  async close(): Promise<void> {
+  /** Returns false if a stuck thread is left, which may still change the store. */
+  async close(): Promise<boolean> {
     this.#stopping = true;
     for (const thread of this.#threads.values()) {
       this.#detach(thread);
       this.#post(thread, { kind: 'close' });
     }
-    await this.#waitUntil(() => this.#threads.size === 0);
+    await this.#waitUntil(() => this.#responsive.length === 0);
+    this.#heartbeats?.stop();
+    if (this.#threads.size === 0) return true;
+    for (const { worker } of this.#threads.values()) worker.unref();
+    process.once('exit', exitWithoutThreads);
+    return false;
   }
 
   /** Makes the thread on `lane` fail, for tests. */
   injectFailure(lane: number): void {
-    const thread = this.#threads.get(lane);
-    if (thread !== undefined) this.#post(thread, { kind: 'injectFailure' });
+    this.#postToLane(lane, { kind: 'fail', reason: 'injected failure' });
   }
 
   async #waitUntil(condition: () => boolean): Promise<void> {

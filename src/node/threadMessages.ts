@@ -35,6 +35,8 @@ export interface IoThreadData {
   /** See `BrokerLink`. */
   readonly subscriptions: Int32Array;
   readonly changeRing: SharedArrayBuffer;
+  /** From `createHeapLimitHandler`. */
+  readonly heapLimitHandler: bigint | undefined;
   readonly limits: Limits;
   readonly security: SecurityState | undefined;
   /** Absent on a standalone node. */
@@ -76,6 +78,7 @@ export type FromIoThread =
   /** The response to `inspect`. */
   | { readonly kind: 'report'; readonly id: number; readonly report: ThreadReports[ThreadTopic] }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
+  | { readonly kind: 'pong' }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
   /** The connections in the drain's scope are closed. */
@@ -104,8 +107,9 @@ export type ToIoThread =
   | { readonly kind: 'tls'; readonly tls: TlsCredentials }
   /** No more sockets will be handed over; the thread must close those it has. */
   | { readonly kind: 'close' }
-  /** Sent only by tests. */
-  | { readonly kind: 'injectFailure' };
+  | { readonly kind: 'ping' }
+  /** The thread must stop serving, as after an exception. */
+  | { readonly kind: 'fail'; readonly reason: string };
 
 /** Captures the main thread's view for an I/O thread. */
 export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {

@@ -63,6 +63,10 @@ export const COUNTER_NAMES = [
   'tierFailed',
   'tierReads',
   'topologyVersion',
+  // The supervisor keeps these three, in the main thread's block.
+  'threadFailures',
+  'stuckThreads',
+  'unavailableThreads',
   ...RULES.map((rule) => `refused_${rule}` as const),
   ...RPC_PROTOCOLS.flatMap((protocol) =>
     STATUSES.map(({ name }) => `calls_${protocol}_${name}` as const),
@@ -211,6 +215,16 @@ export class SharedState {
   /** Counts from 1 in each run, across all threads and keys. */
   nextDotCounter(): bigint {
     return Atomics.add(this.#lastDot, 0, 1n) + 1n;
+  }
+
+  /** I/O threads that have not responded for `thread-timeout`. */
+  get stuckThreads(): number {
+    return this.counters(0)[COUNTER.stuckThreads] ?? 0;
+  }
+
+  /** Whether the node has I/O threads, but none of them takes connections. */
+  get areAllThreadsUnavailable(): boolean {
+    return this.lanes > 1 && this.counters(0)[COUNTER.unavailableThreads] === this.lanes - 1;
   }
 
   /** The lowest topology version that any thread routes by. */

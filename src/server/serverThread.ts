@@ -50,7 +50,7 @@ import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
 import type { ExchangeHost, HttpExchange, Reply, RequestHead } from './http/exchange.js';
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
-import { TOO_MANY_CONNECTIONS } from './http/replies.js';
+import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
 import { buildPipeline } from './stages.js';
 import { listClients } from './websocket/clientList.js';
@@ -87,6 +87,11 @@ export interface ServerThreadDeps {
   readonly connectBroker?: ConnectBroker | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
   readonly changeRing?: SharedArrayBuffer | undefined;
+  /**
+   * Set on the main thread of a node with I/O threads, where an error would end the node. It gets
+   * sockets only while none of them is available, and answers only probes and monitoring.
+   */
+  readonly refusesClients?: boolean;
   /** Replaces the WebSocket links to peers. */
   readonly makeLink?: LinkFactory;
   /** Called once, after an error that leaves this thread unable to serve. */
@@ -204,6 +209,7 @@ export class ServerThread implements ExchangeHost {
       cluster,
       access: this.access,
       reserve: this.reserve,
+      refusesClients: this.refusesClients,
     });
   }
 
@@ -328,9 +334,9 @@ export class ServerThread implements ExchangeHost {
     const { access, reserve } = this;
     reserve.onRequest(request);
     const mayBePeer = this.#mayBePeer(claimsToBePeer);
-    if (reserve.isInUse && !mayBePeer) {
+    if (this.refusesClients || (reserve.isInUse && !mayBePeer)) {
       this.count('rejected');
-      return { reply: TOO_MANY_CONNECTIONS };
+      return { reply: this.refusesClients ? NO_IO_THREAD : TOO_MANY_CONNECTIONS };
     }
     if (!access?.requiresCredentials && !isLocalOrigin(request.headers.origin))
       return { reply: BAD_ORIGIN };
@@ -348,6 +354,10 @@ export class ServerThread implements ExchangeHost {
 
   #mayBePeer(claimsToBePeer: boolean): boolean {
     return claimsToBePeer && this.#deps.clusterState !== undefined;
+  }
+
+  get refusesClients(): boolean {
+    return this.#deps.refusesClients === true;
   }
 
   get sharedState(): SharedState {

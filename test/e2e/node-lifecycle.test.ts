@@ -193,9 +193,10 @@ describe.each([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3
 
     it('is replaced even if it is the only one', async () => {
       const flags = ['--listener', listener, '--threads', '1', '--arenas', arenas];
-      const server = await startServer({ flags, environment });
+      const server = await startServer({ flags: [...flags, '--log-level', 'debug'], environment });
       process.kill(server.pid, 'SIGUSR2');
       await waitForLog(server, FAILED, 1);
+      await waitForLog(server, READY, 2);
       const canary = await CanaryClient.start(server.url);
       await pause(200);
       await canary.stop();
@@ -222,12 +223,14 @@ describe('a failed main thread', () => {
 
 test('a node keeps running when its stdout and stderr are closed', async () => {
   const environment = { ORLOP_FAULT_INJECTION: '1' };
-  const server = await startServer({ environment });
+  const server = await startServer({ flags: ['--threads', '1'], environment });
   server.process.stdout?.destroy();
   server.process.stderr?.destroy();
   await pause(50);
+  const socket = await RawSocket.connect(server.url);
   process.kill(server.pid, 'SIGUSR2');
-  await pause(500);
+  await socket.closed;
+  await expect.poll(async () => (await fetch(`${server.httpUrl}/readyz`)).status).toBe(200);
   const canary = await CanaryClient.start(server.url);
   await pause(100);
   await canary.stop();

@@ -84,6 +84,10 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
     silent('a quick restart', 6, up('a', '1 0 0 1x4')),
     silent('a target of another job', 6, { 'up{job="other"}': '0x6' }),
   ],
+  OrlopThreadStuck: [
+    firing('at the first sample', 1, A, of('a', 'orlop_io_threads_stuck', '0 1')),
+    silent('threads that respond', 5, of('a', 'orlop_io_threads_stuck', '0x5')),
+  ],
   OrlopTargetsMissing: [
     firing('only other jobs', 6, 'job="orlop"', { 'up{job="other"}': '1x6' }),
     silent('a target that is down', 10, up('a', '0x10')),

@@ -98,5 +98,8 @@ export function copyReply(reply: Reply): Reply {
   return typeof reply.body === 'string' ? reply : { ...reply, body: reply.body.slice() };
 }
 
+/** For a client whose socket has stayed on the main thread of a node with I/O threads. */
+export const NO_IO_THREAD = statusReply('BUSY', 'no I/O thread is available; try again');
+
 /** For a client whose socket is in the reserve of peers, health checks and administrators. */
 export const TOO_MANY_CONNECTIONS = statusReply('BUSY', 'too many connections');

@@ -6,7 +6,7 @@
  */
 
 import type { AdminHandler } from '../../admin/operations.js';
-import { notReadyReason } from '../../admin/readiness.js';
+import { notLiveReason, notReadyReason } from '../../admin/readiness.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
@@ -41,6 +41,7 @@ import {
   errorReply,
   jsonReply,
   methodNotAllowed,
+  NO_IO_THREAD,
   statusReply,
   TOO_MANY_CONNECTIONS,
 } from './replies.js';
@@ -60,6 +61,8 @@ export interface HttpRouterDeps {
   readonly access: AccessControl | undefined;
   /** The thread's `ConnectionReserve`. */
   readonly reserve: { readonly isInUse: boolean; onRequest(request: RequestHead): void };
+  /** See `ServerThreadDeps`. */
+  readonly refusesClients?: boolean;
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
   readonly handleAdmin: AdminHandler;
@@ -95,7 +98,7 @@ export class HttpRouter {
       ...new KeyRoutes({ ...deps, reply }).handlers,
       ...new AdminRoutes({ ...deps, reply }).handlers,
       ...this.#backupRoutes.handlers,
-      getLiveness: (exchange) => reply(exchange, HEALTHY),
+      getLiveness: (exchange) => reply(exchange, this.#checkLiveness() ?? HEALTHY),
       getReadiness: (exchange) => reply(exchange, this.#checkReadiness(exchange) ?? HEALTHY),
       whoAmI: (exchange, _, principal) => reply(exchange, whoAmIReply(principal, deps.cluster)),
       getOpenApi: (exchange) => this.#openApi(exchange),
@@ -115,7 +118,10 @@ export class HttpRouter {
     const isListed = this.#corsOrigins.includes(headers.origin);
     const rejection = access?.requiresCredentials ? undefined : checkOrigin(headers, isListed);
     if (caller instanceof Refusal) this.#reply(exchange, refusalReply(caller));
-    else if (reserve.isInUse && !routes.some(mayUseReserve)) this.#refuseClient(exchange);
+    else if (this.#deps.refusesClients && !routes.some(isMonitoring))
+      this.#refuseClient(exchange, NO_IO_THREAD);
+    else if (reserve.isInUse && !routes.some(mayUseReserve))
+      this.#refuseClient(exchange, TOO_MANY_CONNECTIONS);
     // A preflight request never has credentials.
     else if (isListed && method === 'OPTIONS') this.#reply(exchange, PREFLIGHT_REPLY);
     else if (routes.some(isPublic)) this.#route(exchange, routes, UNAUTHENTICATED);
@@ -129,9 +135,9 @@ export class HttpRouter {
     }
   }
 
-  #refuseClient(exchange: HttpExchange): void {
+  #refuseClient(exchange: HttpExchange, reply: Reply): void {
     increment(this.#deps.counters, COUNTER.rejected);
-    this.#reply(exchange, TOO_MANY_CONNECTIONS);
+    this.#reply(exchange, reply);
   }
 
   /** Ends the backups and restores whose credentials or permissions are gone. */
@@ -208,6 +214,11 @@ export class HttpRouter {
     return notReadyReason(this.#deps) === undefined;
   }
 
+  #checkLiveness(): Reply | undefined {
+    const reason = notLiveReason(this.#deps.sharedState);
+    return reason && errorReply(503, reason.code, reason.message);
+  }
+
   /** Returns the 503 reply that says why the node is not ready, or undefined if it is ready. */
   #checkReadiness({ query }: HttpExchange): Reply | undefined {
     const excluded = new URLSearchParams(query).get('exclude') ?? undefined;
@@ -220,9 +231,11 @@ export class HttpRouter {
   }
 
   #reply(exchange: HttpExchange, given: Reply): void {
+    const { refusesClients, reserve } = this.#deps;
     // Only a request that has proved its permission keeps a socket in the reserve.
     const closesConnection =
-      this.#deps.reserve.isInUse && (given.status >= 400 || routesAt(exchange.path).some(isPublic));
+      refusesClients ||
+      (reserve.isInUse && (given.status >= 400 || routesAt(exchange.path).some(isPublic)));
     const reply = closesConnection ? { ...given, closesConnection } : given;
     this.#count(exchange, reply.status);
     if (this.#corsOrigins.length === 0) exchange.respond(reply);
@@ -239,9 +252,12 @@ export class HttpRouter {
   }
 }
 
-function mayUseReserve({ id, category }: HttpRoute): boolean {
-  const isProbe = id === 'getLiveness' || id === 'getReadiness';
-  return isProbe || category === 'monitor' || category === 'admin';
+function isMonitoring({ id, category }: HttpRoute): boolean {
+  return id === 'getLiveness' || id === 'getReadiness' || category === 'monitor';
+}
+
+function mayUseReserve(route: HttpRoute): boolean {
+  return isMonitoring(route) || route.category === 'admin';
 }
 
 /** Probes and monitoring go on until the node has stopped. */

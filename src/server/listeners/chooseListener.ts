@@ -13,7 +13,7 @@ import { UwsListener } from './uws/uwsListener.js';
 /** Creates both sides of one kind of listener. */
 export interface ListenerFactory {
   readonly name: ListenerName;
-  /** `thread` serves the sockets accepted while no I/O thread is attached. */
+  /** `thread` gets the sockets accepted while no I/O thread is attached. */
   forMainThread(thread: ServerThread, tls?: TlsCredentials): Listener;
   forIoThread(thread: ServerThread, tls?: TlsCredentials): ThreadListener;
 }

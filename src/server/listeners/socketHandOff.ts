@@ -46,6 +46,8 @@ export class SocketDistributor {
   readonly #serveLocally: (socket: Socket) => void;
   #duplicate: Duplicate | undefined;
   #receivers: Receiver[] = [];
+  /** Also those that are detached, which may be attached again. */
+  readonly #known = new WeakMap<MessagePort, Receiver>();
   #next = 0;
 
   /** `serveLocally` gets the sockets that are accepted while no worker is attached. */
@@ -66,14 +68,20 @@ export class SocketDistributor {
   attach(port: MessagePort): void {
     this.#duplicate ??= loadDuplicate();
     if (this.#duplicate === undefined) throw new Error('sockets cannot be handed off here');
+    this.#receivers.push(this.#known.get(port) ?? this.#addReceiver(port));
+  }
+
+  #addReceiver(port: MessagePort): Receiver {
     const inTransit: number[] = [];
-    this.#receivers.push({ port, inTransit });
+    const receiver = { port, inTransit };
+    this.#known.set(port, receiver);
     port.on('message', () => inTransit.shift());
     port.once('close', () => {
       this.detach(port);
       // The worker never saw these, so their clients would wait forever.
       for (const descriptor of inTransit) closeSync(descriptor);
     });
+    return receiver;
   }
 
   /** Stops handing sockets to a worker. Those already in transit still arrive. */

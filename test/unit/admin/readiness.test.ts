@@ -7,7 +7,7 @@ import {
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { nodeStatusOf } from '../../../src/node/serviceNotifier.js';
 import { FAILED, RUNNING, type WalStatus } from '../../../src/persistence/wal/walState.js';
-import { DRAINING, SERVING, SharedState } from '../../../src/pipeline/counters.js';
+import { COUNTER, DRAINING, SERVING, SharedState } from '../../../src/pipeline/counters.js';
 import { applyChange } from '../../../src/topology/change.js';
 import type { Strategy, Topology } from '../../../src/topology/topology.js';
 import { ClusterView } from '../../../src/topology/view.js';
@@ -22,7 +22,7 @@ function viewOf(strategy: Strategy, demoted = false): ClusterView {
 }
 
 test('the most serious reason for not being ready is reported, also to systemd', () => {
-  const sharedState = SharedState.create(1);
+  const sharedState = SharedState.create(3);
   const progress = ReplicationProgress.create(1, undefined, 500);
   const walState = { status: RUNNING as WalStatus };
   const sources = { sharedState, cluster: viewOf('multi-master'), progress, log: { walState } };
@@ -45,6 +45,12 @@ test('the most serious reason for not being ready is reported, also to systemd',
   expect(report()).toEqual(['CLOCK_SKEW', 'clock skew']);
   walState.status = FAILED;
   expect(report()).toEqual(['DISK_FAILED', 'disk failed']);
+  sharedState.counters(0)[COUNTER.unavailableThreads] = 1;
+  expect(report()).toEqual(['DISK_FAILED', 'disk failed']);
+  sharedState.counters(0)[COUNTER.unavailableThreads] = 2;
+  expect(report()).toEqual(['RESTARTING', 'restarting threads']);
+  sharedState.counters(0)[COUNTER.stuckThreads] = 1;
+  expect(report()).toEqual(['THREAD_STUCK', 'thread stuck']);
   sharedState.state = DRAINING;
   expect(report()).toEqual(['SHUTTING_DOWN', 'draining']);
 });

@@ -46,6 +46,15 @@ it('feeds the watchdog at half its timeout, also while draining, until closed', 
   expect(await advance(60_000)).toEqual([]);
 });
 
+it('does not feed the watchdog while an I/O thread is stuck', async () => {
+  const { notifier, advance } = setUp(2_000);
+  let status: NodeStatus = 'thread stuck';
+  notifier.ready(() => status);
+  expect((await advance(60_000)).join()).not.toContain('WATCHDOG');
+  status = 'serving';
+  expect(await advance(1_000)).toEqual(['STATUS=serving', 'WATCHDOG=1']);
+});
+
 it('merges the notifications that arrive while a send is in progress', async () => {
   let release = (): void => {};
   const blocked = new Promise<void>((resolve) => {

@@ -11,6 +11,14 @@ groups:
           summary: "Prometheus cannot scrape {{ $labels.instance }} of {{ $labels.cluster }}."
           runbook_url: docs/guides/runbook.md#orlopnodedown
 
+      # The node has already waited for `thread-timeout`.
+      - alert: OrlopThreadStuck
+        expr: orlop_io_threads_stuck > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "An I/O thread of {{ $labels.instance }} of {{ $labels.cluster }} is stuck."
+          runbook_url: docs/guides/runbook.md#orlopthreadstuck
+
       # Without targets, no other alert can fire.
       - alert: OrlopTargetsMissing
         expr: absent(up{job="orlop"})

@@ -249,7 +249,10 @@ const STRONG = {
 } satisfies Partial<Endpoints>;
 
 const MONITORING = {
-  getLiveness: read('Check that the process responds', 'Health'),
+  getLiveness: {
+    summary: 'Check that all threads respond',
+    responses: { 200: ['Live.', 'Health'], 503: ['An I/O thread is stuck.'] },
+  },
   getReadiness: {
     summary: 'Check that the node can serve',
     parameters: [query('exclude', 'A check to skip.', { enum: ['NO_MAJORITY'] })],

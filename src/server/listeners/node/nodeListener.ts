@@ -12,7 +12,7 @@ export class NodeListener implements Listener {
   readonly #distributor = new SocketDistributor((socket) => this.#server.serve(socket));
   #port = 0;
 
-  /** `thread` serves the sockets accepted while no I/O thread is attached. */
+  /** `thread` gets the sockets accepted while no I/O thread is attached. */
   constructor(thread: ServerThread, tls?: TlsCredentials) {
     this.#server = new NodeServer(thread, tls);
   }

@@ -17,7 +17,7 @@ export class UwsListener implements Listener {
   #listenSocket: object | undefined;
   #port = 0;
 
-  /** `thread` serves the sockets accepted while no I/O thread is attached. */
+  /** `thread` gets the sockets accepted while no I/O thread is attached. */
   constructor(binding: UwsBinding, thread: ServerThread, tls?: TlsCredentials) {
     this.#binding = binding;
     this.#apps = new ThreadApps(binding, thread);

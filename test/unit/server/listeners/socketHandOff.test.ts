@@ -60,6 +60,15 @@ test('a socket in transit to a receiver that ends is closed', async () => {
   expect(await text(client)).toBe('');
 });
 
+test('a receiver can be attached again, and acknowledges each socket once', async () => {
+  const { distributor, attach, request } = await listen();
+  const { target } = attach(echoAs('a'));
+  distributor.detach(target);
+  distributor.attach(target);
+  expect(await request('1')).toBe('a 1');
+  expect(target.listenerCount('message')).toBe(1);
+});
+
 test('a socket that has arrived stays open when its receiver ends', async () => {
   const { attach, port } = await listen();
   const receiver = attach((socket) => {

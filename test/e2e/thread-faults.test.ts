@@ -1,0 +1,126 @@
+/** I/O threads that run out of heap or are stuck. A preloaded script causes both. */
+import { writeFileSync } from 'node:fs';
+import { get as httpGet } from 'node:http';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, it, onTestFinished } from 'vitest';
+import { tempDir } from '../support/tempDir.js';
+import { fetchView } from './support/cluster.js';
+import { HAS_NATIVE, LISTENER_NAMES } from './support/listeners.js';
+import { get, RawSocket, set } from './support/rawSocket.js';
+import { untilLogged } from './support/security.js';
+import { type ServerOptions, startServer, type TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
+
+const folder = tempDir();
+const COMMAND_FILE = join(folder, 'command.json');
+const PRELOAD_FILE = join(folder, 'preload.cjs');
+
+/** On SIGWINCH, the main thread passes the command in the file to the thread of its lane. */
+const PRELOAD = `
+  const { isMainThread, workerData } = require('node:worker_threads');
+  const channel = new BroadcastChannel('faults');
+  if (isMainThread) {
+    const released = new Int32Array(new SharedArrayBuffer(4));
+    process.on('SIGWINCH', () => {
+      const command = JSON.parse(require('node:fs').readFileSync(${JSON.stringify(COMMAND_FILE)}));
+      Atomics.store(released, 0, command.release ? 1 : 0);
+      Atomics.notify(released, 0);
+      channel.postMessage({ ...command, released });
+    });
+  }
+  channel.onmessage = ({ data: { lane, fillMib, released } }) => {
+    if (lane === undefined || lane !== workerData?.lane) return;
+    if (fillMib === undefined) Atomics.wait(released, 0, 0);
+    else globalThis.kept = Array.from({ length: fillMib }, () => new Array(2 ** 17).fill(0));
+  };
+  channel.unref();`;
+writeFileSync(PRELOAD_FILE, PRELOAD);
+
+const HEAP_MIB = 96;
+const environment = { NODE_OPTIONS: `--require ${PRELOAD_FILE} --max-old-space-size=${HEAP_MIB}` };
+const OUT_OF_MEMORY = `out of memory: its heap reached the limit of ${HEAP_MIB} MiB`;
+const STUCK = 'I/O thread stuck';
+
+function send(server: TestServer, command: { lane: number; fillMib?: number } | { release: true }) {
+  writeFileSync(COMMAND_FILE, JSON.stringify(command));
+  server.process.kill('SIGWINCH');
+}
+
+async function start(flags: ServerOptions['flags'] = []): Promise<TestServer> {
+  const server = await startServer({ flags: ['--threads', '1', ...flags], environment });
+  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  return server;
+}
+
+/** Returns the status and the body. It opens a new connection, as a probe does. */
+function probe({ httpUrl }: TestServer, path: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    httpGet(httpUrl + path, { agent: false, signal: AbortSignal.timeout(10_000) }, (reply) => {
+      text(reply).then((body) => resolve(`${reply.statusCode} ${body}`), reject);
+    }).on('error', reject);
+  });
+}
+
+const pollProbe = (server: TestServer, path: string) => expect.poll(() => probe(server, path));
+
+it.each(LISTENER_NAMES)('a thread that runs out of heap is replaced (%s)', async (listener) => {
+  const server = await start(['--listener', listener, '--thread-timeout', '10m']);
+  const socket = await RawSocket.connect(server.url);
+  await socket.request(set(1, 'key', 'kept'));
+  send(server, { lane: 1, fillMib: 1.25 * HEAP_MIB });
+  expect([1006, 1011]).toContain((await socket.closed).code);
+  await expect.poll(server.output).toContain(OUT_OF_MEMORY);
+  await pollProbe(server, '/readyz').toMatch(/^200/);
+  const { body } = await (await RawSocket.connect(server.url)).request(get(1, 'key'));
+  expect(Buffer.from(body).toString()).toBe('kept');
+  expect(await probe(server, '/metrics')).toContain('\norlop_io_thread_failures_total 1\n');
+  expect(await server.stop()).toEqual({ code: 0, signal: null });
+});
+
+it.runIf(HAS_NATIVE)('a node says why and exits if such a thread does not stop', async () => {
+  const server = await start(['--thread-timeout', '1s', '--data-dir', join(folder, 'data')]);
+  await RawSocket.connect(server.url).catch(() => {});
+  send(server, { lane: 1, fillMib: 3 * HEAP_MIB });
+  expect(await server.exited).toEqual({ code: 70, signal: null });
+  expect(server.output()).toContain(`I/O thread 1 has failed and does not stop: ${OUT_OF_MEMORY}`);
+  expect(server.output()).toContain('"msg":"stopped"');
+});
+
+it('a stuck thread fails the probes, and the peers take over until it responds', async () => {
+  const first = ['--threads', '2', '--thread-timeout', '2s', '--resp-port', '0'];
+  const cluster = await TestCluster.start((_, n) => (n === 0 ? first : []), 3, {
+    environment: (_, n) => (n === 0 ? environment : {}),
+  });
+  const [a, b] = cluster.abc;
+  await cluster.waitUntilReady();
+  send(a, { lane: 1 });
+  await pollProbe(a, '/livez').toMatch(/^503 .*THREAD_STUCK/);
+  expect(await probe(a, '/readyz')).toMatch(/^503 .*THREAD_STUCK/);
+  await expect.poll(a.output).toContain(STUCK);
+  await pollProbe(a, '/metrics').toContain('\norlop_io_threads_stuck 1\n');
+  await pollProbe(a, '/cache/cluster/status').toContain('a has a stuck I/O thread');
+  await expect.poll(() => fetchView(b)).toMatch(/\ba\W+dead/);
+  for (const key of 'abcdefgh') {
+    await expect.poll(() => cluster.put(1, key, 'value', 'quorum')).toBe(204);
+    const put = () => fetch(`${b.httpUrl}/v1/strong/keys/${key}`, { method: 'PUT', body: 'value' });
+    await expect.poll(async () => (await put()).ok).toBe(true);
+  }
+
+  // Only the main thread is left. It answers probes, and serves no client.
+  send(a, { lane: 2 });
+  await pollProbe(a, '/v1/keys/a').toMatch(/^503 .*no I\/O thread/);
+  await pollProbe(a, '/livez').toMatch(/^503 .*THREAD_STUCK/);
+  await expect(RawSocket.open(a.url)).rejects.toThrow(/503/);
+  expect(await text(connect(a.respPort, '127.0.0.1'))).toBe('');
+
+  send(a, { release: true });
+  await pollProbe(a, '/readyz').toMatch(/^200/);
+  await pollProbe(a, '/v1/keys/a').toBe('200 value');
+
+  // A stuck thread does not hold up a shutdown.
+  await untilLogged(a, STUCK, () => send(a, { lane: 1 }));
+  await pollProbe(a, '/metrics').toContain('\norlop_io_threads_stuck 1\n');
+  expect(await a.stop()).toEqual({ code: 0, signal: null });
+});
