@@ -183,6 +183,9 @@ max-connections: 16384
 # How long a partially received frame may take to complete.
 frame-timeout: 30s
 
+# An I/O thread that does not respond for this long fails /livez and /readyz.
+thread-timeout: 15s
+
 # How long SIGTERM waits for in-flight requests. Keep it well below your supervisor's kill timeout
 # (10 s for Docker, 30 s for Kubernetes).
 drain-timeout: 5s

@@ -307,7 +307,8 @@ export class Supervisor {
   }
 
   #onHeapLimit(thread: Thread, limitBytes: number): void {
-    const reason = `out of memory: its heap reached the limit of ${Math.round(limitBytes / MIB)} MiB`;
+    const limitMib = Math.round(limitBytes / MIB);
+    const reason = `out of memory: its heap reached the limit of ${limitMib} MiB`;
     this.#post(thread, { kind: 'fail', reason });
     this.#onFailure(thread, reason, undefined);
     // Node can close its own sockets, so only a thread with uWebSockets.js has to finish its work.

@@ -26,7 +26,7 @@ const PRELOAD = `
     process.on('SIGWINCH', () => {
       const command = JSON.parse(require('node:fs').readFileSync(${JSON.stringify(COMMAND_FILE)}));
       Atomics.store(released, 0, command.release ? 1 : 0);
-      Atomics.notify(released, 0);
+      if (command.release) Atomics.notify(released, 0);
       channel.postMessage({ ...command, released });
     });
   }
@@ -95,13 +95,14 @@ it('a stuck thread fails the probes, and the peers take over until it responds',
   });
   const [a, b] = cluster.abc;
   await cluster.waitUntilReady();
-  send(a, { lane: 1 });
+  // A probe that reaches the thread before it is known to be stuck would only time out.
+  const block = (lane: number) => untilLogged(a, STUCK, () => send(a, { lane }));
+  await block(1);
   await pollProbe(a, '/livez').toMatch(/^503 .*THREAD_STUCK/);
-  expect(await probe(a, '/readyz')).toMatch(/^503 .*THREAD_STUCK/);
-  await expect.poll(a.output).toContain(STUCK);
+  await pollProbe(a, '/readyz').toMatch(/^503 .*THREAD_STUCK/);
   await pollProbe(a, '/metrics').toContain('\norlop_io_threads_stuck 1\n');
   await pollProbe(a, '/cache/cluster/status').toContain('a has a stuck I/O thread');
-  await expect.poll(() => fetchView(b)).toMatch(/\ba\W+dead/);
+  await expect.poll(() => fetchView(b)).toContain('a dead');
   for (const key of 'abcdefgh') {
     await expect.poll(() => cluster.put(1, key, 'value', 'quorum')).toBe(204);
     const put = () => fetch(`${b.httpUrl}/v1/strong/keys/${key}`, { method: 'PUT', body: 'value' });
@@ -109,7 +110,7 @@ it('a stuck thread fails the probes, and the peers take over until it responds',
   }
 
   // Only the main thread is left. It answers probes, and serves no client.
-  send(a, { lane: 2 });
+  await block(2);
   await pollProbe(a, '/v1/keys/a').toMatch(/^503 .*no I\/O thread/);
   await pollProbe(a, '/livez').toMatch(/^503 .*THREAD_STUCK/);
   await expect(RawSocket.open(a.url)).rejects.toThrow(/503/);
@@ -120,7 +121,7 @@ it('a stuck thread fails the probes, and the peers take over until it responds',
   await pollProbe(a, '/v1/keys/a').toBe('200 value');
 
   // A stuck thread does not hold up a shutdown.
-  await untilLogged(a, STUCK, () => send(a, { lane: 1 }));
+  await block(1);
   await pollProbe(a, '/metrics').toContain('\norlop_io_threads_stuck 1\n');
   expect(await a.stop()).toEqual({ code: 0, signal: null });
 });
