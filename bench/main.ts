@@ -53,6 +53,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   portable: { run: benchPortable },
   values: { run: benchValues },
   resp: { run: benchResp },
+  client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   tls: { run: async (s) => (await import('./server/tls.js')).benchTls(s) },
   roles: { run: async (s) => (await import('./server/roles.js')).benchRoles(s) },
   console: { run: async (s) => (await import('./server/console.js')).benchConsole(s) },

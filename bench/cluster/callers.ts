@@ -105,7 +105,7 @@ async function measure(contender: Contender, workload: Workload, seconds: number
 export async function alternate(
   contenders: readonly Contender[],
   workload: Workload,
-  { rounds: count, seconds }: Flags,
+  { rounds: count, seconds }: Pick<Flags, 'rounds' | 'seconds'>,
 ): Promise<Series[]> {
   const all = contenders.map((contender) => ({ contender, rounds: [] as Round[] }));
   const warmUpSeconds = Math.max(MIN_WARM_UP_SECONDS, seconds);
@@ -119,8 +119,8 @@ export async function alternate(
   });
 }
 
-export function tableOf(rows: readonly Row[]): string {
-  const head = [`${NODES} nodes`, 'throughput', 'p50', 'p99', 'p99.9', 'server CPU', 'client CPU'];
+export function tableOf(rows: readonly Row[], title = `${NODES} nodes`): string {
+  const head = [title, 'throughput', 'p50', 'p99', 'p99.9', 'server CPU', 'client CPU'];
   const lines = rows.map((row) => [
     `${row.scenario}: ${row.server}`,
     ...metricCells(row),

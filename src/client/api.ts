@@ -25,6 +25,7 @@ export type {
   Credentials,
   CredentialsProvider,
   TlsOptions,
+  TlsProvider,
 } from './options.js';
 export type { MessageListener, PublishOptions, SubscribeOptions, Subscription } from './pubSub.js';
 export type { RateLimitOptions, RateLimitResult } from './rateLimit.js';

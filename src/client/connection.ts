@@ -145,6 +145,7 @@ export class Connection {
   start(): void {
     if (this.#state !== 'idle') return;
     this.#state = 'connecting';
+    if (this.#attempt <= 1) this.#skipSuspectedUrls();
     this.#startedMs = this.#runtime.clock.monotonicMs();
     const events: SocketEvents = {
       onOpen: () => this.#isCurrent(events) && this.#onOpen(),
@@ -157,6 +158,12 @@ export class Connection {
     this.#events = events;
     this.#limitAttempt(this.#attemptTimeoutMs);
     this.#openSocket(events);
+  }
+
+  /** Later attempts try every URL, because only a connection can end a suspicion. */
+  #skipSuspectedUrls(): void {
+    const { liveness } = this.#settings;
+    for (let n = 0; n < this.#urls.length && liveness.isSuspected(this.url); n++) this.#urlIndex++;
   }
 
   #limitAttempt(timeoutMs: number): void {
@@ -283,8 +290,7 @@ export class Connection {
     if (this.#state === 'ended' || this.#state === 'idle') return;
     this.#rejections = isFatal(error) ? this.#rejections + 1 : 0;
     const isRejected = this.#rejections >= this.#urls.length;
-    const mayChange =
-      typeof this.#settings.token !== 'string' && error instanceof UnauthenticatedError;
+    const mayChange = this.#settings.mayCredentialsChange && error instanceof UnauthenticatedError;
     if (isRejected && this.#owner.isOnlyNode && !mayChange) {
       this.#end(error);
       return;

@@ -35,9 +35,10 @@ import { CallQueue } from './callQueue.js';
 import { Connection, type ConnectionOwner } from './connection.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
-import { isFatal, isGracefulShutdown } from './handshake.js';
+import { isBroken, isFatal, isGracefulShutdown } from './handshake.js';
 import { InFlightTable } from './inFlight.js';
-import { Keepalive, keepalivePing } from './keepalive.js';
+import { Keepalive, PING_ID } from './keepalive.js';
+import { LoginRenewal, RENEWAL_ID } from './loginRenewal.js';
 import type { ExpectedIdentity } from './nodeIdentity.js';
 import type { Settings } from './options.js';
 import type { Runtime } from './runtime.js';
@@ -46,6 +47,8 @@ import type { Runtime } from './runtime.js';
 export interface ConnectionObserver {
   /** Whether this is the only known node. */
   readonly isOnlyNode: boolean;
+  /** Whether another node could serve the connection, which then leaves a silent one sooner. */
+  readonly canMove?: boolean;
   /** The identity that the node must have; undefined if any node is accepted. */
   expectedIdentity(): ExpectedIdentity | undefined;
   /** The handshake completed. Control requests sent now precede all queued calls. */
@@ -73,6 +76,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #queue: CallQueue;
   readonly #deadlines: DeadlineTimer;
   readonly #keepalive: Keepalive;
+  readonly #renewal: LoginRenewal;
   readonly #reader = new ResponseReader();
   readonly #observer: ConnectionObserver;
   /** No other node is known, so calls may queue even while this one is down. */
@@ -111,9 +115,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       this.#connection.send(frame);
       this.#inFlight.markSent();
     });
-    this.#keepalive = new Keepalive(settings, runtime, this.#inFlight, this.#connection, () =>
-      this.#sendKeepalive(),
-    );
+    const canMove = (): boolean => observer.canMove === true;
+    this.#keepalive = new Keepalive(settings, runtime, this.#inFlight, this.#connection, canMove);
+    this.#renewal = new LoginRenewal(settings, runtime, this.#connection);
     this.#connection.start();
   }
 
@@ -164,6 +168,26 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     return this.isFirstAttempt ? nowMs - this.#connection.startedMs : Number.POSITIVE_INFINITY;
   }
 
+  /** Whether any of the client's connections suspects the node; see `Liveness`. */
+  get isSuspected(): boolean {
+    return this.#keepalive.isSuspected;
+  }
+
+  /** Whether the process was frozen, and the connection has yet to prove that it still works. */
+  get isThawing(): boolean {
+    return this.#keepalive.isThawing;
+  }
+
+  /** Tells the client's other connections that the node is overdue with a response. */
+  suspect(): void {
+    this.#keepalive.suspect();
+  }
+
+  /** Checks the connection with a ping, and reopens it if it stays silent. */
+  ping(): void {
+    this.#keepalive.ping();
+  }
+
   get #isCircuitOpen(): boolean {
     return this.#timedOut || (!this.#connection.up && this.#connection.triedAll);
   }
@@ -171,6 +195,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   /** Opens the circuit breaker, because a call that is pending here has timed out. */
   recordTimeout(): void {
     this.#timedOut = true;
+    if (this.silentMs(this.#clock.monotonicMs()) >= this.#settings.hedgeMs) this.suspect();
   }
 
   /** Other nodes are known: from now on, calls queue here only during a connection attempt. */
@@ -214,14 +239,10 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#flushSoon();
   }
 
-  #sendKeepalive(): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.submit(keepalivePing(nowMs, this.#settings.timeoutMs), nowMs);
-  }
-
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
+    this.#keepalive.checkThaw(nowMs);
     const error = this.#admissionError(call);
     if (error === undefined) this.#accept(call);
     else call.fail(error);
@@ -268,7 +289,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   hasCapacity(): boolean {
     const { maxInFlightCalls, maxInFlightBytes } = this.#settings;
     const { count, bytes } = this.#inFlight;
-    return count < maxInFlightCalls && bytes < maxInFlightBytes && !this.#paused;
+    const isHeld = this.#paused || this.#keepalive.isThawing;
+    return count < maxInFlightCalls && bytes < maxInFlightBytes && !isHeld;
   }
 
   put(call: Call, index: number, request: Request): void {
@@ -278,7 +300,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const control = this.#observer.nextControlRequest?.();
     if (control !== undefined) this.sendControl(control);
     const size = this.#frames.append(request);
-    if (this.#inFlight.count === 0) this.#keepalive.recordActivity(this.#nowMs);
+    if (this.#inFlight.count === 0) this.#keepalive.recordFirstRequest(this.#nowMs);
     this.#inFlight.add(call, index, size);
     if (this.#frames.full) this.#frames.flush();
   }
@@ -308,7 +330,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#timedOut = false;
     this.#frames.setLimits(hello);
     this.#nowMs = this.#clock.monotonicMs();
-    this.#keepalive.start();
+    this.#keepalive.start(hello.node);
+    this.#renewal.start(hello);
     this.#observer.onConnected(hello);
     this.#drain();
     this.#frames.flush();
@@ -338,7 +361,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   #handleResponse(reader: ResponseReader): void {
     if (reader.id >= FIRST_CONTROL_ID) {
-      this.#observer.onControlResponse(reader);
+      if (reader.id === PING_ID) this.#keepalive.endPing();
+      else if (reader.id === RENEWAL_ID) this.#renewal.onResponse(reader);
+      else this.#observer.onControlResponse(reader);
       return;
     }
     const index = this.#inFlight.indexOf(reader.id);
@@ -379,7 +404,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   onDown(error: OrlopError): void {
     this.#lastError = error;
     this.#paused = false;
-    this.#keepalive.stop();
+    this.#keepalive.stop(isBroken(error));
+    this.#renewal.stop();
     this.#abortInFlight(error);
     if (this.#fatalError !== undefined && this.#connection.triedAll)
       this.#queue.fail(this.#fatalError);
@@ -413,7 +439,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   onFailed(error: OrlopError): void {
     this.#fatalError ??= error;
-    this.#keepalive.stop();
+    this.#keepalive.close();
+    this.#renewal.stop();
     this.#deadlines.stop();
     this.#abortInFlight(error);
     this.#queue.fail(error);
@@ -434,7 +461,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const closed = new ClosedError();
     this.#fatalError ??= closed;
     if (!this.#connection.idle || !this.#connection.triedAll) await this.#waitForDrain(drainMs);
-    this.#keepalive.stop();
+    this.#keepalive.close();
+    this.#renewal.stop();
     this.#deadlines.stop();
     this.#queue.fail(closed);
     for (const { call, sent } of this.#inFlight.takeAll()) {

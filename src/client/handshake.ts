@@ -24,6 +24,9 @@ import {
   OP_IDENTIFY,
 } from '../protocol/wire.js';
 
+/** The close code that a WebSocket reports if it got no close frame (RFC 6455). */
+export const CLOSE_ABNORMAL = 1006;
+
 /** Requests the node's identity, without revealing the token. */
 export function identifyFrame(): Uint8Array<ArrayBuffer> {
   return requestFrame({ id: 0, opcode: OP_IDENTIFY });
@@ -39,8 +42,8 @@ export function readIdentity(response: ResponseReader): NodeIdentity {
 }
 
 /** The frame that authenticates a connection. */
-export function helloFrame(name: string, token: string): Uint8Array<ArrayBuffer> {
-  return requestFrame({ id: 0, opcode: OP_HELLO, key: name, value: encodeHello(token) });
+export function helloFrame(name: string, token: string, id = 0): Uint8Array<ArrayBuffer> {
+  return requestFrame({ id, opcode: OP_HELLO, key: name, value: encodeHello(token) });
 }
 
 /** Decodes the response to HELLO. Throws the error for any status but OK. */
@@ -57,6 +60,12 @@ export function isFatal(error: OrlopError): boolean {
 /** Whether the node closed gracefully, in which case it did not run any unanswered request. */
 export function isGracefulShutdown(error: OrlopError): boolean {
   return error instanceof DisconnectedError && error.closeCode === CLOSE_GOING_AWAY;
+}
+
+/** Whether the connection ended without a close frame from the node. */
+export function isBroken(error: OrlopError): boolean {
+  if (!(error instanceof DisconnectedError)) return false;
+  return error.closeCode === undefined || error.closeCode === CLOSE_ABNORMAL;
 }
 
 /** The fatal error for a close code, or undefined if reconnecting may succeed. */

@@ -1,75 +1,114 @@
 /** Keepalive pings and stall detection for one connection. */
 import type { Clock } from '../base/clock.js';
-import { ignore } from '../base/ignore.js';
 import type { Timer, Timers } from '../base/timers.js';
 import { DisconnectedError } from '../protocol/errors.js';
-import { pingRequest } from '../protocol/requestBuilders.js';
-import { readOk } from '../protocol/results.js';
+import { requestFrame } from '../protocol/request.js';
+import { OP_PING } from '../protocol/wire.js';
 import type { Connection } from './connection.js';
 import type { InFlightTable } from './inFlight.js';
+import type { Monitor } from './liveness.js';
 import type { Settings } from './options.js';
 import type { Runtime } from './runtime.js';
-import { SingleCall } from './singleCall.js';
 
-const PING_POLICY = { level: 0, idempotent: false };
-
-/** A ping whose result is ignored: any response shows that the connection is alive. */
-export function keepalivePing(nowMs: number, timeoutMs: number): SingleCall<void> {
-  const request = pingRequest();
-  const deadlineMs = nowMs + timeoutMs;
-  return new SingleCall(request, readOk, deadlineMs, timeoutMs, PING_POLICY, ignore, ignore);
-}
+/** The request id of a keepalive ping. Any response to it shows that the connection is alive. */
+export const PING_ID = 0xffff_ff00;
+/** A node that leaves a ping unanswered for this long is suspected, in milliseconds. */
+const OVERDUE_MS = 2000;
 
 /**
- * Detects half-open connections, whose peer has crashed, frozen or been partitioned away. An idle
- * connection is pinged. One that stays silent for `stallMs` after a call timed out is dropped,
- * which triggers a reconnect. A draining send buffer counts as activity, because a large value can
- * take long to upload.
+ * Detects half-open connections, whose peer has crashed, frozen or been partitioned away, and
+ * drops them, which triggers a reconnect. A connection is dropped when it stays silent
+ *
+ * - for `stallMs` after a call timed out;
+ * - for `stallMs` after a ping, unless calls are in flight and none has timed out. It is pinged
+ *   when it is idle, and when another connection suspects its node;
+ * - for `hedgeMs` after this process thawed. A frozen process sends no pings, so a NAT may have
+ *   forgotten the connection. Calls wait for that ping, so that no write gets an unknown outcome.
+ *
+ * A draining send buffer counts as activity, because a large value can take long to upload.
  */
-export class Keepalive {
+export class Keepalive implements Monitor {
+  url: string | undefined;
+  node: string | undefined;
+  isSuspected = false;
+  /** The process was frozen, and the ping that followed has no response yet. */
+  isThawing = false;
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #inFlight: InFlightTable;
   readonly #connection: Connection;
-  readonly #sendPing: () => void;
+  readonly #canMove: () => boolean;
+  readonly #periodMs: number;
+  /** A longer gap between two checks means that the process was frozen. */
+  readonly #frozenMs: number;
   #timer: Timer | undefined;
+  /** The ping that has no response yet, and how long the connection may stay silent. */
+  #ping: { readonly patienceMs: number; readonly timer: Timer } | undefined;
+  /** The monotonic time of the last check; Infinity while the connection is down. */
+  #checkedMs = Number.POSITIVE_INFINITY;
+  #checkedUnixMs = 0;
   #lastActivityMs = 0;
   /** When a timed-out request was first noticed, if there has been no activity since. */
   #stalledSinceMs: number | undefined;
   #bufferedBytes = 0;
 
+  /** `canMove` says whether another node could serve the connection. */
   constructor(
     settings: Settings,
     runtime: Runtime,
     inFlight: InFlightTable,
     connection: Connection,
-    sendPing: () => void,
+    canMove: () => boolean,
   ) {
     this.#settings = settings;
     this.#clock = runtime.clock;
     this.#timers = runtime.timers;
     this.#inFlight = inFlight;
     this.#connection = connection;
-    this.#sendPing = sendPing;
+    this.#canMove = canMove;
+    this.#periodMs = Math.max(1, Math.min(settings.stallMs, settings.keepAliveMs) / 4);
+    this.#frozenMs = Math.max(settings.keepAliveMs + this.#periodMs, OVERDUE_MS);
   }
 
   /** Starts monitoring when the connection comes up. */
-  start(): void {
-    this.recordActivity(this.#clock.monotonicMs());
-    const periodMs = Math.max(1, Math.min(this.#settings.stallMs, this.#settings.keepAliveMs) / 4);
-    this.#timer = this.#timers.every(periodMs, () => this.#check()).unref();
+  start(node: string | undefined): void {
+    this.url = this.#connection.url;
+    this.node = node ?? this.url;
+    this.#settings.liveness.add(this);
+    this.#settings.liveness.trust(this);
+    this.#checkedMs = this.#clock.monotonicMs();
+    this.#checkedUnixMs = this.#clock.nowMs();
+    this.recordActivity(this.#checkedMs);
+    this.#timer = this.#timers.every(this.#periodMs, () => this.#check()).unref();
   }
 
-  /** Stops monitoring. */
-  stop(): void {
+  /** Stops monitoring until the next `start`. `isBroken` makes the client suspect the node. */
+  stop(isBroken: boolean): void {
+    const wasUp = this.#timer !== undefined;
     this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#checkedMs = Number.POSITIVE_INFINITY;
+    this.endPing();
+    if (wasUp && isBroken) this.#settings.liveness.suspect(this);
   }
 
-  /** Restarts the silence timer: a message arrived, or an idle connection got a request. */
+  /** Stops monitoring for good. */
+  close(): void {
+    this.stop(false);
+    this.#settings.liveness.remove(this);
+  }
+
+  /** The node has sent a message, or has taken bytes. */
   recordActivity(nowMs: number): void {
     this.#lastActivityMs = nowMs;
     this.#stalledSinceMs = undefined;
+    if (this.isSuspected) this.#settings.liveness.trust(this);
+  }
+
+  /** A request goes out with none in flight. Silence counts from the oldest that is unanswered. */
+  recordFirstRequest(nowMs: number): void {
+    if (this.#ping === undefined) this.#lastActivityMs = nowMs;
   }
 
   /** Milliseconds since the last activity. */
@@ -78,14 +117,75 @@ export class Keepalive {
     return nowMs - this.#lastActivityMs;
   }
 
+  /** Reports that the node is overdue with a response. */
+  suspect(): void {
+    if (this.#timer !== undefined && !this.isSuspected) this.#settings.liveness.suspect(this);
+  }
+
+  onSuspicion(): void {
+    const { stallMs } = this.#settings;
+    this.ping(this.#canMove() ? Math.min(stallMs, OVERDUE_MS) : stallMs);
+  }
+
+  /** Pings the node, unless a ping is pending. The connection may be silent for `patienceMs`. */
+  ping(patienceMs = this.#settings.stallMs): void {
+    if (this.#timer === undefined || !this.#connection.up) return;
+    if (this.#ping === undefined) {
+      if (this.#inFlight.count === 0) this.recordFirstRequest(this.#clock.monotonicMs());
+      this.#connection.send(requestFrame({ id: PING_ID, opcode: OP_PING }));
+    } else if (this.#ping.patienceMs <= patienceMs) return;
+    this.#awaitPing(patienceMs);
+  }
+
+  #awaitPing(patienceMs: number): void {
+    const sinceMs = this.#clock.monotonicMs();
+    const expire = (): void => {
+      if (this.#ping !== ping) return;
+      const mayDrop = this.isThawing || this.#inFlight.count === 0 || this.#hasTimedOutRequest();
+      const nowMs = this.#clock.monotonicMs();
+      if (mayDrop && this.silentMs(nowMs) >= nowMs - sinceMs) this.#drop(nowMs);
+      else this.#awaitPing(patienceMs);
+    };
+    // After an event-loop stall, timers fire before the response that has arrived is read.
+    const timer = this.#timers.after(patienceMs, () => this.#timers.soon(expire)).unref();
+    const ping = { patienceMs, timer };
+    this.#ping?.timer.cancel();
+    this.#ping = ping;
+  }
+
+  /** The ping has its response, or can get none any more. */
+  endPing(): void {
+    this.#ping?.timer.cancel();
+    this.#ping = undefined;
+    this.isThawing = false;
+  }
+
+  /** Call it before sending a call: after a thaw, the application can run before any timer. */
+  checkThaw(nowMs: number): void {
+    if (nowMs - this.#checkedMs > this.#frozenMs) this.#onThaw(nowMs);
+  }
+
+  #onThaw(nowMs: number): void {
+    this.#checkedMs = nowMs;
+    this.#checkedUnixMs = this.#clock.nowMs();
+    this.endPing();
+    this.isThawing = true;
+    this.ping(this.#settings.hedgeMs);
+  }
+
   #check(): void {
-    const nowMs = this.#clock.monotonicMs();
-    if (this.#inFlight.count === 0) {
-      if (nowMs - this.#lastActivityMs >= this.#settings.keepAliveMs) this.#sendPing();
-      return;
-    }
-    if (this.#isDraining()) this.recordActivity(nowMs);
-    else if (this.#hasTimedOutRequest()) this.#dropIfStalled(nowMs);
+    const [nowMs, unixMs] = [this.#clock.monotonicMs(), this.#clock.nowMs()];
+    const gapMs = nowMs - this.#checkedMs;
+    // The monotonic clock stands still while a whole machine is suspended.
+    if (Math.max(gapMs, unixMs - this.#checkedUnixMs) > this.#frozenMs) this.#onThaw(nowMs);
+    this.#checkedMs = nowMs;
+    this.#checkedUnixMs = unixMs;
+    // This process has stalled, and has yet to read what the node sent meanwhile.
+    if (this.isThawing || gapMs > this.#periodMs + OVERDUE_MS) return;
+    const silentMs = this.silentMs(nowMs);
+    if (this.#ping !== undefined && silentMs >= OVERDUE_MS) this.suspect();
+    if (this.#hasTimedOutRequest()) this.#dropIfStalled(nowMs);
+    else if (this.#inFlight.count === 0 && silentMs >= this.#settings.keepAliveMs) this.ping();
   }
 
   #isDraining(): boolean {
@@ -104,7 +204,10 @@ export class Keepalive {
 
   #dropIfStalled(nowMs: number): void {
     this.#stalledSinceMs ??= nowMs;
-    if (nowMs - this.#stalledSinceMs < this.#settings.stallMs) return;
+    if (nowMs - this.#stalledSinceMs >= this.#settings.stallMs) this.#drop(nowMs);
+  }
+
+  #drop(nowMs: number): void {
     const silentMs = Math.round(nowMs - this.#lastActivityMs);
     this.#connection.drop(new DisconnectedError(`the node has been silent for ${silentMs} ms`));
   }

@@ -1,17 +1,48 @@
 /** Adapts the `ws` package to the client's `Socket` interface. */
 import { WebSocket } from 'ws';
+import { messageOf } from '../base/errors.js';
 import { CLOSE_NORMAL, SUBPROTOCOL } from '../protocol/wire.js';
+import { CLOSE_ABNORMAL } from './handshake.js';
 import { toConnectionOptions } from './nodeTls.js';
-import type { TlsOptions } from './options.js';
+import type { TlsOptions, TlsProvider } from './options.js';
 import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 
 /** A node's message is at most 1 MiB or one response; this guards against other servers. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
 
 /** Opens sockets with `ws`. Throws `InvalidArgumentError` if `tls` is invalid. */
-export function nodeSockets(tls: TlsOptions | undefined): SocketFactory {
+export function nodeSockets(tls: TlsOptions | TlsProvider | undefined): SocketFactory {
+  if (typeof tls === 'function') return (url, events) => openWithProvider(url, events, tls);
   const options = tls === undefined ? {} : toConnectionOptions(tls);
   return (url, events) => openSocket(url, events, options);
+}
+
+/** A failure of `provide` is a failed attempt, so the function is asked again for the next. */
+function openWithProvider(url: string, events: SocketEvents, provide: TlsProvider): Socket {
+  let socket: Socket | undefined;
+  let isTerminated = false;
+  const open = async (): Promise<void> => {
+    const options = toConnectionOptions(await provide());
+    if (!isTerminated) socket = openSocket(url, events, options);
+  };
+  open().catch((cause) => {
+    const error = new Error(`the tls function failed: ${messageOf(cause)}`, { cause });
+    events.onClose(CLOSE_ABNORMAL, '', error);
+  });
+  return {
+    get open() {
+      return socket?.open === true;
+    },
+    send: (message) => socket?.send(message),
+    get bufferedBytes() {
+      return socket?.bufferedBytes ?? 0;
+    },
+    close: (code, reason) => socket?.close(code, reason),
+    terminate: () => {
+      isTerminated = true;
+      socket?.terminate();
+    },
+  };
 }
 
 function openSocket(url: string, events: SocketEvents, tls: object): Socket {

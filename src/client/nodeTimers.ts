@@ -16,7 +16,9 @@ interface Scheduler {
   yield(): Promise<void>;
 }
 
-const original: Scheduler = Object.getPrototypeOf(scheduler);
+const prototype = Object.getPrototypeOf(scheduler);
+/** Bun has the methods on the object itself, and its fake timers do not affect them. */
+const original: Scheduler = 'wait' in prototype ? prototype : { ...scheduler };
 
 function startTimer(delayMs: number, task: () => void, repeats: boolean): Timer {
   const controller = new AbortController();

@@ -9,6 +9,7 @@ import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { MAX_CLIENT_NAME_BYTES } from '../protocol/wire.js';
 import type { EventListener } from './events.js';
+import { Liveness } from './liveness.js';
 import {
   type NearCacheOptions,
   type NearCacheSettings,
@@ -53,17 +54,23 @@ export interface TlsOptions {
   readonly servername?: string | undefined;
 }
 
+export type TlsProvider = () => TlsOptions | Promise<TlsOptions>;
+
 /** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
 export interface ClientOptions<V = unknown> {
   /** The authentication token. Takes precedence over a token in the URL. */
   readonly token?: string | undefined;
   /**
    * In place of `token`. A function is called before each login, so it can return a rotated key or
-   * a fresh JWT. If the node refuses its result, the client tries again later instead of failing.
+   * a fresh JWT; open connections log in again before a JWT expires. If the node refuses its
+   * result, the client tries again later instead of failing.
    */
   readonly credentials?: Credentials | CredentialsProvider | undefined;
-  /** Only in Node.js, and only with `wss://`, `https://` or `orlops://` URLs. */
-  readonly tls?: TlsOptions | undefined;
+  /**
+   * Only in Node.js, and only with `wss://`, `https://` or `orlops://` URLs. A function is called
+   * before each connection attempt, so it can return a renewed certificate.
+   */
+  readonly tls?: TlsOptions | TlsProvider | undefined;
   /** The client's name in the node's log, 1 to 255 bytes. Default: `'orlop-js'`. */
   readonly name?: string | undefined;
   /**
@@ -98,8 +105,8 @@ export interface ClientOptions<V = unknown> {
   /** Size in bytes at which the requests of one tick are split into frames. Default: 256 KiB. */
   readonly maxFrameBytes?: number | undefined;
   /**
-   * How long a connection may stay silent after a call has timed out before it is dropped and
-   * reopened, in milliseconds. Default: 5000.
+   * How long a connection may stay silent after a ping or a timed-out call before it is dropped
+   * and reopened, in milliseconds. Default: 5000.
    */
   readonly stallMs?: number | undefined;
   /** Idle time before a keepalive ping, in milliseconds. Default: 30,000. */
@@ -159,6 +166,10 @@ export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defau
   readonly nearCache?: NearCacheSettings | undefined;
   /** The `session` option was not given. */
   readonly isSessionImplied: boolean;
+  /** A function supplies the token or the certificate, so a refused login is not final. */
+  readonly mayCredentialsChange: boolean;
+  /** Shared by all connections that have these settings, which are those of one client. */
+  readonly liveness: Liveness;
 };
 
 const DEFAULTS = {
@@ -181,7 +192,7 @@ const DEFAULTS = {
   session: false,
   zone: '',
   cluster: '',
-} as const satisfies Settings | Omit<Settings, 'token' | 'onEvent' | 'isSessionImplied'>;
+} as const satisfies Pick<Settings, keyof Defaulted>;
 
 const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
   .filter(([, value]) => typeof value === 'number')
@@ -242,6 +253,8 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
     session: nearCache !== undefined,
     ...withoutUndefined(options),
     isSessionImplied: options.session === undefined,
+    mayCredentialsChange: typeof token === 'function' || typeof options.tls === 'function',
+    liveness: new Liveness(),
     nearCache,
     token,
     onEvent: options.onEvent,

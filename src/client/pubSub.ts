@@ -2,7 +2,8 @@
 /**
  * The client side of pub/sub. It has one connection of its own, to any node: one connection keeps
  * the client's messages in order, and a backlog of messages does not delay other calls. When the
- * node fails, the connection moves on to the next URL or member, and subscribes again.
+ * node fails, the connection moves on to a URL or member that is not suspected, and subscribes
+ * again.
  */
 
 import { ignore } from '../base/ignore.js';
@@ -28,7 +29,7 @@ import {
 import { type ConnectionObserver, Dispatcher } from './dispatcher.js';
 import type { ClientEvent } from './events.js';
 import type { ExpectedIdentity } from './nodeIdentity.js';
-import { type CallOptions, MAX_TIMER_MS, type Settings } from './options.js';
+import type { CallOptions, Settings } from './options.js';
 import type { Router } from './routing/router.js';
 import type { Runtime } from './runtime.js';
 import { type ReadResult, submitRequest } from './singleCall.js';
@@ -114,7 +115,7 @@ export class PubSubConnection implements ConnectionObserver {
   readonly #topics = new Map<string, Topic>();
   /** The topics whose SUBSCRIBE after a reconnect has no response yet, the oldest last. */
   #resubscribing: Topic[] = [];
-  /** Keeps the process alive between two connections. */
+  /** Pings, since a dead node looks like a quiet channel. It also keeps the process alive. */
   #keepAlive: Timer | undefined;
 
   constructor(router: Router, settings: Settings, runtime: Runtime) {
@@ -151,7 +152,8 @@ export class PubSubConnection implements ConnectionObserver {
     const listener = { ...options, decode, onMessage, isConfirmed: false } as Listener;
     this.#topics.set(id, topic);
     topic.listeners.add(listener);
-    this.#keepAlive ??= this.#runtime.timers.every(MAX_TIMER_MS, ignore);
+    const ping = (): void => this.#dispatcher.ping();
+    this.#keepAlive ??= this.#runtime.timers.every(this.#settings.stallMs, ping);
     const unsubscribe = (): Promise<void> => this.#unsubscribe(topic, listener);
     const confirm = (response: ResponseReader): void => {
       readOk(response);
@@ -187,6 +189,10 @@ export class PubSubConnection implements ConnectionObserver {
     if (this.#topics.size > 0) return;
     this.#keepAlive?.cancel();
     this.#keepAlive = undefined;
+  }
+
+  get canMove(): boolean {
+    return this.#router.single === undefined;
   }
 
   expectedIdentity(): ExpectedIdentity | undefined {

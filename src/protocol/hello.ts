@@ -82,6 +82,8 @@ export interface HelloResponse extends NodeIdentity {
   readonly run?: string | undefined;
   /** Whether the node supports read-your-writes tokens. */
   readonly session?: boolean | undefined;
+  /** The time until the token expires, if it does. Another HELLO before then renews the login. */
+  readonly expiresInMs?: number | undefined;
 }
 
 /** Identifies the topology that a node has. */
@@ -109,7 +111,7 @@ function parse(text: string): Record<string, unknown> {
   throw new ProtocolError('the HELLO response is not a JSON object');
 }
 
-function limit(field: unknown, fallback: number): number {
+function limit<T>(field: unknown, fallback: T): number | T {
   return typeof field === 'number' && Number.isSafeInteger(field) && field > 0 ? field : fallback;
 }
 
@@ -137,6 +139,7 @@ export function decodeHelloResponse(text: string): HelloResponse {
     boot: textOf(fields.boot),
     run: textOf(fields.run),
     session: fields.session === true ? true : undefined,
+    expiresInMs: limit(fields.expiresInMs, undefined),
     cluster: clusterOf(fields.cluster),
   };
 }

@@ -187,6 +187,28 @@ export class AccessControl {
     return result instanceof Promise ? result.then(finish) : finish(result);
   }
 
+  /**
+   * Logs in again on an open connection. The user must stay the same, because the connection counts
+   * against that user's limits, and its requests and subscriptions were admitted for that user.
+   */
+  async renew(principal: ClientPrincipal, token: string): Promise<Login> {
+    let rule = principal.takeRequests(1) === 1 ? undefined : principal.exceededRate;
+    if (rule === undefined) {
+      const login = await this.login(principal.caller, token);
+      if (login instanceof Refusal || login.identity.user === principal.identity.user) return login;
+      rule = 'authentication';
+    }
+    principal.recordRefusal(rule, 'hello');
+    return new Refusal(rule);
+  }
+
+  /** The time until the token of `principal` expires; undefined if it has no expiry. */
+  expiresInMs({ identity }: ClientPrincipal): number | undefined {
+    if (identity.method !== 'jwt') return undefined;
+    const leftMs = Math.floor(identity.expiresMs - this.#deps.clock.nowMs());
+    return Math.min(leftMs, Number.MAX_SAFE_INTEGER);
+  }
+
   #finishLogin(caller: Caller, verification: Verification): Login {
     const isVerified = 'method' in verification;
     const principal = isVerified ? this.#principalOf(caller, verification) : undefined;

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED } from '../../src/protocol/wire.js';
-import { hello, RawSocket } from './support/rawSocket.js';
+import { hello, RawSocket, set } from './support/rawSocket.js';
 import { auditLines, request, SecretFolder, untilLogged } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -164,20 +164,35 @@ it('the audit log says why a login failed, without the token', async () => {
 
 it('an expired token ends its connection, and a client with fresh ones loses no call', async () => {
   let logins = 0;
+  const exp = inSeconds(4);
   const client = connect(server.url, {
     timeoutMs: 60_000,
-    credentials: async () => jwt({ exp: inSeconds(logins++ === 0 ? 4 : 3600) }),
+    // The first token is returned until it has expired, so that the client has to reconnect.
+    credentials: async () => jwt(inSeconds(0) < exp ? { exp } : {}),
+    onEvent: ({ type }) => type === 'connected' && logins++,
   });
   onTestFinished(() => client.close());
   const token = jwt({ exp: inSeconds(4) });
   const socket = await RawSocket.connect(server.url, token);
   let count = 0;
-  for (; logins < 2; count += 20)
+  for (; logins < 2 && inSeconds(0) < exp + 3; count += 20)
     await Promise.all(Array.from({ length: 20 }, () => client.incr('n')));
   expect(await client.incr('n', 0)).toBe(count);
   // On a very slow machine, the token may expire before the login.
   expect([CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED]).toContain((await socket.closed).code);
   expect(await put(server, token)).toBe(401);
+});
+
+it('another HELLO of the same user replaces the login, and a refusal keeps it', async () => {
+  const socket = await RawSocket.connect(server.url, jwt({ roles: ['reader'] }));
+  onTestFinished(() => socket.close());
+  for (const token of [jwt({ sub: 'other' }), jwt({ exp: inSeconds(-60) }), '']) {
+    expect((await socket.request(hello(2, token))).status).toBe(STATUS.UNAUTHENTICATED);
+    expect((await socket.request(set(3, 'renewed', 'v'))).status).toBe(STATUS.FORBIDDEN);
+  }
+  const { body } = await socket.request(hello(4, jwt({ exp: inSeconds(7200) })));
+  expect(JSON.parse(Buffer.from(body).toString()).expiresInMs).toBeGreaterThan(3_600_000);
+  expect((await socket.request(set(5, 'renewed', 'v'))).status).toBe(STATUS.OK);
 });
 
 it('a key that is removed from the file ends its connections and cached logins', async () => {

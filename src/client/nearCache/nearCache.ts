@@ -75,7 +75,7 @@ const WATCH_RETRY_MS = 10_000;
 const MAX_BATCH_KEYS = 1000;
 
 const isLive = (stream: Entry['stream'], nowMs: number): boolean =>
-  nowMs < stream.syncedAtMs + MAX_LAG_MS;
+  nowMs < stream.syncedAtMs + MAX_LAG_MS && stream.isTrusted;
 
 export class NearCache {
   readonly stats: NearCacheStats;

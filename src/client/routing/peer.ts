@@ -28,7 +28,7 @@ export const RANK = {
   ready: 0,
   /** Not connected yet; the first attempt has not started, or is not overdue. */
   connecting: 1,
-  /** Connected, but not responding to in-flight requests. */
+  /** Connected, but not responding to in-flight requests, or suspected by another connection. */
   silent: 2,
   /** Reconnecting after a failure, or the first attempt is overdue. */
   reconnecting: 3,
@@ -110,7 +110,8 @@ export class Peer {
   get rank(): number {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return RANK.connecting;
-    if (dispatcher.connected) return this.#silent ? RANK.silent : RANK.ready;
+    if (dispatcher.connected)
+      return this.#silent || dispatcher.isSuspected ? RANK.silent : RANK.ready;
     if (dispatcher.isFirstAttempt && !this.#silent) return RANK.connecting;
     return dispatcher.reachable ? RANK.reconnecting : RANK.down;
   }
@@ -125,6 +126,7 @@ export class Peer {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return;
     const silentMs = dispatcher.silentMs(nowMs);
+    if (!this.#silent && silentMs >= hedgeMs) dispatcher.suspect();
     this.#silent = silentMs >= hedgeMs;
     for (const call of dispatcher.pendingCalls())
       if (!call.done) call.maybeHedge?.(nowMs, silentMs);

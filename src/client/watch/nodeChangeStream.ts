@@ -135,6 +135,12 @@ export class NodeChangeStream {
     };
   }
 
+  /** False while the client has reason to doubt that changes still arrive. */
+  get isTrusted(): boolean {
+    const dispatcher = this.#dispatcher;
+    return dispatcher !== undefined && !dispatcher.isSuspected && !dispatcher.isThawing;
+  }
+
   /** Follows a node to another address, keeping the watches and the position. */
   moveTo(url: string): void {
     if (url === this.#url) return;
@@ -192,7 +198,8 @@ export class NodeChangeStream {
     const nowMs = this.#runtime.clock.monotonicMs();
     if (this.#prefixes.size + this.#keys.size > 0) this.#lastUsedMs = nowMs;
     if (nowMs - this.#lastUsedMs >= IDLE_MS) void this.close();
-    else this.#sync();
+    else if (this.#syncSentMs === undefined) this.#sync();
+    else if (nowMs - this.#syncSentMs >= 2 * SYNC_MS) this.#dispatcher?.ping();
   }
 
   #sync(): void {

@@ -131,9 +131,8 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
 
   /** A function may supply other credentials next time. */
   #isRejected(error: unknown): boolean {
-    return (
-      error instanceof OrlopError && isFatal(error) && typeof this.#deps.settings.token === 'string'
-    );
+    const { mayCredentialsChange } = this.#deps.settings;
+    return error instanceof OrlopError && isFatal(error) && !mayCredentialsChange;
   }
 
   #update(prefix: Uint8Array): void {

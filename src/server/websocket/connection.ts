@@ -18,6 +18,7 @@ import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.j
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import {
   CLOSE_FRAME_TIMEOUT,
   CLOSE_GOING_AWAY,
@@ -27,6 +28,8 @@ import {
   CLOSE_TOO_BIG,
   CLOSE_TOO_MUCH_PIPELINED,
   CLOSE_UNAUTHENTICATED,
+  OP_HELLO,
+  REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
@@ -73,6 +76,8 @@ export class Connection extends Session {
   readonly #releases: (() => void)[] = [];
   /** The frames that arrived while a HELLO is being verified. */
   #early: { frames: Uint8Array[]; bytes: number } | undefined;
+  /** A HELLO after the handshake is being verified. */
+  #isRenewing = false;
   #socket: Socket | undefined;
   /** Set if the other side is a peer that uses encryption. */
   #cipher: ResponderCipher | undefined;
@@ -146,6 +151,7 @@ export class Connection extends Session {
     else if (frame === NO_FRAME) return;
     else if (!this.isAuthenticated) this.#authenticate(frame);
     else if (frame.length === 0) this.#reject(CLOSE_MALFORMED);
+    else if (frame[REQUEST_OPCODE_AT] === OP_HELLO) this.#renewLogin(frame);
     else this.#deps.pipeline.submit(this, frame);
     if (this.held || this.tokenState?.waiting !== undefined) this.memory?.onBuffered(length);
   }
@@ -190,6 +196,30 @@ export class Connection extends Session {
     }
     this.#early = { frames: [], bytes: bytes.length };
     void result.pending.then((finish) => this.#deps.guard(() => this.#onVerified(finish)));
+  }
+
+  /**
+   * Takes a HELLO that is alone in its frame, one at a time; the pipeline refuses any other.
+   * Requests run under the previous login until it has been verified.
+   */
+  #renewLogin(frame: Uint8Array): void {
+    const { handshake, pipeline, guard } = this.#deps;
+    const { principal } = this;
+    const reader = new RequestReader(frame);
+    const isAlone = reader.next() && reader.end === frame.length;
+    if (!isAlone || this.#isRenewing || !(principal instanceof ClientPrincipal)) {
+      pipeline.submit(this, frame);
+      return;
+    }
+    this.#isRenewing = true;
+    void handshake.renew(reader, frame, principal).then((renewal) =>
+      guard(() => {
+        this.#isRenewing = false;
+        if (this.#socket === undefined || this.isRevoked) return;
+        this.principal = renewal.principal ?? this.principal;
+        this.send(renewal.response);
+      }),
+    );
   }
 
   #keepEarly(bytes: Uint8Array, early: { frames: Uint8Array[]; bytes: number }): void {

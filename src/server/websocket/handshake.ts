@@ -2,6 +2,7 @@
  * The HELLO handshake. The core knows nothing about client names or tokens, so requests before a
  * successful HELLO are handled here: HELLO, IDENTIFY and PING get their normal responses, and all
  * others get UNAUTHENTICATED. Once a HELLO succeeds, the rest of the frame goes to the pipeline.
+ * A client that has logged in may send HELLO again, to replace a token that is about to expire.
  */
 import { isUtf8 } from 'node:buffer';
 import { VERSION } from '../../base/version.js';
@@ -16,7 +17,7 @@ import {
   validateHello,
 } from '../../protocol/hello.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { encodeResponse } from '../../protocol/response.js';
+import { encodeResponse, responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   CLOSE_MALFORMED,
@@ -68,6 +69,13 @@ export interface HandshakeResult {
   readonly reason?: string;
 }
 
+/** The outcome of a HELLO on a connection that has logged in. */
+export interface Renewal {
+  readonly response: Uint8Array;
+  /** Undefined after a refusal, which leaves the previous login in place. */
+  readonly principal?: ClientPrincipal;
+}
+
 export class Handshake {
   readonly #access: AccessControl | undefined;
   readonly #peers: PeerAuthenticator;
@@ -98,7 +106,7 @@ export class Handshake {
     };
   }
 
-  get #helloBody(): string {
+  #helloBody(principal: Principal): string {
     const { self, instanceId } = this.#cluster;
     const named = self !== '';
     return encodeHelloResponse({
@@ -111,6 +119,8 @@ export class Handshake {
       boot: named && instanceId !== '' ? instanceId : undefined,
       run: this.#runId,
       session: named && this.#runId !== undefined ? true : undefined,
+      expiresInMs:
+        principal instanceof ClientPrincipal ? this.#access?.expiresInMs(principal) : undefined,
     });
   }
 
@@ -136,6 +146,27 @@ export class Handshake {
     const malformed = reader.malformed || frame.length === 0;
     if (malformed && reader.hasId) rejectMalformed(reader, frame, writer);
     return { responses: writer.frame(), closeCode: malformed ? CLOSE_MALFORMED : 0 };
+  }
+
+  /** Verifies the HELLO at `reader` for a client that has logged in. `frame` is not retained. */
+  async renew(
+    reader: RequestReader,
+    frame: Uint8Array,
+    principal: ClientPrincipal,
+  ): Promise<Renewal> {
+    const { id, valueAt, end } = reader;
+    const refuse = (status: number): Renewal => ({
+      response: responseMessage({ id, opcode: OP_HELLO, status }),
+    });
+    const status = validate(reader, frame, true);
+    if (status !== STATUS.OK || this.#access === undefined)
+      return refuse(status || STATUS.BAD_REQUEST);
+    const token = decodeToken(tokenOf(frame.subarray(valueAt, end)));
+    const login = await this.#access.renew(principal, token);
+    if (login instanceof Refusal) return refuse(STATUS[login.status]);
+    const writer = new FrameWriter(256);
+    encodeText(writer, id, OP_HELLO, this.#helloBody(login));
+    return { response: writer.frame(), principal: login };
   }
 
   /** Audits a key exchange that failed, as with a wrong cluster key. */
@@ -164,7 +195,7 @@ export class Handshake {
     const access = this.#access;
     if (access === undefined) return CLIENT;
     if (typeof initiator === 'string') return access.refusePeer(initiator);
-    return access.login(initiator, new TextDecoder().decode(token.subarray(0, MAX_DECODED_BYTES)));
+    return access.login(initiator, decodeToken(token));
   }
 
   #finish(
@@ -183,7 +214,7 @@ export class Handshake {
     const isUser = login instanceof ClientPrincipal;
     const release = isUser ? this.#access?.openConnection(login) : undefined;
     if (release instanceof Refusal) return this.#finish(hello, release, rest, writer);
-    encodeText(writer, id, OP_HELLO, this.#helloBody);
+    encodeText(writer, id, OP_HELLO, this.#helloBody(login));
     return {
       responses: writer.frame(),
       accepted: { principal: login, name, rest, release },
@@ -206,6 +237,10 @@ export class Handshake {
 const NO_RESPONSES = new Uint8Array(0);
 /** Longer than any valid token. */
 const MAX_DECODED_BYTES = 64 * 1024;
+
+function decodeToken(token: Uint8Array): string {
+  return new TextDecoder().decode(token.subarray(0, MAX_DECODED_BYTES));
+}
 
 function encodeText(writer: FrameWriter, id: number, opcode: number, body: string): void {
   const flags = RESPONSE_HAS_VALUE;

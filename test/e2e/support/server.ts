@@ -170,7 +170,7 @@ function withOpenFiles(limit: number | undefined, command: readonly string[]): s
 /** Starts a node and waits until it is ready. */
 export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
   const { flags = [], environment = {}, tls } = options;
-  const node = process.execPath;
+  const node = process.env.ORLOP_TEST_NODE ?? process.execPath;
   const defaults = [
     '--port',
     '0',

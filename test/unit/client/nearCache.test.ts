@@ -17,6 +17,7 @@ import {
   ENCODING_UTF8,
   OP_CHANGES,
   OP_GET,
+  OP_PING,
   OP_SYNC_CHANGES,
   OP_WATCH,
   RESPONSE_HAS_VALUE,
@@ -93,6 +94,16 @@ async function watching(nearCache: NearCacheOptions = {}) {
   await rig.stream.confirm();
   return rig;
 }
+
+it('serves nothing while a call has found the node silent', async () => {
+  const { env, client, read, stream } = await watching();
+  await read('k');
+  track(client.set('other', 'v', { timeoutMs: 300 }));
+  await env.advance(300);
+  expect(isHit(client, 'k')).toBe(false);
+  await stream.respond(OP_PING);
+  expect(isHit(client, 'k')).toBe(true);
+});
 
 describe('filling', () => {
   it('stores only what was requested after the watch was confirmed', async () => {

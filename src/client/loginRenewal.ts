@@ -1,0 +1,76 @@
+/**
+ * Logs in again on an open connection before its token expires, if a function supplies the
+ * credentials. Each attempt comes after half of the time that the login has left. That also retries
+ * a function that fails, hangs or still returns the old token, and a login that the node refuses.
+ */
+import type { Timer } from '../base/timers.js';
+import type { HelloResponse } from '../protocol/hello.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { STATUS } from '../protocol/status.js';
+import type { Connection } from './connection.js';
+import { helloFrame, readHelloResponse } from './handshake.js';
+import {
+  type CredentialsProvider,
+  credentialsToken,
+  MAX_TIMER_MS,
+  type Settings,
+} from './options.js';
+import type { Runtime } from './runtime.js';
+
+/** The request id of a HELLO after the handshake. */
+export const RENEWAL_ID = 0xffff_ff01;
+const MIN_DELAY_MS = 100;
+
+export class LoginRenewal {
+  readonly #settings: Settings;
+  readonly #runtime: Runtime;
+  readonly #connection: Connection;
+  #timer: Timer | undefined;
+  /** The current login, with the monotonic time of its expiry. */
+  #login: { readonly expiresMs: number } | undefined;
+
+  constructor(settings: Settings, runtime: Runtime, connection: Connection) {
+    this.#settings = settings;
+    this.#runtime = runtime;
+    this.#connection = connection;
+  }
+
+  /** The node has accepted a login. */
+  start({ expiresInMs }: HelloResponse): void {
+    this.stop();
+    const { token } = this.#settings;
+    if (typeof token === 'string' || expiresInMs === undefined) return;
+    this.#login = { expiresMs: this.#runtime.clock.monotonicMs() + expiresInMs };
+    this.#schedule(token);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#login = undefined;
+  }
+
+  /** A refusal leaves the previous login in place. */
+  onResponse(response: ResponseReader): void {
+    if (response.status === STATUS.OK) this.start(readHelloResponse(response));
+  }
+
+  #schedule(provide: CredentialsProvider): void {
+    const { clock, timers } = this.#runtime;
+    const delayMs = ((this.#login?.expiresMs ?? 0) - clock.monotonicMs()) / 2;
+    if (delayMs < MIN_DELAY_MS) return;
+    const renew = (): void => void this.#renew(provide);
+    this.#timer = timers.after(Math.min(delayMs, MAX_TIMER_MS), renew).unref();
+  }
+
+  async #renew(provide: CredentialsProvider): Promise<void> {
+    const login = this.#login;
+    this.#schedule(provide);
+    try {
+      const frame = helloFrame(this.#settings.name, credentialsToken(await provide()), RENEWAL_ID);
+      // After a reconnect, the identity of the node may not have been checked yet.
+      if (login === this.#login && this.#connection.up) this.#connection.send(frame);
+    } catch {
+      // If the function still fails when the token has expired, the reconnect reports it.
+    }
+  }
+}
