@@ -1,5 +1,6 @@
 /**
- * Runs the end-to-end smoke tests on every supported version of Node:
+ * Runs the end-to-end smoke tests on every supported version of Node, and those of the client on
+ * Bun and Deno:
  *
  *   npm run test:versions -- [VITEST FLAGS]
  *   NODE_VERSIONS='24 26' npm run test:versions
@@ -7,15 +8,21 @@
  * The tests, the client and the nodes all run on that version, and the nodes with two I/O threads,
  * which `test/e2e/support/server.ts` verifies. `TIER=nightly` adds the protocol suites in full.
  * `TIER=ci` runs only the oldest and the newest version, apart from the one that runs this script,
- * because `npm test` has covered that.
+ * because `npm test` has covered that. `NODE_VERSIONS` leaves out Bun and Deno.
  */
 import { spawnSync } from 'node:child_process';
-import { delimiter, dirname } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findNode } from './findNode.mjs';
 
 const SUPPORTED = ['20', '22', '24', '26'];
 const NIGHTLY_SUITES = ['node-protocol', 'node-lifecycle', 'http', 'malformed-frames'];
+/** Their makers' npm packages, with the arguments that run a script. */
+const RUNTIMES = [
+  { name: 'bun', version: '1.5.0', args: [] },
+  { name: 'deno', version: '2.8.0', args: ['run', '--allow-all', '--no-lock'] },
+];
+const VITEST = ['node_modules/vitest/vitest.mjs', 'run'];
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -34,7 +41,7 @@ function runTests(major, node, tier, selection) {
     TEST_THREADS: '2',
     RESULTS_PREFIX: `Node ${major}: `,
   };
-  const args = ['node_modules/vitest/vitest.mjs', 'run', ...selection, ...process.argv.slice(2)];
+  const args = [...VITEST, ...selection, ...process.argv.slice(2)];
   return spawnSync(node, args, { cwd: root, env, stdio: 'inherit' }).status === 0;
 }
 
@@ -45,6 +52,27 @@ function testVersion(major, node) {
   return runTests(major, node, 'nightly', files) && passed;
 }
 
+/** Runs the tests and the client on another runtime, and the node on this Node. */
+function testRuntime({ name, version, args }) {
+  process.stdout.write(`\n== ${name} ${version}\n`);
+  const prefix = join(root, 'node_modules', '.cache', `${name}-${version}`);
+  const flags = ['--no-audit', '--no-fund', '--prefer-offline', '--prefix', prefix];
+  const installed = spawnSync('npm', ['install', ...flags, `${name}@${version}`], {
+    stdio: 'inherit',
+  });
+  if (installed.status !== 0) fail(`npm did not install ${name} ${version}`);
+  const env = {
+    ...process.env,
+    TIER: 'quick',
+    ORLOP_TEST_NODE: process.execPath,
+    RESULTS_PREFIX: `${name}: `,
+  };
+  const selection = ['--project', 'smoke', 'test/e2e/client.test.ts', ...process.argv.slice(2)];
+  const program = join(prefix, 'node_modules', '.bin', name);
+  const options = { cwd: root, env, stdio: 'inherit' };
+  return spawnSync(program, [...args, ...VITEST, ...selection], options).status === 0;
+}
+
 const running = process.versions.node.split('.')[0];
 const inCi = [SUPPORTED[0], SUPPORTED.at(-1)].filter((major) => major !== running);
 const majors =
@@ -52,8 +80,12 @@ const majors =
 const unknown = majors.find((major) => !SUPPORTED.includes(major));
 if (unknown !== undefined) fail(`NODE_VERSIONS takes ${SUPPORTED.join(', ')}, not ${unknown}`);
 const nodes = majors.map((major) => [major, findNode(major, fail)]);
-const failed = nodes.filter(([major, node]) => !testVersion(major, node)).map(([major]) => major);
+const runtimes = process.env.NODE_VERSIONS === undefined ? RUNTIMES : [];
+const failed = [
+  ...nodes.filter(([major, node]) => !testVersion(major, node)).map(([major]) => `Node ${major}`),
+  ...runtimes.filter((runtime) => !testRuntime(runtime)).map(({ name }) => name),
+];
 if (failed.length > 0) {
-  process.stderr.write(`test:versions: tests failed on Node ${failed.join(', ')}\n`);
+  process.stderr.write(`test:versions: tests failed on ${failed.join(', ')}\n`);
   process.exitCode = 1;
 }

@@ -1,6 +1,6 @@
 /**
- * Calls per second of a client library with concurrent callers in one process: `orlop/client` on one
- * node against node-redis on Redis, each with its default options and one connection.
+ * Calls per second of a client library with concurrent callers in one process: `orlop/client` on
+ * one node against node-redis on Redis, each with its default options and one connection.
  */
 import { createClient } from 'redis';
 import { connect } from '../../src/client/index.js';

@@ -1,7 +1,7 @@
 /** Adapts the `ws` package to the client's `Socket` interface. */
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
-import { CLOSE_NORMAL, SUBPROTOCOL } from '../protocol/wire.js';
+import { SUBPROTOCOL } from '../protocol/wire.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
 import { toConnectionOptions } from './nodeTls.js';
 import type { TlsOptions, TlsProvider } from './options.js';
@@ -9,6 +9,7 @@ import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 
 /** A node's message is at most 1 MiB or one response; this guards against other servers. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
+const { OPEN } = WebSocket;
 
 /** Opens sockets with `ws`. Throws `InvalidArgumentError` if `tls` is invalid. */
 export function nodeSockets(tls: TlsOptions | TlsProvider | undefined): SocketFactory {
@@ -61,15 +62,34 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     cause = error;
   });
   socket.on('close', (code, reason) => events.onClose(code, reason.toString(), cause));
-  return {
-    get open() {
-      return socket.readyState === WebSocket.OPEN;
-    },
-    send: (message) => socket.send(message),
-    get bufferedBytes() {
-      return socket.bufferedAmount;
-    },
-    close: (code = CLOSE_NORMAL, reason = '') => socket.close(code, reason),
-    terminate: () => socket.terminate(),
-  };
+  return new NodeSocket(socket);
+}
+
+/** A class, because V8 is slow to read the accessors of a literal, and every call reads `open`. */
+class NodeSocket implements Socket {
+  readonly #socket: WebSocket;
+
+  constructor(socket: WebSocket) {
+    this.#socket = socket;
+  }
+
+  get open(): boolean {
+    return this.#socket.readyState === OPEN;
+  }
+
+  send(message: Uint8Array): void {
+    this.#socket.send(message);
+  }
+
+  get bufferedBytes(): number {
+    return this.#socket.bufferedAmount;
+  }
+
+  close(code: number, reason: string): void {
+    this.#socket.close(code, reason);
+  }
+
+  terminate(): void {
+    this.#socket.terminate();
+  }
 }

@@ -36,6 +36,7 @@ import {
   FLAG_TTL,
   FLAG_VERSION,
   FLAG_WITH_META,
+  LEVEL_ONE,
   MAX_KEY_BYTES,
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
@@ -124,8 +125,10 @@ export function checkKey(key: Key): Key {
   return key;
 }
 
+/** It has the fields that the sender fills in, because adding one later allocates. */
 function newRequest(opcode: number, key: Key | undefined): Request & { flags: number } {
-  return key === undefined ? { id: 0, opcode, flags: 0 } : { id: 0, opcode, flags: 0, key };
+  if (key === undefined) return { id: 0, opcode, flags: 0 };
+  return { id: 0, opcode, flags: 0, key, level: LEVEL_ONE, deadlineMs: 0, encoding: 0 };
 }
 
 function checkExclusive(names: string, ...given: readonly unknown[]): void {

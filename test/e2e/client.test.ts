@@ -262,6 +262,23 @@ describe.each(SLOW_SUITE_LISTENERS)('the client against a node ($name)', ({ flag
     expect(same(await beside, value)).toBe(true);
   });
 
+  test('receives messages and changes', async () => {
+    const messages: unknown[] = [];
+    const subscription = await cache.subscribe('news', (message) => messages.push(message));
+    const watcher = cache.watch('watched');
+    await watcher.ready;
+    await Promise.all([cache.publish('news', 'hello'), cache.set('watched', 1)]);
+    for await (const event of watcher) if (event.type === 'set') break;
+    await expect.poll(() => messages).toEqual(['hello']);
+    await subscription.unsubscribe();
+  });
+
+  test('times out without a node', async () => {
+    const nowhere = connect('ws://127.0.0.1:1', { timeoutMs: 20 });
+    await expect(nowhere.get('k')).rejects.toMatchObject({ code: 'TIMEOUT' });
+    await nowhere.close();
+  });
+
   test('pings', async () => {
     expect(await cache.ping()).toBeLessThan(5000);
     await expect(cache.get('k', { timeoutMs: 0 })).rejects.toMatchObject({

@@ -185,7 +185,7 @@ it('an expired token ends its connection, and a client with fresh ones loses no 
 
 it('another HELLO of the same user replaces the login, and a refusal keeps it', async () => {
   const socket = await RawSocket.connect(server.url, jwt({ roles: ['reader'] }));
-  onTestFinished(() => socket.close());
+  onTestFinished(async () => void (await socket.close()));
   for (const token of [jwt({ sub: 'other' }), jwt({ exp: inSeconds(-60) }), '']) {
     expect((await socket.request(hello(2, token))).status).toBe(STATUS.UNAUTHENTICATED);
     expect((await socket.request(set(3, 'renewed', 'v'))).status).toBe(STATUS.FORBIDDEN);

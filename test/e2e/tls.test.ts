@@ -115,6 +115,23 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     }
   });
 
+  it('asks a function for the certificate before each attempt', async () => {
+    const certificates = [undefined, await makeCertificate(), await issue()];
+    const tls = async () => {
+      const next = certificates.shift();
+      if (next === undefined) throw new Error('not yet');
+      return { ca, cert: next.cert, key: next.key };
+    };
+    const errors: string[] = [];
+    const client = open(server.url, {
+      tls,
+      onEvent: (event) => 'error' in event && errors.push(event.error.message),
+    });
+    await client.ping();
+    expect(errors[0]).toMatch(/the tls function failed: not yet/);
+    expect(certificates).toEqual([]);
+  });
+
   it.each(Object.entries(INVALID_CLIENT_CERTIFICATES))(
     'refuses a client certificate %s',
     async (_, make) => {

@@ -101,6 +101,16 @@ const CONTAINERS: readonly (readonly [path: string, wrap: (inner: unknown) => un
   ['.list[0]', (inner) => ({ toJSON: () => ({ list: [inner] }) })],
 ];
 
+/** Bun's `deepStrictEqual` fails on maps with two equal objects as keys, so it gets lists. */
+function comparable(value: unknown): unknown {
+  if (!('bun' in process.versions) || typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(comparable);
+  if (value instanceof Map || value instanceof Set)
+    return [value.constructor, ...[...value].map(comparable)];
+  const isPlain = Object.getPrototypeOf(value) === Object.prototype;
+  return isPlain ? [Object, ...Object.entries(value).map(comparable)] : value;
+}
+
 /** Declares the property tests. A failure reports the seed, which `SEED` sets. */
 export function testValueProperties(open: () => ValueStore): void {
   const parameters = { seed, numRuns: byTier({ quick: 200, nightly: 5000 }) };
@@ -112,7 +122,7 @@ export function testValueProperties(open: () => ValueStore): void {
   test('a supported value comes back as it went in', async () => {
     const values = rich.filter((value) => !hasOwnRuleAtTop(value));
     const property = fc.asyncProperty(values, async (value) => {
-      deepStrictEqual(await roundTrip(value), value);
+      deepStrictEqual(comparable(await roundTrip(value)), comparable(value));
     });
     await fc.assert(property, parameters);
   });

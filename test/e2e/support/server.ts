@@ -204,7 +204,9 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const path = options.skipReadiness === true ? '/livez' : '/readyz';
   await until(child, output, async () => (await isHealthy(httpUrl + path, options)) || undefined);
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
-    child.kill(signal);
+    // After `child.kill`, Deno reports the signal in place of the exit code.
+    if ('deno' in process.versions) process.kill(pid, signal);
+    else child.kill(signal);
     return exited;
   };
   const pid = child.pid ?? 0;
