@@ -170,7 +170,7 @@ function withOpenFiles(limit: number | undefined, command: readonly string[]): s
 /** Starts a node and waits until it is ready. */
 export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
   const { flags = [], environment = {}, tls } = options;
-  const node = process.execPath;
+  const node = process.env.ORLOP_TEST_NODE ?? process.execPath;
   const defaults = [
     '--port',
     '0',
@@ -204,7 +204,9 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const path = options.skipReadiness === true ? '/livez' : '/readyz';
   await until(child, output, async () => (await isHealthy(httpUrl + path, options)) || undefined);
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
-    child.kill(signal);
+    // After `child.kill`, Deno reports the signal in place of the exit code.
+    if ('deno' in process.versions) process.kill(pid, signal);
+    else child.kill(signal);
     return exited;
   };
   const pid = child.pid ?? 0;
