@@ -20,7 +20,7 @@ const KEYS = Array.from({ length: 16 * CALLERS }, (_, n) => `key:${String(n).pad
 /** Replication that continues after the last response is part of the cost. */
 const DRAIN_MS = 100;
 /** Three servers compile their code on the cores that also run the load. */
-const MIN_WARM_UP_SECONDS = 3;
+export const MIN_WARM_UP_SECONDS = 3;
 
 /** One way to read and write. Both methods reject on an error. */
 export interface Contender {
@@ -70,7 +70,11 @@ export async function preload(contender: Contender): Promise<void> {
     await Promise.all(KEYS.slice(at, at + CALLERS).map((key) => store(key)));
 }
 
-async function measure(contender: Contender, workload: Workload, seconds: number): Promise<Round> {
+export async function measure(
+  contender: Contender,
+  workload: Workload,
+  seconds: number,
+): Promise<Round> {
   const { command, callers } = workload;
   const serverCpu = (): number => contender.pids.reduce((sum, pid) => sum + cpuSecondsOf(pid), 0);
   const latencies = new LatencyCounts();

@@ -14,6 +14,7 @@ import type { Benchmark, Flags } from './benchmark.js';
 import { benchConsistency } from './consistency.js';
 import { benchIdle } from './idle.js';
 import { benchJoin } from './join.js';
+import { benchLocks } from './locks.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
 import { benchSlots } from './slots.js';
@@ -26,6 +27,7 @@ const BENCHMARKS = {
   idle: benchIdle,
   join: benchJoin,
   strong: benchStrong,
+  locks: benchLocks,
   consistency: benchConsistency,
 } satisfies Record<string, Benchmark>;
 
@@ -42,7 +44,7 @@ type Name = keyof typeof ALL;
 
 /** The benchmarks with many series per round run fewer rounds. */
 function defaultRoundsOf(name: Name): number {
-  return name === 'consistency' || name.startsWith('strong') ? 5 : 9;
+  return name === 'consistency' || name === 'locks' || name.startsWith('strong') ? 5 : 9;
 }
 
 async function main(): Promise<void> {

@@ -24,7 +24,7 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
-import { type Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
+import { type Codec, codecOf } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
 import { ClosedError, InvalidArgumentError } from '../protocol/errors.js';
 import { readReceivers } from '../protocol/pubsub.js';
@@ -61,6 +61,7 @@ import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import type { CallPolicy } from './call.js';
+import { ControlPath } from './controlPath.js';
 import type { GetOrSetOptions } from './getOrSetOptions.js';
 import { acquireLock, type Lock, type LockDeps, type LockOptions } from './lock.js';
 import { NearCache, type NearCacheStats } from './nearCache/nearCache.js';
@@ -129,6 +130,7 @@ export class Client<V = unknown> {
   readonly #settings: Settings;
   readonly #clock: Clock;
   readonly #router: Router;
+  readonly #control: ControlPath;
   readonly #codec: Codec;
   readonly #runtime: Runtime;
   readonly #readThrough: ReadThrough;
@@ -163,6 +165,7 @@ export class Client<V = unknown> {
       this.#settings = source.#settings;
       this.session = source.session;
       this.#router = source.#router;
+      this.#control = source.#control;
       this.#changes = source.#changes;
       this.#near = source.#near;
       this.#readThrough = source.#readThrough;
@@ -177,15 +180,14 @@ export class Client<V = unknown> {
     const session = sessionOf(this.#settings);
     this.session = session;
     this.#router = new Router(seeds, this.#settings, runtime, session);
+    this.#control = new ControlPath(seeds, this.#router, this.#settings, runtime);
     this.#changes = new ChangeStreams(this.#router, this.#settings, runtime);
     const { nearCache, level } = this.#settings;
     const deps = { ...runtime, router: this.#router, changes: this.#changes, level, session };
     this.#near = nearCache && new NearCache(nearCache, deps);
     this.#readThrough = this.#createReadThrough();
     const { timeoutMs } = this.#settings;
-    // The owner of a lock is text, whatever the serializer.
-    const strong = this.#createStrong(DEFAULT_CODEC);
-    this.#lockDeps = { ...runtime, strong, timeoutMs, held: new Set() };
+    this.#lockDeps = { ...runtime, control: this.#control, timeoutMs, held: new Set() };
   }
 
   #createStrong<T>(codec: Codec): StrongClient<T> {
@@ -469,8 +471,8 @@ export class Client<V = unknown> {
 
   /**
    * Acquires the lock `name`, which is a key of the strong keyspace, and renews its lease until it
-   * is released. Waiters poll, in no order. After `wait` it rejects with `LockTimeoutError`, or
-   * with the last error if the cluster was unavailable.
+   * is released. Waiters get it in order of arrival. After `wait` it rejects with
+   * `LockTimeoutError`, or with the last error if the cluster was unavailable.
    */
   lock(name: Key, options?: LockOptions): Promise<Lock> {
     return acquireLock(this.#lockDeps, name, options);
@@ -571,7 +573,8 @@ export class Client<V = unknown> {
   close(options?: CloseOptions): Promise<void> {
     for (const lock of this.#lockDeps.held) void lock.release();
     const drainMs = Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS);
-    const closing = Promise.all([this.#router.close(drainMs), this.#changes.close()]).then(ignore);
+    const routers = [this.#router.close(drainMs), this.#control.close(drainMs)];
+    const closing = Promise.all([...routers, this.#changes.close()]).then(ignore);
     return this.#pubSub.connection?.close(drainMs).then(() => closing) ?? closing;
   }
 

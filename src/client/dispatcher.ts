@@ -36,6 +36,7 @@ import { Connection, type ConnectionOwner } from './connection.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
 import { isFatal, isGracefulShutdown } from './handshake.js';
+import { HeldRequests } from './heldRequests.js';
 import { InFlightTable } from './inFlight.js';
 import { Keepalive, keepalivePing } from './keepalive.js';
 import type { ExpectedIdentity } from './nodeIdentity.js';
@@ -69,6 +70,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #scheduleFlush: () => void;
   readonly #connection: Connection;
   readonly #inFlight = new InFlightTable();
+  readonly #held: HeldRequests;
   readonly #frames: FrameBuilder;
   readonly #queue: CallQueue;
   readonly #deadlines: DeadlineTimer;
@@ -100,6 +102,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.#observer = observer;
     this.#settings = settings;
     this.#queue = new CallQueue(settings);
+    this.#held = new HeldRequests(settings.hedgeMs);
     this.#clock = runtime.clock;
     this.#timers = runtime.timers;
     this.#scheduleFlush = coalesce(runtime.timers, () => this.#flush());
@@ -160,8 +163,14 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    * attempt started. Infinity while the connection is down after a failure.
    */
   silentMs(nowMs: number): number {
-    if (this.#connection.up) return this.#inFlight.count > 0 ? this.#keepalive.silentMs(nowMs) : 0;
+    if (this.#connection.up)
+      return this.#awaitsResponse(nowMs) ? this.#keepalive.silentMs(nowMs) : 0;
     return this.isFirstAttempt ? nowMs - this.#connection.startedMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether a request is in flight that a healthy node would respond to at once. */
+  #awaitsResponse(nowMs: number): boolean {
+    return this.#inFlight.count > this.#held.countAt(nowMs);
   }
 
   get #isCircuitOpen(): boolean {
@@ -278,7 +287,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const control = this.#observer.nextControlRequest?.();
     if (control !== undefined) this.sendControl(control);
     const size = this.#frames.append(request);
-    if (this.#inFlight.count === 0) this.#keepalive.recordActivity(this.#nowMs);
+    if (!this.#awaitsResponse(this.#nowMs)) this.#keepalive.recordActivity(this.#nowMs);
+    this.#held.onRequest(request, this.#nowMs);
     this.#inFlight.add(call, index, size);
     if (this.#frames.full) this.#frames.flush();
   }
@@ -341,6 +351,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       this.#observer.onControlResponse(reader);
       return;
     }
+    this.#held.onResponse(reader.id);
     const index = this.#inFlight.indexOf(reader.id);
     const call = this.#inFlight.release(reader.id);
     if (call === undefined)
@@ -397,6 +408,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
    */
   #abortInFlight(error: OrlopError): void {
     this.#frames.discard();
+    this.#held.clear();
     const queuesOffline =
       this.isOnlyNode && this.#fatalError === undefined && this.#settings.offlineQueue;
     const mayWait = queuesOffline && error instanceof DisconnectedError;

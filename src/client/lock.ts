@@ -3,6 +3,9 @@
  * A distributed lock: a strong key that holds a random owner id and has a TTL, the lease. The
  * version of the write that created it is the fencing token (Kleppmann, "How to do distributed
  * locking", 2016). Acquiring, renewing and releasing check the owner id, so each can be retried.
+ *
+ * A waiter is queued by the node, which holds its response until the lock is granted, or for a
+ * second. The waiter then asks again, which shows that it is still there.
  */
 
 import { backoffMs } from '../base/backoff.js';
@@ -12,7 +15,9 @@ import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { copyBytes } from '../protocol/bytes.js';
 import {
   BusyError,
+  ClosedError,
   DisconnectedError,
+  errorOfStatus,
   InvalidArgumentError,
   LockLostError,
   LockTimeoutError,
@@ -24,10 +29,20 @@ import {
   TimeoutError,
   UnavailableError,
 } from '../protocol/errors.js';
+import {
+  type LockRequestOptions,
+  lockRequest,
+  MAX_HOLD_MS,
+  unlockRequest,
+} from '../protocol/lock.js';
+import type { Request } from '../protocol/request.js';
 import { checkKey, parseTtl } from '../protocol/requestBuilders.js';
-import type { TransactionOperation } from '../protocol/transactionBuilder.js';
+import { FIRST_ERROR, STATUS } from '../protocol/status.js';
+import { LEVEL_ONE } from '../protocol/wire.js';
+import type { CallPolicy } from './call.js';
+import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
-import type { StrongClient } from './strong.js';
+import type { ReadResult } from './singleCall.js';
 
 declare global {
   /** Lets the client's types compile in a project that has neither the DOM's nor Node's. */
@@ -49,11 +64,11 @@ export interface LockOptions {
 }
 
 export interface LockDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
-  readonly strong: Pick<StrongClient, 'get' | 'txn'>;
+  readonly control: Pick<ControlPath, 'submit'>;
   /** The client's default timeout. */
   readonly timeoutMs: number;
-  /** The locks that the client holds, which it releases when it is closed. */
-  readonly held: Set<Lock>;
+  /** The locks that the client holds or waits for, which it releases when it is closed. */
+  readonly held: Set<Pick<Lock, 'release'>>;
 }
 
 const OPTIONS = optionNames<LockOptions>({ ttl: true, wait: true, signal: true });
@@ -63,8 +78,9 @@ const MAX_TTL_MS = 86_400_000;
 /** The rest of the lease allows for clock drift and for a late timer. */
 const ABORT_SHARE = 0.9;
 const RENEW_SHARE = 1 / 3;
-const POLL_MS = { min: 10, max: 250 };
+const BACKOFF_MS = { min: 10, max: 250 };
 const RETRY_MS = 50;
+const POLICY: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 
 const TRANSIENT_ERRORS = [
   UnavailableError,
@@ -78,6 +94,15 @@ const TRANSIENT_ERRORS = [
 ];
 const isTransient = (error: unknown): boolean =>
   TRANSIENT_ERRORS.some((kind) => error instanceof kind);
+
+/** The fencing token, if the owner has the lock. `absent`: it has no lease or place to renew. */
+type LockResult = bigint | 'taken' | 'absent';
+
+const readResult: ReadResult<LockResult> = (response) => {
+  const { status } = response;
+  if (status >= FIRST_ERROR) throw errorOfStatus(status);
+  return response.version() ?? (status === STATUS.EXISTS ? 'taken' : 'absent');
+};
 
 /** A key, and the owner id and lease that one `lock` call stores there. */
 class Lease {
@@ -95,45 +120,28 @@ class Lease {
   }
 
   /** Short enough that a node which does not respond leaves time to ask another. */
-  get #options(): { timeoutMs: number } {
-    return { timeoutMs: Math.min(this.deps.timeoutMs, Math.ceil(this.ttlMs / 4)) };
+  get timeoutMs(): number {
+    return Math.min(this.deps.timeoutMs, Math.ceil(this.ttlMs / 4));
   }
 
-  /** Whether the key exists for another owner. A read costs the cluster no log entry. */
-  async isTaken(): Promise<boolean> {
-    const owner = await this.deps.strong.get(this.name, this.#options);
-    return owner !== undefined && owner !== this.#owner;
+  #send(request: Request): Promise<LockResult> {
+    return this.deps.control.submit(request, readResult, POLICY, this.timeoutMs);
+  }
+
+  request(options: LockRequestOptions): Promise<LockResult> {
+    return this.#send(lockRequest(this.name, this.#owner, this.ttlMs, options));
   }
 
   /**
-   * Resolves to the fencing token, or to undefined if another owner has the lock. After an attempt
-   * with an unknown outcome the key may be this owner's already, and is then written again.
+   * Frees the lock or leaves its queue. Never rejects: if the cluster cannot be reached within one
+   * timeout, the lease runs out.
    */
-  async acquire(mayOwn: boolean): Promise<bigint | undefined> {
-    const { name: key, ttlMs: ttl } = this;
-    const value = this.#owner;
-    const onSuccess = [{ op: 'set', key, value, ttl }] as const;
-    for (const compare of [{ key, absent: true }, ...(mayOwn ? [{ key, value }] : [])]) {
-      const result = await this.deps.strong.txn({ compare: [compare], onSuccess }, this.#options);
-      if (result.succeeded) return result.results[0]?.version;
-    }
-    return undefined;
-  }
-
-  /** Runs `operation` if this owner has the lock, and resolves to whether it does. */
-  async ifOwned(operation: TransactionOperation): Promise<boolean> {
-    const compare = [{ key: this.name, value: this.#owner }];
-    return (await this.deps.strong.txn({ compare, onSuccess: [operation] }, this.#options))
-      .succeeded;
-  }
-
-  /** Never rejects: if the cluster cannot be reached within one timeout, the lease runs out. */
   async release(): Promise<void> {
     const { clock, timers, timeoutMs } = this.deps;
     const deadlineMs = clock.monotonicMs() + Math.min(timeoutMs, this.ttlMs);
     while (clock.monotonicMs() < deadlineMs) {
       try {
-        await this.ifOwned({ op: 'del', key: this.name });
+        await this.#send(unlockRequest(this.name, this.#owner));
         return;
       } catch (error) {
         if (!isTransient(error)) return;
@@ -191,7 +199,7 @@ export class Lock {
     while (!this.signal.aborted) {
       const sentMs = clock.monotonicMs();
       try {
-        const isOwned = await lease.ifOwned({ op: 'touch', key: lease.name, ttl: lease.ttlMs });
+        const isOwned = typeof (await lease.request({ ifPresent: true })) === 'bigint';
         if (!isOwned) this.#abort('the lock has expired or was deleted');
         else if (!this.signal.aborted) this.#onRenewed(sentMs);
         return;
@@ -240,35 +248,104 @@ function parseOptions(options: LockOptions | undefined): { ttlMs: number; waitMs
   }
 }
 
-/** See `Client.lock`. */
-export async function acquireLock(deps: LockDeps, name: Key, options?: LockOptions): Promise<Lock> {
-  const { clock, timers, random } = deps;
-  const { ttlMs, waitMs } = parseOptions(options);
-  const key = checkKey(name);
-  const lease = new Lease(deps, typeof key === 'string' ? key : copyBytes(key), ttlMs);
-  const deadlineMs = clock.monotonicMs() + waitMs;
-  let mayOwn = false;
-  try {
-    for (let attempt = 0; ; attempt++) {
-      options?.signal?.throwIfAborted();
-      let failure: unknown = new LockTimeoutError(`the lock is held by another owner`);
+/** One `lock` call, until it has the lock or gives up. */
+class Acquisition {
+  readonly #lease: Lease;
+  readonly #deadlineMs: number;
+  #attempts = 0;
+  #isQueued = false;
+  #isGranted = false;
+  /** Whether the owner may have the lock or a place in its queue. */
+  #mustRelease = false;
+  #cancelled: { readonly reason: unknown } | undefined;
+
+  constructor(lease: Lease, waitMs: number) {
+    this.#lease = lease;
+    this.#deadlineMs = lease.deps.clock.monotonicMs() + waitMs;
+  }
+
+  get #remainingMs(): number {
+    return this.#deadlineMs - this.#lease.deps.clock.monotonicMs();
+  }
+
+  /** Leaves the queue, which also makes the node respond to the request that it holds. */
+  async cancel(reason: unknown): Promise<void> {
+    if (this.#isGranted) return;
+    this.#cancelled ??= { reason };
+    await this.#lease.release();
+  }
+
+  /** Called when the client closes. */
+  release(): Promise<void> {
+    return this.cancel(new ClosedError());
+  }
+
+  async run(): Promise<Lock> {
+    try {
+      return await this.#acquire();
+    } catch (error) {
+      // Also after `cancel`, whose request may have overtaken the last attempt.
+      if (this.#mustRelease) await this.#lease.release();
+      throw this.#cancelled === undefined ? error : this.#cancelled.reason;
+    }
+  }
+
+  async #acquire(): Promise<Lock> {
+    const { clock, timers, random } = this.#lease.deps;
+    for (let failures = 0; ; ) {
+      let failure: unknown = new LockTimeoutError('the lock is held by another owner');
       try {
-        const isTaken = attempt > 0 && (await lease.isTaken());
+        // A grant is later than the request that it responds to, so the lease starts after this.
         const sentMs = clock.monotonicMs();
-        const token = isTaken ? undefined : await lease.acquire(mayOwn);
-        if (token !== undefined) return new Lock(lease, token, sentMs);
+        const result = await this.#attempt();
+        if (typeof result === 'bigint' && this.#cancelled === undefined) {
+          this.#isGranted = true;
+          return new Lock(this.#lease, result, sentMs);
+        }
+        failures = 0;
       } catch (error) {
-        mayOwn ||= error instanceof OrlopError && error.outcome === 'unknown';
         if (!isTransient(error)) throw error;
         failure = error;
+        const delayMs = backoffMs(failures++, BACKOFF_MS.min, BACKOFF_MS.max);
+        const sleepMs = Math.min(this.#remainingMs, delayMs * (0.5 + random.fraction()));
+        if (sleepMs > 0) await sleep(timers, sleepMs);
       }
-      const remainingMs = deadlineMs - clock.monotonicMs();
-      if (remainingMs <= 0) throw failure;
-      const pollMs = backoffMs(attempt, POLL_MS.min, POLL_MS.max);
-      await sleep(timers, Math.min(remainingMs, pollMs * (0.5 + random.fraction())));
+      if (this.#cancelled !== undefined || this.#remainingMs <= 0) throw failure;
     }
-  } catch (error) {
-    if (mayOwn) await lease.release();
-    throw error;
+  }
+
+  async #attempt(): Promise<LockResult> {
+    const lease = this.#lease;
+    const holdMs = Math.ceil(Math.min(this.#remainingMs, MAX_HOLD_MS, lease.timeoutMs / 2));
+    const wait = holdMs > 0 ? { holdMs, attempt: ++this.#attempts } : undefined;
+    try {
+      // With the condition, a request that is delayed beyond the release cannot queue the owner.
+      const result = await lease.request({ wait, ifPresent: this.#isQueued });
+      this.#isQueued = result === 'taken' && wait !== undefined;
+      this.#mustRelease ||= this.#isQueued || typeof result === 'bigint';
+      return result;
+    } catch (error) {
+      this.#mustRelease ||= error instanceof OrlopError && error.outcome === 'unknown';
+      throw error;
+    }
+  }
+}
+
+/** See `Client.lock`. */
+export async function acquireLock(deps: LockDeps, name: Key, options?: LockOptions): Promise<Lock> {
+  const { ttlMs, waitMs } = parseOptions(options);
+  const key = checkKey(name);
+  const signal = options?.signal;
+  signal?.throwIfAborted();
+  const lease = new Lease(deps, typeof key === 'string' ? key : copyBytes(key), ttlMs);
+  const acquisition = new Acquisition(lease, waitMs);
+  const onAbort = (): void => void acquisition.cancel(signal?.reason);
+  signal?.addEventListener('abort', onAbort);
+  deps.held.add(acquisition);
+  try {
+    return await acquisition.run();
+  } finally {
+    signal?.removeEventListener('abort', onAbort);
+    deps.held.delete(acquisition);
   }
 }

@@ -27,6 +27,7 @@ export function strongFamilies(all: readonly ShardStatus[]): Family[] {
     gauge('commit_index', 'Index of the last committed log entry', (it) => it.commitIndex),
     gauge('voters', 'Voters in the Raft group of the shard', ({ voters }) => voters.length),
     gauge('keys', 'Keys in the shard', ({ keys }) => keys),
+    gauge('lock_waiters', 'Clients that wait for a lock of the shard', (it) => it.waiters),
     gauge('bytes', 'Bytes that count toward the quota of the shard', ({ bytes }) => bytes),
     gauge('quota_bytes', 'Quota of the shard', ({ quotaBytes }) => quotaBytes),
   ];

@@ -240,7 +240,8 @@ class RunningNode implements Node {
       log,
       storage: raftStorage,
       view: this.#view,
-      forwarder: () => this.#thread.forwarder,
+      credentials: this.#clusterState?.credentials,
+      dataForwarder: () => this.#thread.forwarder,
       isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
       onCatchingUp: (isCatchingUp) => {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;

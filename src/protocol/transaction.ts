@@ -4,6 +4,7 @@
  */
 import { slotOf } from '../base/slot.js';
 import { commandOf } from './commands.js';
+import { isLockOpcode, MAX_OWNER_BYTES } from './lock.js';
 import { RequestReader } from './requestReader.js';
 import { STATUS } from './status.js';
 import {
@@ -22,6 +23,7 @@ import {
   OP_DELETE,
   OP_GET,
   OP_INCR,
+  OP_LOCK,
   OP_SET,
   OP_TOUCH,
   OP_TXN,
@@ -72,9 +74,19 @@ function validateSteps(frame: Uint8Array, { keyAt, valueAt, end }: RequestReader
   return step.malformed ? STATUS.BAD_REQUEST : STATUS.OK;
 }
 
+function validateLock(request: RequestReader): number {
+  const { opcode, flags, valueAt, end } = request;
+  const status = request.validate(commandOf(opcode), NAMESPACE_STRONG);
+  if (status !== STATUS.OK) return status;
+  const hasOwner = end > valueAt && end - valueAt <= MAX_OWNER_BYTES;
+  const lacksTtl = opcode === OP_LOCK && (flags & FLAG_TTL) === 0;
+  return hasOwner && !lacksTtl ? STATUS.OK : STATUS.BAD_REQUEST;
+}
+
 /** Returns `STATUS.OK` if the reader's current request may enter the log, otherwise its error. */
 export function validateStrongRequest(frame: Uint8Array, request: RequestReader): number {
   const { opcode, at, end } = request;
+  if (isLockOpcode(opcode)) return validateLock(request);
   const flags = opcode === OP_TXN ? 0 : FLAGS.get(opcode);
   if (flags === undefined) return commandOf(opcode) ? STATUS.BAD_NAMESPACE : STATUS.UNSUPPORTED;
   const status = request.validate(syntaxOf(opcode, flags), NAMESPACE_STRONG);

@@ -140,6 +140,10 @@ export const OP_SYNC_CHANGES = 0x47;
 export const OP_TXN = 0x50;
 /** A comparison within a TXN. */
 export const OP_COMPARE = 0x51;
+/** In the strong namespace: acquires or renews a lock, or waits for it in order of arrival. */
+export const OP_LOCK = 0x52;
+/** In the strong namespace: passes a lock on to its first waiter, or leaves its queue. */
+export const OP_UNLOCK = 0x53;
 
 /** The linearizable keyspace, which is replicated with Raft. */
 export const NAMESPACE_STRONG = 1;

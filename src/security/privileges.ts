@@ -20,6 +20,7 @@ import {
   OP_GET,
   OP_INCR,
   OP_LEASE,
+  OP_LOCK,
   OP_PUBLISH,
   OP_SCAN,
   OP_SUBSCRIBE,
@@ -48,6 +49,8 @@ const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
 const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
   lease: ['get', 'set'],
   fill: ['set'],
+  lock: ['get', 'set'],
+  unlock: ['delete'],
 };
 /** Above every size on the wire, and still a small integer for V8. */
 const NO_LIMIT = 2 ** 30;
@@ -126,7 +129,10 @@ export class Privileges {
   /** A write that returns the stored value is a read too. */
   #scopeFor({ opcode, category = 'admin' }: Command, flags: number): KeyScope {
     const returnsValue =
-      opcode === OP_INCR || opcode === OP_LEASE || (flags & FLAG_RETURN_OLD) !== 0;
+      opcode === OP_INCR ||
+      opcode === OP_LEASE ||
+      opcode === OP_LOCK ||
+      (flags & FLAG_RETURN_OLD) !== 0;
     return category === 'write' && returnsValue
       ? this.#readableAndWritable
       : this.#scopes[category];
@@ -169,7 +175,7 @@ export class Privileges {
     // A channel is checked like a key. For a pattern, the channel of each message is.
     const namesChannel =
       opcode === OP_PUBLISH || (opcode === OP_SUBSCRIBE && (flags & FLAG_PATTERN) === 0);
-    if (!command.routed && !namesChannel) return undefined;
+    if (!command.routed && !namesChannel && command.handler !== 'strong') return undefined;
     if (!this.#scopeFor(command, flags).includes(viewOf(frame), keyAt, valueAt)) return 'role';
     const isTooLarge =
       valueAt - keyAt > this.#maxKeyBytes || (command.value && end - valueAt > this.#maxValueBytes);

@@ -300,6 +300,7 @@ export class ServerThread implements ExchangeHost {
       hotKeys: this.#hotKeys,
       slowLog: this.#slowLog,
       connectStrong,
+      isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       changeRing: this.#deps.changeRing,
       onFailure,

@@ -20,6 +20,7 @@ export interface StagesDeps extends PipelineDeps {
   readonly view: ClusterView;
   /** Without it, requests for the strong keyspace get BAD_NAMESPACE. */
   readonly connectStrong?: ConnectStrong | undefined;
+  readonly isDraining?: (() => boolean) | undefined;
   /** Without it, pub/sub requests get UNSUPPORTED. */
   readonly pubSub?: Service | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */

@@ -50,6 +50,9 @@ interface Case {
 /** Also a register without siblings. */
 const NO_CONTEXT = Uint8Array.of(0, 0);
 
+/** It leaves no key behind. */
+const RENEWAL = { flags: wire.FLAG_TTL | wire.FLAG_IF_PRESENT, ttlMs: 1, value: 'owner' };
+
 const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   hello: [{ needs: '', request: { value: Uint8Array.of(1, 0, 0, 0) } }],
   ping: [{ needs: '' }],
@@ -116,9 +119,11 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
       transaction: (key) => ({ onSuccess: [{ op: 'del', key }], onFailure: [{ op: 'get', key }] }),
     },
   ],
+  lock: [{ needs: 'read write', request: RENEWAL }],
+  unlock: [{ needs: 'write', request: { value: 'owner' } }],
 };
 
-const STRONG_COMMANDS = ['get', 'set', 'delete', 'touch', 'incr'];
+const STRONG_COMMANDS = ['get', 'set', 'delete', 'touch', 'incr', 'lock', 'unlock'];
 
 /** The commands are tried at both levels in every tier. */
 const HTTP_LEVELS = byTier({ ci: ['one'], nightly: ['one', 'quorum'] });
@@ -212,7 +217,8 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
     for (const { needs, request, transaction, call } of COMMAND_CASES[name] ?? []) {
       const hasSiblings = handler === 'siblings' || request?.encoding === wire.TYPE_SIBLINGS;
       for (const [n, key] of (hasSiblings ? SIBLING_KEYS : KEYS).entries()) {
-        const cache = [{ level: wire.LEVEL_ONE }, { level: wire.LEVEL_QUORUM }];
+        const levels = handler === 'strong' ? [] : [wire.LEVEL_ONE, wire.LEVEL_QUORUM];
+        const cache = levels.map((level) => ({ level }));
         const isStrongToo = STRONG_COMMANDS.includes(name) && needs !== 'node' && !hasSiblings;
         const variants = transaction
           ? [transactionRequest(transaction(key))]

@@ -1,6 +1,7 @@
 /** The strong keyspace of a single node process, through the client and through raw frames. */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Client, connect, type Transaction } from '../../src/client/index.js';
+import { lockRequest } from '../../src/protocol/lock.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
@@ -147,6 +148,28 @@ it('a lock excludes others, and closing its client releases it', async () => {
   expect((await waiting).token).toBeGreaterThan(first.token);
 });
 
+it('a waiter leaves the queue when its connection or its client closes', async () => {
+  const waiters = async (): Promise<number> => {
+    const text = await (await fetch(`${server.url.replace('ws', 'http')}/metrics`)).text();
+    const counts = text.matchAll(/^orlop_strong_lock_waiters\S* (\d+)/gm);
+    return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
+  };
+  const held = await client.lock('queue', { ttl: '1h' });
+  const other = connect(server.url, { timeoutMs: 60_000 });
+  const closed = other.lock('queue', { ttl: '1h' }).catch(({ code }) => code);
+  await expect.poll(waiters).toBe(1);
+  await other.close();
+  expect(await closed).toBe('CLOSED');
+
+  const socket = await RawSocket.connect(server.url);
+  const wait = { holdMs: 1000, attempt: 1 };
+  socket.send({ ...lockRequest('queue', 'gone', 3_600_000, { wait }), id: 1 });
+  await socket.close();
+  await expect.poll(waiters).toBe(0);
+  await held.release();
+  expect(await client.strong.get('queue')).toBeUndefined();
+});
+
 it('an invalid request in the strong namespace gets its error status', async () => {
   const { OP_GET, OP_SET, OP_TXN, OP_COMPARE } = wire;
   const txn = (...steps: Request[]) => ({
@@ -172,6 +195,10 @@ it('an invalid request in the strong namespace gets its error status', async () 
     [txn({ id: 1, ...txn(get) }), STATUS.BAD_REQUEST],
     [txn({ ...get, opcode: OP_SET, flags: wire.FLAG_IF_ABSENT }), STATUS.BAD_REQUEST],
     [txn(...Array<Request>(129).fill(get)), STATUS.TOO_LARGE],
+    [txn({ ...lockRequest('k', 'owner', 1), id: 1, namespace: 0 }), STATUS.BAD_REQUEST],
+    [{ ...lockRequest('k', 'owner', 1), flags: 0 }, STATUS.BAD_REQUEST],
+    [lockRequest('k', '', 1), STATUS.BAD_REQUEST],
+    [lockRequest('k', 'x'.repeat(65), 1), STATUS.BAD_REQUEST],
     [txn(get), STATUS.OK],
   ];
   const socket = await RawSocket.connect(server.url);

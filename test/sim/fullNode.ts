@@ -135,6 +135,7 @@ export class FullNode implements Process {
       random,
       view: this.view,
       forwarder: () => this.#thread.forwarder,
+      dataForwarder: () => this.#thread.forwarder,
       storage: raft === 'memory' ? volatileStorage() : raft.open(),
       log: SILENT_LOG,
       memoryBytes: config.strongMemoryBytes,

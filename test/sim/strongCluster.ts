@@ -82,6 +82,7 @@ export class StrongNode implements Process {
       random,
       view: this.view,
       forwarder: () => this.#forwarder,
+      dataForwarder: () => this.#forwarder,
       storage: hasDisks ? cluster.diskOf(id).open() : volatileStorage(),
       log: own.log ?? SILENT_LOG,
       isUnconfirmed: own.isUnconfirmed,

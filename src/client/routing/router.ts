@@ -294,6 +294,13 @@ export class Router implements CallRouter, PeerOwner {
     if (this.#routingTable.update(topology)) this.#onTopologyChange(topology);
   }
 
+  /** Takes a topology that another router of the same client has received. */
+  learnTopology(topology: Topology | undefined): void {
+    if (topology === undefined || this.closed || !this.#routingTable.update(topology)) return;
+    this.#onTopologyChange(topology);
+    this.onNodesChange?.();
+  }
+
   #onTopologyChange(topology: Topology): void {
     const members = this.#routingTable.members;
     const single = this.#single;

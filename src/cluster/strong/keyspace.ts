@@ -126,7 +126,7 @@ export class StrongKeyspace {
       // With other voters, the write can be committed without this node's disk.
       const isAlone = raft.log.configuration.voters.length === 1;
       if (failure !== 0 && isAlone) request.respondWithStatus(failure);
-      else if (replica.hasRoom) replica.write(request);
+      else if (replica.hasRoomFor(request)) replica.write(request);
       // It joins the next batch ahead of newer writes, which could otherwise starve it.
       else this.#writes.add(request);
     } else {
@@ -134,7 +134,7 @@ export class StrongKeyspace {
       const target =
         leaderId === undefined ? this.#memberFor(request, replica) : members.get(leaderId);
       if (target === undefined || request.hops >= MAX_HOPS) return false;
-      if (!this.#deps.forwarder()?.canReach(target)) return false;
+      if (!this.#forwarderFor(request)?.canReach(target)) return false;
       this.#forward(request, replica, target);
     }
     return true;
@@ -154,11 +154,15 @@ export class StrongKeyspace {
     return candidates[(this.#failedMembers[shard] ?? 0) % candidates.length];
   }
 
+  #forwarderFor({ isControl }: StrongRequest): ReturnType<RaftGroupsDeps['forwarder']> {
+    return isControl ? this.#deps.forwarder() : this.#deps.dataForwarder();
+  }
+
   #forward(request: StrongRequest, { shard }: Replica, target: Member): void {
     const failedBefore = this.#failedMembers[shard] ?? 0;
     request.bytes[REQUEST_LEVEL_AT] = request.hops + 1;
     request.mayBeApplied = !request.isRead;
-    this.#deps.forwarder()?.request(target, request.bytes, request.expiryMs, (response) => {
+    this.#forwarderFor(request)?.request(target, request.bytes, request.expiryMs, (response) => {
       const wasRefused = response?.status === STATUS.UNAVAILABLE;
       if (response !== undefined && !wasRefused) return request.relay(response);
       this.#failedMembers[shard] = failedBefore + 1;

@@ -21,8 +21,10 @@ import { decodeRaftRequest, type NodeState, RaftTransport } from './transport.js
 
 export interface RaftGroupsDeps extends Runtime {
   readonly view: ClusterView;
-  /** The main thread's forwarder; absent on a standalone node. */
+  /** For Raft messages and locks, on links without bulk data. Absent on a standalone node. */
   readonly forwarder: () => Pick<Forwarder, 'canReach' | 'request' | 'sendOneWay'> | undefined;
+  /** For all other forwarded requests. */
+  readonly dataForwarder: RaftGroupsDeps['forwarder'];
   readonly storage: RaftStorage;
   readonly log: Logger;
   /** The quota of all shards together. */
@@ -60,6 +62,8 @@ export interface ShardStatus {
   /** For how long this node has known no leader. */
   readonly leaderlessMs: number;
   readonly keys: number;
+  /** The owners in the queues of its locks. */
+  readonly waiters: number;
   readonly bytes: number;
   readonly quotaBytes: number;
 }
@@ -430,6 +434,7 @@ export class RaftGroups {
         learners: learners.map(nodeOfRaftId).sort(),
         leaderlessMs: TICK_MS * (this.#leaderlessTicks.get(replica) ?? 0),
         keys: machine.keys,
+        waiters: machine.waiters,
         bytes: machine.bytes,
         quotaBytes,
       };

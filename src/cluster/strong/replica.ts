@@ -12,6 +12,7 @@ import { STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
+import type { Waiter } from './lockQueues.js';
 import { replay } from './savedReplicas.js';
 import {
   type Outcome,
@@ -84,6 +85,8 @@ export class Replica {
   readonly #cluster: string;
   /** By log index. */
   readonly #proposals = new Map<number, Proposal>();
+  /** The latest request of each waiter, if this replica proposed it. It need not lead any more. */
+  readonly #held = new WeakMap<Waiter, StrongRequest>();
   #backlog: Backlog = { term: -1, bytes: 0, growthBytes: 0 };
   #newReads: StrongRequest[] = [];
   #reads: ReadBatch[] = [];
@@ -110,7 +113,7 @@ export class Replica {
     this.#readContext = random.below(2 ** 32) * 2 ** 20;
   }
 
-  get machine(): Pick<StateMachine, 'keys' | 'bytes'> {
+  get machine(): Pick<StateMachine, 'keys' | 'bytes' | 'waiters'> {
     return this.#machine;
   }
 
@@ -137,13 +140,13 @@ export class Replica {
     state: this.raft.persistentState(),
   });
 
-  /** Whether the backlog has room for another proposal. */
-  get hasRoom(): boolean {
+  /** Whether the backlog has room for a proposal. Other writes cannot use up that of locks. */
+  hasRoomFor({ isControl }: StrongRequest): boolean {
     const { term, bytes } = this.#backlog;
-    return term !== this.raft.term || bytes < MAX_BACKLOG_BYTES;
+    return term !== this.raft.term || bytes < (isControl ? 2 : 1) * MAX_BACKLOG_BYTES;
   }
 
-  /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose` and `hasRoom`. */
+  /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose` and room. */
   write(request: StrongRequest): void {
     const { term } = this.raft;
     if (this.#backlog.term !== term) this.#backlog = { term, bytes: 0, growthBytes: 0 };
@@ -265,7 +268,15 @@ export class Replica {
     const outcome = data.length > 0 ? this.#machine.apply(index, data) : undefined;
     this.#appliedIndex = index;
     const proposal = this.#takeProposal(index);
-    if (proposal === undefined) return;
+    if (proposal !== undefined) this.#settle(proposal, term, outcome);
+    if (data.length === 0) return;
+    for (const ended of this.#machine.endedWaits) {
+      const request = this.#held.get(ended.waiter);
+      if (request !== undefined) this.#respond(request, ended.outcome);
+    }
+  }
+
+  #settle(proposal: Proposal, term: number, outcome: Outcome | undefined): void {
     const { request } = proposal;
     if (proposal.term === term && outcome !== undefined) this.#respond(request, outcome);
     else {
@@ -277,7 +288,10 @@ export class Replica {
   /** Small requests can ask for large values, which are copied only if they will be sent. */
   #respond(request: StrongRequest, outcome: Outcome): void {
     const { id, opcode, flags } = request;
-    if (request.ensureRoom(valueBytesOf(outcome)))
+    if (outcome.waiter !== undefined) {
+      request.isHeld = true;
+      this.#held.set(outcome.waiter, request);
+    } else if (request.ensureRoom(valueBytesOf(outcome)))
       request.respond(this.#machine.responseFor(id, opcode, flags, outcome));
   }
 

@@ -9,6 +9,8 @@ import type { Stage } from '../../pipeline/stage.js';
 import { u32At } from '../../protocol/bytes.js';
 import { PERMISSION } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { isLockWait, unlockRequest } from '../../protocol/lock.js';
+import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -31,6 +33,7 @@ export interface StrongStageDeps {
   readonly connect: ConnectStrong;
   readonly timers: Timers;
   readonly maxPipelinedBytes: number;
+  readonly isDraining?: (() => boolean) | undefined;
 }
 
 /** The strong requests of one frame. */
@@ -40,6 +43,8 @@ interface PendingFrame {
   remaining: number;
 }
 
+/** The stage's own ids are lower, so the response to a request with this one is dropped. */
+const UNANSWERED_ID = 0x4000_0000;
 const KEEP_BYTES = 64 * 1024;
 /** A message of responses ends at this size. */
 const MESSAGE_BYTES = 1024 * 1024;
@@ -74,6 +79,8 @@ export class StrongStage implements Stage {
   readonly #batch = new FrameWriter(KEEP_BYTES);
   /** By this stage's id, the frame and the original id of each request in progress. */
   readonly #pending = new Map<number, { readonly frame: PendingFrame; readonly id: number }>();
+  /** By session and this stage's id, for each LOCK that waits, the UNLOCK that ends the wait. */
+  readonly #waits = new Map<Session, Map<number, Uint8Array>>();
   #nextId = 0;
 
   constructor(deps: StrongStageDeps) {
@@ -81,8 +88,17 @@ export class StrongStage implements Stage {
     this.#submit = deps.connect((responses) => this.#onResponses(responses));
   }
 
+  /** A drain does not wait for lock waiters, which ask again at once and so would never end. */
   get idle(): boolean {
-    return this.#pending.size === 0;
+    let waits = 0;
+    for (const { size } of this.#waits.values()) waits += size;
+    return this.#pending.size === waits;
+  }
+
+  /** Drops the waiters of a client that has gone. In a drain, they continue on another node. */
+  close(session: Session): void {
+    if (session.isPeer || this.#deps.isDraining?.()) return;
+    for (const leave of this.#waits.get(session)?.values() ?? []) this.#append(leave);
   }
 
   request(session: Session, frame: Uint8Array): Uint8Array | undefined {
@@ -104,7 +120,7 @@ export class StrongStage implements Stage {
       else if (status === STATUS.OK) {
         pending ??= this.#open(session);
         reservedBytes += REQUEST_OVERHEAD_BYTES + bytes.length;
-        if (pending?.reservation.tryReserve(reservedBytes)) this.#add(pending, id, bytes);
+        if (pending?.reservation.tryReserve(reservedBytes)) this.#add(pending, reader, bytes);
         else status = STATUS.BUSY;
       }
       if (status === STATUS.OK) continue;
@@ -127,15 +143,28 @@ export class StrongStage implements Stage {
     return reservation && { session, reservation, remaining: 0 };
   }
 
-  #add(frame: PendingFrame, id: number, request: Uint8Array): void {
+  #add(frame: PendingFrame, header: RequestReader, request: Uint8Array): void {
+    const { id, opcode, flags } = header;
     const at = this.#append(request);
     const ownId = this.#nextId;
-    this.#nextId = (ownId + 1) & 0x3fff_ffff;
+    this.#nextId = (ownId + 1) % UNANSWERED_ID;
     this.#batch.view.setUint32(at + ID_AT, ownId, true);
     // Only between nodes does the field mean anything: it counts the hops.
     if (!frame.session.isPeer) this.#batch.bytes[at + REQUEST_LEVEL_AT] = 0;
     this.#pending.set(ownId, { frame, id });
     frame.remaining++;
+    if (isLockWait(opcode, flags)) this.#addWait(frame.session, ownId, header);
+  }
+
+  #addWait(session: Session, ownId: number, lock: RequestReader): void {
+    const leave = unlockRequest(lock.key(), lock.value(), lock.field(FLAG_CURSOR) ?? 0n);
+    const waits = this.#waits.get(session) ?? new Map<number, Uint8Array>();
+    this.#waits.set(session, waits.set(ownId, requestFrame({ ...leave, id: UNANSWERED_ID })));
+  }
+
+  #removeWait(session: Session, ownId: number): void {
+    const waits = this.#waits.get(session);
+    if (waits?.delete(ownId) && waits.size === 0) this.#waits.delete(session);
   }
 
   /** Returns the request's offset in the batch. */
@@ -168,6 +197,7 @@ export class StrongStage implements Stage {
       this.#pending.delete(ownId);
       view.setUint32(at + ID_AT, request.id, true);
       const { frame } = request;
+      if (this.#waits.size > 0) this.#removeWait(frame.session, ownId);
       if (--frame.remaining === 0) frame.reservation.close();
       const message = messages.get(frame.session) ?? { parts: [], bytes: 0 };
       if (message.bytes === 0) messages.set(frame.session, message);

@@ -9,11 +9,15 @@
  * A version is the highest wall clock in the log so far, plus the log index. The index makes it
  * grow. The clock keeps it comparable with the versions of other groups: after a reset, a move to
  * another cluster, or a token from a cluster that should not have existed, later tokens are higher.
+ *
+ * A lock is a key whose value is its owner. The command that removes the key, in whatever way, also
+ * writes it for the first waiter, so a lock changes hands in one log entry.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
 import { firstVersionAt } from '../../base/versionTime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { isLockWait, WAITER_TTL_MS } from '../../protocol/lock.js';
 import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../protocol/response.js';
@@ -21,6 +25,7 @@ import { STATUS } from '../../protocol/status.js';
 import { MAX_STRONG_REQUEST_BYTES, SECTION } from '../../protocol/transaction.js';
 import {
   ENCODING_UTF8,
+  FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
@@ -35,14 +40,17 @@ import {
   OP_DELETE,
   OP_GET,
   OP_INCR,
+  OP_LOCK,
   OP_SET,
   OP_TOUCH,
   OP_TXN,
+  OP_UNLOCK,
   RESPONSE_HAS_VALUE,
   RESPONSE_TTL,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import { type Expiring, ExpiryQueue } from './expiryQueue.js';
+import { LockQueues, type Waiter } from './lockQueues.js';
 
 /** Keys and values are Latin-1 strings, which take less memory than byte arrays. */
 interface Item extends Expiring {
@@ -64,6 +72,14 @@ export interface Outcome {
   readonly returned?: Item | undefined;
   /** For a transaction: whether its comparisons held, and the outcomes of that branch. */
   readonly branch?: { readonly succeeded: boolean; readonly steps: readonly Step[] };
+  /** For a LOCK that waits: its place in the queue. */
+  readonly waiter?: Waiter;
+}
+
+/** A waiter that has got its lock or has left the queue, and the outcome of its LOCK. */
+export interface EndedWait {
+  readonly waiter: Waiter;
+  readonly outcome: Outcome;
 }
 
 interface Step {
@@ -85,6 +101,8 @@ const MAX_COUNTER_BYTES = 20;
 const COUNTER = /^(0|-?[1-9]\d{0,18})$/;
 const NEVER = Number.POSITIVE_INFINITY;
 const NO_BODY: Uint8Array = new Uint8Array(0);
+const OK: Outcome = { status: STATUS.OK };
+const EXISTS: Outcome = { status: STATUS.EXISTS };
 const NOT_FOUND: Outcome = { status: STATUS.NOT_FOUND };
 const TOO_LARGE: Outcome = { status: STATUS.TOO_LARGE };
 
@@ -153,6 +171,10 @@ export function valueBytesOf({ returned, branch }: Outcome): number {
 export class StateMachine {
   readonly #items = new Map<string, Item>();
   readonly #expiries = new ExpiryQueue<Item>();
+  readonly #waiters = new LockQueues();
+  /** The keys with waiters that the current command has removed. */
+  readonly #freed: string[] = [];
+  #endedWaits: EndedWait[] = [];
   #bytes = 0;
   #timeMs = 0;
   #wallMs: number;
@@ -166,7 +188,7 @@ export class StateMachine {
     const bytes = asBuffer(snapshot);
     this.#timeMs = bytes.readDoubleLE(0);
     this.#wallMs = Math.max(generation, bytes.readDoubleLE(WALL_CLOCK_AT));
-    for (let at = TIME_BYTES; at < bytes.length; ) {
+    for (let at = this.#waiters.read(bytes, TIME_BYTES); at < bytes.length; ) {
       const [index, expiryMs] = [bytes.readDoubleLE(at), bytes.readDoubleLE(at + 8)];
       const encoding = bytes.readUInt8(at + 16);
       const valueAt = at + ITEM_HEADER_BYTES + bytes.readUInt16LE(at + 17);
@@ -179,12 +201,13 @@ export class StateMachine {
     }
   }
 
-  /** The times, then the header, key and value of each item. */
+  /** The times, the waiters, then the header, key and value of each item. */
   serialize(): Uint8Array {
     const itemBytes = this.#bytes - this.keys * (ITEM_OVERHEAD_BYTES - ITEM_HEADER_BYTES);
-    const bytes = Buffer.alloc(TIME_BYTES + itemBytes);
+    const bytes = Buffer.alloc(TIME_BYTES + this.#waiters.serializedBytes + itemBytes);
     let at = bytes.writeDoubleLE(this.#timeMs, 0);
     at = bytes.writeDoubleLE(this.#wallMs, at);
+    at = this.#waiters.write(bytes, at);
     for (const { key, value, encoding, index, wallMs, expiryMs } of this.#items.values()) {
       at = bytes.writeDoubleLE(index, at);
       at = bytes.writeDoubleLE(expiryMs, at);
@@ -202,9 +225,21 @@ export class StateMachine {
     return this.#items.size;
   }
 
-  /** The approximate memory of all items, which the quota limits. */
+  get waiters(): number {
+    return this.#waiters.count;
+  }
+
+  /**
+   * The approximate memory of all items and waiters, which the quota limits. A waiter counts as the
+   * item that it will become, so that a grant needs no room.
+   */
   get bytes(): number {
-    return this.#bytes;
+    return this.#bytes + this.waiters * ITEM_OVERHEAD_BYTES + this.#waiters.textBytes;
+  }
+
+  /** The waits that the last command has ended. */
+  get endedWaits(): readonly EndedWait[] {
+    return this.#endedWaits;
   }
 
   /** The cluster time of the last command. */
@@ -212,9 +247,10 @@ export class StateMachine {
     return this.#timeMs;
   }
 
-  /** The cluster time at which the next key expires; infinite if none has a TTL. */
+  /** The cluster time at which the next key or waiter expires; infinite if none has a TTL. */
   get nextExpiryMs(): number {
-    return this.#expiries.peek()?.expiryMs ?? NEVER;
+    const keyMs = this.#expiries.peek()?.expiryMs ?? NEVER;
+    return Math.min(keyMs, this.#waiters.nextToExpire?.expiryMs ?? NEVER);
   }
 
   /** Applies the command of log entry `index`. Returns the outcome of its request, if any. */
@@ -223,10 +259,66 @@ export class StateMachine {
     const operation = cursor.load(command, TIME_BYTES);
     this.#timeMs = operation.timeMs;
     this.#wallMs = Math.max(this.#wallMs, operation.wallMs);
-    while (this.nextExpiryMs <= this.#timeMs)
-      this.#replace((this.#expiries.peek() as Item).key, undefined);
-    if (command.length === TIME_BYTES) return undefined;
-    return operation.opcode === OP_TXN ? this.#transact(operation) : this.#execute(operation);
+    if (this.#endedWaits.length > 0) this.#endedWaits = [];
+    while (this.nextExpiryMs <= this.#timeMs) this.#expireOne();
+    const outcome = command.length === TIME_BYTES ? undefined : this.#run(operation);
+    // Last, so that a transaction stays atomic and no two holders get the version of one entry.
+    if (this.#freed.length > 0) for (const key of this.#freed.splice(0)) this.#grant(key);
+    return outcome;
+  }
+
+  #expireOne(): void {
+    const waiter = this.#waiters.nextToExpire;
+    if (waiter !== undefined && waiter.expiryMs <= this.#timeMs) this.#endWait(waiter, NOT_FOUND);
+    else this.#replace((this.#expiries.peek() as Item).key, undefined);
+  }
+
+  #run(operation: Operations): Outcome {
+    const { opcode } = operation;
+    if (opcode === OP_LOCK) return this.#lock(operation);
+    if (opcode === OP_UNLOCK) return this.#unlock(operation);
+    return opcode === OP_TXN ? this.#transact(operation) : this.#execute(operation);
+  }
+
+  #lock(operation: Operations): Outcome {
+    const { opcode, flags, keyText: key, valueText: owner } = operation;
+    const ttlMs = Number(operation.field(FLAG_TTL));
+    const holder = this.#items.get(key)?.value;
+    if (holder === owner) return this.#lease(key, owner, ttlMs);
+    const waits = isLockWait(opcode, flags);
+    if (flags & FLAG_IF_PRESENT && !(waits && this.#waiters.find(key, owner))) return NOT_FOUND;
+    const isFree = holder === undefined && this.#waiters.firstFor(key) === undefined;
+    if (isFree) return this.#lease(key, owner, ttlMs);
+    if (!waits) return EXISTS;
+    const attempt = Number(operation.field(FLAG_CURSOR) ?? 0);
+    const expiryMs = this.#timeMs + Math.min(ttlMs, WAITER_TTL_MS);
+    return { ...EXISTS, waiter: this.#waiters.put(key, owner, { ttlMs, attempt, expiryMs }) };
+  }
+
+  #unlock(operation: Operations): Outcome {
+    const { keyText: key, valueText: owner } = operation;
+    const attempt = operation.field(FLAG_CURSOR);
+    const waiter = this.#waiters.find(key, owner);
+    if (waiter !== undefined && (attempt === undefined || Number(attempt) === waiter.attempt))
+      this.#endWait(waiter, NOT_FOUND);
+    else if (attempt === undefined && this.#items.get(key)?.value === owner)
+      this.#replace(key, undefined);
+    else return NOT_FOUND;
+    return OK;
+  }
+
+  #lease(key: string, owner: string, ttlMs: number): Outcome {
+    return { ...OK, item: this.#store(key, owner, ENCODING_UTF8, this.#timeMs + ttlMs) };
+  }
+
+  #grant(key: string): void {
+    const waiter = this.#items.has(key) ? undefined : this.#waiters.firstFor(key);
+    if (waiter !== undefined) this.#endWait(waiter, this.#lease(key, waiter.owner, waiter.ttlMs));
+  }
+
+  #endWait(waiter: Waiter, outcome: Outcome): void {
+    this.#waiters.remove(waiter);
+    this.#endedWaits.push({ waiter, outcome });
   }
 
   /** Runs a GET. */
@@ -237,11 +329,19 @@ export class StateMachine {
   /** By how many bytes a request would grow the shard, at most, if it were applied now. */
   growthOf(request: Uint8Array): number {
     const operation = cursor.load(request, 0);
+    if (operation.opcode === OP_LOCK) return this.#growthOfLock(operation);
     if (operation.opcode !== OP_TXN) return this.#growthOfOne(operation);
     const growth = [0, 0, 0];
     for (const nested = operation.enter(); nested.next(); )
       growth[nested.id] = (growth[nested.id] ?? 0) + this.#growthOfOne(nested);
     return Math.max(...growth);
+  }
+
+  #growthOfLock({ opcode, flags, keyText: key, valueText: owner }: Operations): number {
+    const holder = this.#items.get(key)?.value;
+    const renews = flags & FLAG_IF_PRESENT || holder === owner || this.#waiters.find(key, owner);
+    const isRefused = holder !== undefined && !isLockWait(opcode, flags);
+    return renews || isRefused ? 0 : ITEM_OVERHEAD_BYTES + key.length + owner.length;
   }
 
   #growthOfOne(operation: Operations): number {
@@ -260,6 +360,7 @@ export class StateMachine {
     this.#bytes += bytesOf(item) - bytesOf(old);
     if (item === undefined) this.#items.delete(key);
     else this.#items.set(key, item);
+    if (item === undefined && this.#waiters.firstFor(key) !== undefined) this.#freed.push(key);
   }
 
   #store(key: string, value: string, encoding: number, expiryMs: number): Item {

@@ -1,10 +1,11 @@
 /** A request for the strong keyspace while the main thread works on it, and its way back. */
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import { isLockOpcode, isLockWait, MAX_HOLD_MS } from '../../protocol/lock.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { ID_AT, OP_DUMP_SHARD, OP_GET } from '../../protocol/wire.js';
+import { FLAG_LIMIT, ID_AT, OP_DUMP_SHARD, OP_GET } from '../../protocol/wire.js';
 
 /** For a request without a deadline, and the limit for all others. */
 const DEFAULT_DEADLINE_MS = 5_000;
@@ -60,9 +61,13 @@ export class StrongRequest {
   readonly slot: number;
   /** A write has been proposed or forwarded, and so may take effect. */
   mayBeApplied = false;
+  /** A LOCK has been queued, and its response is held until the wait ends. */
+  isHeld = false;
   isDone = false;
   readonly #arrivalMs: number;
   readonly #timeoutMs: number;
+  /** For a LOCK that waits: how long after its arrival the response may be held. */
+  readonly #holdMs: number;
   readonly #batch: ResponseBatch;
 
   /** `nowMs` is on the monotonic clock, like all times here. */
@@ -81,7 +86,14 @@ export class StrongRequest {
     this.slot = slot;
     this.#arrivalMs = nowMs;
     this.#timeoutMs = Math.min(MAX_DEADLINE_MS, header.deadlineMs || DEFAULT_DEADLINE_MS);
+    const waits = isLockWait(header.opcode, header.flags);
+    this.#holdMs = waits ? Math.min(MAX_HOLD_MS, Number(header.field(FLAG_LIMIT))) : 0;
     this.#batch = batch;
+  }
+
+  /** Whether it concerns a lock, and so must not wait behind bulk data. */
+  get isControl(): boolean {
+    return isLockOpcode(this.opcode);
   }
 
   get isRead(): boolean {
@@ -90,6 +102,8 @@ export class StrongRequest {
 
   /** When the request fails if it still has no response. */
   get expiryMs(): number {
+    if (this.isHeld)
+      return this.#arrivalMs + Math.min(this.#holdMs, UNAVAILABLE_SHARE * this.#timeoutMs);
     const share = this.mayBeApplied ? UNKNOWN_SHARE : UNAVAILABLE_SHARE;
     return this.#arrivalMs + share * this.#timeoutMs;
   }
@@ -114,7 +128,8 @@ export class StrongRequest {
 
   /** Gives up on the request, with the status that says whether it may have taken effect. */
   fail(): void {
-    this.respondWithStatus(this.mayBeApplied ? STATUS.OUTCOME_UNKNOWN : STATUS.UNAVAILABLE);
+    if (this.isHeld) this.respondWithStatus(STATUS.EXISTS);
+    else this.respondWithStatus(this.mayBeApplied ? STATUS.OUTCOME_UNKNOWN : STATUS.UNAVAILABLE);
   }
 
   /** Whether a response with a body of this size would be sent. Without room, the request fails. */

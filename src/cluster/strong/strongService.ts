@@ -2,14 +2,19 @@
 import type { Config } from '../../config/config.js';
 import { createBootstrap, initialTopology } from '../../topology/bootstrap.js';
 import { nodeOfRaftId } from '../../topology/shards.js';
-import { NO_DIGEST } from '../../topology/topology.js';
+import { membersOf, NO_DIGEST } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
+import { Forwarder } from '../transport/forwarder.js';
+import type { PeerCredentials } from '../transport/peerCredentials.js';
 import { type ConnectStrong, StrongKeyspace } from './keyspace.js';
 import type { RaftGroups, RaftGroupsDeps } from './raftGroups.js';
 import { isSelfContained } from './savedReplicas.js';
 import { type FileStorage, type SavedReplica, volatileStorage } from './storage.js';
 
-export interface StrongServiceDeps extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes'> {
+export interface StrongServiceDeps
+  extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes' | 'forwarder'> {
+  /** Absent on a standalone node. */
+  readonly credentials: PeerCredentials | undefined;
   readonly config: Config;
   /** From `openRaftStorage`. */
   readonly storage: FileStorage | undefined;
@@ -44,17 +49,36 @@ function standaloneView({ config, storage, clock, log }: StrongServiceDeps): Clu
   return view;
 }
 
+/** Keeps a link to each member open, because a Raft message is dropped if its link is not up. */
+function controlLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
+  const { view, clock, timers, random } = deps;
+  const forwarder = new Forwarder({ self: () => view.self, credentials, clock, timers, random });
+  const unsubscribe = view.onTopology(() => {
+    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
+    forwarder.retain(new Set(others.map(({ id }) => id)));
+    for (const member of others) forwarder.canReach(member);
+  });
+  const stop = (): void => {
+    unsubscribe();
+    forwarder.stop();
+  };
+  return { forwarder, stop };
+}
+
 export class StrongService {
   readonly groups: RaftGroups;
   readonly connect: ConnectStrong;
   readonly #keyspace: StrongKeyspace;
   readonly #storage: FileStorage | undefined;
+  readonly #links: ReturnType<typeof controlLinks> | undefined;
 
   constructor(deps: StrongServiceDeps) {
     const { config, storage } = deps;
     this.#storage = storage;
+    this.#links = deps.credentials && controlLinks(deps, deps.credentials);
     this.#keyspace = new StrongKeyspace({
       ...deps,
+      forwarder: () => this.#links?.forwarder,
       view: config.cluster.gossipEnabled ? deps.view : standaloneView(deps),
       storage: storage ?? volatileStorage(),
       memoryBytes: config.strongMemoryBytes,
@@ -77,6 +101,7 @@ export class StrongService {
 
   async close(): Promise<void> {
     this.#keyspace.stop();
+    this.#links?.stop();
     const storage = this.#storage;
     if (storage !== undefined) await new Promise<void>((done) => storage.close(done));
   }

@@ -19,7 +19,7 @@ const votersOf = (ids: string): string[] => [...ids].map((id) => `${id}/${instan
 function node(id: string, report: Partial<ShardReport> = {}, more: Partial<NodeStats> = {}) {
   const group = { term: 1, commitIndex: 1, voterIds: votersOf('abc'), learners: [] };
   const election = { isLeader: false, leader: undefined, leaderlessMs: 0 };
-  const size = { keys: 0, bytes: 0, quotaBytes: 9 };
+  const size = { keys: 0, waiters: 0, bytes: 0, quotaBytes: 9 };
   const shards = [{ shard: 0, generation: GENERATION, ...group, ...election, ...size, ...report }];
   const stats = { keys: 0, memoryBytes: 0, uptimeMs: 0, instanceId: instanceOf(id), shards };
   return [id, { ...stats, ...more }] as const;

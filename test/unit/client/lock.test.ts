@@ -1,14 +1,16 @@
-/** The timing of locks, over a scripted strong keyspace. test/faults has them on real nodes. */
+/** The timing of locks, over a scripted strong keyspace. test/sim/locks.test.ts has the queue. */
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { acquireLock, type LockDeps, type LockOptions } from '../../../src/client/lock.js';
 import { errorOfStatus } from '../../../src/protocol/errors.js';
+import { responseMessage } from '../../../src/protocol/response.js';
+import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import type { Transaction } from '../../../src/protocol/transactionBuilder.js';
+import { FLAG_IF_PRESENT, OP_LOCK, RESPONSE_VERSION } from '../../../src/protocol/wire.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
-/** One key without expiry. `fault` decides how the next transactions end. */
+/** One key without expiry. `fault` decides how the next requests end. */
 function rig() {
   const timers = new ManualTimers();
   const state = {
@@ -17,26 +19,27 @@ function rig() {
     delayMs: 0,
     fault: (): { status: number; isApplied: boolean } | undefined => undefined,
   };
-  const txn = async ({ compare: [comparison] = [], onSuccess: [operation] = [] }: Transaction) => {
+  const submit: LockDeps['control']['submit'] = async (request, read) => {
+    const { opcode, value: owner, flags = 0, limit: holdMs = 0 } = request;
     const fault = state.fault();
-    const succeeded =
-      state.owner === (comparison && 'value' in comparison ? comparison.value : undefined);
+    const renews = (flags & FLAG_IF_PRESENT) !== 0;
+    const succeeded = state.owner === owner || (state.owner === undefined && !renews);
     if (succeeded && fault?.isApplied !== false) {
       state.version++;
-      if (operation?.op !== 'touch')
-        state.owner = operation?.op === 'set' ? operation.value : undefined;
+      state.owner = opcode === OP_LOCK ? owner : undefined;
     }
-    if (state.delayMs > 0)
-      await new Promise<void>((resolve) => timers.after(state.delayMs, resolve));
+    const delayMs = state.delayMs + (succeeded || fault ? 0 : holdMs);
+    if (delayMs > 0) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
     if (fault !== undefined) throw errorOfStatus(fault.status);
-    return {
-      succeeded,
-      results: [{ ok: true, value: undefined, version: state.version, ttlMs: 1 }],
-    };
+    const granted = { status: STATUS.OK, flags: RESPONSE_VERSION, version: state.version };
+    const refused = { status: renews && holdMs === 0 ? STATUS.NOT_FOUND : STATUS.EXISTS };
+    const response = new ResponseReader();
+    response.reset(responseMessage({ id: 0, opcode, ...(succeeded ? granted : refused) }));
+    response.next();
+    return read(response);
   };
-  const strong = { txn, get: async () => state.owner } as LockDeps['strong'];
   const deps = {
-    strong,
+    control: { submit },
     clock: timers,
     timers,
     random: seededRandom(1),

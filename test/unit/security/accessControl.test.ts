@@ -141,8 +141,9 @@ it('the fast path permits no frame that the check of each request refuses', () =
 });
 
 it.each([
-  ['set', ['set', 'lease', 'fill']],
-  ['get', ['get', 'lease']],
+  ['set', ['set', 'lease', 'fill', 'lock']],
+  ['get', ['get', 'lease', 'lock']],
+  ['delete', ['delete', 'unlock']],
   ['lease', ['lease']],
 ])('denying %s denies %j', (name, expected) => {
   const roles = new Map([['r', [{ allow: ['read' as const, 'write' as const], prefixes: [''] }]]]);

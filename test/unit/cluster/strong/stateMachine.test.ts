@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ExpiryQueue } from '../../../../src/cluster/strong/expiryQueue.js';
 import { StateMachine } from '../../../../src/cluster/strong/stateMachine.js';
+import { lockRequest, unlockRequest } from '../../../../src/protocol/lock.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import {
   delRequest,
@@ -113,6 +114,19 @@ describe('the state machine of a shard', () => {
     expect([copy.keys, copy.nextExpiryMs]).toEqual([2, 120]);
     copy.apply(4, command(120));
     expect([copy.keys, copy.nextExpiryMs]).toEqual([1, Number.POSITIVE_INFINITY]);
+  });
+
+  it('keeps the order and the terms of waiters in a snapshot', () => {
+    const machine = new StateMachine(1, new Uint8Array(0));
+    const wait = { holdMs: 1, attempt: 7 };
+    for (const [at, owner] of ['holder', 'z', 'a', 'z'].entries())
+      machine.apply(at + 1, command(at, lockRequest('lock', owner, 9_000 + at, { wait })));
+    const copy = new StateMachine(1, machine.serialize());
+    expect([copy.serialize(), copy.bytes]).toEqual([machine.serialize(), machine.bytes]);
+    copy.apply(5, command(10, unlockRequest('lock', 'holder')));
+    expect(copy.endedWaits).toMatchObject([
+      { waiter: { owner: 'z', attempt: 7 }, outcome: { item: { expiryMs: 9_013 } } },
+    ]);
   });
 
   it('issues versions that follow the wall clock, and grow when it goes back', () => {

@@ -1,0 +1,113 @@
+/** The waiters for the locks of one shard, in order of arrival. Part of its replicated state. */
+import { type Expiring, ExpiryQueue } from './expiryQueue.js';
+
+/** The fields that each request of a waiter sets. */
+interface WaitTerms {
+  /** The lease that the waiter gets with the lock. */
+  ttlMs: number;
+  /** The number of its latest request. */
+  attempt: number;
+  /** The cluster time at which it loses its place. */
+  expiryMs: number;
+}
+
+/** The key and the owner are Latin-1 strings. */
+export interface Waiter extends Expiring, WaitTerms {
+  readonly key: string;
+  readonly owner: string;
+  expiryMs: number;
+}
+
+/** TTL f64, attempt f64, expiry f64, key length u16, owner length u8. */
+const HEADER_BYTES = 27;
+
+export class LockQueues {
+  /** By key and owner. A `Map` keeps the order of insertion. No queue is empty. */
+  readonly #queues = new Map<string, Map<string, Waiter>>();
+  readonly #expiries = new ExpiryQueue<Waiter>();
+  #count = 0;
+  #textBytes = 0;
+
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The size of the keys and owners of all waiters. */
+  get textBytes(): number {
+    return this.#textBytes;
+  }
+
+  /** The waiter that expires first. */
+  get nextToExpire(): Waiter | undefined {
+    return this.#expiries.peek();
+  }
+
+  find(key: string, owner: string): Waiter | undefined {
+    return this.#queues.get(key)?.get(owner);
+  }
+
+  firstFor(key: string): Waiter | undefined {
+    return this.#queues.get(key)?.values().next().value;
+  }
+
+  /** Appends an owner to the queue of `key`, or updates it in its place. */
+  put(key: string, owner: string, terms: WaitTerms): Waiter {
+    let waiter = this.find(key, owner);
+    if (waiter === undefined) {
+      waiter = { key, owner, ...terms, queueIndex: 0 };
+      this.#queues.set(key, (this.#queues.get(key) ?? new Map()).set(owner, waiter));
+      this.#count++;
+      this.#textBytes += key.length + owner.length;
+    } else {
+      this.#expiries.remove(waiter);
+      Object.assign(waiter, terms);
+    }
+    this.#expiries.add(waiter);
+    return waiter;
+  }
+
+  remove(waiter: Waiter): void {
+    const { key, owner } = waiter;
+    const queue = this.#queues.get(key);
+    queue?.delete(owner);
+    if (queue?.size === 0) this.#queues.delete(key);
+    this.#expiries.remove(waiter);
+    this.#count--;
+    this.#textBytes -= key.length + owner.length;
+  }
+
+  get serializedBytes(): number {
+    return 4 + this.#count * HEADER_BYTES + this.#textBytes;
+  }
+
+  /** Writes the count as a u32, then each waiter's header, key and owner. Returns the end. */
+  write(bytes: Buffer, start: number): number {
+    let at = bytes.writeUInt32LE(this.#count, start);
+    for (const queue of this.#queues.values()) {
+      for (const { key, owner, ttlMs, attempt, expiryMs } of queue.values()) {
+        for (const field of [ttlMs, attempt, expiryMs]) at = bytes.writeDoubleLE(field, at);
+        at = bytes.writeUInt16LE(key.length, at);
+        at = bytes.writeUInt8(owner.length, at);
+        at += bytes.write(key + owner, at, 'latin1');
+      }
+    }
+    return at;
+  }
+
+  /** Adds the waiters that `write` has written. Returns their end. */
+  read(bytes: Buffer, start: number): number {
+    let at = start + 4;
+    for (let left = bytes.readUInt32LE(start); left > 0; left--) {
+      const ownerAt = at + HEADER_BYTES + bytes.readUInt16LE(at + 24);
+      const end = ownerAt + bytes.readUInt8(at + 26);
+      const key = bytes.toString('latin1', at + HEADER_BYTES, ownerAt);
+      this.put(key, bytes.toString('latin1', ownerAt, end), {
+        ttlMs: bytes.readDoubleLE(at),
+        attempt: bytes.readDoubleLE(at + 8),
+        expiryMs: bytes.readDoubleLE(at + 16),
+      });
+      at = end;
+    }
+    return at;
+  }
+}

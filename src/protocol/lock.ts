@@ -1,0 +1,54 @@
+/** The requests LOCK and UNLOCK of the strong keyspace (`docs/internals/protocol.md`). */
+import type { Key } from './apiTypes.js';
+import type { Request } from './request.js';
+import {
+  FLAG_CURSOR,
+  FLAG_IF_PRESENT,
+  FLAG_LIMIT,
+  FLAG_TTL,
+  FLAG_WITH_META,
+  NAMESPACE_STRONG,
+  OP_LOCK,
+  OP_UNLOCK,
+} from './wire.js';
+
+export const MAX_OWNER_BYTES = 64;
+/** A node holds the response to a waiter for at most this long. The waiter then asks again. */
+export const MAX_HOLD_MS = 1_000;
+/** A waiter that has not asked for this long, or for the TTL of its lock, has gone. */
+export const WAITER_TTL_MS = 5_000;
+
+export interface LockRequestOptions {
+  /** Only renews the lease or the place in the queue that the owner already has. */
+  readonly ifPresent?: boolean;
+  /** Queues the owner if the lock is taken. `attempt` tells its requests apart. */
+  readonly wait?: { readonly holdMs: number; readonly attempt: number } | undefined;
+}
+
+export function lockRequest(
+  key: Key,
+  owner: string,
+  ttlMs: number,
+  { ifPresent = false, wait }: LockRequestOptions = {},
+): Request {
+  const flags = FLAG_TTL | FLAG_WITH_META | (ifPresent ? FLAG_IF_PRESENT : 0);
+  const request = { ...unlockRequest(key, owner), opcode: OP_LOCK, flags, ttlMs };
+  if (wait === undefined) return request;
+  const fields = { limit: wait.holdMs, cursor: BigInt(wait.attempt) };
+  return { ...request, ...fields, flags: flags | FLAG_LIMIT | FLAG_CURSOR };
+}
+
+/** With `attempt`, it only drops a waiter whose latest request had that number. */
+export function unlockRequest(key: Key, owner: string | Uint8Array, attempt?: bigint): Request {
+  const request = { id: 0, opcode: OP_UNLOCK, namespace: NAMESPACE_STRONG, key, value: owner };
+  return attempt === undefined ? request : { ...request, flags: FLAG_CURSOR, cursor: attempt };
+}
+
+export function isLockOpcode(opcode: number): boolean {
+  return opcode === OP_LOCK || opcode === OP_UNLOCK;
+}
+
+/** Whether a node may hold the response to this request until a lock is granted. */
+export function isLockWait(opcode: number, flags: number): boolean {
+  return opcode === OP_LOCK && (flags & FLAG_LIMIT) !== 0;
+}
