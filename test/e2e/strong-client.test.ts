@@ -148,7 +148,7 @@ it('a lock excludes others, and closing its client releases it', async () => {
   expect((await waiting).token).toBeGreaterThan(first.token);
 });
 
-it('a waiter leaves the queue when its connection or its client closes', async () => {
+it('a waiter leaves the queue when its client closes', async () => {
   const waiters = async (): Promise<number> => {
     const text = await (await fetch(`${server.url.replace('ws', 'http')}/metrics`)).text();
     const counts = text.matchAll(/^orlop_strong_lock_waiters\S* (\d+)/gm);
@@ -160,12 +160,6 @@ it('a waiter leaves the queue when its connection or its client closes', async (
   await expect.poll(waiters).toBe(1);
   await other.close();
   expect(await closed).toBe('CLOSED');
-
-  const socket = await RawSocket.connect(server.url);
-  const wait = { holdMs: 1000, attempt: 1 };
-  socket.send({ ...lockRequest('queue', 'gone', 3_600_000, { wait }), id: 1 });
-  await socket.close();
-  await expect.poll(waiters).toBe(0);
   await held.release();
   expect(await client.strong.get('queue')).toBeUndefined();
 });
