@@ -240,7 +240,9 @@ class RunningNode implements Node {
       log,
       storage: raftStorage,
       view: this.#view,
-      forwarder: () => (this.#isStuck ? undefined : this.#thread.forwarder),
+      credentials: this.#clusterState?.credentials,
+      isSilent: () => this.#isStuck,
+      dataForwarder: () => this.#thread.forwarder,
       isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
       onCatchingUp: (isCatchingUp) => {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;

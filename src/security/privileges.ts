@@ -23,6 +23,7 @@ import {
   OP_GET,
   OP_INCR,
   OP_LEASE,
+  OP_LOCK,
   OP_PUBLISH,
   OP_SCAN,
   OP_SUBSCRIBE,
@@ -52,6 +53,8 @@ const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
 const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
   lease: ['get', 'set'],
   fill: ['set'],
+  lock: ['get', 'set'],
+  unlock: ['delete'],
 };
 /** Above every size on the wire, and still a small integer for V8. */
 const NO_LIMIT = 2 ** 30;
@@ -132,7 +135,10 @@ export class Privileges {
   /** A write that returns the stored value is a read too. */
   #scopeFor({ opcode, category = 'admin' }: Command, flags: number): KeyScope {
     const returnsValue =
-      opcode === OP_INCR || opcode === OP_LEASE || (flags & FLAG_RETURN_OLD) !== 0;
+      opcode === OP_INCR ||
+      opcode === OP_LEASE ||
+      opcode === OP_LOCK ||
+      (flags & FLAG_RETURN_OLD) !== 0;
     return category === 'write' && returnsValue
       ? this.#readableAndWritable
       : this.#scopes[category];
@@ -186,7 +192,7 @@ export class Privileges {
     // A channel is checked like a key. For a pattern, the channel of each message is.
     const namesChannel =
       opcode === OP_PUBLISH || (opcode === OP_SUBSCRIBE && (flags & FLAG_PATTERN) === 0);
-    if (!command.routed && !namesChannel) return undefined;
+    if (!command.routed && !namesChannel && command.handler !== 'strong') return undefined;
     const isInDatabase = !namesChannel && request.namespace === 0;
     const database = isInDatabase ? databaseOf(frame, keyAt, valueAt) : 0;
     const nameAt = isInDatabase ? keyAt + prefixLength(frame, keyAt, valueAt) : keyAt;
