@@ -134,7 +134,7 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
     labelled(
       'counter',
       'orlop_refusals_total',
-      'Logins, connections and requests refused by access control, by rule',
+      'Logins, connections and requests refused by access control or for their work, by rule',
       'rule',
       RULES.map((rule) => [rule, sums[`refused_${rule}`]]),
     ),

@@ -18,6 +18,7 @@ import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
+import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { FairQueue } from './fairQueue.js';
 import type { HotKeys } from './hotKeys.js';
@@ -53,6 +54,7 @@ export class Pipeline {
   readonly #computed: ComputedWrites;
   readonly #work: WorkLimits;
   readonly #turns: FairQueue;
+  readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
   readonly #hotKeys: HotKeys | undefined;
   readonly #slowLog: SlowLog | undefined;
@@ -66,6 +68,7 @@ export class Pipeline {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.#turns = new FairQueue(deps.clock, deps.timers);
+    this.#counters = deps.counters;
     this.#hotKeys = deps.hotKeys;
     this.#slowLog = deps.slowLog;
     this.#executor = new Executor({
@@ -157,6 +160,12 @@ export class Pipeline {
     budget = this.budgetFor(principal),
   ): Promise<T> {
     return this.#turns.run(userOf(principal), source, () => budget.run(task));
+  }
+
+  /** Counts a request that has exceeded its budget, and audits it if there is access control. */
+  recordOverBudget(principal: Principal, action: string | undefined): void {
+    if (principal instanceof ClientPrincipal) principal.recordRefusal('work', action);
+    else increment(this.#counters, COUNTER.refused_work);
   }
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */

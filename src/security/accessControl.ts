@@ -50,6 +50,7 @@ export const STATUS_BY_RULE: Readonly<Record<Rule, StatusName>> = {
   user_rate: 'RATE_LIMITED',
   denied_command: 'FORBIDDEN',
   size: 'TOO_LARGE',
+  work: 'TOO_LARGE',
 };
 
 export type Login = ClientPrincipal | Refusal;

@@ -17,6 +17,7 @@ export const RULES = [
   'user_rate',
   'denied_command',
   'size',
+  'work',
 ] as const;
 export type Rule = (typeof RULES)[number];
 
