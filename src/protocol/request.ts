@@ -3,6 +3,7 @@ import { InvalidArgumentError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import {
   FIELD_FLAGS,
+  FLAG_AUTHOR,
   FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_EXPIRY,
@@ -38,6 +39,8 @@ export interface Request {
   limit?: number;
   /** Absolute expiry in Unix milliseconds; needs `FLAG_EXPIRY`. */
   expiryMs?: number;
+  /** Needs `FLAG_AUTHOR`. */
+  author?: number;
   /** A string is written as UTF-8. */
   key?: string | Uint8Array;
   /** The encoded value; a string is written as UTF-8. */
@@ -53,6 +56,7 @@ function writeFields(writer: FrameWriter, request: Request, flags: number): void
   if (flags & FLAG_CURSOR) writer.bigU64(request.cursor ?? 0n);
   if (flags & FLAG_LIMIT) writer.u64(request.limit ?? 0);
   if (flags & FLAG_EXPIRY) writer.u64(request.expiryMs ?? 0);
+  if (flags & FLAG_AUTHOR && request.author !== undefined) writer.u64(request.author);
 }
 
 /** Writes the header as 32-bit words. Size and key length are filled in once they are known. */
@@ -91,8 +95,8 @@ function writeRequest(writer: FrameWriter, request: Request, start: number): voi
   writer.view.setUint32(start, writer.at - start, true);
 }
 
-/** The header plus all seven optional fields. */
-const FIXED_BYTES = REQUEST_HEADER_BYTES + 7 * 8;
+/** The header plus all eight optional fields. */
+const FIXED_BYTES = REQUEST_HEADER_BYTES + 8 * 8;
 
 /**
  * Appends a request and returns its size in bytes. Throws `InvalidArgumentError` for an oversized

@@ -167,6 +167,8 @@ export const FLAG_LIMIT = 1 << 5;
 export const FLAG_EXPIRY = 1 << 6;
 /** Optional field: the value's location in the data log, u64. Rejected from the network. */
 export const FLAG_LOCATION = 1 << 7;
+/** The field of `FLAG_LOCATION` in a strong write that a node passes on: the tag of its user. */
+export const FLAG_AUTHOR = FLAG_LOCATION;
 /** Flags that each add an 8-byte field. Fields appear in bit order. */
 export const FIELD_FLAGS = 0x00ff;
 /** Modifier: only if the key is absent. */

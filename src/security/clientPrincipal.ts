@@ -117,3 +117,8 @@ export function readableKeys(principal: Principal | undefined): KeyScope {
 export function userOf(principal: Principal): string {
   return (principal instanceof ClientPrincipal ? principal.userName : null) ?? 'default';
 }
+
+/** The user of a `SharedPool`. */
+export function poolUserOf(principal: Principal | undefined): string | null {
+  return principal instanceof ClientPrincipal ? principal.userName : null;
+}

@@ -19,7 +19,7 @@ const FROM_REPLICA = 1 << 9;
 export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
 /** An authenticated client. It may not merge records, because that chooses their versions. */
 export const CLIENT: Principal = { kind: 'client', permissions: ALL_COMMANDS & ~PERMISSION.merge };
-/** A backup or a merging restore, which read and write items together with their versions. */
+/** A backup or a restore, which may read and write the versions and authors of items. */
 export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */

@@ -13,6 +13,7 @@ import {
 } from '../../src/protocol/requestBuilders.js';
 import { readGet } from '../../src/protocol/results.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
+import { FLAG_AUTHOR } from '../../src/protocol/wire.js';
 import { simulatedConfig } from './config.js';
 import { FullNode, Volume } from './fullNode.js';
 import { addressOf } from './memberNode.js';
@@ -337,6 +338,20 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
     expectEqual('a write', script.set(b, 'more', 'x'), 'NO_SPACE');
     expectEqual('a renewal', script.run(b, touchRequest('1', 60_000, undefined)), 'OK');
     expectEqual('a delete', script.run(b, delRequest('2', undefined, false)), 'OK');
+  },
+
+  'one user cannot fill a shard, under any leader'(seed) {
+    const script = new Script(seed, 'abc', { memoryBytes: () => 10_000 });
+    const [a, b] = script.roles;
+    const write = (key: string, bytes: number, author: number): Request => {
+      const request = setRequest(key, 'x'.repeat(bytes), undefined, false);
+      return { ...request, flags: (request.flags ?? 0) | FLAG_AUTHOR, author };
+    };
+    const calls = [...'123'].map((key) => script.send(a, write(key, 3_000, 1)));
+    expectEqual('the writes', calls.map((call) => script.await(call)).join(), 'OK,OK,NO_SPACE');
+    script.crash(a);
+    expectEqual('a write of that user', script.run(b, write('3', 3_000, 1)), 'NO_SPACE');
+    expectEqual('a write of another', script.run(b, write('3', 3_000, 2)), 'OK');
   },
 
   'a TTL ends neither early nor never, whatever the clocks and elections'(seed) {

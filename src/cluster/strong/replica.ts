@@ -6,12 +6,15 @@
  * replica that is removed keeps its state. Without it, it could vote twice in a term, or found its
  * shard a second time.
  */
+
 import type { Runtime } from '../../base/runtime.js';
+import { isWithinShare, Usage } from '../../base/sharedPool.js';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
+import { NO_AUTHOR } from './authors.js';
 import { replay } from './savedReplicas.js';
 import {
   type Outcome,
@@ -47,8 +50,8 @@ interface Backlog {
   readonly term: number;
   /** Their approximate memory. */
   bytes: number;
-  /** Their growth, which counts against the quota before they are applied. */
-  growthBytes: number;
+  /** Their growth by author, which counts against the quota before they are applied. */
+  readonly growth: Usage<number>;
 }
 
 interface Proposal {
@@ -84,7 +87,7 @@ export class Replica {
   readonly #cluster: string;
   /** By log index. */
   readonly #proposals = new Map<number, Proposal>();
-  #backlog: Backlog = { term: -1, bytes: 0, growthBytes: 0 };
+  #backlog: Backlog = { term: -1, bytes: 0, growth: new Usage() };
   #newReads: StrongRequest[] = [];
   #reads: ReadBatch[] = [];
   #readContext: number;
@@ -146,10 +149,9 @@ export class Replica {
   /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose` and `hasRoom`. */
   write(request: StrongRequest): void {
     const { term } = this.raft;
-    if (this.#backlog.term !== term) this.#backlog = { term, bytes: 0, growthBytes: 0 };
+    if (this.#backlog.term !== term) this.#backlog = { term, bytes: 0, growth: new Usage() };
     const growthBytes = this.#machine.growthOf(request.bytes);
-    const bytesAfter = this.#machine.bytes + this.#backlog.growthBytes + growthBytes;
-    if (growthBytes > 0 && bytesAfter > this.#deps.quotaBytes) {
+    if (growthBytes > 0 && !this.#fitsQuota(request.author, growthBytes)) {
       request.respondWithStatus(STATUS.NO_SPACE);
       return;
     }
@@ -158,8 +160,16 @@ export class Replica {
     this.#takeProposal(index)?.request.fail();
     this.#proposals.set(index, { request, term, growthBytes });
     this.#backlog.bytes += PROPOSAL_OVERHEAD_BYTES + request.bytes.length;
-    this.#backlog.growthBytes += growthBytes;
+    this.#backlog.growth.add(request.author, growthBytes);
     request.mayBeApplied = true;
+  }
+
+  #fitsQuota(author: number, growthBytes: number): boolean {
+    const { bytes, usage } = this.#machine;
+    const { growth } = this.#backlog;
+    const freeBytes = this.#deps.quotaBytes - bytes - growth.totalBytes - growthBytes;
+    if (author === NO_AUTHOR) return freeBytes >= 0;
+    return isWithinShare(usage.of(author) + growth.of(author) + growthBytes, freeBytes);
   }
 
   #propose(request: Uint8Array): number {
@@ -196,7 +206,7 @@ export class Replica {
     this.#proposals.delete(index);
     if (proposal.term === this.#backlog.term) {
       this.#backlog.bytes -= PROPOSAL_OVERHEAD_BYTES + proposal.request.bytes.length;
-      this.#backlog.growthBytes -= proposal.growthBytes;
+      this.#backlog.growth.add(proposal.request.author, -proposal.growthBytes);
     }
     return proposal;
   }

@@ -25,6 +25,7 @@ import {
   REQUEST_NAMESPACE_AT,
   SIZE_AT,
 } from '../../protocol/wire.js';
+import { validateWithAuthor, withAuthor } from './authors.js';
 import type { ConnectStrong, SubmitStrong } from './keyspace.js';
 
 export interface StrongStageDeps {
@@ -63,8 +64,9 @@ function mayHaveStrongRequest(frame: Uint8Array): boolean {
 function validate(session: Session, frame: Uint8Array, request: RequestReader): number {
   const { opcode } = request;
   if (opcode === OP_RAFT) return session.isPeer ? STATUS.OK : STATUS.FORBIDDEN;
-  if (opcode !== OP_DUMP_SHARD) return validateStrongRequest(frame, request);
   const mayCopyData = (session.principal.permissions & PERMISSION.merge) !== 0;
+  if (opcode !== OP_DUMP_SHARD)
+    return (mayCopyData ? validateWithAuthor : validateStrongRequest)(frame, request);
   return mayCopyData ? request.validate(DUMP_SYNTAX, NAMESPACE_STRONG) : STATUS.FORBIDDEN;
 }
 
@@ -104,7 +106,8 @@ export class StrongStage implements Stage {
       else if (status === STATUS.OK) {
         pending ??= this.#open(session);
         reservedBytes += REQUEST_OVERHEAD_BYTES + bytes.length;
-        if (pending?.reservation.tryReserve(reservedBytes)) this.#add(pending, id, bytes);
+        if (pending?.reservation.tryReserve(reservedBytes))
+          this.#add(pending, id, withAuthor(bytes, reader, session.principal));
         else status = STATUS.BUSY;
       }
       if (status === STATUS.OK) continue;

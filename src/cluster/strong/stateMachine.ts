@@ -12,6 +12,7 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
+import { Usage } from '../../base/sharedPool.js';
 import { firstVersionAt } from '../../base/versionTime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
@@ -21,6 +22,8 @@ import { STATUS } from '../../protocol/status.js';
 import { MAX_STRONG_REQUEST_BYTES, SECTION } from '../../protocol/transaction.js';
 import {
   ENCODING_UTF8,
+  FIELD_BYTES,
+  FLAG_AUTHOR,
   FLAG_DELTA,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
@@ -42,6 +45,7 @@ import {
   RESPONSE_TTL,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
+import { authorOf, NO_AUTHOR } from './authors.js';
 import { type Expiring, ExpiryQueue } from './expiryQueue.js';
 
 /** Keys and values are Latin-1 strings, which take less memory than byte arrays. */
@@ -53,6 +57,7 @@ interface Item extends Expiring {
   readonly index: number;
   /** The highest wall clock up to that entry. */
   readonly wallMs: number;
+  readonly author: number;
 }
 
 /** The outcome of one operation. */
@@ -77,8 +82,8 @@ export const TIME_BYTES = 16;
 export const WALL_CLOCK_AT = 8;
 /** The approximate memory of an item besides its key and value. */
 const ITEM_OVERHEAD_BYTES = 160;
-/** Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock f64. */
-const ITEM_HEADER_BYTES = 31;
+/** Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock, author f64. */
+const ITEM_HEADER_BYTES = 39;
 /** The values that one transaction may return. Copying them blocks the main thread. */
 const MAX_RETURNED_BYTES = 4 * 1024 * 1024;
 const MAX_COUNTER_BYTES = 20;
@@ -99,7 +104,9 @@ const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === val
 class Operations extends RequestReader {
   readonly #buffer: Buffer;
 
-  constructor(buffer = Buffer.allocUnsafeSlow(TIME_BYTES + MAX_STRONG_REQUEST_BYTES)) {
+  constructor(
+    buffer = Buffer.allocUnsafeSlow(TIME_BYTES + MAX_STRONG_REQUEST_BYTES + FIELD_BYTES),
+  ) {
     super(buffer);
     this.#buffer = buffer;
   }
@@ -154,6 +161,10 @@ export class StateMachine {
   readonly #items = new Map<string, Item>();
   readonly #expiries = new ExpiryQueue<Item>();
   #bytes = 0;
+  /** By author, the part of `bytes` that its items take. */
+  readonly usage = new Usage<number>();
+  /** Of the command being applied. */
+  #author = NO_AUTHOR;
   #timeMs = 0;
   #wallMs: number;
   /** The log index of the command being applied. */
@@ -174,7 +185,8 @@ export class StateMachine {
       const key = bytes.toString('latin1', at + ITEM_HEADER_BYTES, valueAt);
       const value = bytes.toString('latin1', valueAt, end);
       const wallMs = bytes.readDoubleLE(at + 23);
-      this.#replace(key, { key, value, encoding, index, wallMs, expiryMs, queueIndex: 0 });
+      const author = bytes.readDoubleLE(at + 31);
+      this.#replace(key, { key, value, encoding, index, wallMs, author, expiryMs, queueIndex: 0 });
       at = end;
     }
   }
@@ -185,13 +197,14 @@ export class StateMachine {
     const bytes = Buffer.alloc(TIME_BYTES + itemBytes);
     let at = bytes.writeDoubleLE(this.#timeMs, 0);
     at = bytes.writeDoubleLE(this.#wallMs, at);
-    for (const { key, value, encoding, index, wallMs, expiryMs } of this.#items.values()) {
+    for (const { key, value, encoding, index, wallMs, author, expiryMs } of this.#items.values()) {
       at = bytes.writeDoubleLE(index, at);
       at = bytes.writeDoubleLE(expiryMs, at);
       at = bytes.writeUInt8(encoding, at);
       at = bytes.writeUInt16LE(key.length, at);
       at = bytes.writeUInt32LE(value.length, at);
       at = bytes.writeDoubleLE(wallMs, at);
+      at = bytes.writeDoubleLE(author, at);
       at += bytes.write(key, at, 'latin1');
       at += bytes.write(value, at, 'latin1');
     }
@@ -226,6 +239,7 @@ export class StateMachine {
     while (this.nextExpiryMs <= this.#timeMs)
       this.#replace((this.#expiries.peek() as Item).key, undefined);
     if (command.length === TIME_BYTES) return undefined;
+    this.#author = authorOf(operation);
     return operation.opcode === OP_TXN ? this.#transact(operation) : this.#execute(operation);
   }
 
@@ -258,13 +272,15 @@ export class StateMachine {
     if (old !== undefined && old.expiryMs !== NEVER) this.#expiries.remove(old);
     if (item !== undefined && item.expiryMs !== NEVER) this.#expiries.add(item);
     this.#bytes += bytesOf(item) - bytesOf(old);
+    if (old !== undefined) this.usage.add(old.author, -bytesOf(old));
+    if (item !== undefined) this.usage.add(item.author, bytesOf(item));
     if (item === undefined) this.#items.delete(key);
     else this.#items.set(key, item);
   }
 
   #store(key: string, value: string, encoding: number, expiryMs: number): Item {
-    const index = this.#index;
-    const item = { key, value, encoding, index, wallMs: this.#wallMs, expiryMs, queueIndex: 0 };
+    const [index, wallMs, author] = [this.#index, this.#wallMs, this.#author];
+    const item = { key, value, encoding, index, wallMs, author, expiryMs, queueIndex: 0 };
     this.#replace(key, item);
     return item;
   }
@@ -398,7 +414,8 @@ export class StateMachine {
         id: 0,
         opcode: OP_SET,
         namespace: NAMESPACE_STRONG,
-        flags: expires ? FLAG_TTL : 0,
+        flags: (expires ? FLAG_TTL : 0) | FLAG_AUTHOR,
+        author: item.author,
         ttlMs: expires ? this.#remainingMs(item) : 0,
         encoding: item.encoding,
         key: Buffer.from(item.key, 'latin1'),

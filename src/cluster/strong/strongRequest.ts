@@ -5,6 +5,7 @@ import { encodeResponse, type Response } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ID_AT, OP_DUMP_SHARD, OP_GET } from '../../protocol/wire.js';
+import { authorOf } from './authors.js';
 
 /** For a request without a deadline, and the limit for all others. */
 const DEFAULT_DEADLINE_MS = 5_000;
@@ -54,6 +55,7 @@ export class StrongRequest {
   readonly id: number;
   readonly opcode: number;
   readonly flags: number;
+  readonly author: number;
   /** How often other nodes have forwarded it. Between nodes, the level field carries this. */
   readonly hops: number;
   /** The slot of the key, or for DUMP_SHARD the index of the shard. */
@@ -77,6 +79,7 @@ export class StrongRequest {
     this.id = header.id;
     this.opcode = header.opcode;
     this.flags = header.flags;
+    this.author = authorOf(header);
     this.hops = header.level;
     this.slot = slot;
     this.#arrivalMs = nowMs;

@@ -4,7 +4,7 @@
  */
 
 import type { RequestReader } from '../../protocol/requestReader.js';
-import { FLAG_TTL } from '../../protocol/wire.js';
+import { FLAG_AUTHOR, FLAG_TTL } from '../../protocol/wire.js';
 import type { DeviceFile } from '../disk/device.js';
 import { type DataKeys, NO_KEYS } from '../disk/encryption.js';
 import { NODE_ID_BYTES } from '../format/fileHeader.js';
@@ -95,7 +95,9 @@ export class BackupWriter {
     const { encoding, keyAt, valueAt, end } = set;
     const ttlMs = set.field(FLAG_TTL);
     const expiryMs = ttlMs === undefined ? 0 : nowMs + Number(ttlMs);
-    const fields = { kind: 'strongPut', encoding, version: 0n, expiryMs } as const;
+    // A restore issues new versions, so the field holds the key's author.
+    const version = set.field(FLAG_AUTHOR) ?? 0n;
+    const fields = { kind: 'strongPut', encoding, version, expiryMs } as const;
     this.put(fields, frame.subarray(keyAt, valueAt), frame.subarray(valueAt, end));
   }
 

@@ -39,6 +39,7 @@ import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import {
+  FLAG_AUTHOR,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_TTL,
@@ -49,7 +50,7 @@ import {
   OP_SET,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
-import { BACKUP, CLIENT } from '../../security/principal.js';
+import { BACKUP } from '../../security/principal.js';
 import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
@@ -151,7 +152,7 @@ export class Restore extends Session {
   readonly #outcomes = new Map<number, number>();
 
   constructor(deps: RestoreDeps) {
-    super(deps.merge ? BACKUP : CLIENT);
+    super(BACKUP);
     this.#deps = deps;
     this.#writer = deps.buffers.acquire();
     this.#backup = new BackupReader(
@@ -427,7 +428,8 @@ function strongRequest(id: number, record: RecordCursor, merge: boolean, nowMs: 
     id,
     opcode: OP_SET,
     namespace: NAMESPACE_STRONG,
-    flags: (expires ? FLAG_TTL : 0) | (expires || merge ? FLAG_IF_ABSENT : 0),
+    flags: (expires ? FLAG_TTL : 0) | (expires || merge ? FLAG_IF_ABSENT : 0) | FLAG_AUTHOR,
+    author: Number(record.version()),
     deadlineMs: STRONG_DEADLINE_MS,
     encoding: record.encoding,
     ttlMs: expires ? record.expiryMs - nowMs : 0,

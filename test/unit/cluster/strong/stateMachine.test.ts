@@ -13,6 +13,7 @@ import {
 import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
 import {
+  FLAG_AUTHOR,
   RESPONSE_HAS_VALUE,
   RESPONSE_TTL,
   RESPONSE_VERSION,
@@ -113,6 +114,22 @@ describe('the state machine of a shard', () => {
     expect([copy.keys, copy.nextExpiryMs]).toEqual([2, 120]);
     copy.apply(4, command(120));
     expect([copy.keys, copy.nextExpiryMs]).toEqual([1, Number.POSITIVE_INFINITY]);
+  });
+
+  it('counts a key for its last writer, also after a snapshot', () => {
+    const machine = new StateMachine(1, new Uint8Array(0));
+    for (const [index, [name, author]] of (
+      [
+        ['a', 7],
+        ['b', 7],
+        ['b', 8],
+      ] as const
+    ).entries()) {
+      const set = { ...setRequest(name, 'v', undefined, false), flags: FLAG_AUTHOR, author };
+      machine.apply(index + 1, command(0, set));
+    }
+    const { usage, bytes } = new StateMachine(1, machine.serialize());
+    expect([usage.of(7), usage.of(8)]).toEqual([bytes / 2, bytes / 2]);
   });
 
   it('issues versions that follow the wall clock, and grow when it goes back', () => {
