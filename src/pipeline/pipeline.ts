@@ -162,6 +162,11 @@ export class Pipeline {
     return this.#turns.run(userOf(principal), source, () => budget.run(task));
   }
 
+  /** Like `runInTurn`, for a user who has no connection here. The task brings its own budgets. */
+  runInTurnOf<T>(user: string, source: object, task: () => T): Promise<T> {
+    return this.#turns.run(user, source, task);
+  }
+
   /** Counts a request that has exceeded its budget, and audits it if there is access control. */
   recordOverBudget(principal: Principal, action: string | undefined): void {
     if (principal instanceof ClientPrincipal) principal.recordRefusal('work', action);

@@ -1,12 +1,15 @@
 /**
  * Bounds the memory of all sessions of a thread together; the limits per connection alone would
  * grow with the number of clients. As with `maxmemory-clients` in Redis, the connections that
- * buffer the most are closed. Requests that would wait for other nodes are delayed instead, and
- * refused only if that is not enough.
+ * buffer the most are closed, but always those of the user who buffers the most. Requests that
+ * would wait for other nodes are delayed instead, and refused only if that is not enough.
  */
 
 import { coalesce } from '../base/coalesce.js';
+import { Usage } from '../base/sharedPool.js';
 import type { Timers } from '../base/timers.js';
+import { userOf } from '../security/clientPrincipal.js';
+import type { Principal } from '../security/principal.js';
 
 /** One thread's share of the process budget. */
 export interface SessionMemoryLimits {
@@ -18,6 +21,7 @@ export interface SessionMemoryLimits {
 
 /** A session, as far as its memory is concerned. */
 export interface Evictable {
+  readonly principal: Principal;
   readonly memoryBytes: number;
   evict(): void;
 }
@@ -74,15 +78,22 @@ export class SessionMemory {
 
   #evictLargest(): void {
     this.#addedBytes = 0;
-    const users = this.#sessions().flatMap((session) => {
+    const holders = this.#sessions().flatMap((session) => {
       const bytes = session?.memoryBytes ?? 0;
-      return session === undefined || bytes === 0 ? [] : [{ session, bytes }];
+      return session === undefined || bytes === 0 ? [] : [{ session, bytes, userBytes: 0 }];
     });
-    let totalBytes = users.reduce((sum, { bytes }) => sum + bytes, 0);
+    let totalBytes = holders.reduce((sum, { bytes }) => sum + bytes, 0);
     if (totalBytes <= this.#limits.connectionBytes) return;
-    users.sort((a, b) => b.bytes - a.bytes);
+    // `userBytes` is what the user holds once its larger sessions are closed.
+    const usage = new Usage<string>();
+    for (const holder of holders.sort((a, b) => b.bytes - a.bytes).reverse()) {
+      const user = userOf(holder.session.principal);
+      usage.add(user, holder.bytes);
+      holder.userBytes = usage.of(user);
+    }
+    holders.sort((a, b) => b.userBytes - a.userBytes);
     // One session always stays: its own limits bound it, and may be set above the thread's.
-    for (const { session, bytes } of users.slice(0, -1)) {
+    for (const { session, bytes } of holders.slice(0, -1)) {
       if (totalBytes <= this.#limits.connectionBytes) return;
       session.evict();
       totalBytes -= bytes;

@@ -179,6 +179,12 @@ export class Privileges {
     return isTooLarge ? 'size' : undefined;
   }
 
+  /** The rule that would refuse a write of at least `valueBytes`, before its value has arrived. */
+  checkWrite(key: Uint8Array, valueBytes: number): Rule | undefined {
+    if (!this.#scopes.write.includes(viewOf(key), 0, key.length)) return 'role';
+    return key.length > this.#maxKeyBytes || valueBytes > this.#maxValueBytes ? 'size' : undefined;
+  }
+
   /** Every step of a transaction must be permitted, whichever branch would run. */
   #checkSteps(body: Uint8Array): Rule | undefined {
     for (const step = new RequestReader(body); step.next(); ) {

@@ -2,9 +2,11 @@
  * One call, from its HTTP/2 headers until its stream closes. `@grpc/grpc-js` limits only the size
  * of a message, so this class accounts for all that the call buffers, and times out its request.
  */
+
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import { status as Code, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { ignore } from '../../base/ignore.js';
+import { runBudgeted } from '../../pipeline/budgetedTask.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
@@ -19,6 +21,8 @@ import { MessageFraming } from './messageFraming.js';
 /** The connection of a call. */
 export interface CallOwner extends Pick<ClientConnection, 'label' | 'login'> {
   readonly host: ProtocolHost;
+  /** The connection's memory is accounted to the user of its latest call. */
+  principal: Principal;
   /** Whether the connection can buffer `bytes` more. */
   hasRoomFor(bytes: number): boolean;
   /** Adds to the memory of the connection, or subtracts from it. */
@@ -179,12 +183,22 @@ export class GrpcCall {
   login(callback: (error: StatusError | undefined) => void): void {
     const finish = (result: Principal | Refusal): void => {
       if (this.isClosed) return;
-      if (!(result instanceof Refusal)) this.principal = result;
+      if (!(result instanceof Refusal)) {
+        this.principal = result;
+        this.owner.principal = result;
+      }
       callback(result instanceof Refusal ? new StatusError(STATUS[result.status]) : undefined);
     };
     const result = this.owner.login(this.options.token);
     if (result instanceof Promise) void result.then(finish);
     else finish(result);
+  }
+
+  /** Decodes and starts a request, unless the call is closed first. See `runBudgeted`. */
+  runBudgeted<T>(action: string, task: () => T): T | undefined | Promise<T | undefined> {
+    const { owner, principal } = this;
+    const context = { pipeline: owner.host.pipeline, principal, source: owner, action };
+    return runBudgeted(context, () => (this.isClosed ? undefined : task()));
   }
 
   /** The time until the deadline, if there is one. */

@@ -1,5 +1,7 @@
 /** `Cache.Pipeline`. `FlowControl` limits the operations that are in progress. */
+
 import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { isFromBudget } from '../../pipeline/budgetedTask.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import type { OperationResult } from '../operations/operations.js';
@@ -45,21 +47,31 @@ export class PipelineStream {
     }
     this.#pending++;
     let isWaiting = true;
-    this.#call.login((refusal) => {
+    const proceed = (): void => {
       isWaiting = false;
+      if (this.#stream.isPaused()) this.#stream.resume();
+    };
+    this.#call.login((refusal) => {
+      let turn: unknown;
       try {
         if (refusal !== undefined) throw refusal;
         if (this.#call.owner.host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
-        this.#run(decode(this.#types.request, bytes));
+        const run = (): void => this.#run(decode(this.#types.request, bytes));
+        turn = this.#call.runBudgeted('Pipeline', run);
       } catch (error) {
-        this.#call.inFlight--;
-        this.#end(toStatusError(error));
-        this.#finishOne();
+        this.#fail(error);
       }
-      if (this.#stream.isPaused()) this.#stream.resume();
+      if (turn instanceof Promise) void turn.catch((error) => this.#fail(error)).then(proceed);
+      else proceed();
     });
     // Later requests must not overtake this one.
     if (isWaiting) this.#stream.pause();
+  }
+
+  #fail(error: unknown): void {
+    this.#call.inFlight--;
+    this.#end(toStatusError(error));
+    this.#finishOne();
   }
 
   /** Throws `StatusError` if the request has no operation, and so no kind of response. */
@@ -76,6 +88,7 @@ export class PipelineStream {
       const operation = operationOf(kind, message);
       this.#call.execute([operation], levelOf(message.consistency), false, respond);
     } catch (error) {
+      if (isFromBudget(error)) throw error;
       respond([toStatusError(error)]);
     }
   }

@@ -3,8 +3,11 @@
  * because `@grpc/proto-loader` copies every message once more and cannot limit the work of
  * decoding.
  */
+
 import protobuf from 'protobufjs';
 import { packageFile } from '../../base/packageRoot.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
+import { isFromBudget } from '../../pipeline/budgetedTask.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
@@ -27,6 +30,9 @@ export function loadSchema(): protobuf.Root {
 /** More than twice the tags and lengths of the largest valid batch. */
 const MAX_READS = 64 * MAX_BATCH_OPERATIONS;
 
+/** A shorter message cannot have enough fields to be worth counting. */
+const MIN_COUNTED_BYTES = 1024;
+
 /** Two bytes can encode an object, so the size limit alone would allow millions of them. */
 class LimitedReader extends protobuf.BufferReader {
   #reads = 0;
@@ -34,16 +40,20 @@ class LimitedReader extends protobuf.BufferReader {
   override uint32(): number {
     if (++this.#reads > MAX_READS)
       throw new StatusError(STATUS.TOO_LARGE, 'the message has too many fields');
+    // A field takes two reads: its tag, and its length or value.
+    chargeWork(COST.object / 2);
     return super.uint32();
   }
 }
 
-/** Fields of the type `bytes` are views of `bytes`. Throws `StatusError`. */
+/** Fields of the type `bytes` are views of `bytes`. Charges its work. Throws `StatusError`. */
 export function decode<Request>(type: protobuf.Type, bytes: Buffer): Request {
+  chargeWork(bytes.length * COST.byte);
   try {
-    return type.decode(bytes.length > MAX_READS ? new LimitedReader(bytes) : bytes) as Request;
+    const input = bytes.length < MIN_COUNTED_BYTES ? bytes : new LimitedReader(bytes);
+    return type.decode(input) as Request;
   } catch (error) {
-    if (error instanceof StatusError) throw error;
+    if (error instanceof StatusError || isFromBudget(error)) throw error;
     throw new StatusError(STATUS.BAD_REQUEST, `the message is not a valid ${type.name}`);
   }
 }

@@ -46,7 +46,7 @@ export class ServiceBuilder {
     return { request, response };
   }
 
-  /** The handler may throw or reject instead of replying. */
+  /** The handler may throw or reject instead of replying. It runs with `runBudgeted`. */
   unary<Request>(
     name: string,
     handler: (request: Request, call: GrpcCall, reply: Reply) => Promise<void> | void,
@@ -68,8 +68,9 @@ export class ServiceBuilder {
         try {
           if (refusal !== undefined) throw refusal;
           if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
-          const request = decode<Request>(types.request, unary.request);
-          handler(request, call, reply)?.catch((error) => reply(toStatusError(error)));
+          const start = () => handler(decode(types.request, unary.request), call, reply);
+          const started = call.runBudgeted(name, start);
+          if (started instanceof Promise) started.catch((error) => reply(toStatusError(error)));
         } catch (error) {
           reply(toStatusError(error));
         }
@@ -88,7 +89,11 @@ export class ServiceBuilder {
       const call = this.#callOf(stream.metadata);
       if (call === undefined) return;
       try {
-        for await (const response of produce(decode(types.request, stream.request), call)) {
+        const request = await call.runBudgeted(name, () =>
+          decode<Request>(types.request, stream.request),
+        );
+        if (request === undefined) return;
+        for await (const response of produce(request, call)) {
           const bytes = encode(types.response, response);
           call.onSending(bytes.length);
           await new Promise((resolve) => stream.write(bytes, resolve));

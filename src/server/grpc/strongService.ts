@@ -1,8 +1,10 @@
 /** The service `Strong`. `protocol/transaction.ts` describes the request of a transaction. */
 
+import { withoutCharge } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   MAX_STRONG_REQUEST_BYTES,
@@ -90,15 +92,20 @@ function transactionFrame({ compare, on_success, on_failure }: TransactRequest):
 
 function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {
   const { pipeline } = call.owner.host;
-  call.onClose = pipeline.call(call.principal, transactionFrame(request), (response) => {
-    if (response.status !== STATUS.OK) return reply(new StatusError(response.status));
+  const frame = transactionFrame(request);
+  const respond = (response: ResponseReader): void => {
+    if (response.status !== STATUS.OK) {
+      reply(new StatusError(response.status));
+      return;
+    }
     const [succeeded, nested] = nestedResponses(response);
     const results = (succeeded ? request.on_success : request.on_failure).map((step) => {
       nested.next();
       return { [kindOf(step)]: responseOf(kindOf(step), resultOf(nested)) };
     });
     reply({ succeeded, results });
-  });
+  };
+  call.onClose = withoutCharge(() => pipeline.call(call.principal, frame, respond));
 }
 
 export function addStrongService(service: ServiceBuilder): void {

@@ -25,6 +25,20 @@ export interface AuthorizedBody {
   readonly principal: Principal;
 }
 
+/** The reply to a write that the pipeline would refuse, whatever its value of `valueBytes`. */
+export function refuseWrite(
+  { route, principal }: RoutedRequest,
+  key: Uint8Array,
+  valueBytes: number,
+): Reply | undefined {
+  if (!(principal instanceof ClientPrincipal)) return undefined;
+  const broken = principal.privileges.checkWrite(key, valueBytes);
+  if (broken === undefined) return undefined;
+  const rule = principal.takeRequests(1) === 1 ? broken : principal.exceededRate;
+  principal.recordRefusal(rule, route.name);
+  return refusalReply(new Refusal(rule));
+}
+
 /**
  * Passes the body to `done`, or the reply to send if the client has lost access. `done` is not
  * called if the client disconnects. Must be called before the request handler returns.

@@ -1,11 +1,18 @@
 /** Translates the items of a batch request to operations, and their results to JSON. */
+
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
 import { asBuffer } from '../../base/asBuffer.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { STATUS, statusName, statusOf } from '../../protocol/status.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import type { TypedValue } from '../../protocol/typedValue.js';
-import { isJson, type Operation, type OperationResult } from '../operations/operations.js';
+import {
+  checkCost,
+  isJson,
+  type Operation,
+  type OperationResult,
+} from '../operations/operations.js';
 import { jsonBytesOf } from './jsonBody.js';
 import type { BatchSetRequest, ValueInput } from './requestSchemas.js';
 
@@ -70,6 +77,7 @@ export function batchResultText(results: readonly OperationResult[], limitBytes:
   const texts = results.map((result) => {
     if (result.value === undefined) return resultText(result);
     if (result.value.data.length > roomBytes) return NO_ROOM;
+    chargeWork(result.value.data.length * COST.textByte + checkCost(result.value));
     const text = resultText(result);
     // Also counted if it does not fit, which bounds the work.
     roomBytes -= Buffer.byteLength(text);

@@ -1,4 +1,5 @@
 /** The query and the reply of `GET /v1/collections/{key}`; `keyRoutes.ts` has the route. */
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -38,6 +39,7 @@ export function collectionReply(response: ResponseReader, { offset, limit }: Pag
     return statusReply('WRONG_TYPE', 'the key holds no hash, list, set or sorted set');
   }
   const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+  chargeWork(value.length * COST.textByte + limit * COST.object);
   const etag = etagOf(response.version() ?? 0n);
   try {
     return jsonReply(200, collectionPage(type, value, offset, limit), [['etag', etag]]);

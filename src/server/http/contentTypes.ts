@@ -2,8 +2,11 @@
  * Converts between HTTP bodies and stored values. A body comes back byte for byte, with the content
  * type of its encoding. MessagePack is also served as JSON, if the request prefers that.
  */
-import { messageOf } from '../../base/errors.js';
+
 import { toJsonText } from '../../base/json.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
+import { fitsBudget } from '../../pipeline/budgetedTask.js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
 import { unpack } from '../../protocol/messagePack.js';
 import {
   type StoredValue,
@@ -13,6 +16,7 @@ import {
   type ValueEncoding,
 } from '../../protocol/typedValue.js';
 import { checkValue, MAX_JSON_BYTES } from '../operations/operations.js';
+import { chargeConversion } from './messagePackCost.js';
 import type { Rejection } from './preconditions.js';
 
 export type { StoredValue };
@@ -38,10 +42,10 @@ const ENCODINGS: ReadonlyMap<string, ValueEncoding> = new Map([
   ['application/x-protobuf', 'protobuf'],
 ]);
 
-/** Parsing builds the whole value on the heap of an I/O thread, at up to 60 times its size. */
 const MAX_CONVERTED_BYTES = 4 * 1024 * 1024;
 /** msgpackr's record extension lets one byte repeat a key of any length. */
-const MAX_CONVERTED_TEXT_LENGTH = 8 * MAX_CONVERTED_BYTES;
+const MAX_TEXT_PER_BYTE = 8;
+const MIN_TEXT_LIMIT = 16 * 1024;
 
 /** A value as it is served. */
 export interface Representation {
@@ -73,7 +77,8 @@ export function storedValueOf(contentType: string, body: Uint8Array): StoredValu
     checkValue(value);
     return toStoredValue(value);
   } catch (error) {
-    return { status: 'BAD_REQUEST', message: `invalid ${type} body: ${messageOf(error)}` };
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    return { status: 'BAD_REQUEST', message: `invalid ${type} body: ${error.message}` };
   }
 }
 
@@ -98,12 +103,15 @@ function preferenceFor(type: string, accept: string): Preference {
   return best;
 }
 
-/** MessagePack as JSON text; undefined if it is too large or malformed. */
-export function convertToJson(
-  bytes: Uint8Array,
-  maxLength = MAX_CONVERTED_TEXT_LENGTH,
-): string | undefined {
+/** MessagePack as JSON text; undefined if it is malformed, too large or over the budget. */
+export function convertToJson(bytes: Uint8Array): string | undefined {
   if (bytes.length > MAX_CONVERTED_BYTES) return undefined;
+  const maxLength = MIN_TEXT_LIMIT + MAX_TEXT_PER_BYTE * bytes.length;
+  const isAffordable = fitsBudget(() => {
+    chargeWork(maxLength * COST.byte);
+    return chargeConversion(bytes);
+  });
+  if (!isAffordable) return undefined;
   try {
     return toJsonText(unpack(bytes, 0, bytes.length), 0, maxLength);
   } catch {

@@ -1,16 +1,26 @@
 /** Parses and validates JSON request bodies. */
+
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
 import { messageOf } from '../../base/errors.js';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import { readText, textBytes } from '../../protocol/text.js';
+import { chargeTree, scanCost, shapeOf } from '../operations/jsonShape.js';
 
 /** An issue can quote the input, such as the names of all unknown fields. */
 const MAX_MESSAGE_LENGTH = 200;
+/** Above the limit of a value, so that one which exceeds that fails alone. */
+const MAX_DEPTH = 500;
 
 function parseJson(body: Uint8Array): unknown {
   if (body.length === 0) return {};
   if (!isUtf8(body)) throw new InvalidArgumentError('the body is not UTF-8');
+  // The text is decoded, parsed, checked, and encoded again.
+  chargeWork(scanCost(body) + 4 * body.length * COST.textByte);
+  const shape = shapeOf(body, MAX_DEPTH);
+  if (shape.verdict === 'too deep') throw new InvalidArgumentError('a value is nested too deeply');
+  chargeTree(shape);
   try {
     return JSON.parse(readText(body));
   } catch (error) {
@@ -18,7 +28,10 @@ function parseJson(body: Uint8Array): unknown {
   }
 }
 
-/** An empty body counts as `{}`. Throws `InvalidArgumentError` that names the first bad field. */
+/**
+ * An empty body counts as `{}`. Charges the running budget before it builds anything. Throws
+ * `InvalidArgumentError` that names the first bad field.
+ */
 export function parseBody<Body>(schema: z.ZodType<Body>, body: Uint8Array): Body {
   const result = schema.safeParse(parseJson(body));
   if (result.success) return result.data;
@@ -36,10 +49,5 @@ function rejectRounded(_: string, value: unknown): unknown {
 
 /** The bytes to store for a JSON value inside a body. Throws `InvalidArgumentError`. */
 export function jsonBytesOf(value: unknown): Uint8Array {
-  try {
-    return textBytes(JSON.stringify(value, rejectRounded));
-  } catch (error) {
-    if (!(error instanceof RangeError)) throw error;
-    throw new InvalidArgumentError('a value is nested too deeply');
-  }
+  return textBytes(JSON.stringify(value, rejectRounded));
 }

@@ -2,7 +2,9 @@
  * The routes for keys that take a JSON body: batches, counters, clear and transactions. A thread
  * loads this file, and zod with it, on the first such request; `keyRoutes.ts` reads the body.
  */
+
 import type { z } from 'zod';
+import { withoutCharge } from '../../base/workBudget.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { TokenState } from '../../pipeline/tokenState.js';
@@ -43,7 +45,8 @@ export interface JsonCall {
   readonly limits: Limits;
   /** Executes one request and replies with its translated response. */
   readonly execute: (request: Request, translate: (response: ResponseReader) => Reply) => void;
-  readonly reply: (reply: Reply) => void;
+  /** Replies with the result of a task that charges its work. See `runBudgeted`. */
+  readonly replyWith: (produce: () => Reply) => void;
 }
 
 /** Token updates arrive as responses, so they need an id that no operation has. */
@@ -55,12 +58,17 @@ function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
   const session = new OperationSession(pipeline, limits, principal, 'http batch');
   if (tokenState !== undefined) tokenState.id = TOKEN_UPDATE_ID;
   session.tokenState = tokenState;
-  exchange.onAborted(() => session.close());
-  session.execute(operations, { level }, (results) => {
+  try {
+    session.execute(operations, { level }, (results) => {
+      session.close();
+      call.replyWith(() => jsonTextReply(batchResultText(results, call.limitBytes)));
+    });
+  } catch (overBudget) {
     session.close();
-    call.reply(jsonTextReply(batchResultText(results, call.limitBytes)));
-  });
-  pipeline.flush();
+    throw overBudget;
+  }
+  exchange.onAborted(() => session.close());
+  withoutCharge(() => pipeline.flush());
 }
 
 function increment({ key, body, execute }: JsonCall): void {
@@ -112,11 +120,12 @@ const HANDLERS = {
 
 export type JsonRouteId = keyof typeof HANDLERS;
 
+/** Has no effects before its last charge to the running budget. */
 export function handleJson(id: JsonRouteId, call: JsonCall): void {
   try {
     HANDLERS[id](call);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
-    call.reply(statusReply('BAD_REQUEST', error.message));
+    call.replyWith(() => statusReply('BAD_REQUEST', error.message));
   }
 }

@@ -9,15 +9,20 @@
 
 import { parseDuration } from '../../base/durations.js';
 import { messageOf } from '../../base/errors.js';
+import { SharedPool } from '../../base/sharedPool.js';
 import type { Timers } from '../../base/timers.js';
+import { withoutCharge } from '../../base/workBudget.js';
+import { Allowance, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
+import { copyBytes } from '../../protocol/bytes.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
-import type { ResponseReader } from '../../protocol/responseReader.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { encodeSiblingWrite } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
@@ -42,9 +47,10 @@ import {
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
+import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
-import { type RoutedRequest, readAuthorizedBody } from './authorizedBody.js';
+import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
@@ -65,7 +71,6 @@ import { parseContextParameter, siblingsReply } from './siblings.js';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
-/** Parsing builds the whole body on the heap, at up to 20 times its size. */
 const MAX_BATCH_BODY_BYTES = 16 * 1024 * 1024;
 const MAX_OPTIONS_BODY_BYTES = 4096;
 
@@ -73,6 +78,8 @@ const MAX_OPTIONS_BODY_BYTES = 4096;
 const KEEP_BYTES = 64 * 1024;
 /** Memory budget for the bodies being read on one thread, in multiples of the frame limit. */
 const BODY_BUDGET_FRAMES = 8;
+/** For `SharedPool`: one user leaves room for another's largest value. */
+const BODY_SHARE_FACTOR = 5;
 /** A JSON body of this size is admitted beyond the budget: a socket's headers may be as large. */
 const SMALL_BODY_BYTES = 16 * 1024;
 
@@ -110,7 +117,7 @@ let jsonRoutes: Promise<typeof import('./jsonRoutes.js')> | undefined;
 export class KeyRoutes {
   readonly #deps: KeyRoutesDeps;
   readonly #writer = new FrameWriter(KEEP_BYTES);
-  #bodyBytes = 0;
+  readonly #bodies: SharedPool;
 
   readonly handlers = {
     getKey: this.#inCache((call) => this.#get(call)),
@@ -135,6 +142,8 @@ export class KeyRoutes {
 
   constructor(deps: KeyRoutesDeps) {
     this.#deps = deps;
+    const capacityBytes = BODY_BUDGET_FRAMES * deps.limits.maxFrameBytes;
+    this.#bodies = new SharedPool(capacityBytes, BODY_SHARE_FACTOR);
   }
 
   /** The handler of a route of the cache, whose headers may set a level and a session. */
@@ -249,10 +258,9 @@ export class KeyRoutes {
   #getAnyType(call: Call, translate: (response: ResponseReader) => Reply): void {
     const read = new AnyTypeRead(call.key, FLAG_WITH_META);
     const send = (): void =>
-      this.#execute(call, read.request, (response) => {
-        if (read.accept(response)) return translate(response);
-        this.#deps.timers.soon(send);
-        return undefined;
+      this.#submit(call, read.request, (response) => {
+        if (read.accept(response)) this.#translate(call, response, translate);
+        else this.#deps.timers.soon(send);
       });
     send();
   }
@@ -293,15 +301,23 @@ export class KeyRoutes {
   /** Reads the body as a value, and passes it on with the client's current permissions. */
   #collectValue(call: Call, done: (principal: Principal, value: StoredValue) => void): void {
     const { exchange } = call;
-    this.#collect(call, this.#deps.limits.maxValueBytes, (body, principal) => {
-      const stored = storedValueOf(exchange.headers.contentType, body);
-      if ('status' in stored) return this.#reject(exchange, stored);
-      done(principal, stored);
-    });
+    const { limits, reply } = this.#deps;
+    const refusal = refuseWrite(call, call.key, Number(exchange.headers.contentLength));
+    if (refusal !== undefined) {
+      reply(exchange, refusal);
+      return;
+    }
+    this.#collect(call, limits.maxValueBytes, (body, principal) =>
+      this.#runBudgeted({ ...call, principal }, () => {
+        const stored = storedValueOf(exchange.headers.contentType, body);
+        if ('status' in stored) this.#reject(exchange, stored);
+        else done(principal, stored);
+      }),
+    );
   }
 
   #post(call: Call, id: JsonRouteId, limitOf: (limits: Limits) => number): void {
-    const { exchange, tokenState } = call;
+    const { exchange } = call;
     const { pipeline, limits, guard } = this.#deps;
     // A browser cannot send this content type cross-origin without a CORS preflight.
     if (!/^application\/json\s*(;|$)/i.test(exchange.headers.contentType)) {
@@ -310,24 +326,57 @@ export class KeyRoutes {
     }
     if (!this.#checkQuery(exchange, [])) return;
     const limitBytes = limitOf(limits);
-    const reply = (reply: Reply): void => this.#deps.reply(exchange, withToken(reply, tokenState));
-    this.#collect(call, limitBytes, (body, principal) => {
+    this.#collect(call, limitBytes, async (body, principal) => {
       const current = { ...call, principal };
       const execute = this.#execute.bind(this, current);
-      const jsonCall = { ...current, body, limitBytes, pipeline, limits, execute, reply };
+      const replyWith = (produce: () => Reply): void =>
+        void this.#runBudgeted(current, () => this.#reply(current, produce()));
+      const jsonCall = { ...current, body, limitBytes, pipeline, limits, execute, replyWith };
+      let turn: Promise<void> | undefined;
       jsonRoutes ??= import('./jsonRoutes.js');
-      jsonRoutes.then(
-        ({ handleJson }) => guard(() => handleJson(id, jsonCall)),
-        (error) => reply(statusReply('INTERNAL', messageOf(error))),
+      await jsonRoutes.then(
+        ({ handleJson }) =>
+          guard(() => {
+            turn = this.#runBudgeted(current, () => handleJson(id, jsonCall));
+          }),
+        (error) => this.#reply(current, statusReply('INTERNAL', messageOf(error))),
       );
+      await turn;
     });
   }
 
-  /** Reads a body of at most `limitBytes`, within the thread's budget for all bodies. */
+  /** See `runBudgeted`. Returns a promise if the task waits for a turn. */
+  #runBudgeted(call: Call, task: () => void): Promise<void> | undefined {
+    return new Allowance().attempt(task) === NEEDS_TURN ? this.#runInTurn(call, task) : undefined;
+  }
+
+  /** Replies if the task exceeds the budget. Skips it if the client has gone. Never rejects. */
+  async #runInTurn(call: Call, task: () => void): Promise<void> {
+    const { exchange, principal, route } = call;
+    const { pipeline, guard } = this.#deps;
+    let isAborted = false;
+    exchange.onAborted(() => {
+      isAborted = true;
+    });
+    const context = { pipeline, principal, source: exchange, action: route.name };
+    try {
+      await runCostly(context, () => isAborted || task());
+    } catch (error) {
+      guard(() => {
+        if (!(error instanceof StatusError)) throw error;
+        this.#reply(call, codeReply(error.status, error.message));
+      });
+    }
+  }
+
+  /**
+   * Reads a body of at most `limitBytes`, within the user's share of the thread's budget for all
+   * bodies. The body counts until `done` has returned, or its promise has settled.
+   */
   #collect(
     call: Call,
     limitBytes: number,
-    done: (value: Uint8Array, principal: Principal) => void,
+    done: (value: Uint8Array, principal: Principal) => Promise<void> | undefined,
   ): void {
     const { exchange, route } = call;
     const { limits, access } = this.#deps;
@@ -343,46 +392,71 @@ export class KeyRoutes {
       return;
     }
     const reserved = contentLength === '' ? limitBytes : declared;
-    // Clients that may only read must not be able to block writes with bodies that they never send.
-    const frames = route.id === 'batchGet' ? BODY_BUDGET_FRAMES / 2 : BODY_BUDGET_FRAMES;
     const isSmall = route.method === 'POST' && contentLength !== '' && declared <= SMALL_BODY_BYTES;
-    if (!isSmall && this.#bodyBytes + reserved > frames * limits.maxFrameBytes) {
+    const user = poolUserOf(call.principal);
+    // Clients that may only read must not be able to block writes with bodies that they never send.
+    const maxReadBytes = (BODY_BUDGET_FRAMES / 2) * limits.maxFrameBytes;
+    const isCapped = route.id === 'batchGet' && this.#bodies.totalBytes + reserved > maxReadBytes;
+    if (!isSmall && (isCapped || !this.#bodies.hasRoom(user, reserved))) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;
     }
-    let held = !isSmall;
-    if (held) this.#bodyBytes += reserved;
+    let heldBytes = isSmall ? 0 : reserved;
+    let hasArrived = false;
+    this.#bodies.add(user, heldBytes);
     const release = (): void => {
-      if (held) this.#bodyBytes -= reserved;
-      held = false;
+      this.#bodies.add(user, -heldBytes);
+      heldBytes = 0;
     };
-    exchange.onAborted(release);
+    exchange.onAborted(() => hasArrived || release());
     readAuthorizedBody(call, access, limitBytes, (body) => {
-      release();
+      hasArrived = true;
+      let decoding: Promise<void> | undefined;
       if ('status' in body) this.#deps.reply(exchange, body);
       else if (body.bytes === undefined) this.#reject(exchange, TOO_LARGE);
-      else done(body.bytes, body.principal);
+      else decoding = done(body.bytes, body.principal);
+      if (decoding === undefined) release();
+      else void decoding.then(release);
     });
   }
 
-  /** `translate` returns undefined if it continues with another request. */
-  #execute(
-    call: Call,
-    request: Request,
-    translate: (response: ResponseReader) => Reply | undefined,
-  ): void {
-    const { pipeline, reply } = this.#deps;
+  #execute(call: Call, request: Request, translate: (response: ResponseReader) => Reply): void {
+    this.#submit(call, request, (response) => this.#translate(call, response, translate));
+  }
+
+  #submit(call: Call, request: Request, respond: (response: ResponseReader) => void): void {
+    const { pipeline } = this.#deps;
     const { exchange, namespace = 0, level, tokenState } = call;
-    const respond = (response: ResponseReader): void => {
-      const translated = translate(response);
-      if (translated !== undefined) reply(exchange, withToken(translated, tokenState));
-    };
     encodeRequest(this.#writer, { ...request, namespace, level });
-    const cancel = pipeline.call(call.principal, this.#writer.frame(), respond, tokenState);
-    this.#writer.clear(KEEP_BYTES);
-    exchange.onAborted(cancel);
-    // Executed at once, so that the reply leaves in the same event loop iteration.
-    pipeline.flush();
+    // The pipeline also executes the requests of others.
+    withoutCharge(() => {
+      const cancel = pipeline.call(call.principal, this.#writer.frame(), respond, tokenState);
+      this.#writer.clear(KEEP_BYTES);
+      exchange.onAborted(cancel);
+      // Executed at once, so that the reply leaves in the same event loop iteration.
+      pipeline.flush();
+    });
+  }
+
+  /** Replies with the translation of a response, which charges its work. */
+  #translate(
+    call: Call,
+    response: ResponseReader,
+    translate: (response: ResponseReader) => Reply,
+  ): void {
+    const reply = new Allowance().attempt(() => translate(response));
+    if (reply !== NEEDS_TURN) {
+      this.#reply(call, reply);
+      return;
+    }
+    const copy = new ResponseReader();
+    copy.reset(copyBytes(response.bytes, response.at, response.bodyEnd));
+    copy.next();
+    void this.#runInTurn(call, () => this.#reply(call, translate(copy)));
+  }
+
+  #reply({ exchange, tokenState }: Call, reply: Reply): void {
+    this.#deps.reply(exchange, withToken(reply, tokenState));
   }
 
   #checkQuery(exchange: HttpExchange, known: readonly string[]): boolean {

@@ -1,5 +1,7 @@
 /** The query parameter and the reply of `/v1/siblings/{key}`; `keyRoutes.ts` has the routes. */
+
 import { isUtf8 } from 'node:buffer';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { toBase64Url } from '../../protocol/base64Url.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { parseContext, splitRegister, storedValuesOf } from '../../protocol/siblings.js';
@@ -39,6 +41,7 @@ function siblingJson(stored: StoredValue): string {
 export function siblingsReply(response: ResponseReader): Reply {
   const { status, bytes, bodyAt, bodyEnd } = response;
   if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) return codeReply(status);
+  chargeWork((bodyEnd - bodyAt) * COST.textByte);
   const parts = splitRegister(bytes.subarray(bodyAt, bodyEnd));
   const context = parts === undefined ? '' : toBase64Url(parts.context);
   const siblings = storedValuesOf(parts?.siblings ?? []).map(siblingJson);

@@ -4,8 +4,11 @@
  * PUT: a string as text, and anything else as a JSON document. `base64` in its place carries bytes,
  * or data in the given `encoding`, with a `type_name` for protobuf and custom values.
  */
+
 import { isUtf8 } from 'node:buffer';
 import type { z } from 'zod';
+import { COST, chargeWork } from '../../base/workBudget.js';
+import { fitsBudget } from '../../pipeline/budgetedTask.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readBigCounter } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
@@ -28,9 +31,6 @@ import {
   TransactionRequest,
 } from './requestSchemas.js';
 import { base64Members, documentOf } from './valueJson.js';
-
-/** msgpackr's record extension lets one byte repeat a key of any length. */
-const MAX_TEXT_PER_BYTE = 8;
 
 type Step = z.infer<typeof TransactionComparison> | z.infer<typeof TransactionOperation>;
 
@@ -86,9 +86,7 @@ export function parseTransaction(body: Uint8Array): Transaction {
 function storedMembers(stored: StoredValue): string {
   const { value, encoding } = stored;
   const isText = encoding === ENCODING_UTF8 && isUtf8(value);
-  const text = isText
-    ? JSON.stringify(readText(value))
-    : documentOf(stored, MAX_TEXT_PER_BYTE * value.length + 64);
+  const text = isText ? JSON.stringify(readText(value)) : documentOf(stored);
   if (text !== undefined) return `"value":${text}`;
   return JSON.stringify(base64Members(typedValueOf(stored))).slice(1, -1);
 }
@@ -106,6 +104,8 @@ function valueMember(response: ResponseReader): string | undefined {
 
 /** The JSON text for a successful response to a TXN. A stored document is included verbatim. */
 export function transactionResultText(response: ResponseReader): string {
+  // The transaction has run, so the charge may delay its reply but must not refuse it.
+  fitsBudget(() => chargeWork(response.size * COST.textByte));
   const [succeeded, nested] = nestedResponses(response);
   const results: string[] = [];
   while (nested.next()) {

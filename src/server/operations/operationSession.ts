@@ -2,6 +2,7 @@
  * A session that executes batches of operations. A batch is one frame, so it costs one pass through
  * the pipeline, and it is not atomic. The operations of a session on one key run in order.
  */
+import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
@@ -14,6 +15,7 @@ import { STATUS } from '../../protocol/status.js';
 import { NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
 import type { Principal } from '../../security/principal.js';
 import {
+  checkCost,
   OPCODES,
   type Operation,
   type OperationResult,
@@ -99,8 +101,16 @@ export class OperationSession extends Session {
   /**
    * Calls `done` once, possibly before it returns, unless the session is closed first. An invalid
    * operation fails alone. Requests and returned values are each limited to `maxFrameBytes`.
+   * The whole batch is charged to the running budget before any of it runs.
    */
   execute(operations: readonly Operation[], options: BatchOptions, done: BatchCallback): void {
+    let units = 0;
+    for (const { value } of operations) units += COST.key + checkCost(value);
+    chargeWork(units);
+    withoutCharge(() => this.#execute(operations, options, done));
+  }
+
+  #execute(operations: readonly Operation[], options: BatchOptions, done: BatchCallback): void {
     if (operations.length > MAX_BATCH_OPERATIONS || this.slot < 0) {
       done(operations.map(() => (this.slot < 0 ? NOT_READ : TOO_MANY)));
       return;

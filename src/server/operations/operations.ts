@@ -2,7 +2,9 @@
  * The operations on keys that gRPC, Thrift and the batch routes of HTTP have in common, and their
  * translation to requests and from responses of the binary protocol.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { chargeWork } from '../../base/workBudget.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -27,6 +29,7 @@ import {
   OP_TOUCH,
 } from '../../protocol/wire.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
+import { scanCost, shapeOf } from './jsonShape.js';
 
 export const OPCODES = {
   get: OP_GET,
@@ -73,33 +76,29 @@ export interface OperationResult {
   readonly counter?: bigint | undefined;
 }
 
-/** Parsing builds the whole value on the heap of an I/O thread, at up to 20 times its size. */
+/** Clients parse a document whole. */
 export const MAX_JSON_BYTES = 16 * 1024 * 1024;
-
-/** Recurses at most `levels` deep. */
-function fitsDepth(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) return true;
-  return levels > 0 && Object.values(value).every((child) => fitsDepth(child, levels - 1));
-}
 
 /** Clients copy and print values recursively, so their depth limit applies here too. */
 export function isJson(data: Uint8Array): boolean {
-  try {
-    return fitsDepth(JSON.parse(readText(data)), MAX_VALUE_DEPTH) && isUtf8(data);
-  } catch {
-    return false;
-  }
+  return shapeOf(data, MAX_VALUE_DEPTH).verdict === 'valid';
+}
+
+/** The work of `checkValue`. */
+export function checkCost(value: TypedValue | undefined): number {
+  return value?.encoding === 'json' ? scanCost(value.data) : 0;
 }
 
 function check(isValid: boolean, message: string): void {
   if (!isValid) throw new InvalidArgumentError(message);
 }
 
-/** Throws `InvalidArgumentError` for text or JSON that readers could not decode. */
+/** Throws `InvalidArgumentError` for text or JSON that readers could not decode. Charges it. */
 export function checkValue({ encoding, data }: TypedValue): void {
   if (encoding === 'text') check(isUtf8(data), 'a text value must be UTF-8');
   if (encoding !== 'json') return;
   check(data.length <= MAX_JSON_BYTES, 'a JSON value is limited to 16 MiB');
+  chargeWork(scanCost(data));
   check(isJson(data), `the value must be JSON in UTF-8, at most ${MAX_VALUE_DEPTH} levels deep`);
 }
 

@@ -1,5 +1,7 @@
 /** Executes the calls of one Thrift connection, and keeps its login. */
+
 import { messageOf } from '../../base/errors.js';
+import { Allowance, isFromBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
@@ -54,7 +56,7 @@ export class CallHandler {
     return !(login instanceof Promise || login instanceof Refusal);
   }
 
-  /** Returns a promise while credentials are verified; the next call must wait for it. */
+  /** Returns a promise while it waits for a login or a turn; the next call must wait too. */
   handle(request: Request): Promise<void> | void {
     if (this.#host.isDraining) return this.#fail(request, { status: STATUS.SHUTTING_DOWN });
     if (request.reader.header.name === 'login') return this.#decodeAndRun(request);
@@ -68,7 +70,21 @@ export class CallHandler {
     this.#isAuthenticated = !(login instanceof Refusal);
     if (login instanceof Refusal) return this.#fail(request, { status: STATUS[login.status] });
     this.#session.principal = login;
-    return this.#decodeAndRun(request);
+    const result = new Allowance().attempt(() => this.#decodeAndRun(request));
+    return result === NEEDS_TURN ? this.#runInTurn(request) : result;
+  }
+
+  async #runInTurn(request: Request): Promise<void> {
+    const session = this.#session;
+    const reader = request.reader.restarted();
+    const { pipeline } = this.#host;
+    const action = reader.header.name;
+    const context = { pipeline, principal: session.principal, source: session, action };
+    try {
+      await runCostly(context, () => this.#decodeAndRun({ ...request, reader }));
+    } catch (error) {
+      this.#fail(request, error instanceof StatusError ? error : INTERNAL);
+    }
   }
 
   #decodeAndRun(request: Request): Promise<void> | void {
@@ -101,6 +117,7 @@ export class CallHandler {
         this.#finish(request, STATUS.UNSUPPORTED, reply);
       }
     } catch (error) {
+      if (isFromBudget(error)) throw error;
       if (error instanceof StatusError) this.#fail(request, error);
       else this.#failMalformed(request, error);
     }

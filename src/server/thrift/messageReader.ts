@@ -3,7 +3,9 @@
  * the frame, and the library limits the nesting of unknown fields. This file adds type checks and a
  * limit on the number of values, so that a large frame of tiny values cannot occupy the thread.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { COST, chargeWork } from '../../base/workBudget.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import { COMPACT_ID } from './frameSplitter.js';
 import {
@@ -26,6 +28,7 @@ class Input extends TFramedTransport {
 
   countValue(): void {
     if (++this.#values > MAX_VALUES) throw new ProtocolError(`more than ${MAX_VALUES} values`);
+    chargeWork(COST.object);
   }
 }
 
@@ -75,10 +78,12 @@ export class MessageReader {
   fieldId = 0;
   /** The type of the current field, or of the elements of the current list. */
   #type = TYPE.STRUCT;
+  readonly #frame: Buffer;
   readonly #protocol: Protocol<Input>;
 
   /** Reads the header of a call. Its arguments follow as a struct. */
   constructor(frame: Buffer) {
+    this.#frame = frame;
     const isCompact = frame[0] === COMPACT_ID;
     const input = new Input(frame);
     this.#protocol = isCompact ? new CompactReader(input) : new BinaryReader(input);
@@ -86,6 +91,11 @@ export class MessageReader {
     if (mtype !== MESSAGE_TYPE.CALL || fname.length > MAX_NAME_LENGTH)
       throw new ProtocolError('the message is not a call');
     this.header = { isCompact, name: fname, sequenceId: rseqid };
+  }
+
+  /** A new reader of the same message, before its arguments. */
+  restarted(): MessageReader {
+    return new MessageReader(this.#frame);
   }
 
   #expect(type: number): void {
@@ -148,6 +158,7 @@ export class MessageReader {
 
   string(): string {
     const bytes = this.binary();
+    chargeWork(bytes.length * COST.textByte);
     if (!isUtf8(bytes)) throw new ProtocolError(`field ${this.fieldId} is not UTF-8`);
     return bytes.toString();
   }

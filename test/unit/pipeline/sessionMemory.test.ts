@@ -4,6 +4,7 @@ import { SessionMemory } from '../../../src/pipeline/sessionMemory.js';
 import { PEER } from '../../../src/security/principal.js';
 import { frameOf, get } from '../../e2e/support/rawSocket.js';
 import { ConnectionHarness } from '../../support/connectionHarness.js';
+import { principalOf } from '../../support/principals.js';
 
 /** Connections that share one limit. */
 function open(count: number) {
@@ -29,6 +30,16 @@ test('the connections with the most unread responses are closed until the rest f
   leaveUnread(all[0], 3_000);
   leaveUnread(all[1], 6_000);
   expect(closeCodes()).toEqual([undefined, undefined, undefined]);
+  leaveUnread(all[2], 4_000);
+  expect(closeCodes()).toEqual([undefined, 1006, undefined]);
+});
+
+test('the user who buffers the most loses a connection, even if it is not the largest', () => {
+  const { all, closeCodes } = open(3);
+  for (const [n, user] of ['eve', 'eve', 'ann'].entries())
+    (all[n] as ConnectionHarness).connection.principal = principalOf(user);
+  leaveUnread(all[0], 3_000);
+  leaveUnread(all[1], 3_500);
   leaveUnread(all[2], 4_000);
   expect(closeCodes()).toEqual([undefined, 1006, undefined]);
 });

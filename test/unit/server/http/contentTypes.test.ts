@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { WorkBudget } from '../../../../src/base/workBudget.js';
 import type { StoredValue } from '../../../../src/protocol/typedValue.js';
 import { encodeValue } from '../../../../src/protocol/value.js';
 import { ENCODING_CUSTOM, ENCODING_MSGPACK } from '../../../../src/protocol/wire.js';
@@ -56,6 +57,17 @@ describe('a structured value', () => {
       expect(serve(bytes, JSON_TYPE)).toBeUndefined();
       expect(serve(bytes, '*/*')?.type).toBe(MSGPACK_TYPE);
     }
+  });
+
+  test.each([
+    ['many elements', Array(2000).fill({})],
+    ['a long bigint', [2n ** 20_000n]],
+    ['a long pattern', [new RegExp('a'.repeat(20))]],
+    ['a typed array', [new Int16Array(2000)]],
+  ])('with %s is served as it is stored if the budget is low', (_, value) => {
+    const budget = new WorkBudget({ maxWork: 1000, maxHeapBytes: MIB });
+    expect(budget.run(() => serve(packed(value), '*/*'))?.type).toBe(MSGPACK_TYPE);
+    expect(serve(packed(value), '*/*')?.type).toBe(JSON_TYPE);
   });
 });
 

@@ -19,7 +19,9 @@ const BODIES: Readonly<Record<string, object>> = {
 };
 
 function createRouter() {
-  const harness = new AccessHarness(policyOf({ ann: ['admin'] }));
+  const roles = { some: [{ allow: ['write'], prefixes: ['other:'] }] };
+  const users = usersFile({ ann: ['admin'], eve: ['writer'], joe: ['some'] }, roles);
+  const harness = new AccessHarness({ users: parseUsersFile(users, 'f') });
   const execute = vi.fn(() => new Promise(() => {}));
   const open = (session: { slot: number }): void => {
     session.slot = 0;
@@ -90,12 +92,26 @@ describe.each(ROUTES)('$method $path with a delayed body', (route) => {
 it('a refused body releases its share of the memory budget', () => {
   const { harness, start } = createRouter();
   const put = () => start({ method: 'PUT', path: '/v1/keys/k' });
-  const requests = Array.from({ length: 8 }, put);
+  const requests = Array.from({ length: 6 }, put);
   expect(put().status).toBe(503);
   harness.access.update(policyOf({ bob: ['admin'] }));
   for (const request of requests) request.finish();
   harness.access.update(policyOf({ ann: ['admin'] }));
   expect(put().status).toBe(0);
+});
+
+it('the unfinished bodies of one user leave room for the largest value of another', () => {
+  const { start } = createRouter();
+  const put = (user: string) =>
+    start({ method: 'PUT', path: '/v1/keys/k' }, `Bearer ${keyOf(user)}`).status;
+  expect(Array(8).fill('eve').map(put)).toContain(503);
+  expect(put('ann')).toBe(0);
+});
+
+it('a write of a forbidden key is refused before its body is read', () => {
+  const { harness, start } = createRouter();
+  expect(start({ method: 'PUT', path: '/v1/keys/k' }, `Bearer ${keyOf('joe')}`).status).toBe(403);
+  expect(harness.refusals).toEqual(['role']);
 });
 
 it('unfinished batch reads leave room for writes and for small batches', () => {
