@@ -152,8 +152,7 @@ export class ServerThread implements ExchangeHost {
         maxBufferedBytes: limits.budget?.forwardingBytes,
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
-    const connect = deps.connectBroker ?? new Broker().connect;
-    this.pubSub = new PubSub({ connect, view: cluster, forwarder: this.forwarder, clock, timers });
+    this.pubSub = this.#createPubSub();
     this.#hotKeys = new HotKeys(clock, seededRandom(lane.index));
     this.#slowLog = new SlowLog(clock, limits.slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
     this.pipeline = this.#createPipeline();
@@ -164,6 +163,20 @@ export class ServerThread implements ExchangeHost {
     this.#timeoutTimer.unref();
     clusterState?.credentials.keys?.onChange(() => this.#rekey());
     cluster.onTopology(() => this.#onTopologyChange());
+  }
+
+  #createPubSub(): PubSub {
+    const { connectBroker, cluster: view, limits, clock, timers } = this.#deps;
+    return new PubSub({
+      connect: connectBroker ?? new Broker().connect,
+      view,
+      forwarder: this.forwarder,
+      limits,
+      clock,
+      timers,
+      pipeline: () => this.pipeline,
+      onFailure: (error) => this.fail(error),
+    });
   }
 
   #createAccessControl(): AccessControl | undefined {

@@ -1,18 +1,16 @@
 /** Redis' pub/sub commands. PUBLISH is a native request; subscriptions use the thread's table. */
+
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { runBudgeted } from '../../pipeline/budgetedTask.js';
 import { type Message, readReceivers } from '../../protocol/pubsub.js';
-import { push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
+import { error, push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { encodeReply } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
 import type { Arguments } from '../../redis/datatypes/redisCommand.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import {
-  type Kind,
-  MAX_NAME_BYTES,
-  mayRead,
-  nameOf,
-  type Subscriber,
-} from '../../services/pubsub/subscriptions.js';
+import { mayRead, type Subscriber } from '../../services/pubsub/subscriber.js';
+import { type Kind, MAX_NAME_BYTES, nameOf } from '../../services/pubsub/subscriptions.js';
 import { noPermissionError } from './errorReplies.js';
 import {
   EncodedReplies,
@@ -31,18 +29,42 @@ const CONCURRENT_COUNTS = 64;
 const CLUSTER_CLIENT_NAME = /^(io)?redis-cluster/;
 
 const subscribers = new WeakMap<RespClient, Subscriber>();
+/** From this size on, the patterns that match a message share its encoded payload. */
+const SHARED_PAYLOAD_BYTES = 1024;
 /** The subscribers of a channel or pattern are served in a row, and share the encoded message. */
 let last: { message: Message; pattern: unknown; byVersion: EncodedReplies[] } | undefined;
+const encodedPayloads = new WeakMap<Message, EncodedReplies>();
+const NO_PAYLOAD = new Uint8Array(0);
+const NO_PAYLOAD_BYTES = encodeReply(NO_PAYLOAD, 2).length;
 
-function encode(client: RespClient, message: Message, pattern?: Uint8Array): EncodedReplies {
+function send(client: RespClient, message: Message, pattern?: Uint8Array): void {
   if (last?.message !== message || last.pattern !== pattern)
     last = { message, pattern, byVersion: [] };
   const { channel, payload, isSharded } = message;
-  const head = pattern ? ['pmessage', pattern] : [isSharded ? 'smessage' : 'message'];
-  last.byVersion[client.version] ??= new EncodedReplies(
-    encodeReply(push([...head, channel, payload]), client.version),
-  );
-  return last.byVersion[client.version] as EncodedReplies;
+  const isSplit = pattern !== undefined && payload.length >= SHARED_PAYLOAD_BYTES;
+  let encoded = last.byVersion[client.version];
+  if (encoded === undefined) {
+    const head = pattern ? ['pmessage', pattern] : [isSharded ? 'smessage' : 'message'];
+    const items = [...head, channel, isSplit ? NO_PAYLOAD : payload];
+    const bytes = encodeReply(push(items), client.version);
+    encoded = new EncodedReplies(isSplit ? bytes.subarray(0, -NO_PAYLOAD_BYTES) : bytes);
+    last.byVersion[client.version] = encoded;
+  }
+  client.push(encoded);
+  if (!isSplit) return;
+  const rest = encodedPayloads.get(message) ?? new EncodedReplies(encodeReply(payload, 2));
+  encodedPayloads.set(message, rest);
+  client.push(rest);
+}
+
+/** Runs a command whose work is proportional to the names that it is given. */
+function runForNames<T>(client: RespClient, action: string, names: Arguments, task: () => T) {
+  const { pipeline } = client.host.thread;
+  return runBudgeted({ pipeline, principal: client.principal, source: client, action }, () => {
+    chargeObjects(names.length);
+    chargeWork(names.reduce((sum, { length }) => sum + COST.key + length * COST.textByte, 0));
+    return task();
+  });
 }
 
 function subscriberOf(client: RespClient): Subscriber {
@@ -51,7 +73,14 @@ function subscriberOf(client: RespClient): Subscriber {
   const subscriber: Subscriber = {
     principal: () => client.principal,
     isCountedLocally: () => CLUSTER_CLIENT_NAME.test(client.name),
-    send: (message, pattern) => client.push(encode(client, message, pattern)),
+    send: (message, pattern) => {
+      // A deferred message can outlast the subscriptions, and would then be taken for a reply.
+      if (client.subscriptionCount > 0) send(client, message, pattern);
+    },
+    disconnect: (reason) => {
+      client.push(error(`ERR the subscriptions have ended: ${reason}`));
+      client.host.thread.timers.soon(() => client.socket.destroy());
+    },
   };
   subscribers.set(client, subscriber);
   client.onReset(() => {
@@ -96,7 +125,7 @@ function checkNotDenied({ principal }: RespClient, command: string): void {
 
 function subscribeCommand(kind: Kind, summary: string): ServerCommand {
   const command = `${PREFIXES[kind]}subscribe`;
-  const run = (client: RespClient, args: Arguments): SeveralReplies => {
+  const subscribe = (client: RespClient, args: Arguments): SeveralReplies => {
     const { subscriptions } = client.host.thread.pubSub;
     checkNotDenied(client, command);
     checkLengths(args.slice(1), MAX_NAME_BYTES[kind]);
@@ -112,13 +141,15 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
     });
     return new SeveralReplies(replies);
   };
+  const run: ServerCommand['run'] = (client, args) =>
+    runForNames(client, command, args, () => subscribe(client, args));
   const traits = { group: 'pubsub', category: 'read', isAllowedWhenSubscribed: true } as const;
   return { name: command, arity: -2, ...traits, summary, run };
 }
 
 function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
   const command = `${PREFIXES[kind]}unsubscribe`;
-  const run = (client: RespClient, args: Arguments): Reply | SeveralReplies => {
+  const unsubscribe = (client: RespClient, args: Arguments): Reply | SeveralReplies => {
     const { subscriptions } = client.host.thread.pubSub;
     const subscriber = subscriberOf(client);
     const names =
@@ -130,6 +161,8 @@ function unsubscribeCommand(kind: Kind, summary: string): ServerCommand {
     });
     return new SeveralReplies(replies);
   };
+  const run: ServerCommand['run'] = (client, args) =>
+    runForNames(client, command, args, () => unsubscribe(client, args));
   const traits = { group: 'pubsub', category: undefined, isAllowedWhenSubscribed: true } as const;
   return { name: command, arity: -1, ...traits, summary, run };
 }
@@ -155,8 +188,8 @@ function channelsCommand(name: string, kind: Kind, summary: string): ServerComma
       throw new ReplyError(`ERR ${problem}. Try PUBSUB HELP.`);
     }
     checkLengths(args.slice(2), MAX_NAME_BYTES.pattern);
-    const names = await client.host.thread.pubSub.list(kind, args[2] ?? '*');
-    return names.map(bytesOf).filter((channel) => mayRead(client.principal, channel));
+    const names = await client.host.thread.pubSub.list(client.principal, kind, args[2] ?? '*');
+    return names.map(bytesOf);
   };
   return { name: `pubsub|${name}`, arity: -2, ...QUERY, summary, run };
 }
@@ -165,7 +198,7 @@ function countCommand(name: string, kind: Kind, summary: string): ServerCommand 
   const run = async (client: RespClient, args: Arguments): Promise<Reply> => {
     const channels = args.slice(2);
     checkLengths(channels, MAX_NAME_BYTES[kind]);
-    checkReadable(client, 'pubsub', channels);
+    await runForNames(client, 'pubsub', channels, () => checkReadable(client, 'pubsub', channels));
     const reply: Reply[] = [];
     // A slice at a time bounds the requests that one command has between threads and nodes.
     for (let at = 0; at < channels.length && !client.isClosed; at += CONCURRENT_COUNTS) {
@@ -197,7 +230,8 @@ export const PUBSUB_COMMANDS: readonly ServerCommand[] = [
     arity: 2,
     ...QUERY,
     summary: 'Counts the distinct patterns that have subscribers.',
-    run: async ({ host }) => (await host.thread.pubSub.list('pattern', '*')).length,
+    run: async ({ host, principal }) =>
+      (await host.thread.pubSub.list(principal, 'pattern', '*')).length,
   },
   {
     name: 'pubsub|help',

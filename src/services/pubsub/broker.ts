@@ -7,8 +7,11 @@
  * until every thread has processed it.
  */
 
+/** The result of a listing that has exceeded its budget of work. */
+export const OVER_BUDGET = 'over budget';
+
 /** A count of subscriptions, or the names of channels or patterns as Latin-1. */
-export type Result = number | readonly string[];
+export type Result = number | readonly string[] | typeof OVER_BUDGET;
 
 /** A frame of PUBLISH and CHANNELS requests, or one result for each of them. */
 export type BrokerMessage =
@@ -38,6 +41,7 @@ interface Batch {
 
 /** An absent result is that of a thread or node without subscriptions. */
 export function mergeResults(a: Result | undefined, b: Result): Result {
+  if (a === OVER_BUDGET || b === OVER_BUDGET) return OVER_BUDGET;
   if (typeof b === 'number') return typeof a === 'number' ? a + b : b;
   return typeof a === 'object' ? [...new Set([...a, ...b])] : b;
 }

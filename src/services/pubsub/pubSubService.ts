@@ -18,14 +18,15 @@ import {
   OP_SUBSCRIBE,
   OP_UNSUBSCRIBE,
 } from '../../protocol/wire.js';
-import type { Result } from './broker.js';
+import { OVER_BUDGET, type Result } from './broker.js';
 import { encodeResult, FLAG_FROM_PEER, FLAG_LIST, type PubSub } from './pubSub.js';
-import { kindOf, MAX_NAME_BYTES, nameOf, type Subscriber } from './subscriptions.js';
+import type { Subscriber } from './subscriber.js';
+import { kindOf, MAX_NAME_BYTES, nameOf } from './subscriptions.js';
 
 const CHANNELS_SYNTAX = {
   flags: FLAG_PATTERN | FLAG_SHARDED | FLAG_LIST | FLAG_FROM_PEER,
   key: 'optional',
-  value: false,
+  value: true,
 } as const;
 
 /** A session's output is sent at this size, or else at the end of the event loop iteration. */
@@ -85,7 +86,11 @@ export class PubSubService implements Service {
     const subscriber: Subscriber = {
       principal: () => (session.isRevoked ? undefined : session.principal),
       isCountedLocally: () => false,
-      send: (message, pattern) => encodeMessage(this.#writerOf(session), message, pattern),
+      send: (message, pattern) => {
+        // A deferred message can outlast its subscriber.
+        if (session.slot >= 0) encodeMessage(this.#writerOf(session), message, pattern);
+      },
+      disconnect: () => session.evict(),
     };
     this.#subscribers.set(session, subscriber);
     return subscriber;
@@ -105,7 +110,8 @@ export class PubSubService implements Service {
     const finish = (result: Result = flags & FLAG_LIST ? [] : 0): void => {
       this.#pendingCount--;
       reservation.close();
-      this.#respond(session, { id, opcode, status: STATUS.OK, body: encodeResult(result) });
+      if (result === OVER_BUDGET) this.#respond(session, { id, opcode, status: STATUS.TOO_LARGE });
+      else this.#respond(session, { id, opcode, status: STATUS.OK, body: encodeResult(result) });
     };
     if (session.isPeer) this.#pubSub.runOnNode(bytes, finish);
     else this.#pubSub.publish(bytes, finish);

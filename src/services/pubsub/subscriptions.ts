@@ -1,10 +1,13 @@
 /** The subscriptions of one thread's connections. Names are bytes, held as Latin-1 strings. */
+import { SharedPool } from '../../base/sharedPool.js';
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import type { Principal } from '../../security/principal.js';
-import { viewOf } from '../../security/roles.js';
+import { poolUserOf } from '../../security/clientPrincipal.js';
+import { type KeyScope, viewOf } from '../../security/roles.js';
+import { type Deferred, type MatcherDeps, PatternMatcher } from './patternMatcher.js';
+import { type Subscriber, sendToAll } from './subscriber.js';
 
 /** Each kind is a namespace of its own. Patterns match only plain channels. */
 export const KIND_FLAGS = { channel: 0, pattern: FLAG_PATTERN, sharded: FLAG_SHARDED } as const;
@@ -29,22 +32,16 @@ const MAX_CONNECTION_BYTES = MAX_THREAD_BYTES / 2;
 /** The approximate memory of a subscription besides its name. */
 const OVERHEAD_BYTES = 256;
 
-export interface Subscriber {
-  /** Read for every message, so that a reloaded policy applies at once. Undefined if revoked. */
-  principal(): Principal | undefined;
-  /** Whether queries from other nodes leave it out. */
-  isCountedLocally(): boolean;
-  /** The message's bytes do not change later. `pattern` is set if that is what matched. */
-  send(message: Message, pattern: Uint8Array | undefined): void;
-}
-
-interface Topic {
-  /** Only a pattern has it. */
-  readonly pattern: Uint8Array | undefined;
-  readonly subscribers: Set<Subscriber>;
+export interface SubscriptionsDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
+  /** Tells the broker whether this thread needs messages. */
+  readonly sharedCount: Int32Array;
+  /** The limit on the messages that wait for the patterns of all users. */
+  readonly maxBacklogBytes: number;
 }
 
 interface Owned extends Record<Kind, Set<string>> {
+  /** The user at the first subscription, who is charged for all of them. */
+  readonly user: string | null;
   bytes: number;
 }
 
@@ -54,25 +51,24 @@ export function nameOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }
 
-export function mayRead(principal: Principal | undefined, channel: Uint8Array): boolean {
-  if (!(principal instanceof ClientPrincipal)) return principal !== undefined;
-  const { readable } = principal.privileges;
-  return readable.hasAllKeys || readable.includes(viewOf(channel), 0, channel.length);
-}
-
 export class Subscriptions {
-  readonly #topics: Record<Kind, Map<string, Topic>> = {
-    channel: new Map(),
-    pattern: new Map(),
-    sharded: new Map(),
+  readonly #channels = {
+    channel: new Map<string, Set<Subscriber>>(),
+    sharded: new Map<string, Set<Subscriber>>(),
   };
+  readonly #matchers = new Map<string | null, PatternMatcher>();
   readonly #owned = new Map<Subscriber, Owned>();
+  readonly #pool = new SharedPool(MAX_THREAD_BYTES);
   readonly #sharedCount: Int32Array;
-  #bytes = 0;
+  readonly #matcherDeps: MatcherDeps;
 
-  /** `sharedCount` tells the broker whether this thread needs messages. */
-  constructor(sharedCount: Int32Array) {
-    this.#sharedCount = sharedCount;
+  constructor(deps: SubscriptionsDeps) {
+    this.#sharedCount = deps.sharedCount;
+    this.#matcherDeps = {
+      ...deps,
+      backlogs: new SharedPool(deps.maxBacklogBytes),
+      unsubscribe: (subscriber) => this.removeAll(subscriber),
+    };
   }
 
   of(subscriber: Subscriber, kind: Kind): ReadonlySet<string> {
@@ -84,35 +80,52 @@ export class Subscriptions {
     const existing = this.of(subscriber, kind);
     const added = [...new Set(names)].filter((name) => !existing.has(name));
     const bytes = added.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES, 0);
+    const owned = this.#owned.get(subscriber);
+    const user = owned === undefined ? poolUserOf(subscriber.principal()) : owned.user;
     return (
       existing.size + added.length <= MAX_PER_CONNECTION[kind] &&
-      (this.#owned.get(subscriber)?.bytes ?? 0) + bytes <= MAX_CONNECTION_BYTES &&
-      this.#bytes + bytes <= MAX_THREAD_BYTES
+      (owned?.bytes ?? 0) + bytes <= MAX_CONNECTION_BYTES &&
+      (bytes === 0 || this.#pool.hasRoom(user, bytes))
     );
   }
 
   /** Takes effect at once, for publishers on all threads. Idempotent. */
   add(subscriber: Subscriber, kind: Kind, name: string): void {
-    let owned = this.#owned.get(subscriber);
-    owned ??= { channel: new Set(), pattern: new Set(), sharded: new Set(), bytes: 0 };
+    const owned = this.#owned.get(subscriber) ?? {
+      user: poolUserOf(subscriber.principal()),
+      channel: new Set(),
+      pattern: new Set(),
+      sharded: new Set(),
+      bytes: 0,
+    };
     if (owned[kind].has(name)) return;
     this.#owned.set(subscriber, owned);
     owned[kind].add(name);
-    const topic = this.#topics[kind].get(name) ?? {
-      pattern: kind === 'pattern' ? Uint8Array.from(Buffer.from(name, 'latin1')) : undefined,
-      subscribers: new Set(),
-    };
-    this.#topics[kind].set(name, topic);
-    topic.subscribers.add(subscriber);
+    if (kind === 'pattern') this.#matcherOf(owned.user).add(subscriber, name);
+    else {
+      const channels = this.#channels[kind];
+      channels.set(name, (channels.get(name) ?? new Set<Subscriber>()).add(subscriber));
+    }
     this.#account(owned, name, 1);
+  }
+
+  #matcherOf(user: string | null): PatternMatcher {
+    const matcher =
+      this.#matchers.get(user) ??
+      new PatternMatcher(this.#matcherDeps, user, () => this.#matchers.delete(user));
+    this.#matchers.set(user, matcher);
+    return matcher;
   }
 
   remove(subscriber: Subscriber, kind: Kind, name: string): void {
     const owned = this.#owned.get(subscriber);
     if (owned === undefined || !owned[kind].delete(name)) return;
-    const { subscribers } = this.#topics[kind].get(name) as Topic;
-    subscribers.delete(subscriber);
-    if (subscribers.size === 0) this.#topics[kind].delete(name);
+    if (kind === 'pattern') this.#matcherOf(owned.user).remove(subscriber, name);
+    else {
+      const subscribers = this.#channels[kind].get(name) as Set<Subscriber>;
+      subscribers.delete(subscriber);
+      if (subscribers.size === 0) this.#channels[kind].delete(name);
+    }
     this.#account(owned, name, -1);
     if (owned.bytes === 0) this.#owned.delete(subscriber);
   }
@@ -126,43 +139,83 @@ export class Subscriptions {
   #account(owned: Owned, name: string, change: 1 | -1): void {
     const bytes = change * (name.length + OVERHEAD_BYTES);
     owned.bytes += bytes;
-    this.#bytes += bytes;
+    this.#pool.add(owned.user, bytes);
     Atomics.add(this.#sharedCount, 0, change);
   }
 
-  /** Sends a message once for each subscription that matches, and returns their number. */
-  deliver(message: Message): number {
+  /**
+   * Sends a message once for each subscription that matches, and returns their number. That leaves
+   * out the users for whom it is deferred: `onDeferred` returns the callback for each one's number.
+   */
+  deliver(message: Message, onDeferred: () => Deferred['done']): number {
     const { channel, isSharded } = message;
-    const topic = this.#topics[isSharded ? 'sharded' : 'channel'].get(nameOf(channel));
-    let count = topic === undefined ? 0 : sendToAll(topic, message);
-    if (isSharded) return count;
-    for (const candidate of this.#topics.pattern.values()) {
-      if (matchesGlob(candidate.pattern as Uint8Array, channel))
-        count += sendToAll(candidate, message);
+    const direct = this.#channels[isSharded ? 'sharded' : 'channel'].get(nameOf(channel)) ?? [];
+    if (this.#matchers.size === 0) return sendToAll(direct, message, undefined);
+    const sends: (() => number)[] = [];
+    const waiting = new Map<string | null | undefined, Set<Subscriber>>();
+    let copy: Message | undefined;
+    for (const [user, matcher] of this.#matchers) {
+      if (!matcher.mayRead(channel)) continue;
+      const send = matcher.matchNow(message);
+      if (send !== undefined) sends.push(send);
+      else if (matcher.reserve(message)) {
+        // The views would keep their whole batch in memory.
+        copy ??= { ...message, channel: channel.slice(), payload: message.payload.slice() };
+        const deferred = { message: copy, direct: new Set<Subscriber>(), done: onDeferred() };
+        waiting.set(user, deferred.direct);
+        matcher.defer(deferred);
+      }
     }
-    return count;
+    const now =
+      waiting.size === 0
+        ? direct
+        : [...direct].filter((subscriber) => {
+            const owned = this.#owned.get(subscriber);
+            return !(owned?.pattern.size && waiting.get(owned.user)?.add(subscriber));
+          });
+    return sends.reduce((count, send) => count + send(), sendToAll(now, message, undefined));
   }
 
   count(kind: Kind, name: string, isForPeer: boolean): number {
-    const subscribers = [...(this.#topics[kind].get(name)?.subscribers ?? [])];
-    return subscribers.filter((subscriber) => !(isForPeer && subscriber.isCountedLocally())).length;
+    let count = 0;
+    for (const subscribers of this.#subscribersOf(kind, name))
+      count += isForPeer ? countForPeer(subscribers) : subscribers.size;
+    return count;
   }
 
-  /** The names that have subscribers and match `glob`. */
-  list(kind: Kind, glob: Uint8Array, isForPeer: boolean): string[] {
-    return [...this.#topics[kind].keys()].filter(
-      (name) =>
-        matchesGlob(glob, Buffer.from(name, 'latin1')) && this.count(kind, name, isForPeer) > 0,
-    );
+  #subscribersOf(kind: Kind, name: string): Set<Subscriber>[] {
+    const sets =
+      kind === 'pattern'
+        ? [...this.#matchers.values()].map(({ patterns }) => patterns.get(name)?.subscribers)
+        : [this.#channels[kind].get(name)];
+    return sets.filter((subscribers) => subscribers !== undefined);
+  }
+
+  /** The names in `scope` that have subscribers and match `glob`. Charges the running budget. */
+  list(kind: Kind, glob: Uint8Array, scope: KeyScope, isForPeer: boolean): string[] {
+    const names = new Set<string>();
+    const check = (name: string, subscribers: Set<Subscriber>): void => {
+      chargeWork(2 * COST.object + name.length * COST.byte + subscribers.size * COST.step);
+      const bytes = Buffer.from(name, 'latin1');
+      if (!scope.includes(viewOf(bytes), 0, bytes.length) || !matchesGlob(glob, bytes)) return;
+      if (isForPeer && countForPeer(subscribers) === 0) return;
+      // A name is copied between threads and nodes, and merged.
+      chargeObjects(1);
+      chargeWork(COST.command + name.length * COST.textByte);
+      names.add(name);
+    };
+    if (kind !== 'pattern') {
+      for (const [name, subscribers] of this.#channels[kind]) check(name, subscribers);
+      return [...names];
+    }
+    for (const { patterns } of this.#matchers.values())
+      for (const [name, { subscribers }] of patterns) check(name, subscribers);
+    return [...names];
   }
 }
 
-function sendToAll({ pattern, subscribers }: Topic, message: Message): number {
+function countForPeer(subscribers: Iterable<Subscriber>): number {
   let count = 0;
-  for (const subscriber of subscribers) {
-    if (!mayRead(subscriber.principal(), message.channel)) continue;
-    subscriber.send(message, pattern);
-    count++;
-  }
+  for (const subscriber of subscribers) if (!subscriber.isCountedLocally()) count++;
   return count;
 }

@@ -18,7 +18,7 @@ import {
 } from '../../protocol/changes.js';
 
 /** Twice the largest key. */
-const BLOCK_BYTES = 128 * 1024;
+export const BLOCK_BYTES = 128 * 1024;
 const DEFAULT_BLOCKS = 64;
 
 const WIDE = { id: 0, head: 1 };

@@ -1,4 +1,7 @@
 /** The prefixes and keys that one connection watches. */
+
+import type { SharedPool } from '../../base/sharedPool.js';
+import { COST } from '../../base/workBudget.js';
 import { binaryName, CHANGE_CLEAR, ChangeReader, MAX_WATCHED } from '../../protocol/changes.js';
 import type { KeyScope } from '../../security/roles.js';
 
@@ -7,21 +10,29 @@ const OVERHEAD_BYTES = 64;
 const MAX_CONNECTION_BYTES = 16 * 1024 * 1024;
 
 export class WatchFilter {
-  bytes = 0;
+  #bytes = 0;
   readonly #prefixes = new Map<string, Uint8Array>();
   readonly #keys = new Set<string>();
   /** Rules out most changes without building their names. */
   readonly #keysByLength = new Map<number, number>();
+  readonly #pool: SharedPool;
+  readonly #user: string | null;
 
-  /** Idempotent. Returns false if it would exceed a limit, or take more than `freeBytes`. */
-  add(key: Uint8Array, isExact: boolean, freeBytes: number): boolean {
+  constructor(pool: SharedPool, user: string | null) {
+    this.#pool = pool;
+    this.#user = user;
+  }
+
+  /** Idempotent. Returns false if it would exceed a limit. */
+  add(key: Uint8Array, isExact: boolean): boolean {
     const name = binaryName(key);
     const entries = isExact ? this.#keys : this.#prefixes;
     if (entries.has(name)) return true;
     const bytes = key.length + OVERHEAD_BYTES;
     if (entries.size >= (isExact ? MAX_WATCHED.keys : MAX_WATCHED.prefixes)) return false;
-    if (bytes > Math.min(freeBytes, MAX_CONNECTION_BYTES - this.bytes)) return false;
-    this.bytes += bytes;
+    if (this.#bytes + bytes > MAX_CONNECTION_BYTES) return false;
+    if (!this.#pool.hasRoom(this.#user, bytes)) return false;
+    this.#account(bytes);
     if (isExact) {
       this.#keys.add(name);
       this.#countLength(key.length, 1);
@@ -31,8 +42,23 @@ export class WatchFilter {
 
   remove(key: Uint8Array, isExact: boolean): void {
     if (!(isExact ? this.#keys : this.#prefixes).delete(binaryName(key))) return;
-    this.bytes -= key.length + OVERHEAD_BYTES;
+    this.#account(-key.length - OVERHEAD_BYTES);
     if (isExact) this.#countLength(key.length, -1);
+  }
+
+  /** Returns its memory to the pool. It must not be used afterwards. */
+  close(): void {
+    this.#account(-this.#bytes);
+  }
+
+  #account(bytes: number): void {
+    this.#bytes += bytes;
+    this.#pool.add(this.#user, bytes);
+  }
+
+  /** The most work that `select` takes for changes of this size. */
+  costOf(changeBytes: number): number {
+    return changeBytes * (this.#prefixes.size + (this.#keys.size > 0 ? 4 : 1)) * 2 * COST.byte;
   }
 
   #countLength(length: number, change: 1 | -1): void {
@@ -43,7 +69,7 @@ export class WatchFilter {
 
   /** Returns the changes that match and are in `scope`, in as few parts as possible. */
   select(changes: Uint8Array, scope: KeyScope): Uint8Array[] {
-    if (this.bytes === 0 || scope.isEmpty || changes.length === 0) return [];
+    if (this.#bytes === 0 || scope.isEmpty || changes.length === 0) return [];
     if (scope.hasAllKeys && this.#prefixes.has('')) return [changes];
     const parts: Uint8Array[] = [];
     const change = new ChangeReader(changes);

@@ -3,7 +3,9 @@
  * position in the change ring: one that does not read is not sent more, and gets a reset if its
  * position has been overwritten by the time that it does.
  */
+
 import { createHash } from 'node:crypto';
+import { SharedPool } from '../../base/sharedPool.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
@@ -23,9 +25,9 @@ import {
   RESPONSE_CURSOR,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
-import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, poolUserOf, readableKeys } from '../../security/clientPrincipal.js';
 import type { KeyScope } from '../../security/roles.js';
-import type { ChangeRing, Span } from './changeRing.js';
+import { BLOCK_BYTES, type ChangeRing, type Span } from './changeRing.js';
 import { WatchFilter } from './watchFilter.js';
 
 export interface WatchServiceDeps {
@@ -51,6 +53,8 @@ interface Stream {
 const MAX_THREAD_BYTES = 64 * 1024 * 1024;
 /** A connection with more unread output gets no further changes. */
 export const MAX_UNREAD_BYTES = 256 * 1024;
+/** In one round, no further stream of a user is served after this much work. */
+const ROUND_WORK = 10_000;
 /** When to look again at a connection that was not reading. */
 const BLOCKED_MS = 10;
 /** The interval of the tickets that keep the node recording. It also applies reloaded roles. */
@@ -64,7 +68,7 @@ export class WatchService implements Service {
   readonly #deps: WatchServiceDeps;
   readonly #filters = new Map<Session, WatchFilter>();
   readonly #streams = new Map<Session, Stream>();
-  #filterBytes = 0;
+  readonly #pool = new SharedPool(MAX_THREAD_BYTES);
   #ticketTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #isListening = false;
@@ -87,7 +91,7 @@ export class WatchService implements Service {
   }
 
   close(session: Session): void {
-    this.#filterBytes -= this.#filters.get(session)?.bytes ?? 0;
+    this.#filters.get(session)?.close();
     this.#filters.delete(session);
     this.#endStream(session);
   }
@@ -100,14 +104,12 @@ export class WatchService implements Service {
   }
 
   #changeFilter(session: Session, request: RequestReader): number {
-    const filter = this.#filters.get(session) ?? new WatchFilter();
+    const filter =
+      this.#filters.get(session) ?? new WatchFilter(this.#pool, poolUserOf(session.principal));
     this.#filters.set(session, filter);
     const isExact = (request.flags & FLAG_EXACT) !== 0;
-    const { bytes } = filter;
     if (request.opcode === OP_UNWATCH) filter.remove(request.key(), isExact);
-    else if (!filter.add(request.key(), isExact, MAX_THREAD_BYTES - this.#filterBytes))
-      return STATUS.NO_SPACE;
-    this.#filterBytes += filter.bytes - bytes;
+    else if (!filter.add(request.key(), isExact)) return STATUS.NO_SPACE;
     return STATUS.OK;
   }
 
@@ -158,7 +160,10 @@ export class WatchService implements Service {
     }
   };
 
-  /** Sends each stream one block at most, so that a backlog does not delay requests. */
+  /**
+   * Sends each stream one block at most, so that a backlog does not delay requests. The streams of
+   * a user with many filters take turns, and may fall behind.
+   */
   #sendAll(): void {
     const { ring, timers } = this.#deps;
     // Most streams are at the same position.
@@ -168,16 +173,38 @@ export class WatchService implements Service {
       return last.span;
     };
     let retryMs = Number.POSITIVE_INFINITY;
+    const work = new Map<string | null, number>();
+    const served: Stream[] = [];
+    let hasSkipped = false;
     for (const stream of this.#streams.values()) {
       const { session } = stream;
       if (session.isRevoked || !(stream.isStarted || ring.isComplete(stream.ticket))) continue;
       if (!mayWatch(session)) this.#forbid(stream);
       else if (session.memoryBytes > MAX_UNREAD_BYTES) retryMs = Math.min(retryMs, BLOCKED_MS);
-      else if (this.#advance(stream, read)) retryMs = 0;
+      else {
+        const user = poolUserOf(session.principal);
+        const used = work.get(user) ?? 0;
+        hasSkipped ||= used >= ROUND_WORK;
+        if (used >= ROUND_WORK) continue;
+        work.set(user, used + this.#costOf(stream));
+        served.push(stream);
+        if (this.#advance(stream, read)) retryMs = 0;
+      }
+    }
+    if (hasSkipped) {
+      retryMs = 0;
+      for (const stream of served)
+        if (this.#streams.delete(stream.session)) this.#streams.set(stream.session, stream);
     }
     this.#retryTimer?.cancel();
     if (Number.isFinite(retryMs))
       this.#retryTimer = timers.after(retryMs, this.#sendOrFail).unref();
+  }
+
+  #costOf({ session, id, position }: Stream): number {
+    if (id === undefined) return 0;
+    const changeBytes = Math.min(BLOCK_BYTES, Math.max(0, this.#deps.ring.head - position));
+    return this.#filters.get(session)?.costOf(changeBytes) ?? 0;
   }
 
   #forbid({ session, requestId, sync }: Stream): void {
