@@ -15,11 +15,13 @@ interface WaitTerms {
 export interface Waiter extends Expiring, WaitTerms {
   readonly key: string;
   readonly owner: string;
+  /** See `authors.ts`. */
+  readonly author: number;
   expiryMs: number;
 }
 
-/** TTL f64, attempt f64, expiry f64, key length u16, owner length u8. */
-const HEADER_BYTES = 27;
+/** TTL f64, attempt f64, expiry f64, author f64, key length u16, owner length u8. */
+const HEADER_BYTES = 35;
 
 export class LockQueues {
   /** By key and owner. A `Map` keeps the order of insertion. No queue is empty. */
@@ -32,9 +34,8 @@ export class LockQueues {
     return this.#count;
   }
 
-  /** The size of the keys and owners of all waiters. */
-  get textBytes(): number {
-    return this.#textBytes;
+  *[Symbol.iterator](): Generator<Waiter> {
+    for (const queue of this.#queues.values()) yield* queue.values();
   }
 
   /** The waiter that expires first. */
@@ -51,10 +52,10 @@ export class LockQueues {
   }
 
   /** Appends an owner to the queue of `key`, or updates it in its place. */
-  put(key: string, owner: string, terms: WaitTerms): Waiter {
+  put(key: string, owner: string, author: number, terms: WaitTerms): Waiter {
     let waiter = this.find(key, owner);
     if (waiter === undefined) {
-      waiter = { key, owner, ...terms, queueIndex: 0 };
+      waiter = { key, owner, author, ...terms, queueIndex: 0 };
       this.#queues.set(key, (this.#queues.get(key) ?? new Map()).set(owner, waiter));
       this.#count++;
       this.#textBytes += key.length + owner.length;
@@ -83,13 +84,11 @@ export class LockQueues {
   /** Writes the count as a u32, then each waiter's header, key and owner. Returns the end. */
   write(bytes: Buffer, start: number): number {
     let at = bytes.writeUInt32LE(this.#count, start);
-    for (const queue of this.#queues.values()) {
-      for (const { key, owner, ttlMs, attempt, expiryMs } of queue.values()) {
-        for (const field of [ttlMs, attempt, expiryMs]) at = bytes.writeDoubleLE(field, at);
-        at = bytes.writeUInt16LE(key.length, at);
-        at = bytes.writeUInt8(owner.length, at);
-        at += bytes.write(key + owner, at, 'latin1');
-      }
+    for (const { key, owner, author, ttlMs, attempt, expiryMs } of this) {
+      for (const field of [ttlMs, attempt, expiryMs, author]) at = bytes.writeDoubleLE(field, at);
+      at = bytes.writeUInt16LE(key.length, at);
+      at = bytes.writeUInt8(owner.length, at);
+      at += bytes.write(key + owner, at, 'latin1');
     }
     return at;
   }
@@ -98,10 +97,10 @@ export class LockQueues {
   read(bytes: Buffer, start: number): number {
     let at = start + 4;
     for (let left = bytes.readUInt32LE(start); left > 0; left--) {
-      const ownerAt = at + HEADER_BYTES + bytes.readUInt16LE(at + 24);
-      const end = ownerAt + bytes.readUInt8(at + 26);
+      const ownerAt = at + HEADER_BYTES + bytes.readUInt16LE(at + 32);
+      const end = ownerAt + bytes.readUInt8(at + 34);
       const key = bytes.toString('latin1', at + HEADER_BYTES, ownerAt);
-      this.put(key, bytes.toString('latin1', ownerAt, end), {
+      this.put(key, bytes.toString('latin1', ownerAt, end), bytes.readDoubleLE(at + 24), {
         ttlMs: bytes.readDoubleLE(at),
         attempt: bytes.readDoubleLE(at + 8),
         expiryMs: bytes.readDoubleLE(at + 16),

@@ -15,6 +15,7 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
+import { Usage } from '../../base/sharedPool.js';
 import { firstVersionAt } from '../../base/versionTime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { isLockWait, WAITER_TTL_MS } from '../../protocol/lock.js';
@@ -25,6 +26,8 @@ import { STATUS } from '../../protocol/status.js';
 import { MAX_STRONG_REQUEST_BYTES, SECTION } from '../../protocol/transaction.js';
 import {
   ENCODING_UTF8,
+  FIELD_BYTES,
+  FLAG_AUTHOR,
   FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_IF_ABSENT,
@@ -49,6 +52,7 @@ import {
   RESPONSE_TTL,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
+import { authorOf, NO_AUTHOR } from './authors.js';
 import { type Expiring, ExpiryQueue } from './expiryQueue.js';
 import { LockQueues, type Waiter } from './lockQueues.js';
 
@@ -61,6 +65,7 @@ interface Item extends Expiring {
   readonly index: number;
   /** The highest wall clock up to that entry. */
   readonly wallMs: number;
+  readonly author: number;
 }
 
 /** The outcome of one operation. */
@@ -93,8 +98,8 @@ export const TIME_BYTES = 16;
 export const WALL_CLOCK_AT = 8;
 /** The approximate memory of an item besides its key and value. */
 const ITEM_OVERHEAD_BYTES = 160;
-/** Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock f64. */
-const ITEM_HEADER_BYTES = 31;
+/** Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock, author f64. */
+const ITEM_HEADER_BYTES = 39;
 /** The values that one transaction may return. Copying them blocks the main thread. */
 const MAX_RETURNED_BYTES = 4 * 1024 * 1024;
 const MAX_COUNTER_BYTES = 20;
@@ -108,6 +113,8 @@ const TOO_LARGE: Outcome = { status: STATUS.TOO_LARGE };
 
 const bytesOf = (item: Item | undefined): number =>
   item === undefined ? 0 : ITEM_OVERHEAD_BYTES + item.key.length + item.value.length;
+const bytesOfWaiter = ({ key, owner }: Waiter): number =>
+  ITEM_OVERHEAD_BYTES + key.length + owner.length;
 const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
 
 /**
@@ -117,7 +124,9 @@ const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === val
 class Operations extends RequestReader {
   readonly #buffer: Buffer;
 
-  constructor(buffer = Buffer.allocUnsafeSlow(TIME_BYTES + MAX_STRONG_REQUEST_BYTES)) {
+  constructor(
+    buffer = Buffer.allocUnsafeSlow(TIME_BYTES + MAX_STRONG_REQUEST_BYTES + FIELD_BYTES),
+  ) {
     super(buffer);
     this.#buffer = buffer;
   }
@@ -176,6 +185,10 @@ export class StateMachine {
   readonly #freed: string[] = [];
   #endedWaits: EndedWait[] = [];
   #bytes = 0;
+  /** By author, the part of `bytes` that its items and waiters take. */
+  readonly usage = new Usage<number>();
+  /** Of the command being applied. */
+  #author = NO_AUTHOR;
   #timeMs = 0;
   #wallMs: number;
   /** The log index of the command being applied. */
@@ -196,9 +209,11 @@ export class StateMachine {
       const key = bytes.toString('latin1', at + ITEM_HEADER_BYTES, valueAt);
       const value = bytes.toString('latin1', valueAt, end);
       const wallMs = bytes.readDoubleLE(at + 23);
-      this.#replace(key, { key, value, encoding, index, wallMs, expiryMs, queueIndex: 0 });
+      const author = bytes.readDoubleLE(at + 31);
+      this.#replace(key, { key, value, encoding, index, wallMs, author, expiryMs, queueIndex: 0 });
       at = end;
     }
+    for (const waiter of this.#waiters) this.usage.add(waiter.author, bytesOfWaiter(waiter));
   }
 
   /** The times, the waiters, then the header, key and value of each item. */
@@ -208,13 +223,14 @@ export class StateMachine {
     let at = bytes.writeDoubleLE(this.#timeMs, 0);
     at = bytes.writeDoubleLE(this.#wallMs, at);
     at = this.#waiters.write(bytes, at);
-    for (const { key, value, encoding, index, wallMs, expiryMs } of this.#items.values()) {
+    for (const { key, value, encoding, index, wallMs, author, expiryMs } of this.#items.values()) {
       at = bytes.writeDoubleLE(index, at);
       at = bytes.writeDoubleLE(expiryMs, at);
       at = bytes.writeUInt8(encoding, at);
       at = bytes.writeUInt16LE(key.length, at);
       at = bytes.writeUInt32LE(value.length, at);
       at = bytes.writeDoubleLE(wallMs, at);
+      at = bytes.writeDoubleLE(author, at);
       at += bytes.write(key, at, 'latin1');
       at += bytes.write(value, at, 'latin1');
     }
@@ -234,7 +250,7 @@ export class StateMachine {
    * item that it will become, so that a grant needs no room.
    */
   get bytes(): number {
-    return this.#bytes + this.waiters * ITEM_OVERHEAD_BYTES + this.#waiters.textBytes;
+    return this.usage.totalBytes;
   }
 
   /** The waits that the last command has ended. */
@@ -275,6 +291,7 @@ export class StateMachine {
 
   #run(operation: Operations): Outcome {
     const { opcode } = operation;
+    this.#author = authorOf(operation);
     if (opcode === OP_LOCK) return this.#lock(operation);
     if (opcode === OP_UNLOCK) return this.#unlock(operation);
     return opcode === OP_TXN ? this.#transact(operation) : this.#execute(operation);
@@ -292,7 +309,10 @@ export class StateMachine {
     if (!waits) return EXISTS;
     const attempt = Number(operation.field(FLAG_CURSOR) ?? 0);
     const expiryMs = this.#timeMs + Math.min(ttlMs, WAITER_TTL_MS);
-    return { ...EXISTS, waiter: this.#waiters.put(key, owner, { ttlMs, attempt, expiryMs }) };
+    const isNew = this.#waiters.find(key, owner) === undefined;
+    const waiter = this.#waiters.put(key, owner, this.#author, { ttlMs, attempt, expiryMs });
+    if (isNew) this.usage.add(waiter.author, bytesOfWaiter(waiter));
+    return { ...EXISTS, waiter };
   }
 
   #unlock(operation: Operations): Outcome {
@@ -313,11 +333,14 @@ export class StateMachine {
 
   #grant(key: string): void {
     const waiter = this.#items.has(key) ? undefined : this.#waiters.firstFor(key);
-    if (waiter !== undefined) this.#endWait(waiter, this.#lease(key, waiter.owner, waiter.ttlMs));
+    if (waiter === undefined) return;
+    this.#author = waiter.author;
+    this.#endWait(waiter, this.#lease(key, waiter.owner, waiter.ttlMs));
   }
 
   #endWait(waiter: Waiter, outcome: Outcome): void {
     this.#waiters.remove(waiter);
+    this.usage.add(waiter.author, -bytesOfWaiter(waiter));
     this.#endedWaits.push({ waiter, outcome });
   }
 
@@ -358,14 +381,16 @@ export class StateMachine {
     if (old !== undefined && old.expiryMs !== NEVER) this.#expiries.remove(old);
     if (item !== undefined && item.expiryMs !== NEVER) this.#expiries.add(item);
     this.#bytes += bytesOf(item) - bytesOf(old);
+    if (old !== undefined) this.usage.add(old.author, -bytesOf(old));
+    if (item !== undefined) this.usage.add(item.author, bytesOf(item));
     if (item === undefined) this.#items.delete(key);
     else this.#items.set(key, item);
     if (item === undefined && this.#waiters.firstFor(key) !== undefined) this.#freed.push(key);
   }
 
   #store(key: string, value: string, encoding: number, expiryMs: number): Item {
-    const index = this.#index;
-    const item = { key, value, encoding, index, wallMs: this.#wallMs, expiryMs, queueIndex: 0 };
+    const [index, wallMs, author] = [this.#index, this.#wallMs, this.#author];
+    const item = { key, value, encoding, index, wallMs, author, expiryMs, queueIndex: 0 };
     this.#replace(key, item);
     return item;
   }
@@ -499,7 +524,8 @@ export class StateMachine {
         id: 0,
         opcode: OP_SET,
         namespace: NAMESPACE_STRONG,
-        flags: expires ? FLAG_TTL : 0,
+        flags: (expires ? FLAG_TTL : 0) | FLAG_AUTHOR,
+        author: item.author,
         ttlMs: expires ? this.#remainingMs(item) : 0,
         encoding: item.encoding,
         key: Buffer.from(item.key, 'latin1'),
