@@ -42,7 +42,7 @@ it('shares scripts between threads, runs them atomically, and flushes them', asy
   expect(await first.raw('EVALSHA_RO', sha, 1, 'n')).toMatch(/^-ERR Write commands/);
 });
 
-it('keeps the writes before an error, but none of a transaction that exceeds its budget', async () => {
+it('keeps the writes before an error, but none of a transaction over its budget', async () => {
   const client = await clientOf(server);
   const write = "redis.call('mset', 'a', ARGV[1], 'b', ARGV[1])";
   expect(await client.raw('EVAL', `${write} error('x')`, 0, 1)).toMatch(/^-ERR user_script:1: x/);

@@ -1,11 +1,12 @@
-/** `getOrSet` against the core, with a manual clock. Watches never connect, so waiters poll. */
+/** `getOrSet` against the core, with a manual clock. Watches get no response, so waiters poll. */
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import type { GetOrSetOptions, Loader } from '../../../src/client/getOrSetOptions.js';
+import { isWatch } from '../../../src/protocol/commands.js';
 import { OP_HELLO, REQUEST_OPCODE_AT } from '../../../src/protocol/wire.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
-import { FakeEnvironment, type FakeSocket, track } from './support/fakeEnvironment.js';
+import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
 
 const KEY = 'user:7';
 const FAILURE = new Error('the database is down');
@@ -19,6 +20,8 @@ class Fleet {
   /** The responses to these clients are held back. */
   readonly delayed = new Set<Client>();
   readonly #clients = new Map<FakeSocket, { client: Client; responses: Uint8Array[] }>();
+  readonly #byName = new Map<string, Client>();
+  #accepted = 0;
 
   constructor() {
     this.env.nowMs = START_MS;
@@ -28,9 +31,24 @@ class Fleet {
   }
 
   connect(): Client {
-    const client = this.env.connectAndHandshake();
-    this.#clients.set(this.env.socket, { client, responses: [] });
+    const name = `client-${this.env.sockets.length}`;
+    const client = this.env.connect({ name });
+    this.#byName.set(name, client);
+    this.#accept();
     return client;
+  }
+
+  /** A client opens further connections for watches and renewals. Its HELLO has its name. */
+  #accept(): boolean {
+    const opened = this.env.sockets.slice(this.#accepted);
+    this.#accepted += opened.length;
+    for (const socket of opened) {
+      socket.handshake();
+      const [hello] = requestsIn(socket.frames[0] as Uint8Array);
+      const client = this.#byName.get(hello?.key ?? '');
+      if (client !== undefined) this.#clients.set(socket, { client, responses: [] });
+    }
+    return opened.length > 0;
   }
 
   /** Executes requests until the clients send no more. */
@@ -39,10 +57,11 @@ class Fleet {
       await this.env.tick();
       if (this.isDown) return;
       this.rig.nowMs = this.env.nowMs;
-      isBusy = false;
+      isBusy = this.#accept();
       for (const [socket, { client, responses }] of this.#clients) {
         for (const frame of socket.frames.splice(0)) {
-          if (frame[REQUEST_OPCODE_AT] === OP_HELLO) continue;
+          const opcode = frame[REQUEST_OPCODE_AT] as number;
+          if (opcode === OP_HELLO || isWatch(opcode)) continue;
           for (const { bytes } of this.rig.send(frame)) responses.push(Uint8Array.from(bytes));
         }
         if (this.delayed.has(client)) continue;
@@ -54,6 +73,7 @@ class Fleet {
 
   /** Stops the requests of `client` for good, as if its process had died. */
   kill(client: Client): void {
+    for (const [name, other] of this.#byName) if (other === client) this.#byName.delete(name);
     for (const [socket, entry] of this.#clients)
       if (entry.client === client) this.#clients.delete(socket);
   }
