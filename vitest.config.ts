@@ -8,7 +8,8 @@ import { tier } from './test/support/tier.js';
 //   npm run check          tidy
 //   npm test               unit, isolated, model, smoke, without their `SLOW` tests
 //   npm run test:ci        slow (those tests), e2e, sim, stress
-//   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress, ansible-monitoring
+//   npm run test:nightly   unit, isolated, model, smoke, e2e, sim, stress, ansible-monitoring,
+//                          adapters
 //   npm run test:versions  smoke, on other versions of Node
 //   npm run test:compat    compat
 //   npm run test:adapters  adapters

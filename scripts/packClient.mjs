@@ -42,6 +42,7 @@ const subpathExport = (name) => [
   `./${name}`,
   {
     types: { import: `./${name}.d.mts`, default: `./${name}.d.ts` },
+    ...(name === 'next' && { 'edge-light': './next.edge.mjs' }),
     import: `./${name}.mjs`,
     default: `./${name}.js`,
   },
@@ -59,6 +60,7 @@ const MANIFEST = {
   exports: {
     '.': {
       types: { import: './index.d.mts', default: './index.d.ts' },
+      'edge-light': './edge.mjs',
       browser: './browser.mjs',
       import: './index.mjs',
       default: './index.js',
@@ -106,11 +108,11 @@ async function bundle(entry, platform, format, file, plugins = []) {
     input: join(built, entry),
     platform,
     plugins,
-    external: Object.keys({ ...MANIFEST.dependencies, ...peerDependencies }),
+    external: [/^node:/, ...Object.keys({ ...MANIFEST.dependencies, ...peerDependencies })],
     // The entry point without the native addon.
     resolve: { alias: { msgpackr: join(msgpackr, 'index.js') } },
     cwd: root,
-    output: { file, format, esModule: false },
+    output: { file, format, esModule: false, exports: 'named' },
   });
   const unlicensed = output[0].moduleIds.find((id) => /node_modules.(?!msgpackr\b)/.test(id));
   if (unlicensed !== undefined) throw new Error(`${unlicensed} was bundled without its license`);
@@ -127,25 +129,32 @@ function copyTypes(module, folder) {
   }
 }
 
-/** An adapter takes the error classes from the client's bundle, so that `instanceof` holds. */
+/** An adapter takes `connect` and the errors from the client's bundle, so `instanceof` holds. */
 async function addAdapter(name, module, folder) {
-  const errors = join(built, 'protocol/errors.js');
+  const shared = ['client/index.js', 'protocol/errors.js'].map((path) => join(built, path));
   const resolveId = (id, importer) =>
-    importer !== undefined && resolve(dirname(importer), id) === errors
+    importer !== undefined && shared.includes(resolve(dirname(importer), id))
       ? { id: './index.js', external: true }
       : null;
-  const plugins = [{ name: 'shared-errors', resolveId }];
-  await bundle(`adapters/${module}.js`, 'node', 'cjs', join(folder, `${name}.js`), plugins);
-  copyTypes(`adapters/${module}.js`, join(folder, 'types'));
-  writeFileSync(join(folder, `${name}.d.ts`), `export * from './types/adapters/${module}.js';\n`);
+  const plugins = [{ name: 'shared-client', resolveId }];
+  const entry = `adapters/${module}.js`;
+  await bundle(entry, 'node', 'cjs', join(folder, `${name}.js`), plugins);
+  copyTypes(entry, join(folder, 'types'));
+  // The default import of a CommonJS module is all of its exports, so the default has a name too.
+  const reexport = (path) =>
+    `export * from '${path}';\n` +
+    (name === 'unstorage' ? `export { mountOrlop as default } from '${path}';\n` : '');
+  writeFileSync(join(folder, `${name}.d.ts`), reexport(`./types/${entry}`));
   for (const extension of ['mjs', 'd.mts']) {
-    writeFileSync(join(folder, `${name}.${extension}`), `export * from './${name}.js';\n`);
+    writeFileSync(join(folder, `${name}.${extension}`), reexport(`./${name}.js`));
   }
 }
 
 async function assemble(folder) {
   await bundle('client/index.js', 'node', 'cjs', join(folder, 'index.js'));
   await bundle('client/browser.js', 'browser', 'esm', join(folder, 'browser.mjs'));
+  await bundle('client/edge.js', 'neutral', 'esm', join(folder, 'edge.mjs'));
+  await bundle('adapters/next.js', 'neutral', 'esm', join(folder, 'next.edge.mjs'));
   copyTypes('client/index.js', join(folder, 'types'));
   // Each form uses the build of `@bufbuild/protobuf` that the application's own code loads.
   await bundle('protocol/protobuf.js', 'neutral', 'cjs', join(folder, 'protobuf.js'));

@@ -6,6 +6,8 @@
  * Tests with real processes mostly wait, for elections, timeouts and restarts. The others only
  * compute. So the two kinds run side by side, and the second at a lower priority: it fills the idle
  * time of the first without delaying its nodes.
+ *
+ * The nightly tier then runs `npm run test:adapters`, which in CI is a step of its own.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,14 +20,15 @@ const WAITING = {
 };
 const COMPUTING = ['sim', 'stress'];
 
+const vitest = (projects, workers) => [
+  ...['node_modules/vitest/vitest.mjs', 'run', `--maxWorkers=${workers}`],
+  ...projects.map((name) => `--project=${name}`),
+];
+
 /** Resolves to whether the tests passed. */
-async function run(projects, workers, priority) {
-  const args = [
-    ...['node_modules/vitest/vitest.mjs', 'run', `--maxWorkers=${workers}`],
-    ...projects.map((name) => `--project=${name}`),
-    // A file named on the command line belongs to only one of the two runs.
-    ...['--passWithNoTests', ...process.argv.slice(2)],
-  ];
+async function run(command, priority) {
+  // A file named on the command line belongs to only one of the runs.
+  const args = [...command, '--passWithNoTests', ...process.argv.slice(2)];
   const cwd = fileURLToPath(new URL('..', import.meta.url));
   const child = spawn(process.execPath, args, { cwd, stdio: ['ignore', 'inherit', 'inherit'] });
   if (priority !== undefined) setPriority(child.pid, priority);
@@ -36,7 +39,8 @@ async function run(projects, workers, priority) {
 const waiting = WAITING[process.env.TIER];
 if (waiting === undefined) throw new RangeError('TIER must be ci or nightly');
 const passed = await Promise.all([
-  run(waiting, 3),
-  run(COMPUTING, 2, constants.priority.PRIORITY_BELOW_NORMAL),
+  run(vitest(waiting, 3)),
+  run(vitest(COMPUTING, 2), constants.priority.PRIORITY_BELOW_NORMAL),
 ]);
+if (process.env.TIER === 'nightly') passed.push(await run(['scripts/testAdapters.mjs']));
 process.exitCode = passed.every(Boolean) ? 0 : 1;

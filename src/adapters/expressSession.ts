@@ -1,10 +1,10 @@
-/** A store for express-session. Sessions are stored as JSON text, as its other stores do. */
+/** A store for express-session and @fastify/session. Sessions are stored as JSON text. */
 import { systemClock } from '../base/clock.js';
 import type { Client } from '../client/client.js';
 import type { Ttl } from '../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { parseTtl } from '../protocol/requestBuilders.js';
-import { type AdapterOptions, openNamespace } from './keyNamespace.js';
+import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
 
 /** Options of `createSessionStore`. The default prefix is `session:`. */
 export interface SessionStoreOptions extends AdapterOptions {
@@ -14,6 +14,7 @@ export interface SessionStoreOptions extends AdapterOptions {
 
 interface Session {
   readonly cookie?: { readonly expires?: Date | string | null };
+  readonly __fastifySessionMetadata?: { readonly generation?: string };
 }
 
 type Callback<T = void> = (error: unknown, result?: T) => void;
@@ -22,17 +23,53 @@ function settle<T>(action: () => Promise<T>, callback: Callback<T> = () => {}): 
   action().then((result) => callback(null, result), callback);
 }
 
+/** Each failed attempt means that another request saved the session, or that a replica lags. */
+const MAX_ATTEMPTS = 100;
+
+/** Replaces a session, unless it was destroyed or regenerated since it was read as `generation`. */
+async function replaceSession(
+  keys: KeyNamespace,
+  id: string,
+  generation: string,
+  text: string,
+  ttlMs: number,
+): Promise<void> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const found = await keys.client.getWithMeta<string>(keys.key(id), { nearCache: false });
+    const stored: Session | undefined = found && JSON.parse(found.value);
+    if (!found || (stored?.__fastifySessionMetadata?.generation ?? id) !== generation) {
+      const error = new Error('the session was destroyed or regenerated');
+      throw Object.assign(error, { code: 'ENOENT' });
+    }
+    if (await keys.replace(id, text, ttlMs, found.version)) return;
+  }
+  throw new Error(`the session was not saved: it changed during each of ${MAX_ATTEMPTS} attempts`);
+}
+
 /**
- * Creates the `store` option of express-session. `session` is that module: the store must extend
- * the `Store` class of the application's own copy. Throws `InvalidArgumentError`.
+ * Creates the `store` option of express-session or @fastify/session. `session` is that module: the
+ * store must extend the `Store` class of the application's own copy. Throws `InvalidArgumentError`.
  */
 export function createSessionStore<S extends object>(
   session: { readonly Store: abstract new () => S },
   client: Client,
   options?: SessionStoreOptions,
-): S {
+): S;
+/** The types of @fastify/session declare its `Store` class as an instance. */
+export function createSessionStore<S extends { readonly compareAndSet: unknown }>(
+  session: { readonly Store: S },
+  client: Client,
+  options?: SessionStoreOptions,
+): S;
+export function createSessionStore(
+  session: { readonly Store: unknown },
+  client: Client,
+  options?: SessionStoreOptions,
+): object {
   if (typeof session?.Store !== 'function') {
-    throw new InvalidArgumentError('the first argument must be the express-session module');
+    throw new InvalidArgumentError(
+      'the first argument must be express-session or @fastify/session',
+    );
   }
   const keys = openNamespace(client, options, 'session:', ['ttl']);
   const idleMs = parseTtl(options?.ttl ?? '1d') ?? Number.POSITIVE_INFINITY;
@@ -46,6 +83,13 @@ export function createSessionStore<S extends object>(
 
     set(id: string, data: Session, callback?: Callback): void {
       settle(async () => keys.set(id, JSON.stringify(data), ttlMsOf(data)), callback);
+    }
+
+    /** @fastify/session calls this instead of `set` for a session that it has read. */
+    compareAndSet(id: string, generation: string, data: Session, callback?: Callback): void {
+      const save = async (): Promise<void> =>
+        replaceSession(keys, id, generation, JSON.stringify(data), ttlMsOf(data));
+      settle(save, callback);
     }
 
     /** Does not write the data, so it neither undoes a concurrent change nor a logout. */
@@ -73,5 +117,5 @@ export function createSessionStore<S extends object>(
       settle(() => keys.clear(), callback);
     }
   }
-  return new OrlopSessionStore() as S;
+  return new OrlopSessionStore();
 }

@@ -37,6 +37,12 @@ export class KeyNamespace {
     else await this.client.set(this.key(name), value, { ttl: ttlOf(ttlMs) });
   }
 
+  /** Like `set`, but resolves to false unless the key exists with `ifVersion`. */
+  replace(name: string, value: unknown, ttlMs: number, ifVersion: bigint): Promise<boolean> {
+    if (ttlMs <= 0) return this.client.del(this.key(name), { ifVersion });
+    return this.client.set(this.key(name), value, { ttl: ttlOf(ttlMs), ifVersion });
+  }
+
   /** Like `set`, for the expiry alone. A missing key stays missing. */
   async touch(name: string, ttlMs: number): Promise<void> {
     if (ttlMs <= 0) await this.client.del(this.key(name));

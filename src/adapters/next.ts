@@ -1,16 +1,22 @@
 /**
- * A `cacheHandler` for Next.js: rendered routes, and the data of `fetch` and `unstable_cache`.
- *
- * A route is a tagged entry. Data is shared between routes, and each reader brings its own tags,
- * among them its path, which the writer may not have known. So data carries the writer's tokens,
- * and a tag without one is checked against a tag that every revalidation of its kind invalidates.
- * That can cause a needless miss, but no stale hit (ADR 62).
+ * Both cache handlers of Next.js in one class. Its instances are the `cacheHandler`, for rendered
+ * routes and the data of `fetch` and `unstable_cache`. Its static methods are the `cacheHandlers`,
+ * for `'use cache'`.
  */
+import { AsyncResource } from 'node:async_hooks';
 import { systemClock } from '../base/clock.js';
+import { ignore } from '../base/ignore.js';
 import type { Client } from '../client/client.js';
-import type { TagSnapshot } from '../protocol/taggedEntry.js';
-import { MAX_TTL_MS } from '../protocol/wire.js';
 import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
+import {
+  type Durations,
+  freshnessOf,
+  Revalidations,
+  type Snapshot,
+  snapshotAfter,
+  snapshotBefore,
+} from './nextRevalidations.js';
+import { nextClockMs, type UseCacheEntry, UseCacheStore } from './nextUseCache.js';
 
 export type { AdapterOptions };
 
@@ -26,10 +32,16 @@ interface GetContext {
   readonly softTags?: readonly string[] | undefined;
 }
 
+/** In seconds. */
+interface CacheControl {
+  readonly revalidate?: number | false | undefined;
+  readonly expire?: number | undefined;
+}
+
 interface SetContext {
   readonly fetchCache?: boolean | undefined;
   readonly tags?: readonly string[] | undefined;
-  readonly cacheControl?: { readonly expire?: number | undefined } | undefined;
+  readonly cacheControl?: CacheControl | undefined;
 }
 
 type Value = { readonly kind: string; readonly headers?: Record<string, unknown> } | null;
@@ -37,131 +49,204 @@ type Value = { readonly kind: string; readonly headers?: Record<string, unknown>
 interface Entry {
   readonly value: Value;
   readonly lastModified: number;
-  readonly cacheControl?: SetContext['cacheControl'];
+  readonly cacheControl?: CacheControl | undefined;
 }
 
-type DataEntry = Entry & { readonly tokens: TagSnapshot };
+type StoredEntry = Entry & { readonly snapshot: Snapshot };
 
-/** The methods that Next.js calls. */
+/** The methods that Next.js calls on its `cacheHandler`. */
 export interface CacheHandler {
   get(key: string, context: GetContext): Promise<Entry | null>;
   set(key: string, value: Value, context: SetContext): Promise<void>;
-  revalidateTag(tags: string | readonly string[]): Promise<void>;
+  revalidateTag(tags: string | readonly string[], durations?: Durations): Promise<void>;
   resetRequestCache(): void;
 }
 
-/** Next.js turns `revalidatePath` into tags that start with this. */
-const PATH_TAG_PREFIX = '_N_T_';
+/** The methods that Next.js calls on each of its `cacheHandlers`. */
+export interface UseCacheHandler {
+  get(key: string, softTags: readonly string[]): Promise<UseCacheEntry | undefined>;
+  set(key: string, pendingEntry: Promise<UseCacheEntry>): Promise<void>;
+  refreshTags(): Promise<void>;
+  getExpiration(tags: readonly string[]): Promise<number>;
+  updateTags(tags: readonly string[], durations?: Durations): Promise<void>;
+}
+
+/** Runs a task that uses the cache. During a build, resolves to undefined instead. */
+type Run = <T>(task: () => Promise<T>) => Promise<T | undefined>;
+
+interface Deps {
+  readonly keys: KeyNamespace;
+  readonly revalidations: Revalidations;
+  readonly run: Run;
+}
+
 const TAGS_HEADER = 'x-next-cache-tags';
 
 /** A build must work without the cache, and must not write to the one that production uses. */
 const isBuilding = (): boolean => process.env.NEXT_PHASE === 'phase-production-build';
 
+/** Next.js answers 500 to a failed read. After a miss it renders, and logs the failed write. */
+const asMiss = ignore;
+
+/** A server action would fail on a rejected write or revalidation, after it has done its work. */
+const logAs = (message: string) => (error: unknown) => console.error(`Orlop: ${message}:`, error);
+const logLostResult = logAs("failed to store a result of 'use cache'");
+const logLostRevalidation = logAs('failed to revalidate, so old entries may still be served');
+
+function tagsOf(route: Value): string[] {
+  const header = route?.headers?.[TAGS_HEADER];
+  return typeof header === 'string' ? header.split(',') : [];
+}
+
+/** Only an age above `revalidate` makes Next.js serve a route while it renders the next one. */
+function asStaleRoute({ value, lastModified, cacheControl }: Entry): Entry {
+  return {
+    value,
+    lastModified: Math.min(lastModified, nextClockMs() - 1001),
+    cacheControl: { ...cacheControl, revalidate: 1 },
+  };
+}
+
+/**
+ * With `deploymentId`, all builds have the same `BUILD_ID`. The environment lacks the deployment id
+ * with `useSkewCookie`, or if only the build was given it. The manifest lacks one that is given at
+ * run time.
+ */
+async function readDeployment({ fs, serverDistDir }: HandlerContext): Promise<string> {
+  if (fs === undefined) throw new Error('the cache handler needs the Node.js runtime');
+  const read = (name: string): Promise<string> =>
+    fs.readFile(`${serverDistDir}/../${name}`, 'utf8');
+  const deploymentId =
+    process.env.NEXT_DEPLOYMENT_ID ||
+    JSON.parse(await read('required-server-files.json')).config.deploymentId;
+  return `${await read('BUILD_ID')}:${deploymentId ?? ''}`;
+}
+
 /** Next.js creates one for each request. */
 class OrlopCacheHandler implements CacheHandler {
-  readonly #keys: KeyNamespace;
-  readonly #buildId: () => Promise<string>;
-  /** The tokens from before data was fetched, so that a revalidation meanwhile is not lost. */
-  readonly #snapshots = new Map<string, TagSnapshot>();
+  readonly #deps: Deps;
+  readonly #deployment: () => Promise<string>;
+  /** Precedes the rendering of a route, whose tags are known only afterwards. */
+  readonly #startMs = systemClock.nowMs();
+  /** Taken before data is fetched, so that a revalidation meanwhile is not lost. */
+  readonly #snapshots = new Map<string, Snapshot>();
 
-  constructor(keys: KeyNamespace, buildId: () => Promise<string>) {
-    this.#keys = keys;
-    this.#buildId = buildId;
+  constructor(deps: Deps, deployment: () => Promise<string>) {
+    this.#deps = deps;
+    this.#deployment = deployment;
   }
 
   async get(key: string, context: GetContext): Promise<Entry | null> {
-    if (isBuilding()) return null;
-    try {
-      if (context.kind === 'FETCH') return await this.#getData(key, context);
-      return (await this.#keys.client.get<Entry>(await this.#routeKey(key))) ?? null;
-    } catch {
-      // Next.js would answer 500. After a miss it renders, and logs the failure of `set`.
-      return null;
-    }
+    const read = () =>
+      context.kind === 'FETCH' ? this.#getData(key, context) : this.#getRoute(key);
+    return (await this.#deps.run(read).catch(asMiss)) ?? null;
   }
 
-  async #getData(key: string, { tags = [], softTags = [] }: GetContext): Promise<Entry | null> {
-    const all = [...tags, ...softTags];
-    const [entry, current] = await Promise.all([
-      this.#keys.client.get<DataEntry>(this.#keys.key(`data:${key}`)),
-      this.#snapshot(all),
+  async #getRoute(key: string): Promise<Entry | undefined> {
+    const { keys, revalidations } = this.#deps;
+    const found = await keys.client.get<StoredEntry>(keys.key(await this.#routeName(key)));
+    if (found === undefined) return undefined;
+    const { snapshot, ...entry } = found;
+    const tags = tagsOf(entry.value);
+    const freshness = freshnessOf(snapshot, tags, await revalidations.read(tags));
+    if (freshness === 'expired') return undefined;
+    return freshness === 'stale' ? asStaleRoute(entry) : entry;
+  }
+
+  async #getData(key: string, context: GetContext): Promise<Entry | undefined> {
+    const { keys, revalidations } = this.#deps;
+    const tags = [...(context.tags ?? []), ...(context.softTags ?? [])];
+    const [found, records] = await Promise.all([
+      keys.client.get<StoredEntry>(keys.key(`data:${key}`)),
+      revalidations.readShared(tags),
     ]);
-    if (!this.#snapshots.has(key)) this.#snapshots.set(key, current);
-    if (entry === undefined) return null;
-    const { tokens, ...found } = entry;
-    const isUnchanged = (tag: string): boolean => {
-      const name = tokens.has(this.#nameOf(tag)) ? this.#nameOf(tag) : this.#kindOf(tag);
-      return tokens.get(name) === current.get(name);
-    };
-    return all.every(isUnchanged) ? found : null;
+    if (!this.#snapshots.has(key)) this.#snapshots.set(key, snapshotBefore(records));
+    if (found === undefined) return undefined;
+    const { snapshot, ...entry } = found;
+    const freshness = freshnessOf(snapshot, tags, records);
+    if (freshness === 'expired') return undefined;
+    // The age must exceed the reader's `revalidate`, which is 136 years for `force-cache`.
+    return freshness === 'stale' ? { ...entry, lastModified: -Infinity } : entry;
   }
 
   async set(key: string, value: Value, context: SetContext): Promise<void> {
-    if (isBuilding()) return;
-    const { client } = this.#keys;
-    const lastModified = systemClock.nowMs();
-    if (context.fetchCache) {
-      const tokens = this.#snapshots.get(key) ?? (await this.#snapshot(context.tags ?? []));
-      this.#snapshots.delete(key);
-      await client.set(this.#keys.key(`data:${key}`), { value, lastModified, tokens });
-      return;
-    }
-    const header = value?.headers?.[TAGS_HEADER];
-    const tags = typeof header === 'string' ? header.split(',').map((t) => this.#nameOf(t)) : [];
-    const { cacheControl } = context;
-    const ttl = cacheControl?.expire ? Math.min(cacheControl.expire * 1000, MAX_TTL_MS) : undefined;
-    const entry = { value, lastModified, cacheControl };
-    await client.set(await this.#routeKey(key), entry, { tags, ttl });
+    await this.#deps.run(() =>
+      context.fetchCache ? this.#setData(key, value, context) : this.#setRoute(key, value, context),
+    );
   }
 
-  async revalidateTag(tags: string | readonly string[]): Promise<void> {
-    if (isBuilding()) return;
-    const names = [tags].flat().flatMap((tag) => [this.#nameOf(tag), this.#kindOf(tag)]);
-    await this.#keys.client.invalidateTags(names);
+  async #setRoute(key: string, value: Value, { cacheControl }: SetContext): Promise<void> {
+    const { keys, revalidations } = this.#deps;
+    const snapshot = snapshotAfter(await revalidations.read(tagsOf(value)), this.#startMs);
+    const entry: StoredEntry = { value, lastModified: nextClockMs(), cacheControl, snapshot };
+    const ttlMs = cacheControl?.expire ? Math.ceil(cacheControl.expire * 1000) : undefined;
+    await keys.set(await this.#routeName(key), entry, ttlMs);
+  }
+
+  async #setData(key: string, value: Value, { tags = [] }: SetContext): Promise<void> {
+    const { keys, revalidations } = this.#deps;
+    const snapshot =
+      this.#snapshots.get(key) ??
+      snapshotAfter(await revalidations.readShared(tags), this.#startMs);
+    this.#snapshots.delete(key);
+    const entry: StoredEntry = { value, lastModified: nextClockMs(), snapshot };
+    await keys.set(`data:${key}`, entry, undefined);
+  }
+
+  async revalidateTag(tags: string | readonly string[], durations?: Durations): Promise<void> {
+    const { run, revalidations } = this.#deps;
+    await run(() => revalidations.revalidate([tags].flat(), durations)).catch(logLostRevalidation);
   }
 
   resetRequestCache(): void {
     this.#snapshots.clear();
   }
 
-  /** A route refers to the scripts of its build, so builds do not share routes. */
-  async #routeKey(key: string): Promise<string> {
-    return this.#keys.key(`route:${await this.#buildId()}:${key}`);
-  }
-
-  #nameOf(tag: string): string {
-    return this.#keys.key(`tag:${tag}`);
-  }
-
-  #kindOf(tag: string): string {
-    return this.#keys.key(tag.startsWith(PATH_TAG_PREFIX) ? 'any-path' : 'any-tag');
-  }
-
-  #snapshot(tags: readonly string[]): Promise<TagSnapshot> {
-    const kinds = [this.#kindOf(PATH_TAG_PREFIX), this.#kindOf('')];
-    return this.#keys.client.snapshotTags([...kinds, ...tags.map((tag) => this.#nameOf(tag))]);
+  /** A route refers to the scripts of its deployment, so deployments do not share routes. */
+  async #routeName(key: string): Promise<string> {
+    return `route:${await this.#deployment()}:${key}`;
   }
 }
 
+function createUseCacheHandler({ keys, revalidations, run }: Deps): UseCacheHandler {
+  const store = new UseCacheStore(keys, revalidations);
+  return {
+    get: (key, softTags) => run(() => store.get(key, softTags)).catch(asMiss),
+    set: (key, pendingEntry) => run(() => store.set(key, pendingEntry)).catch(logLostResult),
+    // `get` reads the current state of all tags, and `Infinity` tells Next.js so.
+    refreshTags: async () => {},
+    getExpiration: async () => Infinity,
+    async updateTags(tags, durations) {
+      // Next.js also passes the revalidations of an edge route to the `cacheHandler` in Node.js.
+      if (process.env.NEXT_RUNTIME === 'edge') return;
+      await run(() => revalidations.revalidate(tags, durations)).catch(logLostRevalidation);
+    },
+  };
+}
+
 /**
- * Creates the class that the `cacheHandler` module of a Next.js application exports by default. The
- * default prefix is `next:`. Throws `InvalidArgumentError`.
+ * Creates the default export of the module that a Next.js application names as its `cacheHandler`,
+ * and as `default` and `remote` in its `cacheHandlers`. The default prefix is `next:`. Throws
+ * `InvalidArgumentError`.
  */
 export function createCacheHandler(
   client: Client,
   options?: AdapterOptions,
-): new (
-  context: HandlerContext,
-) => CacheHandler {
+): (new (context: HandlerContext) => CacheHandler) & UseCacheHandler {
   const keys = openNamespace(client, options, 'next:');
-  let buildId: string | undefined;
-  return class extends OrlopCacheHandler {
-    constructor({ fs, serverDistDir }: HandlerContext) {
-      super(keys, async () => {
-        buildId ??= await fs?.readFile(`${serverDistDir}/../BUILD_ID`, 'utf8');
-        if (buildId === undefined) throw new Error('the cache handler needs the Node.js runtime');
-        return buildId;
+  // With `cacheComponents`, Next.js aborts a prerendering in whose asynchronous context anything
+  // reads the time or a random number, as the client does.
+  const scope = new AsyncResource('OrlopCacheHandler');
+  const run: Run = async (task) => (isBuilding() ? undefined : scope.runInAsyncScope(task));
+  const deps = { keys, revalidations: new Revalidations(keys), run };
+  let deployment: string | undefined;
+  class Handler extends OrlopCacheHandler {
+    constructor(context: HandlerContext) {
+      super(deps, async () => {
+        deployment ??= await readDeployment(context);
+        return deployment;
       });
     }
-  };
+  }
+  return Object.assign(Handler, createUseCacheHandler(deps));
 }

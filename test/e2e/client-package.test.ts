@@ -93,7 +93,8 @@ describe('the installed client', () => {
     const program = `
       const { InvalidArgumentError } = require('@orlop/client');
       for (const path of ${JSON.stringify(FRAMEWORKS)}) {
-        const [[name, create]] = Object.entries(require('@orlop/client/' + path));
+        const exported = Object.entries(require('@orlop/client/' + path));
+        const [name, create] = exported.find(([name]) => !/^(default|mountOrlop)$/.test(name));
         assert.throws(() => new create(), InvalidArgumentError);
         import('@orlop/client/' + path).then((imported) => assert.equal(imported[name], create));
         console.log(name);
@@ -127,6 +128,21 @@ describe('the installed client', () => {
       await cache.close();`;
     const output = await run([NODE, '--conditions=browser', write('browser.mjs', program)]);
     expect(JSON.parse(output)).toEqual([[1, 2], 1]);
+  });
+
+  it('has an edge entry that loads a cache handler, and refuses calls', async () => {
+    const program = `
+      import { connect } from '@orlop/client';
+      import { createCacheHandler } from '@orlop/client/next';
+      const cache = await connect('${server.url}');
+      const handler = createCacheHandler(cache);
+      await handler.updateTags(['tag']);
+      console.log(await handler.get('key', []));
+      try { cache.get('key'); } catch (error) { console.log(error.message); }`;
+    const command = [NODE, '--conditions=edge-light', write('edge.mjs', program)];
+    expect(await run(command, application, { NEXT_RUNTIME: 'edge' })).toMatch(
+      /^undefined\nthe Orlop client does not run in the edge runtime/,
+    );
   });
 
   it('has the protobuf serializer for import and require, once its peer is installed', async () => {
@@ -171,6 +187,8 @@ describe('the installed client', () => {
       export { KeyvOrlop } from '@orlop/client/keyv';
       export { createCacheHandler } from '@orlop/client/next';
       export { orlopDriver } from '@orlop/client/unstorage';
+      import mount from '@orlop/client/unstorage';
+      export const driver = mount({ url: 'ws://127.0.0.1:7700', ttl: 60, level: 'quorum' });
       export async function use(error: unknown): Promise<[boolean, number | undefined, string]> {
         const cache: Client = connect('ws://127.0.0.1:7700', { timeoutMs: 200 });
         // @ts-expect-error: there is no such option

@@ -59,7 +59,10 @@ describe('the code', () => {
   });
 
   it('has no any and no default exports', () => {
-    expect(findings(typescript, noAny, noDefaultExport)).toEqual([]);
+    expect(findings(typescript, noAny)).toEqual([]);
+    // Nitro imports the default export of a driver.
+    const others = typescript.filter(({ path }) => path !== 'src/adapters/unstorage.ts');
+    expect(findings(others, noDefaultExport)).toEqual([]);
   });
 
   it('does not spread object literals', () => {

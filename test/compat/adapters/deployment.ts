@@ -1,10 +1,11 @@
 /** The cluster that the suites share, and the applications that they run against it. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { type Client, connect } from '../../../src/client/index.js';
@@ -46,6 +47,12 @@ export function useDeployment(): Deployment {
   return deployment;
 }
 
+export async function closedClient({ urls }: Deployment): Promise<Client> {
+  const client = connect(urls);
+  await client.close();
+  return client;
+}
+
 export async function keysOf(client: Client): Promise<string[]> {
   const keys = new Set<string>();
   for await (const key of client.scan()) keys.add(key);
@@ -84,13 +91,31 @@ export function copyApplication(source: string, name: string): string {
   return folder;
 }
 
-/** Unpacks `@orlop/client` into an application, as a user gets it. */
-export function installClient(folder: string): void {
-  const pack = [packageFile('scripts', 'packClient.mjs'), '--out', folder];
+/** Unpacks `@orlop/client` beside the frameworks, as a user gets it. */
+export function installClient(): void {
+  const pack = [
+    packageFile('scripts', 'packClient.mjs'),
+    '--out',
+    join(import.meta.dirname, 'build'),
+  ];
   const tarball = execFileSync(process.execPath, pack, { encoding: 'utf8' }).trim();
-  const target = join(folder, 'node_modules', '@orlop', 'client');
+  const target = join(import.meta.dirname, 'node_modules', '@orlop', 'client');
   mkdirSync(target, { recursive: true });
   execFileSync('tar', ['-xzf', tarball, '-C', target, '--strip-components=1']);
+}
+
+const environmentWith = (variables: Record<string, string>) =>
+  ({ ...plainEnvironment(), NO_COLOR: '1', ...variables }) as NodeJS.ProcessEnv;
+
+/** Runs a Node.js program to its end, and resolves to its output. */
+export async function runProgram(
+  cwd: string,
+  args: string[],
+  variables: Record<string, string>,
+): Promise<string> {
+  const env = environmentWith(variables);
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd, env });
+  return stdout + stderr;
 }
 
 export interface Instance {
@@ -105,8 +130,7 @@ export async function startInstance(
   args: string[],
   variables: Record<string, string>,
 ): Promise<Instance> {
-  const env = { ...plainEnvironment(), ...variables } as NodeJS.ProcessEnv;
-  const child = spawn(process.execPath, args, { cwd, env });
+  const child = spawn(process.execPath, args, { cwd, env: environmentWith(variables) });
   const exited = once(child, 'exit');
   const stop = (): Promise<unknown> => {
     child.kill('SIGKILL');

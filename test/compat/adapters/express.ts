@@ -5,8 +5,8 @@ import session from 'express-session';
 import { expect, it } from 'vitest';
 import { RateLimitStore } from '../../../src/adapters/expressRateLimit.js';
 import { createSessionStore } from '../../../src/adapters/expressSession.js';
-import { type Client, connect } from '../../../src/client/index.js';
-import { browser, type Deployment, keysOf, listen } from './deployment.js';
+import type { Client } from '../../../src/client/index.js';
+import { browser, closedClient, type Deployment, keysOf, listen } from './deployment.js';
 
 declare module 'express-session' {
   interface SessionData {
@@ -27,12 +27,6 @@ function withSessions(client: Client, cookie: session.CookieOptions = {}): Expre
       response.json(request.session.visits);
     })
     .delete('/', (request, response) => void request.session.destroy(() => response.end()));
-}
-
-async function closedClient({ urls }: Deployment): Promise<Client> {
-  const client = connect(urls);
-  await client.close();
-  return client;
 }
 
 export function describeSessions(deployment: Deployment): void {

@@ -1,10 +1,14 @@
-/** The adapters inside applications of NestJS and Next.js. */
-import { describe } from 'vitest';
-import { useDeployment } from './deployment.js';
+/** The adapters inside applications of NestJS, Next.js and Nitro. */
+import { beforeAll, describe } from 'vitest';
+import { installClient, useDeployment } from './deployment.js';
 import { describeNest } from './nest.js';
 import { describeNext } from './next.js';
+import { describeNitro } from './nitro.js';
 
 const deployment = useDeployment();
 
+beforeAll(installClient);
+
 describe('NestJS', () => describeNest(deployment));
-describe('Next.js', () => describeNext(deployment));
+describe('Next.js 16.5.3', () => describeNext(deployment));
+describe('nitropack 2.14.0', () => describeNitro(deployment));

@@ -1,3 +1,4 @@
+import { KeyvAdapter } from '@apollo/utils.keyvadapter';
 import {
   keyvApiTests,
   keyvIteratorTests,
@@ -5,6 +6,7 @@ import {
   keyvValueTests,
 } from '@keyv/test-suite';
 import { createCache } from 'cache-manager';
+import { Cacheable } from 'cacheable';
 import { Keyv } from 'keyv';
 import { Keyv as Keyv6 } from 'keyv6';
 import * as vitest from 'vitest';
@@ -100,5 +102,25 @@ export function describeCacheManager(deployment: Deployment): void {
     expect(await two?.wrap('key', () => 'second')).toBe('first');
     await two?.del('key');
     expect(await one?.wrap('key', () => 'third')).toBe('third');
+  });
+}
+
+/** Source: the README of each. */
+export function describeKeyvUsers(deployment: Deployment): void {
+  const keyvs = () => [deployment.first, deployment.second].map((c) => new Keyv(new KeyvOrlop(c)));
+
+  it('is the second level of cacheable 2.6.0', async () => {
+    const [one, two] = keyvs().map((secondary) => new Cacheable({ secondary }));
+    await one?.set('key', { price: 4 }, HOUR_MS);
+    expect(await two?.get('key')).toEqual({ price: 4 });
+  });
+
+  it('is the store of @apollo/utils.keyvadapter 4.0.1', async () => {
+    // Its types refer to the CommonJS build of Keyv.
+    const [one, two] = keyvs().map((keyv) => new KeyvAdapter<string>(keyv as never));
+    await one?.set('key', 'value', { ttl: 3600 });
+    expect(await Promise.all([two?.get('key'), two?.get('other')])).toEqual(['value', undefined]);
+    await two?.delete('key');
+    expect(await one?.get('key')).toBeUndefined();
   });
 }

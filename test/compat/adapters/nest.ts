@@ -11,7 +11,7 @@ import type { Deployment } from './deployment.js';
 const HOUR_MS = 3_600_000;
 
 /** Applies the decorators by hand, because this project's compiler options exclude them. */
-async function startNest(client: Client, load: () => number): Promise<string> {
+async function startNest(store: Keyv | KeyvOrlop, load: () => number): Promise<string> {
   class Prices {
     read(): object {
       return { price: load() };
@@ -22,7 +22,7 @@ async function startNest(client: Client, load: () => number): Promise<string> {
   UseInterceptors(CacheInterceptor)(Prices);
   Controller()(Prices);
   class Application {}
-  const stores = [new Keyv(new KeyvOrlop(client))];
+  const stores = [store];
   const imports = [CacheModule.register({ stores, ttl: HOUR_MS })];
   Module({ imports, controllers: [Prices] })(Application);
   const application = await NestFactory.create(Application, { logger: false, abortOnError: false });
@@ -32,12 +32,16 @@ async function startNest(client: Client, load: () => number): Promise<string> {
 }
 
 export function describeNest(deployment: Deployment): void {
-  it('caches the responses of two NestJS applications', async () => {
+  // @nestjs/cache-manager 12.0.5 wraps a bare store in Keyv itself (its `createCacheManager`).
+  it.each([
+    ['Keyv', (client: Client) => new Keyv(new KeyvOrlop(client)), 'keyv:keyv:keyv:/price'],
+    ['a bare store', (client: Client) => new KeyvOrlop(client), 'keyv::/price'],
+  ])('caches the responses of two NestJS applications in %s', async (_, storeOf, key) => {
     let loads = 0;
-    const one = await startNest(deployment.everywhere, () => ++loads);
-    const two = await startNest(deployment.second, () => ++loads);
+    const one = await startNest(storeOf(deployment.everywhere), () => ++loads);
+    const two = await startNest(storeOf(deployment.second), () => ++loads);
     expect(await (await fetch(`${one}/price`)).json()).toEqual({ price: 1 });
-    await expect.poll(() => deployment.first.has('keyv:keyv:keyv:/price')).toBe(true);
+    await expect.poll(() => deployment.first.has(key)).toBe(true);
     const response = await fetch(`${two}/price`);
     expect([await response.json(), response.headers.get('x-cache')]).toEqual([{ price: 1 }, 'HIT']);
   });

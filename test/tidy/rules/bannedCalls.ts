@@ -33,7 +33,8 @@ const BANS: readonly Ban[] = [
   },
   {
     pattern: /^console\.\w+$/,
-    allowedIn: /^src\/cli\//,
+    // The console is the log of Next.js.
+    allowedIn: /^src\/(cli\/|adapters\/next\.ts$)/,
     instead: 'take a logger as an argument; only the CLI writes to the console',
   },
   {

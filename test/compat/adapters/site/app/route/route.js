@@ -1,3 +1,5 @@
-export const revalidate = 3600;
+import { cached } from '../data.js';
 
-export const GET = () => new Response(`data=0 render=${crypto.randomUUID()}`);
+export async function GET() {
+  return new Response(`data=${await cached('route')} render=${performance.now()}`);
+}

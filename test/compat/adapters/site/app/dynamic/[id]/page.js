@@ -1,6 +1,0 @@
-import { load } from '../../origin.js';
-
-export default async function Page({ searchParams }) {
-  const { name } = await searchParams;
-  return <p>{`data=${await load(name)} render=${crypto.randomUUID()}`}</p>;
-}

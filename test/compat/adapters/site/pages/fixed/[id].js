@@ -1,0 +1,5 @@
+import { Page, propsOf } from '../../pagesRouter.js';
+
+export const getStaticPaths = () => ({ paths: ['/fixed/listed'], fallback: false });
+export const getStaticProps = propsOf;
+export default Page;
