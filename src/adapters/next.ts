@@ -15,6 +15,7 @@ import {
   type Snapshot,
   snapshotAfter,
   snapshotBefore,
+  withStaleTags,
 } from './nextRevalidations.js';
 import { nextClockMs, type UseCacheEntry, UseCacheStore } from './nextUseCache.js';
 
@@ -74,12 +75,25 @@ export interface UseCacheHandler {
 /** Runs a task that uses the cache. During a build, resolves to undefined instead. */
 type Run = <T>(task: () => Promise<T>) => Promise<T | undefined>;
 
+/** A read of data whose `tags` were stale. */
+interface StaleRead {
+  readonly atMs: number;
+  readonly tags: readonly string[];
+}
+
 interface Deps {
   readonly keys: KeyNamespace;
   readonly revalidations: Revalidations;
   readonly run: Run;
+  /**
+   * The last reads of stale data that was not renewed afterwards. If the origin is down, Next.js
+   * with `cacheComponents` renders a route from such data and stores it as a new one, through
+   * another instance of the handler.
+   */
+  readonly staleReads: Set<StaleRead>;
 }
 
+const MAX_STALE_READS = 1000;
 const TAGS_HEADER = 'x-next-cache-tags';
 
 /** A build must work without the cache, and must not write to the one that production uses. */
@@ -122,7 +136,7 @@ async function readDeployment({ fs, serverDistDir }: HandlerContext): Promise<st
   return `${await read('BUILD_ID')}:${deploymentId ?? ''}`;
 }
 
-/** Next.js creates one for each request. */
+/** For each request, Next.js creates one for the route and one for its data. */
 class OrlopCacheHandler implements CacheHandler {
   readonly #deps: Deps;
   readonly #deployment: () => Promise<string>;
@@ -130,6 +144,9 @@ class OrlopCacheHandler implements CacheHandler {
   readonly #startMs = systemClock.nowMs();
   /** Taken before data is fetched, so that a revalidation meanwhile is not lost. */
   readonly #snapshots = new Map<string, Snapshot>();
+  /** This instance's part of the `staleReads` of all, by key. */
+  readonly #staleReads = new Map<string, StaleRead>();
+  #staleRoute: Value | undefined;
 
   constructor(deps: Deps, deployment: () => Promise<string>) {
     this.#deps = deps;
@@ -150,7 +167,9 @@ class OrlopCacheHandler implements CacheHandler {
     const tags = tagsOf(entry.value);
     const freshness = freshnessOf(snapshot, tags, await revalidations.read(tags));
     if (freshness === 'expired') return undefined;
-    return freshness === 'stale' ? asStaleRoute(entry) : entry;
+    if (freshness === 'fresh') return entry;
+    this.#staleRoute = entry.value;
+    return asStaleRoute(entry);
   }
 
   async #getData(key: string, context: GetContext): Promise<Entry | undefined> {
@@ -165,8 +184,21 @@ class OrlopCacheHandler implements CacheHandler {
     const { snapshot, ...entry } = found;
     const freshness = freshnessOf(snapshot, tags, records);
     if (freshness === 'expired') return undefined;
+    if (freshness === 'fresh') return entry;
+    const isStale = (tag: string): boolean => freshnessOf(snapshot, [tag], records) === 'stale';
+    this.#addStaleRead(key, tags.filter(isStale));
     // The age must exceed the reader's `revalidate`, which is 136 years for `force-cache`.
-    return freshness === 'stale' ? { ...entry, lastModified: -Infinity } : entry;
+    return { ...entry, lastModified: -Infinity };
+  }
+
+  #addStaleRead(key: string, tags: readonly string[]): void {
+    if (this.#staleReads.has(key)) return;
+    const { staleReads } = this.#deps;
+    const read = { atMs: systemClock.nowMs(), tags };
+    this.#staleReads.set(key, read);
+    staleReads.add(read);
+    if (staleReads.size > MAX_STALE_READS)
+      staleReads.delete(staleReads.values().next().value as StaleRead);
   }
 
   async set(key: string, value: Value, context: SetContext): Promise<void> {
@@ -176,15 +208,23 @@ class OrlopCacheHandler implements CacheHandler {
   }
 
   async #setRoute(key: string, value: Value, { cacheControl }: SetContext): Promise<void> {
-    const { keys, revalidations } = this.#deps;
-    const snapshot = snapshotAfter(await revalidations.read(tagsOf(value)), this.#startMs);
+    const { keys, revalidations, staleReads } = this.#deps;
+    const tags = tagsOf(value);
+    const reads = [...staleReads].filter(({ atMs }) => atMs >= this.#startMs);
+    const wasReadStale = (tag: string): boolean => reads.some((read) => read.tags.includes(tag));
+    // After a failed rendering, Next.js stores the old route again to pause for a few seconds.
+    const staleTags = value === this.#staleRoute ? [] : tags.filter(wasReadStale);
+    const records = await revalidations.read(tags);
+    const snapshot = withStaleTags(snapshotAfter(records, this.#startMs), staleTags);
     const entry: StoredEntry = { value, lastModified: nextClockMs(), cacheControl, snapshot };
     const ttlMs = cacheControl?.expire ? Math.ceil(cacheControl.expire * 1000) : undefined;
     await keys.set(await this.#routeName(key), entry, ttlMs);
   }
 
   async #setData(key: string, value: Value, { tags = [] }: SetContext): Promise<void> {
-    const { keys, revalidations } = this.#deps;
+    const { keys, revalidations, staleReads } = this.#deps;
+    staleReads.delete(this.#staleReads.get(key) as StaleRead);
+    this.#staleReads.delete(key);
     const snapshot =
       this.#snapshots.get(key) ??
       snapshotAfter(await revalidations.readShared(tags), this.#startMs);
@@ -238,7 +278,7 @@ export function createCacheHandler(
   // reads the time or a random number, as the client does.
   const scope = new AsyncResource('OrlopCacheHandler');
   const run: Run = async (task) => (isBuilding() ? undefined : scope.runInAsyncScope(task));
-  const deps = { keys, revalidations: new Revalidations(keys), run };
+  const deps: Deps = { keys, revalidations: new Revalidations(keys), run, staleReads: new Set() };
   let deployment: string | undefined;
   class Handler extends OrlopCacheHandler {
     constructor(context: HandlerContext) {

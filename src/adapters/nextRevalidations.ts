@@ -68,6 +68,12 @@ export function snapshotAfter(records: Records, startMs: number): Snapshot {
   return { startMs, versions: new Map([...records].map(([name, r]) => [name, versionOf(r)])) };
 }
 
+/** For a result that contains data from before the last revalidation of `tags`. */
+export function withStaleTags({ startMs, versions }: Snapshot, tags: readonly string[]): Snapshot {
+  const outdated = tags.map((tag) => [`stale:${tag}`, OUTDATED] as const);
+  return { startMs, versions: new Map([...versions, ...outdated]) };
+}
+
 /** `tags` may include some that the snapshot lacks, if `records` come from `readShared`. */
 export function freshnessOf(
   { startMs, versions }: Snapshot,

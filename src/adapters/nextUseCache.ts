@@ -10,8 +10,11 @@ import {
   snapshotAfter,
 } from './nextRevalidations.js';
 
+/** `ReadableStream`, written so that the types also compile without those of the DOM or Node.js. */
+type Stream = typeof globalThis extends { ReadableStream: { prototype: infer S } } ? S : unknown;
+
 /** Next.js's `CacheEntry`. Durations are in seconds. */
-export interface UseCacheEntry<Value = ReadableStream<Uint8Array>> {
+export interface UseCacheEntry<Value = Stream> {
   readonly value: Value;
   readonly tags: string[];
   readonly stale: number;

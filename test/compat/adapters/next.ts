@@ -4,6 +4,7 @@ import { cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { Snapshot } from '../../../src/adapters/nextRevalidations.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
@@ -239,14 +240,17 @@ function describeRevalidation(site: Site): void {
     it("is served stale after revalidateTag with 'max' while the origin is down", async () => {
       const tag = `kept${++pages}`;
       const path = `${route}/${tag}`;
-      const page = await site.shared(path);
-      Object.assign(origin, { data: 2, isDown: true });
-      const logged = site.at(1).output().length;
+      await site.shared(path);
+      Object.assign(origin, { data: 2, isDown: true, loads: [] });
       await post(site.at(0), { tag });
       await site.stored(new RegExp(`^next:stale:${tag}$`));
-      expect(await site.two(path)).toEqual(page);
-      await expect.poll(() => site.at(1).output().slice(logged)).toContain('fetch failed');
-      expect(await site.one(path)).toEqual(page);
+      // A second request to the origin shows that a failure does not end the revalidation.
+      for (let visits = 0; origin.loads.filter((url) => url === `/${tag}`).length < 2; visits++) {
+        expect(visits).toBeLessThan(600);
+        expect((await site.two(path)).data).toBe(1);
+        await sleep(50);
+      }
+      expect((await site.one(path)).data).toBe(1);
       origin.isDown = false;
       await site.expectRenewed(path);
     });

@@ -19,10 +19,10 @@ const nowMs = (): number => performance.timeOrigin + performance.now();
 const tick = (): Promise<void> => sleep(5);
 
 /** A new instance of the `cacheHandler`, as each request gets. */
-function requestOf(client: Client, builtFor = 'one') {
+function requestOf(client: Client, builtFor = 'one', Handler = createCacheHandler(client)) {
   const readFile = async (path: string): Promise<string> =>
     path.endsWith('BUILD_ID') ? 'same' : JSON.stringify({ config: { deploymentId: builtFor } });
-  return new (createCacheHandler(client))({ fs: { readFile }, serverDistDir: '' });
+  return new Handler({ fs: { readFile }, serverDistDir: '' });
 }
 
 function entryOf(text: string, more: Partial<CacheEntry> = {}): CacheEntry {
@@ -42,7 +42,7 @@ const ROUTE = { kind: 'APP_PAGE', headers: { 'x-next-cache-tags': `a,${PATH}` } 
 
 /** One kind of entry with the tag `a`. Its states are derived as Next.js derives them. */
 interface Kind {
-  /** Misses, as Next.js does before it computes, and resolves to the step that stores the result. */
+  /** Reads, as Next.js does before it computes. Resolves to the step that stores the result. */
   start(client: Client): Promise<() => Promise<void>>;
   state(client: Client, path?: string): Promise<'fresh' | 'stale' | 'miss'>;
 }
@@ -237,6 +237,26 @@ function describeCacheHandler(deployment: Deployment): void {
     expect(await KINDS.data.state(deployment.first)).toBe('fresh');
     expect(await KINDS.data.state(deployment.first, '_N_T_/two')).toBe('miss');
   });
+}
+
+function describeRendering(deployment: Deployment): void {
+  it.each([
+    ['not renewed', 'stale'],
+    ['renewed', 'fresh'],
+  ])('stores a route whose stale data was %s as %s', async (data, expected) => {
+    await (await KINDS.data.start(deployment.first))();
+    await requestOf(deployment.first).revalidateTag('a', MAX);
+    await tick();
+    // `get` in server/lib/incremental-cache/index.js gives stale data to the final prerendering.
+    // `handleResponse` in server/route-modules/route-module.js creates a handler of its own.
+    const Handler = createCacheHandler(deployment.first);
+    const forData = requestOf(deployment.first, 'one', Handler);
+    const forRoute = requestOf(deployment.first, 'one', Handler);
+    await forData.get('key', { kind: 'FETCH', tags: ['a'] });
+    if (data === 'renewed') await forData.set('key', { kind: 'FETCH' }, { fetchCache: true });
+    await forRoute.set('key', ROUTE, {});
+    expect(await KINDS.route.state(deployment.first)).toBe(expected);
+  });
 
   it('does not keep a route that started while a revalidation was on its way', async () => {
     const client = deployment.first.withSerializer('msgpack');
@@ -253,7 +273,7 @@ function describeCacheHandler(deployment: Deployment): void {
     expect(await KINDS.route.state(deployment.first)).toBe('miss');
   });
 
-  it('reads no clock in a prerendering (server/node-environment-extensions/io-utils.js)', async () => {
+  it('reads no clock in a prerendering (node-environment-extensions/io-utils.js)', async () => {
     const prerendering = new AsyncLocalStorage<true>();
     const handler = createCacheHandler(deployment.first);
     const seen = new Set<unknown>();
@@ -272,4 +292,5 @@ export function describeNextHandlers(deployment: Deployment): void {
   describe('cacheHandlers (server/lib/cache-handlers/types.d.ts)', () =>
     describeUseCache(deployment));
   describe('cacheHandler', () => describeCacheHandler(deployment));
+  describe('during a rendering', () => describeRendering(deployment));
 }

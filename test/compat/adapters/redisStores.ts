@@ -44,7 +44,7 @@ export function describeRedisStores(): void {
     expect(statuses).toEqual([200, 200, 429]);
   });
 
-  it('typeorm 1.1.4 clears its cache with FLUSHDB (RedisQueryResultCache), native keys too', async () => {
+  it('typeorm 1.1.4 clears with FLUSHDB (RedisQueryResultCache), native keys too', async () => {
     const options = { cache: { type: 'ioredis', options: address() } };
     const cache = new RedisQueryResultCache({ options } as unknown as DataSource, 'ioredis');
     await cache.connect();
