@@ -8,6 +8,7 @@ import { PortAcceptor } from '../server/ports/portAcceptor.js';
 import type { ProtocolServer, ProtocolServerFactory } from '../server/ports/protocolServer.js';
 import { ThreadProtocolHost } from '../server/ports/threadProtocolHost.js';
 import type { ServerThread } from '../server/serverThread.js';
+import { ThreadMailbox } from './threadMailbox.js';
 
 interface Protocol {
   readonly load: () => Promise<{ readonly createProtocolServer: ProtocolServerFactory }>;
@@ -43,6 +44,7 @@ export class ThreadPorts {
   readonly #servers: ProtocolServer[] = [];
   readonly #acceptors = new Map<PortProtocol, PortAcceptor>();
   readonly #receivers: SocketReceiver[] = [];
+  readonly #mailbox: ThreadMailbox;
   #isClosed = false;
 
   constructor(
@@ -51,7 +53,8 @@ export class ThreadPorts {
     tls: TlsCredentials | undefined,
   ) {
     this.#thread = thread;
-    const host = new ThreadProtocolHost(thread);
+    this.#mailbox = new ThreadMailbox(thread.store, thread.lane.index);
+    const host = new ThreadProtocolHost(thread, this.#mailbox);
     for (const [name, create] of factories) {
       const server = create(host);
       const serve: ProtocolServer['accept'] = (connection) => {
@@ -100,6 +103,7 @@ export class ThreadPorts {
   destroy(): void {
     for (const receiver of this.#receivers) receiver.close();
     for (const acceptor of this.#acceptors.values()) acceptor.destroy();
+    this.#mailbox.close();
     this.close();
   }
 }

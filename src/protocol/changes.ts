@@ -6,6 +6,7 @@
  */
 import { databaseOf, prefixLength } from '../base/databases.js';
 import { ProtocolError } from './errors.js';
+import type { FrameWriter } from './frameWriter.js';
 import { readText } from './text.js';
 
 /** A write of a value, or of its expiry. */
@@ -23,6 +24,18 @@ export const CHANGE_HEADER_BYTES = 11;
 
 /** Limits on the watches of one connection. Every change is compared with every prefix. */
 export const MAX_WATCHED = { prefixes: 256, keys: 100_000 };
+
+export function writeChange(
+  writer: FrameWriter,
+  kind: number,
+  version: bigint,
+  key: Uint8Array,
+): void {
+  writer.data(Uint8Array.of(kind));
+  writer.u16(key.length);
+  writer.bigU64(version);
+  writer.data(key);
+}
 
 /** A reusable cursor over a list of changes. */
 export class ChangeReader {

@@ -179,6 +179,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     // Either category admits it; each command is then authorized (`security/callLimits.ts`).
     category: 'write',
+    flags: FLAG_WITH_META,
     value: true,
   }),
   command(OP_PUT_SIBLING, 'put_sibling', {

@@ -43,6 +43,7 @@ import type { SecurityPolicy } from '../security/securityPolicy.js';
 import { Broker, type ConnectBroker } from '../services/pubsub/broker.js';
 import { PubSub } from '../services/pubsub/pubSub.js';
 import { PubSubService } from '../services/pubsub/pubSubService.js';
+import { ClusterChanges, type ClusterChangesListener } from '../services/watch/clusterChanges.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
@@ -349,6 +350,17 @@ export class ServerThread implements ExchangeHost {
 
   #mayBePeer(claimsToBePeer: boolean): boolean {
     return claimsToBePeer && this.#deps.clusterState !== undefined;
+  }
+
+  /** Reports the changes on all nodes until the result is stopped. */
+  readonly followChanges = (listener: ClusterChangesListener): ClusterChanges => {
+    const { pipeline, view } = this;
+    const credentials = this.#deps.clusterState?.credentials;
+    return new ClusterChanges({ ...this.#deps, pipeline, view, credentials }, listener);
+  };
+
+  get store(): Store {
+    return this.#deps.store;
   }
 
   get sharedState(): SharedState {

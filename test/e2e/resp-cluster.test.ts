@@ -103,6 +103,18 @@ it('WATCH loses no update among the clients of all nodes', async () => {
   expect(await plain[0].call('GET', 'sum')).toBe('60');
 });
 
+it('invalidates a tracked key on every node and both ports, whichever nodes own it', async () => {
+  const master = (await masterPortOf(plain[0], 'tracked')) as number;
+  for (const port of [...cluster.servers.map(({ respPort }) => respPort), master]) {
+    const client = await RespClient.connect(port, 3);
+    onTestFinished(() => client.close());
+    await client.pipeline([['READONLY'], ['CLIENT', 'TRACKING', 'ON'], ['GET', 'tracked']]);
+    await plain[0].call('INCR', 'tracked');
+    // A flush is right too, and follows if a node is suspected.
+    expect((await client.read()).raw).toMatch(/^>2\r\n.*invalidate\r\n(_|.*tracked)\r\n$/s);
+  }
+});
+
 describe('in order', () => {
   it('flushes all nodes', async () => {
     await plain[0].pipeline(KEYS.map((key) => ['SET', key, 1]));

@@ -94,7 +94,7 @@ it('selects the sections of INFO in any case, with the fields that clients check
 });
 
 it('does not pretend to have the features that the docs call unsupported', async () => {
-  const names = `BLPOP, BZPOPMIN, XADD, CLIENT TRACKING, SETBIT, PFADD, GEOADD, HEXPIRE, HGETEX,
+  const names = `BLPOP, BZPOPMIN, XADD, SETBIT, PFADD, GEOADD, HEXPIRE, HGETEX,
     HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG SET, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);

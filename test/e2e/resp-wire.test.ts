@@ -45,7 +45,7 @@ describe('the handshake', () => {
     expect(frames.map(({ type }) => type).join('')).toBe('$%_-%*$');
     expect(frames[3]?.text).toBe('NOPROTO unsupported protocol version');
     expect(frames.map(plainValue)[1]).toEqual([
-      ...['server', 'redis', 'version', '7.2.4', 'proto', 3, 'id', expect.any(Number)],
+      ...['server', 'redis', 'version', '7.4.0', 'proto', 3, 'id', expect.any(Number)],
       ...['mode', 'standalone', 'role', 'master', 'modules', []],
     ]);
   });
@@ -84,14 +84,13 @@ describe('the handshake', () => {
     expect(lines).not.toContain('loading:1');
   });
 
-  it('takes any password for the default user, but not a bare AUTH or tracking', async () => {
-    const commands = ['HELLO 3 AUTH default any', 'AUTH any', 'AUTH bob any', 'CLIENT TRACKING ON'];
+  it('takes any password for the default user, but not a bare AUTH', async () => {
+    const commands = ['HELLO 3 AUTH default any', 'AUTH any', 'AUTH bob any'];
     const frames = await (await open()).pipeline(commands.map((text) => text.split(' ')));
     expect(frames.map(({ raw }) => raw.slice(0, 12))).toEqual([
       '%7\r\n$6\r\nserv',
       '-ERR AUTH <p',
       '-WRONGPASS i',
-      '-ERR unknown',
     ]);
   });
 

@@ -30,6 +30,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     cluster|nodes cluster|shards cluster|slots`,
+  'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, each in a tick of its own': 'dbsize',
   'the budget of a CALL': 'exec evalsha evalsha_ro',
   'the limits and budgets of pub/sub, which have tests of their own': `publish spublish subscribe

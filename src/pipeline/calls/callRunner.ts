@@ -23,6 +23,7 @@ import {
   withTemporaryObjects,
 } from '../../base/workBudget.js';
 import { u32At } from '../../protocol/bytes.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -100,6 +101,7 @@ const COMMIT_ATTEMPTS = 100_000;
 const CALL_BYTES = 64 * MIB;
 const MAX_CALL_BYTES = 512 * MIB;
 const KEEP_BYTES = 64 * 1024;
+const CHANGES_BYTES = 64;
 const CONCURRENT_FETCHES = 16;
 /** A peek for a client, which brings the value back into memory. */
 const FETCH_FLAGS =
@@ -155,7 +157,14 @@ export class CallRunner {
     const id = u32At(frame.bytes, wire.ID_AT);
     const flags = typeof prepared !== 'number' && prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
+    const listsWrites = u32At(frame.bytes, wire.REQUEST_FLAGS_AT) & wire.FLAG_WITH_META;
+    const changes = listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
+    this.#access.changes = changes;
     const status = typeof prepared === 'number' ? prepared : this.#advance(queue, prepared);
+    if (changes !== undefined) {
+      output.data(changes.frame());
+      output.u64(changes.at);
+    }
     if (status === STATUS.OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
     else output.at = start;
     if (status === undefined) {

@@ -1,5 +1,6 @@
 /** Synchronous reads and writes on a lane that the executor has lent (`Executor.lendLane`). */
 import { maskOfModes, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
+import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -54,6 +55,8 @@ export function itemOf(response: ResponseReader): StoredItem {
 }
 
 export class StoreAccess {
+  /** If set, each successful write is appended to it. A delete has the version 0. */
+  changes: FrameWriter | undefined;
   readonly #lanes: readonly Lane[];
   readonly #store: AccessedStore;
   /** The mask of the databases whose quota can refuse a write. */
@@ -152,11 +155,22 @@ export class StoreAccess {
         request.version = stored.version + 1n;
       }
     }
-    request.flags = flags;
+    const { changes } = this;
+    request.flags = changes && request.opcode === wire.OP_SET ? flags | wire.FLAG_WITH_META : flags;
     const lane = this.#laneOf(key);
     if (!this.#execute(lane, request, nowMs)) return MUST_WAIT;
     lane.next();
-    const { status } = this.#readResponse(lane);
+    const response = this.#readResponse(lane);
+    const { status } = response;
+    if (changes && (status === STATUS.OK || (status === STATUS.NOT_FOUND && !version && !item))) {
+      const written = item ? (response.version() ?? request.version) : 0n;
+      writeChange(
+        changes,
+        item ? CHANGE_SET : CHANGE_DELETE,
+        written ?? 0n,
+        storedKey(database, key),
+      );
+    }
     if (status === STATUS.NOT_FOUND) return version ? STATUS.VERSION_MISMATCH : STATUS.OK;
     return status === STATUS.EXISTS ? STATUS.VERSION_MISMATCH : status;
   }

@@ -25,11 +25,21 @@ type ThreadServices = Pick<
   ServerThread,
   | ('pipeline' | 'limits' | 'clock' | 'timers' | 'isDraining' | 'guard' | 'fail' | 'count')
   | ('counters' | 'lane' | 'sharedState' | 'access' | 'view' | 'progress' | 'pubSub')
-  | 'handleAdmin'
+  | ('handleAdmin' | 'forwarder' | 'followChanges')
 >;
+
+/** Carries messages between the node's threads, which are named by their lanes. */
+export interface Mailbox {
+  readonly lanes: number;
+  /** At most one listener. */
+  listen(receive: (message: unknown) => void): void;
+  /** The message is lost if the thread is not running. */
+  send(lane: number, message: unknown): void;
+}
 
 /** The services of one thread for the servers of all protocols. */
 export interface ProtocolHost extends Readonly<ThreadServices> {
+  readonly mailbox: Mailbox;
   /** As `/readyz` reports it. */
   readonly isReady: boolean;
   /** Counts a finished call in the metrics, by its `STATUS` code. */

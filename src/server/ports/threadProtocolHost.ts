@@ -13,7 +13,7 @@ import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { changeStatus, failureStatus } from '../http/adminRoutes.js';
 import type { ServerThread } from '../serverThread.js';
-import type { ProtocolHost, RpcProtocol } from './protocolServer.js';
+import type { Mailbox, ProtocolHost, RpcProtocol } from './protocolServer.js';
 
 function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
   return new Map(STATUSES.map(({ code, name }) => [code, COUNTER[`calls_${protocol}_${name}`]]));
@@ -34,9 +34,12 @@ export class ThreadProtocolHost implements ProtocolHost {
   readonly progress;
   readonly pubSub;
   readonly handleAdmin;
+  readonly forwarder;
+  readonly followChanges;
+  readonly mailbox;
   readonly #thread: ServerThread;
 
-  constructor(thread: ServerThread) {
+  constructor(thread: ServerThread, mailbox: Mailbox) {
     this.#thread = thread;
     this.pipeline = thread.pipeline;
     this.limits = thread.limits;
@@ -50,6 +53,9 @@ export class ThreadProtocolHost implements ProtocolHost {
     this.progress = thread.progress;
     this.pubSub = thread.pubSub;
     this.handleAdmin = thread.handleAdmin;
+    this.forwarder = thread.forwarder;
+    this.followChanges = thread.followChanges;
+    this.mailbox = mailbox;
   }
 
   get isDraining(): boolean {

@@ -60,5 +60,7 @@ export function runAuthorized(
   const isAudited = command.category === 'admin' && !command.isAuthorizedByPipeline;
   if (isAudited && principal instanceof ClientPrincipal)
     principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
+  // The change stream would report the client's own flush only after its reply.
+  if (command.countsAs?.includes('clear')) client.tracking?.flush();
   return command.run(client, args);
 }

@@ -12,6 +12,7 @@ import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments
 import type { Arguments } from '../../redis/datatypes/redisCommand.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
+import { TRACKING_COMMANDS } from './tracking/trackingCommands.js';
 
 const CLIENT_TYPES = ['NORMAL', 'PUBSUB', 'MASTER', 'REPLICA', 'SLAVE'];
 
@@ -107,6 +108,7 @@ export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
     summary: "Describes the node's busiest Redis connections.",
     run: list,
   },
+  ...TRACKING_COMMANDS,
   {
     ...TRAITS,
     name: 'client|help',

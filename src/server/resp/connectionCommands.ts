@@ -17,7 +17,7 @@ import { type Arguments, arityError } from '../../redis/datatypes/redisCommand.j
 import { userOf } from '../../security/clientPrincipal.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
-import { REDIS_VERSION } from './serverCommand.js';
+import { HELLO_VERSION } from './serverCommand.js';
 
 const PONG = status('PONG');
 const DEFAULT_USER = 'default';
@@ -74,7 +74,7 @@ async function hello(client: ConnectionState, args: Arguments): Promise<Reply> {
   client.name = name ?? client.name;
   client.version = version;
   const mode = client.host.hasPeers ? 'cluster' : 'standalone';
-  const server = { server: 'redis', version: REDIS_VERSION, proto: version, id: client.id };
+  const server = { server: 'redis', version: HELLO_VERSION, proto: version, id: client.id };
   return map(Object.entries({ ...server, mode, role: 'master', modules: [] }).flat(1));
 }
 

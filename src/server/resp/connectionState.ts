@@ -24,10 +24,26 @@ export class Transaction {
   memoryBytes = 0;
 }
 
+/** The hooks of CLIENT TRACKING. */
+export interface Tracking {
+  /** For CLIENT LIST. */
+  readonly flags: string;
+  readonly memoryBytes: number;
+  /** Called when a command arrives, with the name of its parent if it is a subcommand. */
+  onCommand(name: string): void;
+  /** Called before the requests of a command or a transaction are added to the session. */
+  beforeKeys(commands: readonly QueuedCommand[]): void;
+  /** Sends the pending invalidations now. The replies to started commands must be reserved. */
+  send(): void;
+  /** Tells the client to drop its whole cache. */
+  flush(): void;
+}
+
 export interface ConnectionState extends RespClient {
   readonly session: RespSession;
   readonly replies: ReplyQueue;
   transaction: Transaction;
+  tracking: Tracking | undefined;
   /** Parts of replies that are being collected. */
   collectedBytes: number;
   libraryName: string;

@@ -93,8 +93,17 @@ function run(
   return undefined;
 }
 
+function startKeyed(
+  client: ConnectionState,
+  command: KeyspaceCommand | RewrittenCommand,
+  args: Arguments,
+): void {
+  client.tracking?.beforeKeys([{ command, args }]);
+  startKeyedCommand(client, command, args);
+}
+
 function startRewritten(client: ConnectionState, command: RewrittenCommand, args: Arguments): void {
-  const start = (rewritten: Arguments): void => startKeyedCommand(client, command, rewritten);
+  const start = (rewritten: Arguments): void => startKeyed(client, command, rewritten);
   const result = command.rewrite(client, args);
   if (result instanceof Promise)
     client.holdUntil(result.then(start).catch((thrown) => reply(client, errorReplyOf(thrown))));
@@ -106,7 +115,7 @@ function start(client: ConnectionState, command: Command, args: Arguments): void
   if (client.transaction.queued !== undefined && !isImmediate)
     reply(client, queueCommand(client, { command, args }));
   else if ('rewrite' in command) startRewritten(client, command, args);
-  else if ('keys' in command) startKeyedCommand(client, command, args);
+  else if ('keys' in command) startKeyed(client, command, args);
   else if (command.isPipelined?.(client)) void run(client, command, args);
   else {
     client.afterEarlierCommands(() => {
@@ -124,6 +133,7 @@ export function dispatch(client: ConnectionState, args: Arguments): void {
     client.destroy();
     return;
   }
+  client.tracking?.onCommand(name);
   try {
     const command = findCommand(name, args);
     check(client, command, args);
@@ -131,6 +141,7 @@ export function dispatch(client: ConnectionState, args: Arguments): void {
   } catch (thrown) {
     refuse(client, name, thrown);
   }
+  client.tracking?.send();
 }
 
 /** Starting a command with no more arguments than this fits in the lowest budget of work. */

@@ -15,6 +15,7 @@ import {
 } from '../../services/pubsub/subscriptions.js';
 import {
   EncodedReplies,
+  INVALIDATION_CHANNEL,
   type RespClient,
   type ServerCommand,
   SeveralReplies,
@@ -81,7 +82,10 @@ function checkLengths(names: Arguments, maxBytes: number): void {
 }
 
 function checkReadable({ principal }: RespClient, command: string, channels: Arguments): void {
-  if (channels.every((channel) => mayRead(principal, channel))) return;
+  // Invalidations have their own checks, and what is published there still needs the permission.
+  const isOpen = (channel: Buffer): boolean =>
+    command === 'subscribe' && nameOf(channel) === INVALIDATION_CHANNEL;
+  if (channels.every((channel) => mayRead(principal, channel) || isOpen(channel))) return;
   if (principal instanceof ClientPrincipal) principal.recordRefusal('role', command);
   throw new ReplyError(NO_PERMISSION);
 }

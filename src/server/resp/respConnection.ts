@@ -26,7 +26,7 @@ import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
-import { type ConnectionState, Transaction } from './connectionState.js';
+import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
 import type { NativeRequest } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
@@ -59,6 +59,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   subscriptionCount = 0;
   redirect: Redirect | undefined;
   transaction = new Transaction();
+  tracking: Tracking | undefined;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
@@ -152,7 +153,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
 
   get memoryBytes(): number {
     const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
-    return this.#parser.memoryBytes + commandBytes + this.collectedBytes;
+    const trackingBytes = this.tracking?.memoryBytes ?? 0;
+    return this.#parser.memoryBytes + commandBytes + this.collectedBytes + trackingBytes;
   }
 
   get info(): string {
@@ -162,7 +164,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return [
       `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
-      `flags=${flags || 'N'} db=${this.database} multi=${transaction.queued?.length ?? -1}`,
+      `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
+      `multi=${transaction.queued?.length ?? -1}`,
       `watch=${transaction.watched.size} qbuf=${this.#parser.unreadBytes}`,
       `omem=${this.replies.unsentBytes} user=${userOf(this.principal)} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
@@ -284,7 +287,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     }
   }
 
-  /** A command that would be refused or queued is left to `dispatch`. */
+  /** A command that would be refused, queued or tracked is left to `dispatch`. */
   #startNative(): boolean {
     const parser = this.#parser;
     const { nativeRequest } = this.host;
@@ -292,6 +295,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if (command === undefined || (this.session.principal.permissions & command.permission) === 0)
       return false;
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
+    if (this.tracking !== undefined) return false;
     const { bytes, bounds } = parser;
     if (this.redirect?.(bytes, bounds[2] as number, bounds[3] as number) !== undefined)
       return false;

@@ -9,20 +9,21 @@ import type {
 import { SlotRouting } from './admin/slotRouting.js';
 import { NativeRequest } from './nativeCommands.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
-
-/** Above twice the number of lanes, so that the low digits of a client id name thread and port. */
-const ID_STEP = 1000;
+import { ID_STEP } from './serverCommand.js';
+import { ThreadTracking } from './tracking/threadTracking.js';
 
 class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
   readonly nativeRequest: NativeRequest;
   readonly #isClusterPort: boolean;
+  readonly #tracking: ThreadTracking;
   #lastId: number;
 
   constructor(thread: ProtocolHost, isClusterPort: boolean) {
     super(thread, Math.ceil(thread.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
     this.#isClusterPort = isClusterPort;
     this.thread = thread;
+    this.#tracking = ThreadTracking.of(thread);
     this.nativeRequest = new NativeRequest(thread.limits, () => thread.clock.nowMs());
     this.#lastId = thread.lane.index + (isClusterPort ? ID_STEP / 2 : 0);
   }
@@ -38,6 +39,12 @@ class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost
     if (this.#isClusterPort)
       connection.redirect = SlotRouting.of(connection).redirectFor(connection);
     this.add(connection, connection.socket);
+    this.#tracking.redirects.add(connection);
+  }
+
+  override close(): void {
+    super.close();
+    this.#tracking.close();
   }
 }
 

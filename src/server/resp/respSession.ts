@@ -9,7 +9,7 @@ import { type Call, writeCall } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUSES } from '../../protocol/status.js';
-import { OP_CALL, SIZE_AT } from '../../protocol/wire.js';
+import { FLAG_WITH_META, OP_CALL, SIZE_AT } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import type { CommandParser } from './commandParser.js';
@@ -33,6 +33,13 @@ export interface SessionOwner {
   /** Replies were added, or the session may take requests again. Must not submit any. */
   onProgress(): void;
   destroy(): void;
+}
+
+/** Sees a session's CALLs, which then ask for the list of their writes. */
+export interface CallObserver {
+  onCall(id: number): void;
+  /** Gets every response first, and removes the list from its body. */
+  onResponse(response: ResponseReader): void;
 }
 
 export const COMMAND_TOO_LARGE = 'ERR the command or transaction exceeds the size limit';
@@ -62,6 +69,7 @@ function sizeOf({ commands, watched }: Call): number {
 export class RespSession extends Session {
   /** The database of the requests that are added. */
   database = 0;
+  callObserver: CallObserver | undefined;
   readonly #thread: ProtocolHost;
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
@@ -119,7 +127,9 @@ export class RespSession extends Session {
       ? this.#register(callback)
       : (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.encoded;
     const start = frame.at;
-    encodeRequest(frame, { id, opcode: OP_CALL, key }, this.database);
+    this.callObserver?.onCall(id);
+    const flags = this.callObserver === undefined ? 0 : FLAG_WITH_META;
+    encodeRequest(frame, { id, opcode: OP_CALL, flags, key }, this.database);
     writeCall(frame, call);
     frame.view.setUint32(start + SIZE_AT, frame.at - start, true);
   }
@@ -159,6 +169,7 @@ export class RespSession extends Session {
     reader.reset(responses);
     while (reader.next()) {
       increment(counters, STATUS_COUNTERS[reader.status] as number);
+      this.callObserver?.onResponse(reader);
       const kind = reader.id & KIND_MASK;
       const sequence = reader.id >>> REPLY_KIND_BITS;
       if (kind === REPLY_KIND.callback) {

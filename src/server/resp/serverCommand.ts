@@ -7,10 +7,16 @@ import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redi
 import type { Principal } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 
-/**
- * Reported by HELLO and INFO, as Valkey does, because libraries check it before they use a command.
- */
+/** Reported by INFO, as Valkey does. From 7.4 on, a library could assume HEXPIRE. */
 export const REDIS_VERSION = '7.2.4';
+/** Reported by HELLO, because redis-py refuses client-side caching below it. */
+export const HELLO_VERSION = '7.4.0';
+
+/** Above twice the number of lanes, so that the low digits of a client id name thread and port. */
+export const ID_STEP = 1000;
+
+/** The channel of the invalidations that are redirected to a RESP2 connection. */
+export const INVALIDATION_CHANNEL = '__redis__:invalidate';
 
 /** Returns the error that redirects a command on the key `bytes[at, end)`, such as `MOVED …`. */
 export type Redirect = (bytes: Uint8Array, at: number, end: number) => string | undefined;

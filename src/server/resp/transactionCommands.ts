@@ -133,6 +133,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   if (hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   authorizeAll(client, queued);
+  client.tracking?.beforeKeys(queued);
   for (const [at, entry] of queued.entries())
     if ('rewrite' in entry.command) queued[at] = await rewritten(client, entry);
   const keyed = queued.filter(({ command }) => 'keys' in command);

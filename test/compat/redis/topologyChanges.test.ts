@@ -1,16 +1,32 @@
-/** Cluster clients with their default options, through a join and a failover. */
-import { expect, it } from 'vitest';
+/** Cluster clients with their default options, and client-side caches, through a join and a failover. */
+import { createClient, createCluster } from 'redis';
+import { expect, it, onTestFinished } from 'vitest';
 import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
 import type { TestServer } from '../../e2e/support/server.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
-import { ioredis, ioredisCluster, keysNamed, nodeRedisCluster } from './deployment.js';
+import { ioredis, ioredisCluster, keysNamed, nodeRedisCluster, urlOf } from './deployment.js';
 
 const FLAGS = [...RESP_PORT_FLAGS, '--replicas', '2'];
 const KEYS = keysNamed('key');
 
 const ascending = (ports: readonly number[]): number[] => ports.toSorted((a, b) => a - b);
 
-it('cluster clients follow a join and a failover, and a plain client sees no MOVED', async () => {
+/** A plain and a cluster client of node-redis, whose entries end only by invalidation. */
+async function cachingClients(server: TestServer) {
+  const options = { RESP: 3, clientSideCache: { ttl: 0, maxEntries: 0 } } as const;
+  const plain = createClient({ url: urlOf(respPortOf(server)), ...options });
+  const rootNodes = [{ url: urlOf(respClusterPortOf(server)) }];
+  const clients = [plain, createCluster({ rootNodes, ...options })] as const;
+  for (const client of clients) {
+    // The cluster client reports each attempt to reach a dead node.
+    client.on('error', () => {});
+    await client.connect();
+    onTestFinished(() => client.destroy());
+  }
+  return clients;
+}
+
+it('clients and their caches follow a join and a failover, and a plain one sees no MOVED', async () => {
   const cluster = await TestCluster.start(FLAGS);
   const plain = ioredis(respPortOf(cluster.at(0)));
   const first = ioredisCluster(respPortOf(cluster.at(0)));
@@ -38,11 +54,34 @@ it('cluster clients follow a join and a failover, and a plain client sees no MOV
   };
   await expectMasters(cluster.servers);
 
+  const caching = await cachingClients(cluster.at(0));
+  const writer = ioredis(respPortOf(cluster.at(2)));
+  const cached = keysNamed('cached');
+  /** Writes through another node, and leaves both caches full of the new value. */
+  const expectCachesToFollow = async (value: string): Promise<void> => {
+    await expect.poll(() => Promise.all(cached.map((key) => writer.set(key, value)))).toBeTruthy();
+    for (const client of caching) {
+      const read = async () => {
+        const hits = (): number => client.clientSideCache?.stats().hitCount ?? 0;
+        const before = hits();
+        const values = await Promise.all(cached.map((key) => client.get(key)));
+        return { values, hits: hits() - before };
+      };
+      await expect.poll(read).toEqual({ values: cached.map(() => value), hits: cached.length });
+    }
+  };
+  await expectCachesToFollow('first');
+  await expectCachesToFollow('second');
+
   const joiner = await cluster.launch(3);
   await expectMasters(cluster.servers);
+  await expectCachesToFollow('after the join');
+  await expectCachesToFollow('before the failover');
 
   await cluster.at(1).stop('SIGKILL');
   await expectMasters([cluster.at(0), cluster.at(2), joiner]);
+  await expectCachesToFollow('after the failover');
+  await expectCachesToFollow('last');
   for (const key of KEYS) {
     await first.set(key, 1);
     expect(await second.incr(key)).toBe(2);

@@ -33,7 +33,9 @@ it.each([
   ['touch', 'expire pexpireat persist getex'],
 ])('denying %s denies %s', async (native, names) => {
   const principal = await adminWithout(native);
-  const denied = COMMANDS.filter((row) => refusalOf(principal, row, ARGS)).map(({ name }) => name, 0);
+  const denied = COMMANDS.filter((row) => refusalOf(principal, row, ARGS, 0)).map(
+    ({ name }) => name,
+  );
   expect(denied).toEqual(expect.arrayContaining(names.split(' ')));
   expect(denied).not.toContain('set');
 });

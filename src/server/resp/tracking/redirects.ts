@@ -1,0 +1,90 @@
+/** Delivers invalidations to a connection of the node, on whichever thread it is. */
+import type { Timer } from '../../../base/timers.js';
+import { push, type Reply } from '../../../protocol/resp/reply.js';
+import { userOf } from '../../../security/clientPrincipal.js';
+import { UNAUTHENTICATED } from '../../../security/principal.js';
+import type { ProtocolHost } from '../../ports/protocolServer.js';
+import { ID_STEP, INVALIDATION_CHANNEL, type RespClient } from '../serverCommand.js';
+
+/** Each message has the names of keys as Latin-1, or is null for all keys. */
+export type Invalidations = readonly (readonly string[] | null)[];
+
+interface Delivery {
+  readonly clientId: number;
+  readonly user: string;
+  readonly messages: Invalidations;
+}
+
+type Letter =
+  | { readonly id: number; readonly lane: number; readonly delivery: Delivery }
+  | { readonly id: number; readonly isFound: boolean };
+
+/** Undefined if the connection's thread has not responded in time. */
+type Callback = (isFound: boolean | undefined) => void;
+
+const TIMEOUT_MS = 5000;
+
+/** A RESP2 connection can take messages only while it is subscribed. */
+export function sendInvalidations(client: RespClient, messages: Invalidations): void {
+  if (client.version === 2 && client.subscriptionCount === 0) return;
+  const head = client.version === 2 ? ['message', INVALIDATION_CHANNEL] : ['invalidate'];
+  for (const names of messages) {
+    const keys: Reply = names?.map((name) => Buffer.from(name, 'latin1')) ?? null;
+    client.push(push([...head, keys]));
+  }
+}
+
+export class Redirects {
+  readonly #thread: ProtocolHost;
+  readonly #clients = new Map<number, RespClient>();
+  readonly #pending = new Map<number, { readonly callback: Callback; readonly timer: Timer }>();
+  #nextId = 0;
+
+  constructor(thread: ProtocolHost) {
+    this.#thread = thread;
+    thread.mailbox.listen((letter) => thread.guard(() => this.#receive(letter as Letter)));
+  }
+
+  add(client: RespClient): void {
+    this.#clients.set(client.id, client);
+    client.socket.once('close', () => this.#clients.delete(client.id));
+  }
+
+  /** A connection of another user counts as not found. */
+  send(delivery: Delivery, callback: Callback): void {
+    const { lane, mailbox, timers } = this.#thread;
+    const target = delivery.clientId % (ID_STEP / 2);
+    if (target === lane.index) callback(this.#deliver(delivery));
+    else if (target < 0 || target >= mailbox.lanes) callback(false);
+    else {
+      const id = this.#nextId++;
+      const timer = timers.after(TIMEOUT_MS, () => this.#finish(id, undefined)).unref();
+      this.#pending.set(id, { callback, timer });
+      mailbox.send(target, { id, lane: lane.index, delivery } satisfies Letter);
+    }
+  }
+
+  #receive(letter: Letter): void {
+    if ('isFound' in letter) this.#finish(letter.id, letter.isFound);
+    else {
+      const isFound = this.#deliver(letter.delivery);
+      this.#thread.mailbox.send(letter.lane, { id: letter.id, isFound } satisfies Letter);
+    }
+  }
+
+  #finish(id: number, isFound: boolean | undefined): void {
+    const pending = this.#pending.get(id);
+    this.#pending.delete(id);
+    pending?.timer.cancel();
+    pending?.callback(isFound);
+  }
+
+  #deliver({ clientId, user, messages }: Delivery): boolean {
+    const client = this.#clients.get(clientId);
+    if (client === undefined || client.isClosed) return false;
+    const { principal } = client;
+    if (principal === UNAUTHENTICATED || userOf(principal) !== user) return false;
+    sendInvalidations(client, messages);
+    return true;
+  }
+}
