@@ -117,7 +117,11 @@ export class ClusterChanges {
     const { view, timers, random, makeLink = createWebSocketLink } = this.#deps;
     const stream: Stream = { state: 'starting', stop: () => link.stop() };
     const link = makeLink({
-      ...{ host, port, credentials, timers, random },
+      host,
+      port,
+      credentials,
+      timers,
+      random,
       name: `changes for ${view.self}`,
       expected: () => view.memberOf(id),
       onUp: (send) => send(WATCH_ALL),

@@ -1,4 +1,4 @@
-/** Cluster clients with their default options, and client-side caches, through a join and a failover. */
+/** Cluster clients with default options, and client-side caches, through a join and a failover. */
 import { createClient, createCluster } from 'redis';
 import { expect, it, onTestFinished } from 'vitest';
 import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
@@ -26,7 +26,7 @@ async function cachingClients(server: TestServer) {
   return clients;
 }
 
-it('clients and their caches follow a join and a failover, and a plain one sees no MOVED', async () => {
+it('clients and caches follow a join and a failover; a plain client sees no MOVED', async () => {
   const cluster = await TestCluster.start(FLAGS);
   const plain = ioredis(respPortOf(cluster.at(0)));
   const first = ioredisCluster(respPortOf(cluster.at(0)));

@@ -25,7 +25,10 @@ it('resets whenever a live node may have changes that it does not report', () =>
   let resets = 0;
   const changes = new ClusterChanges(
     {
-      ...{ view, timers, random: seededRandom(1), credentials: {} as PeerCredentials },
+      view,
+      timers,
+      random: seededRandom(1),
+      credentials: {} as PeerCredentials,
       pipeline: { open() {}, close() {}, submit: (session) => session.send(message(STATUS.OK)) },
       makeLink(deps) {
         links.push(deps);
