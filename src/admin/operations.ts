@@ -18,7 +18,7 @@ import type { ByNode, Diagnostics, KeyPage } from '../protocol/diagnostics.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ScriptRequest } from '../redis/scripting/scriptCache.js';
-import type { DiagnosticRequest, KeyListRequest } from './diagnostics/messages.js';
+import type { DiagnosticRequest, KeyListRequest, ThreadAction } from './diagnostics/messages.js';
 import type * as requests from './requestSchemas.js';
 import type { AckResult, ScanRequest, ScanResult } from './resp/messages.js';
 
@@ -52,6 +52,8 @@ interface AdminOperations extends ClusterChanges {
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
   scripts: { args: ScriptRequest; result: string | undefined };
   respScan: { args: ScanRequest; result: ScanResult };
+  /** The result is the number of connections that were closed. */
+  actOnThreads: { args: ThreadAction; result: number };
   respAcks: { args: null; result: AckResult };
 }
 

@@ -64,9 +64,14 @@ export function parseCall(
   const options = hasOptions ? (rest.at(-1) as CommandOptions) : undefined;
   checkOptions(options, OPTIONS);
   const args = [name, ...(hasOptions ? rest.slice(0, -1) : rest)].map(bytesOf);
-  const hasNoKeys = SCRIPT.test(name) && String(rest[1]) === '0';
+  const at = firstKeyAt(name);
+  const count = args[2] ?? new Uint8Array(0);
+  // A script may declare empty keys that it does not use.
+  const first = SCRIPT.test(name)
+    ? args.slice(at, at + Number(readText(count, 0, count.length))).find(({ length }) => length > 0)
+    : args[at];
   // Any node can run a script without keys, or report that a key is missing.
-  const key = checkKey((hasNoKeys ? undefined : args[firstKeyAt(name)]) ?? name);
+  const key = checkKey(first ?? name);
   const value = encodeCall({ version: 3, commands: [args], watched: [] });
   return { args, request: { id: 0, opcode: OP_CALL, key, value }, options };
 }

@@ -92,6 +92,7 @@ export class AdminService {
     diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
     scripts: (request) => this.#scripts.handle(request),
     respScan: async (request) => (await this.#diagnostics.loadResp()).scan.page(request),
+    actOnThreads: (action) => this.#diagnostics.actOnThreads(action),
     respAcks: async () => (await this.#diagnostics.loadResp()).acks(),
   };
 

@@ -1,7 +1,7 @@
 /** Records a node's history from its start, and loads the other diagnostics at their first use. */
 import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
 import { History } from '../admin/diagnostics/history.js';
-import type { InspectThreads } from '../admin/diagnostics/messages.js';
+import type { InspectThreads, ThreadAction } from '../admin/diagnostics/messages.js';
 import { type PeerRpc, peerRpcOf } from '../admin/peerMethods.js';
 import type { RespService } from '../admin/resp/respService.js';
 import { systemClock } from '../base/clock.js';
@@ -22,6 +22,7 @@ export interface DiagnosticsServiceDeps extends Pick<DiagnosticsDeps, 'view' | '
   /** The main thread's. */
   readonly thread: ServerThread;
   readonly inspectIoThreads: InspectThreads;
+  readonly actOnIoThreads: (action: ThreadAction) => Promise<number>;
   /** Absent on a standalone node. */
   readonly progress: ReplicationProgress | undefined;
   readonly lags: () => readonly PeerLag[];
@@ -79,6 +80,11 @@ export class DiagnosticsService {
       incompleteReason: () => incompleteReason(progress, view),
       rpc: () => this.#rpc,
     });
+  }
+
+  async actOnThreads(action: ThreadAction): Promise<number> {
+    const { thread, actOnIoThreads } = this.#deps;
+    return thread.act(action) + (await actOnIoThreads(action));
   }
 
   /** Also on a node without a Redis port, when a peer asks. */

@@ -138,6 +138,8 @@ export class IoThread {
     else if (message.kind === 'cluster') applyViewUpdate(this.#cluster, message.update);
     else if (message.kind === 'inspect')
       this.#post({ kind: 'report', id: message.id, report: this.#thread.inspect(message.topic) });
+    else if (message.kind === 'act')
+      this.#post({ kind: 'report', id: message.id, report: this.#thread.act(message.action) });
     else if (message.kind === 'policy') this.#thread.setPolicy(message.policy);
     else if (message.kind === 'keys') this.#thread.replaceKeys(message.keys);
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);

@@ -317,6 +317,7 @@ class RunningNode implements Node {
       shared: this.#sharedState,
       view: this.#view,
       thread: this.#thread,
+      actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,
       inspectIoThreads: async (topic) => this.#supervisor?.inspect(topic) ?? [],
       progress: this.#clusterState?.progress,
       lags: () => this.#replicator?.lags() ?? [],

@@ -8,7 +8,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
-import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
+import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminFailure, AdminHandler, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
@@ -85,7 +85,7 @@ export class Supervisor {
   readonly #deps: SupervisorDeps;
   readonly #threads = new Map<number, Thread>();
   /** The callbacks that wait for reports, by id. */
-  readonly #inspections = new Map<number, (report: ThreadReports[ThreadTopic]) => void>();
+  readonly #inspections = new Map<number, (report: unknown) => void>();
   #nextInspection = 0;
   #starting = false;
   #stopping = false;
@@ -202,12 +202,23 @@ export class Supervisor {
 
   /** Collects the reports of the serving threads, omitting those that do not respond in time. */
   async inspect<Topic extends ThreadTopic>(topic: Topic): Promise<ThreadReports[Topic][]> {
-    const serving = [...this.#threads.values()].filter(({ target }) => target !== undefined);
-    const reports = await Promise.all(serving.map((thread) => this.#inspect(thread, topic)));
-    return reports.filter((report) => report !== undefined) as ThreadReports[Topic][];
+    const reports = await this.#askAll((id) => ({ kind: 'inspect', id, topic }));
+    return reports as ThreadReports[Topic][];
   }
 
-  #inspect(thread: Thread, topic: ThreadTopic): Promise<unknown> {
+  /** A thread that does not respond in time still acts, but adds nothing to the sum. */
+  async act(action: ThreadAction): Promise<number> {
+    const counts = (await this.#askAll((id) => ({ kind: 'act', id, action }))) as number[];
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  async #askAll(message: (id: number) => ToIoThread): Promise<unknown[]> {
+    const serving = [...this.#threads.values()].filter(({ target }) => target !== undefined);
+    const reports = await Promise.all(serving.map((thread) => this.#ask(thread, message)));
+    return reports.filter((report) => report !== undefined);
+  }
+
+  #ask(thread: Thread, message: (id: number) => ToIoThread): Promise<unknown> {
     const id = this.#nextInspection++;
     return new Promise((resolve) => {
       const finish = (report?: unknown): void => {
@@ -217,7 +228,7 @@ export class Supervisor {
       };
       const timer = this.#deps.timers.after(INSPECT_TIMEOUT_MS, finish);
       this.#inspections.set(id, finish);
-      this.#post(thread, { kind: 'inspect', id, topic });
+      this.#post(thread, message(id));
     });
   }
 

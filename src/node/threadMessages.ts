@@ -1,6 +1,6 @@
 /** Messages between the main thread and the I/O threads. */
 
-import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
+import type { ThreadAction, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type {
   AdminFailure,
   AdminOperation,
@@ -73,8 +73,8 @@ export type FromIoThread =
   /** A frame of requests for the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }
   | { readonly kind: 'pubsub'; readonly message: BrokerMessage }
-  /** The response to `inspect`. */
-  | { readonly kind: 'report'; readonly id: number; readonly report: ThreadReports[ThreadTopic] }
+  /** The response to `inspect` or `act`. */
+  | { readonly kind: 'report'; readonly id: number; readonly report: unknown }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
@@ -97,6 +97,7 @@ export type ToIoThread =
   | { readonly kind: 'drain'; readonly drainMs: number; readonly scope: DrainScope }
   | { readonly kind: 'cluster'; readonly update: ViewUpdate }
   | { readonly kind: 'inspect'; readonly id: number; readonly topic: ThreadTopic }
+  | { readonly kind: 'act'; readonly id: number; readonly action: ThreadAction }
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }

@@ -37,7 +37,7 @@ import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'onExecuted' | 'onResumed'>,
-    Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot' | 'recordRefusal'> {
+    Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot' | 'recordRefusal' | 'publisher'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;

@@ -12,6 +12,16 @@ import type { SessionMemory } from './sessionMemory.js';
 import type { SlowLog } from './slowLog.js';
 import type { TokenState } from './tokenState.js';
 
+/** The conditions of CLIENT KILL. */
+export interface KillFilter {
+  /** Each must be a field of the connection's line in CLIENT LIST, such as `id=7`. */
+  readonly fields: readonly string[];
+  readonly type?: string;
+  readonly minAgeMs?: number;
+  readonly callerId: number;
+  readonly skipsCaller: boolean;
+}
+
 export abstract class Session {
   /** Replaced when a connection authenticates. */
   principal: Principal;
@@ -66,6 +76,11 @@ export abstract class Session {
   /** Its entry in the list of connections, if it has one. `nowMs` is monotonic. */
   describe(_nowMs: number): ClientDescription | undefined {
     return undefined;
+  }
+
+  /** Closes a Redis connection if it matches, and returns whether it did. */
+  kill(_filter: KillFilter): boolean {
+    return false;
   }
 
   get isPeer(): boolean {

@@ -60,6 +60,10 @@ export class SlowLog {
     return this.#entries;
   }
 
+  reset(): void {
+    this.#entries.length = 0;
+  }
+
   /**
    * Call after `lane.execute(executedMs)` and before anything is pushed. `sessions` is indexed by
    * connection, and the times are Unix milliseconds.

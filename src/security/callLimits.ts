@@ -34,13 +34,25 @@ export interface Refusal {
   readonly text: string;
 }
 
-/** The native commands whose denial also denies Redis commands on keys. */
-export const NATIVE_COMMANDS: readonly string[] = ['get', 'set', 'delete', 'touch', 'incr'];
+/** The native commands whose denial also denies Redis commands in a call. */
+export const NATIVE_COMMANDS: readonly string[] = [
+  'get',
+  'set',
+  'delete',
+  'touch',
+  'incr',
+  'scan',
+  'publish',
+];
 
 const includes = (scope: KeyScope, key: Uint8Array, database: number): boolean =>
   scope.hasDatabase(database) || scope.includesName(database, viewOf(key), 0, key.length);
 
 const NO_KEY_ACCESS: Refusal = { rule: 'role', text: 'NOPERM No permissions to access a key' };
+const NO_CHANNEL_ACCESS: Refusal = {
+  rule: 'role',
+  text: 'NOPERM No permissions to access a channel',
+};
 const KEY_TOO_LONG: Refusal = { rule: 'size', text: 'ERR the key exceeds the size limit' };
 
 /** As in Redis, the user of the clients that have no name. */
@@ -75,7 +87,7 @@ export class CallLimits {
   readonly maxWork: number;
   readonly maxValueBytes: number;
   readonly #data: CallLimitsData;
-  readonly #readable: KeyScope;
+  readonly readable: KeyScope;
   readonly #writable: KeyScope;
 
   constructor(data: CallLimitsData) {
@@ -83,7 +95,7 @@ export class CallLimits {
     this.user = data.user;
     this.maxWork = data.maxWork;
     this.maxValueBytes = data.maxValueBytes;
-    this.#readable = new KeyScope(data.read);
+    this.readable = new KeyScope(data.read);
     this.#writable = new KeyScope(data.write);
   }
 
@@ -113,7 +125,7 @@ export class CallLimits {
    */
   check(command: LimitedCommand, keys: readonly Buffer[], database: number): Refusal | undefined {
     const { name, category, group, countsAs = [category === 'read' ? 'get' : 'set'] } = command;
-    const scope = category === 'read' ? this.#readable : this.#writable;
+    const scope = category === 'read' ? this.readable : this.#writable;
     if (scope.isEmpty) return this.#refuse('role', name);
     if (group === 'scripting') return undefined;
     if (countsAs.some((native) => this.#data.denied.includes(native)))
@@ -121,15 +133,21 @@ export class CallLimits {
     let hasKeyInScope = keys.length === 0;
     for (const key of keys) {
       if (includes(scope, key, database)) hasKeyInScope = true;
-      else if (!includes(this.#readable, key, database)) return NO_KEY_ACCESS;
+      else if (!includes(this.readable, key, database)) return NO_KEY_ACCESS;
       if (key.length > this.#data.maxKeyBytes) return KEY_TOO_LONG;
     }
     return hasKeyInScope ? undefined : NO_KEY_ACCESS;
   }
 
   checkAccess(key: Uint8Array, access: 'read' | 'write', database: number): Refusal | undefined {
-    const scope = access === 'read' ? this.#readable : this.#writable;
+    const scope = access === 'read' ? this.readable : this.#writable;
     return includes(scope, key, database) ? undefined : NO_KEY_ACCESS;
+  }
+
+  /** A channel is checked like a key of database 0. */
+  checkChannel(channel: Uint8Array): Refusal | undefined {
+    if (!includes(this.#writable, channel, 0)) return NO_CHANNEL_ACCESS;
+    return channel.length > this.#data.maxKeyBytes ? KEY_TOO_LONG : undefined;
   }
 
   /** A watch reveals as much as a read. */

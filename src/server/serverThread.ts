@@ -3,7 +3,7 @@
  * connections and their timeouts, and the HTTP router. A listener supplies the sockets.
  */
 
-import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
+import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminHandler } from '../admin/operations.js';
 import type { Clock } from '../base/clock.js';
 import { type Random, seededRandom } from '../base/random.js';
@@ -217,6 +217,14 @@ export class ServerThread implements ExchangeHost {
     return reports[topic]();
   }
 
+  /** This thread's part of an action. Returns the number of connections that it has closed. */
+  act(action: ThreadAction): number {
+    if (action.kind === 'killClients')
+      return [...this.pipeline.sessions].filter((session) => session?.kill(action.filter)).length;
+    this.#slowLog.reset();
+    return 0;
+  }
+
   /** Closes peer connections that use a cluster key that has been removed. */
   #rekey(): void {
     for (const session of [...this.pipeline.sessions]) {
@@ -302,6 +310,7 @@ export class ServerThread implements ExchangeHost {
       slowLog: this.#slowLog,
       connectStrong,
       pubSub: new PubSubService(this.pubSub, limits, timers),
+      publisher: this.pubSub,
       changeRing: this.#deps.changeRing,
       onFailure,
     });

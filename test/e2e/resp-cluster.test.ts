@@ -54,6 +54,19 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
     }
   });
 
+  it('a script may declare an empty key and publish, but not list keys', async () => {
+    const subscriber = await RespClient.connect(cluster.at(0).respPort);
+    onTestFinished(() => subscriber.close());
+    await subscriber.call('SUBSCRIBE', 'counted');
+    const script = "redis.call('publish', 'counted', redis.call('incr', KEYS[2]))";
+    await plain[n].call('SET', '{t}n', 0);
+    for (const count of ['1', '2']) {
+      expect(await plain[n].call('EVAL', script, 3, '', '{t}n', '')).toBeNull();
+      expect((await subscriber.read()).items?.[2]?.text).toBe(count);
+    }
+    expect(await plain[n].raw('EVAL', "redis.call('keys', '*')", 0)).toMatch(/^-ERR .* cluster/);
+  });
+
   it('a transaction keeps its place in a pipeline', async () => {
     const transaction = ['MULTI', 'INCR {t}a', 'RENAME {t}a {t}b', 'EXEC'];
     const replies = await send(plain[n], 'SET {t}a 1', ...transaction, 'GET {t}b', 'EXISTS {t}a');

@@ -57,6 +57,7 @@ it('lists and counts only the keys that the user may read', async () => {
   expect(await shop.call('KEYS', '*e*')).toEqual([]);
   expect(await root.call('KEYS', '*e*')).toEqual(['secret']);
   expect(await shop.call('DBSIZE')).toBe(3);
+  for (let n = 0; n < 8; n++) expect(await shop.call('RANDOMKEY')).toMatch(/^shop:/);
   expect(await root.call('DBSIZE')).toBe(4);
   expect(await shop.raw('MEMORY', 'USAGE', 'secret')).toMatch(/^-NOPERM/);
   expect(await shop.call('MEMORY', 'USAGE', 'shop:1')).toBeGreaterThan(7);
@@ -69,6 +70,15 @@ it('lets only an administrator flush', async () => {
   expect(await root.call('DBSIZE')).toBe(4);
   expect(await root.call('FLUSHALL')).toBe('OK');
   expect(await root.call('DBSIZE')).toBe(0);
+});
+
+it('lets only an administrator close connections and reset the slow log', async () => {
+  const [writer, shop] = [await connectAs('writer'), await connectAs('shop')];
+  expect(await writer.raw('CLIENT', 'KILL', 'USER', 'shop')).toMatch(/^-NOPERM/);
+  expect(await writer.raw('SLOWLOG', 'RESET')).toMatch(/^-NOPERM/);
+  await root.call('CLIENT', 'KILL', 'USER', 'shop');
+  await shop.closed;
+  expect(await writer.call('PING')).toBe('PONG');
 });
 
 it('shows statistics only to a user who may monitor', async () => {
@@ -94,7 +104,7 @@ it('selects the sections of INFO in any case, with the fields that clients check
 });
 
 it('does not pretend to have the features that the docs call unsupported', async () => {
-  const names = `BLPOP, BZPOPMIN, XADD, CLIENT TRACKING, SETBIT, PFADD, GEOADD, HEXPIRE, HGETEX,
+  const names = `BLPOP, BZPOPMIN, XADD, CLIENT TRACKING, BITOP, PFADD, GEOADD, HEXPIRE, HGETEX,
     HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG SET, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);
@@ -103,7 +113,7 @@ it('does not pretend to have the features that the docs call unsupported', async
 });
 
 it('describes its commands', async () => {
-  const mset = ['mset', -3, ['write'], 1, -1, 2, [], [], [], []];
+  const mset = ['mset', -3, ['write', 'denyoom'], 1, -1, 2, [], [], [], []];
   expect(await root.call('COMMAND', 'INFO', 'MSET', 'nosuch')).toEqual([mset, null]);
   expect(await root.call('COMMAND')).toHaveLength(Number(await root.call('COMMAND', 'COUNT')));
   expect(await root.call('COMMAND', 'GETKEYS', 'EVAL', '', 2, 'a', 'b', 'c')).toEqual(['a', 'b']);

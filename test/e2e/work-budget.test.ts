@@ -26,11 +26,12 @@ const BOUNDED: Readonly<Record<string, string>> = {
   'nothing else varies': `auth hello ping echo quit reset select readonly readwrite time acl|whoami
     client|getname client|setname client|setinfo client|id client|info client|help multi discard
     watch unwatch script|exists script|flush script|help script|kill pubsub|help cluster|keyslot
-    cluster|myid flushall flushdb wait`,
+    cluster|myid client|reply flushall flushdb wait`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
+    client|kill slowlog|reset
     cluster|nodes cluster|shards cluster|slots`,
-  'pages of a fixed size, each in a tick of its own': 'dbsize',
+  'pages of a fixed size, each in a tick of its own': 'dbsize randomkey',
   'the budget of a CALL': 'exec evalsha evalsha_ro',
   'the limits and budgets of pub/sub, which have tests of their own': `publish spublish subscribe
     psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe pubsub|channels pubsub|numpat

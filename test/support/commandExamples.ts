@@ -16,6 +16,7 @@ const OPERANDS = [
   ...['K 1 absent', 'K absent 1', 'K 0 absent', 'K - +', 'K + -', 'K -inf +inf', 'K +inf -inf'],
   ...['K other', 'K other absent', 'other K', 'other K 0 -1', 'other 1 K', '1 K', '1 K absent'],
   ...['K other RIGHT LEFT', '1 K RIGHT', '1 K MAX', 'K BEFORE absent 1', 'K FIELDS 1 absent'],
+  'K 1 1',
 ].map((text) => text.split(' '));
 
 /** Command lines for a row's name, of which some have the wrong arity or syntax. */

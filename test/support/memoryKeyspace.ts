@@ -2,7 +2,7 @@ import { type Random, seededRandom } from '../../src/base/random.js';
 import { type Reply, ReplyError } from '../../src/protocol/resp/reply.js';
 import { expandRanges } from '../../src/protocol/resp/replyWriter.js';
 import { runCommand } from '../../src/redis/datatypes/commandTable.js';
-import type { Item, Keyspace } from '../../src/redis/datatypes/keyspace.js';
+import type { Item, KeyPage, Keyspace } from '../../src/redis/datatypes/keyspace.js';
 import { TOO_LARGE } from '../../src/redis/datatypes/packed.js';
 import { seed } from './seed.js';
 
@@ -36,6 +36,14 @@ export class MemoryKeyspace implements Keyspace {
     if (existed) this.writes++;
     this.items.delete(key.toString('latin1'));
     return existed;
+  }
+
+  scan(): KeyPage {
+    return { cursor: 0, keys: [...this.items.keys()].map((key) => Buffer.from(key, 'latin1')) };
+  }
+
+  publish(): number {
+    return 0;
   }
 
   /** Runs a command. A single string is split at spaces. Bulk strings come back as UTF-8 text. */

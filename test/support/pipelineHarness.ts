@@ -5,6 +5,7 @@ import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { SlowLog } from '../../src/pipeline/slowLog.js';
+import { RequestReader } from '../../src/protocol/requestReader.js';
 import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -57,6 +58,8 @@ export class PipelineHarness {
   readonly failures: unknown[] = [];
   /** The refusals within calls: rule, command, user and address. */
   readonly refusals: string[] = [];
+  /** The messages that scripts have sent, as channel and payload. Each channel has 7 subscribers. */
+  readonly messages: string[] = [];
 
   constructor(
     arenas = 1,
@@ -87,6 +90,16 @@ export class PipelineHarness {
       latency: new LatencySampler(commandTotals(this.store, lane), counters, timers),
       recordRefusal: (rule, { user, address }, action) =>
         this.refusals.push(`${rule} ${action} ${user} ${address}`),
+      publisher: {
+        canPublish: true,
+        countOnNode: async () => 7,
+        publish: (frame) => {
+          const request = new RequestReader(frame);
+          request.next();
+          const parts = [request.key(), frame.subarray(request.valueAt)];
+          this.messages.push(parts.map((bytes) => Buffer.from(bytes)).join(' '));
+        },
+      },
       onFailure: (error) => this.failures.push(error),
     });
   }

@@ -14,6 +14,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
+import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import type { ClusterView } from '../../topology/view.js';
@@ -42,28 +43,9 @@ interface Plan {
   readonly digest: number;
 }
 
-/** A chain has a few buckets of 15 entries, and an arena of 4 GiB has fewer buckets than this. */
-const POSITIONS = 2 ** 8;
-const BUCKETS = 2 ** 25;
-const ARENA_CURSORS = POSITIONS * BUCKETS;
-/** The layout of the store's own cursor. */
-const BUCKET_SHIFT = 16n;
-const ARENA_SHIFT = 56n;
 /** For this long, nodes may disagree on whether a member has recovered. */
 const PLAN_LIFETIME_MS = 1000;
 const MAX_ATTEMPTS = 3;
-
-function toStoreCursor(cursor: number): bigint {
-  const arena = BigInt(Math.floor(cursor / ARENA_CURSORS));
-  const bucket = BigInt(Math.floor(cursor / POSITIONS) % BUCKETS);
-  return (arena << ARENA_SHIFT) | (bucket << BUCKET_SHIFT) | BigInt(cursor % POSITIONS);
-}
-
-function fromStoreCursor(cursor: bigint): number {
-  const bucket = Number((cursor >> BUCKET_SHIFT) & BigInt(BUCKETS - 1));
-  const position = Math.min(Number(cursor & 0xffffn), POSITIONS - 1);
-  return Number(cursor >> ARENA_SHIFT) * ARENA_CURSORS + bucket * POSITIONS + position;
-}
 
 function cursorsOf(sources: readonly ScanSource[]): number {
   return sources.reduce((sum, { arenas }) => sum + arenas, 0) * ARENA_CURSORS;

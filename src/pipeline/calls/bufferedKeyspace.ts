@@ -1,12 +1,16 @@
 /** One attempt at a call: reads each key from the store once, and buffers the writes. */
 
+import { storedKey } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import { MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
-import type { Access, Item, Keyspace } from '../../redis/datatypes/keyspace.js';
+import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { INVALID_CURSOR } from '../../redis/datatypes/keyScan.js';
+import type { Access, Item, KeyPage, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
+import { type KeyScope, viewOf } from '../../security/roles.js';
+import { type ScriptMessage, type SubscriberCounts, topicOf } from './scriptMessages.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
 
 /**
@@ -32,6 +36,12 @@ export interface KeyspaceOptions {
   readonly refuseCommand: (name: string, args: readonly Buffer[]) => string | undefined;
   readonly refuseAccess: (key: Buffer, access: Access) => string | undefined;
   readonly refuseKey: (key: Buffer) => string | undefined;
+  readonly refuseChannel: (channel: Buffer) => string | undefined;
+  /** Absent if all keys may be read. */
+  readonly readable: KeyScope | undefined;
+  readonly hasPeers: boolean;
+  readonly canPublish: boolean;
+  readonly subscribers: SubscriberCounts | undefined;
 }
 
 export interface Entry extends Write {
@@ -43,6 +53,10 @@ export interface Entry extends Write {
 }
 
 const ENTRY_OVERHEAD_BYTES = 256;
+/** The work of counting a channel's subscribers, and of passing a message to threads and peers. */
+const MESSAGE_COST = 50;
+const NO_CLUSTER_SCAN =
+  "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's keys";
 
 const sizeOf = (item: Item | undefined): number => item?.value.length ?? 0;
 
@@ -56,6 +70,8 @@ export class BufferedKeyspace implements Keyspace {
   interruption: Interruption | undefined;
   /** The keys whose values have to be fetched. */
   readonly keysOnDisk: Buffer[] = [];
+  /** To be sent once the writes are stored. */
+  readonly messages: ScriptMessage[] = [];
   readonly #options: KeyspaceOptions;
   /** By `mapKeyOf`. */
   readonly #entries = new Map<string, Entry>();
@@ -119,6 +135,49 @@ export class BufferedKeyspace implements Keyspace {
     const existed = entry.item !== undefined;
     this.#write(entry, undefined);
     return existed;
+  }
+
+  /** The first page adds the keys that the call has written, which the store may not have yet. */
+  scan(cursor: number, prefix: Buffer, limit: number): KeyPage {
+    const { access, hasPeers, isExclusive, readable } = this.#options;
+    if (hasPeers) this.#fail(NO_CLUSTER_SCAN);
+    if (this.interruption !== undefined || !isExclusive)
+      this.#interrupt(this.interruption ?? 'exclusive');
+    const storedPrefix = storedKey(this.database, prefix);
+    // The cursor would reveal whether any key has the prefix.
+    if (readable?.hasKeysUnder(storedPrefix) === false) return { cursor: 0, keys: [] };
+    const page = access.scan(cursor, storedPrefix, limit, this.nowMs);
+    if (page === MUST_WAIT) this.#interrupt('wait');
+    if (page === undefined) this.#fail(INVALID_CURSOR);
+    const found = new Map(page.keys.map((key) => [mapKeyOf(key), key]));
+    if (cursor === 0) {
+      chargeWork(this.#entries.size * COST.object);
+      for (const [name, { key, isWritten }] of this.#entries)
+        if (isWritten && key.subarray(0, prefix.length).equals(prefix)) found.set(name, key);
+    }
+    const keys: Buffer[] = [];
+    for (const [name, key] of found) {
+      chargeWork(2 * COST.object + key.length * COST.textByte);
+      const entry = this.#entries.get(name);
+      if (entry?.isWritten && entry.item === undefined) continue;
+      if (readable?.includesName(this.database, viewOf(key), 0, key.length) ?? true) keys.push(key);
+    }
+    return { cursor: page.cursor, keys };
+  }
+
+  publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {
+    const { refuseChannel, canPublish, subscribers } = this.#options;
+    const refusal = refuseChannel(channel);
+    if (refusal !== undefined) this.#fail(refusal);
+    if (channel.length > MAX_KEY_BYTES || payload.length > this.maxValueBytes)
+      this.#fail('ERR the channel name or the message exceeds the size limit');
+    if (!canPublish) this.#fail('CLUSTERDOWN the node cannot reach its subscribers yet');
+    const bytes = channel.length + payload.length;
+    chargeWork(MESSAGE_COST + bytes * COST.textByte);
+    this.#reserve(ENTRY_OVERHEAD_BYTES + bytes);
+    const message = { channel: Buffer.from(channel), payload: Buffer.from(payload), isSharded };
+    this.messages.push(message);
+    return subscribers?.get(topicOf(message)) ?? 0;
   }
 
   /** After the interruption `disk`: adds those of `keys` that are on disk too to `keysOnDisk`. */

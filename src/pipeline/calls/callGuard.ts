@@ -67,6 +67,10 @@ export class CallGuard {
     return this.#keep(this.#limits.checkAccess(key, access, this.#database));
   }
 
+  refuseChannel(channel: Buffer): string | undefined {
+    return this.#keep(this.#limits.checkChannel(channel));
+  }
+
   /** The call's status if the command that has just run was refused, rather than a script's. */
   statusAfter(args: Arguments): number | undefined {
     const refusal = this.#refusedArgs === args ? this.#refusals.at(-1) : undefined;

@@ -45,6 +45,12 @@ import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
 import { type CallView, headerOf, PreparedCall } from './preparedCall.js';
 import {
+  countSubscribers,
+  type Publisher,
+  type ScriptMessage,
+  sendMessages,
+} from './scriptMessages.js';
+import {
   type AccessedStore,
   itemOf,
   MUST_WAIT,
@@ -64,6 +70,8 @@ export interface CallRunnerDeps {
   readonly counters: ThreadCounters;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
+  /** Without it, scripts cannot publish. */
+  readonly publisher?: Publisher | undefined;
 }
 
 /** The CALLs of one session that have not finished. */
@@ -78,8 +86,8 @@ export interface CallQueue {
   readonly wake: () => void;
 }
 
-/** `again`: repeat at once. `stalled`: repeat later. `disk`: fetch values first. */
-type Outcome = number | 'again' | 'stalled' | 'disk';
+/** Repeat at once (`again`), later (`stalled`), or after fetching values or counting subscribers. */
+type Outcome = number | 'again' | 'stalled' | 'disk' | 'count';
 
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
 const SLICE_MS = 1;
@@ -101,6 +109,7 @@ const CALL_BYTES = 64 * MIB;
 const MAX_CALL_BYTES = 512 * MIB;
 const KEEP_BYTES = 64 * 1024;
 const CONCURRENT_FETCHES = 16;
+const NO_MESSAGES: readonly ScriptMessage[] = [];
 /** A peek for a client, which brings the value back into memory. */
 const FETCH_FLAGS =
   wire.FLAG_PEEK | wire.FLAG_VERSION | wire.FLAG_WITH_META | wire.FLAG_WITH_EXPIRY;
@@ -114,6 +123,8 @@ export class CallRunner {
   readonly #output = new ReplyWriter(2);
   readonly #fetcher = new UnlimitedClient(LOCAL_WRITER);
   #keysOnDisk: readonly Buffer[] = [];
+  /** Those of the latest attempt. */
+  #messages = NO_MESSAGES;
   /** Counts the attempts to enter the section. */
   #entries = 0;
   #isPausing = false;
@@ -200,9 +211,19 @@ export class CallRunner {
     let outcome: Outcome = 'again';
     while (outcome === 'again') {
       this.#output.at = start;
+      this.#messages = NO_MESSAGES;
       outcome = prepared.isExclusive ? this.#attemptExclusively(prepared) : this.#attempt(prepared);
       // A costly call is repeated in its next turn.
       if (outcome === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
+    }
+    const messages = this.#messages;
+    this.#messages = NO_MESSAGES;
+    // Only an attempt with a publisher has messages.
+    const publisher = this.#deps.publisher as Publisher;
+    if (outcome === STATUS.OK) sendMessages(publisher, messages);
+    if (outcome === 'count') {
+      prepared.subscribers = new Map();
+      return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));
     }
     if (outcome === 'disk') return waitFor(queue, prepared, this.#fetch(prepared));
     return outcome === 'stalled' ? this.#stall(queue, prepared) : outcome;
@@ -275,6 +296,11 @@ export class CallRunner {
       refuseCommand: prepared.refuseCommand,
       refuseAccess: prepared.refuseAccess,
       refuseKey: prepared.refuseKey,
+      refuseChannel: prepared.refuseChannel,
+      readable: prepared.limits?.readable,
+      hasPeers: prepared.hasPeers,
+      canPublish: this.#deps.publisher?.canPublish ?? false,
+      subscribers: prepared.subscribers,
     });
     const start = this.#output.at;
     this.#output.version = prepared.call.version;
@@ -290,7 +316,9 @@ export class CallRunner {
       return this.#refuse(prepared, errorTextOf(thrown));
     }
     if (!Array.isArray(result)) return result;
-    const { nowMs } = keyspace;
+    const { nowMs, messages } = keyspace;
+    this.#messages = messages;
+    if (messages.length > 0 && prepared.subscribers === undefined) return 'count';
     if (prepared.isExclusive) return this.#commitAll(result, nowMs);
     return result[0] === undefined ? STATUS.OK : this.#commitOne(prepared, result[0], nowMs);
   }

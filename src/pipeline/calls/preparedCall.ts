@@ -12,6 +12,7 @@ import { callCommandOf } from '../../redis/scripting/evalCommands.js';
 import { type CallLimits, DEFAULT_USER, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
 import { CallGuard } from './callGuard.js';
+import type { SubscriberCounts } from './scriptMessages.js';
 import type { StoredItem } from './storeAccess.js';
 
 export type CallView = Pick<
@@ -27,7 +28,7 @@ const ONE_KEY_ONLY =
 const MAX_KEPT_OBJECTS = 256;
 
 interface Decoded extends DecodedCall<Buffer> {
-  /** The keys that the valid commands and the watches name. */
+  /** The keys that the valid commands and the watches name. An empty one cannot be used. */
   readonly keys: readonly Buffer[];
 }
 
@@ -69,6 +70,8 @@ export class PreparedCall {
   stalledSinceMs: number | undefined;
   takenSinceMs: number | undefined;
   fetched: Map<string, StoredItem> | undefined;
+  /** Set once the channels of a script's messages have been looked up. */
+  subscribers: SubscriberCounts | undefined;
   /** The status of a call that is refused, or for which something that it waited for has failed. */
   failure: number | undefined;
   readonly #header: CallHeader;
@@ -123,7 +126,7 @@ export class PreparedCall {
       if (command === undefined || !hasValidArity(command, args)) continue;
       this.commands.add(command);
       this.isReadOnly &&= command.category === 'read';
-      for (const key of keysOf(command.keys, args)) keys.push(key);
+      for (const key of keysOf(command.keys, args)) if (key.length > 0) keys.push(key);
     }
     return { version, commands, watched, keys };
   }
@@ -171,6 +174,9 @@ export class PreparedCall {
 
   readonly refuseCommand = (name: string, args: readonly Buffer[]): string | undefined =>
     this.guard?.refuseCommand(name, args);
+
+  readonly refuseChannel = (channel: Buffer): string | undefined =>
+    this.guard?.refuseChannel(channel);
 
   readonly refuseAccess = (key: Buffer, access: Access): string | undefined =>
     this.guard?.refuseAccess(key, access);

@@ -1,11 +1,18 @@
 /** Synchronous reads and writes on a lane that the executor has lent (`Executor.lendLane`). */
-import { maskOfModes, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
+import { maskOfModes, nameOf, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
+import {
+  ARENA_CURSORS,
+  fromStoreCursor,
+  POSITIONS,
+  toStoreCursor,
+} from '../../base/numericCursor.js';
+import { chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
-import type { Item } from '../../redis/datatypes/keyspace.js';
+import type { Item, KeyPage } from '../../redis/datatypes/keyspace.js';
 import { LOCAL_WRITER } from '../../security/principal.js';
 import { DONE, type Lane, type StoreLane, WAIT } from '../../store/lane.js';
 import { takePendingReads } from '../../store/pendingReads.js';
@@ -43,6 +50,10 @@ const CONNECTION = 0xffff_ffff;
 const KEEP_BYTES = 64 * 1024;
 /** The header of a feed record, and the most padding. */
 const RECORD_OVERHEAD_BYTES = 32 + 7;
+
+/** The work for the items of a bucket, and the most buckets that the core visits for one page. */
+const BUCKET_COST = 0.1;
+const PAGE_BUCKETS = 8192;
 
 /** Copies the item out of the response to a GET with metadata. */
 export function itemOf(response: ResponseReader): StoredItem {
@@ -159,6 +170,37 @@ export class StoreAccess {
     const { status } = this.#readResponse(lane);
     if (status === STATUS.NOT_FOUND) return version ? STATUS.VERSION_MISMATCH : STATUS.OK;
     return status === STATUS.EXISTS ? STATUS.VERSION_MISMATCH : status;
+  }
+
+  /**
+   * One page of the names that start with the stored `prefix`, or undefined for an invalid cursor.
+   * The cursor of a client's own SCAN lies beyond the arenas, and starts the scan again.
+   */
+  scan(
+    cursor: number,
+    prefix: Uint8Array,
+    limit: number,
+    nowMs: number,
+  ): KeyPage | undefined | typeof MUST_WAIT {
+    const end = this.#lanes.length * ARENA_CURSORS;
+    const [start, offset] = cursor < end ? [cursor, cursor % ARENA_CURSORS] : [0, 0];
+    const lane = this.#lanes[(start - offset) / ARENA_CURSORS] as Lane;
+    const flags = wire.FLAG_CURSOR | wire.FLAG_LIMIT;
+    const request = { id: 0, opcode: wire.OP_SCAN, flags, key: prefix, limit };
+    if (!this.#execute(lane, { ...request, cursor: toStoreCursor(offset) }, nowMs))
+      return MUST_WAIT;
+    lane.next();
+    const response = this.#readResponse(lane);
+    if (response.status !== STATUS.OK) return undefined;
+    const next = fromStoreCursor(response.cursor() ?? 0n) || ARENA_CURSORS;
+    const body = Buffer.from(response.bytes.subarray(response.bodyAt, response.bodyEnd));
+    chargeWork(Math.min((next - offset) / POSITIONS, PAGE_BUCKETS) * BUCKET_COST);
+    const keys: Buffer[] = [];
+    for (let at = 0; at < body.length; at += 2 + body.readUInt16LE(at)) {
+      chargeObjects(1);
+      keys.push(nameOf(body.subarray(at + 2, at + 2 + body.readUInt16LE(at))));
+    }
+    return { cursor: (start - offset + next) % end, keys };
   }
 
   /**

@@ -1,6 +1,7 @@
 /** All Redis commands on keys. */
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
+import { BITMAP_COMMANDS } from './bitmaps.js';
 import { COUNTER_COMMANDS } from './counters.js';
 import { EXPIRY_COMMANDS } from './expiry.js';
 import { HASH_COMMANDS } from './hashes.js';
@@ -18,6 +19,7 @@ import { STRING_COMMANDS } from './strings.js';
 export const KEYSPACE_COMMANDS: readonly KeyspaceCommand[] = [
   ...STRING_COMMANDS,
   ...COUNTER_COMMANDS,
+  ...BITMAP_COMMANDS,
   ...KEY_COMMANDS,
   ...EXPIRY_COMMANDS,
   ...HASH_COMMANDS,

@@ -18,6 +18,12 @@ export interface Item {
   readonly expiryMs: number | undefined;
 }
 
+export interface KeyPage {
+  /** 0 after the last page. */
+  readonly cursor: number;
+  readonly keys: readonly Buffer[];
+}
+
 /**
  * Writes are buffered, visible to later reads, and stored when the whole call has run. A call may
  * run again after a conflict, so a command must have no other effects. Any method may throw
@@ -44,4 +50,8 @@ export interface Keyspace {
   set(key: Buffer, item: Item): void;
   /** Returns whether the key existed. */
   delete(key: Buffer): boolean;
+  /** About `limit` of the readable keys that start with `prefix`. A key may be listed again. */
+  scan(cursor: number, prefix: Buffer, limit: number): KeyPage;
+  /** The message is sent once the writes are stored. Returns the channel's subscribers. */
+  publish(channel: Buffer, payload: Buffer, isSharded: boolean): number;
 }

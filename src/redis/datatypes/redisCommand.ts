@@ -8,6 +8,7 @@ export type Arguments = readonly Buffer[];
 
 export type CommandGroup =
   | 'string'
+  | 'bitmap'
   | 'generic'
   | 'hash'
   | 'list'

@@ -242,7 +242,7 @@ function msetEx(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 /** Also charges for building a value of this length. */
-function checkLength(keyspace: Keyspace, length: number): void {
+export function checkLength(keyspace: Keyspace, length: number): void {
   if (length > keyspace.maxValueBytes) throw new ReplyError(TOO_LONG);
   chargeWork(length * COST.byte);
 }

@@ -5,6 +5,7 @@ import { argument, parseInteger } from '../datatypes/arguments.js';
 import { findKeyspaceCommand, keyspaceCommandOf } from '../datatypes/commandTable.js';
 import type { Keyspace } from '../datatypes/keyspace.js';
 import type { Arguments, KeyspaceCommand } from '../datatypes/redisCommand.js';
+import { findKeylessCommand } from './keylessCommands.js';
 import type { ScriptEngine } from './scriptEngine.js';
 
 const FIRST_KEY = 3;
@@ -56,9 +57,9 @@ export const EVAL_RO = row('eval_ro', 'read', 'Runs a Lua script that may only r
 
 const BY_NAME = new Map([EVAL, EVAL_RO].map((command) => [command.name, command]));
 
-/** `findKeyspaceCommand` with the scripting commands. */
+/** `findKeyspaceCommand` with the scripting commands, and those that only a script may call. */
 export function findCallCommand(name: string): KeyspaceCommand | undefined {
-  return BY_NAME.get(name.toLowerCase()) ?? findKeyspaceCommand(name);
+  return BY_NAME.get(name.toLowerCase()) ?? findKeyspaceCommand(name) ?? findKeylessCommand(name);
 }
 
 /** `keyspaceCommandOf` with the scripting commands. */

@@ -1,10 +1,19 @@
 /** The `redis` table of scripts. */
-import { error, OK, type Reply, type RespVersion, status } from '../../protocol/resp/reply.js';
+import {
+  error,
+  OK,
+  type Reply,
+  ReplyError,
+  type RespVersion,
+  status,
+} from '../../protocol/resp/reply.js';
 import { formatDouble } from '../../protocol/resp/replyWriter.js';
-import { keyspaceCommandOf, runCommand } from '../datatypes/commandTable.js';
+import { commandNameOf, keyspaceCommandOf, runCommand } from '../datatypes/commandTable.js';
+import { parseDatabase } from '../datatypes/keys.js';
 import type { Keyspace } from '../datatypes/keyspace.js';
 import { type Arguments, hasValidArity } from '../datatypes/redisCommand.js';
 import { ConversionSize, pushReply, pushTagged } from './conversions.js';
+import { findKeylessCommand } from './keylessCommands.js';
 import { type LuaVm, NUMBER, STRING } from './luaVm.js';
 import { sha1Of } from './scriptSource.js';
 
@@ -20,12 +29,23 @@ const WRONG_ARITY = error('ERR Wrong number of args calling Redis command from s
 /** Commands of the port whose effects could not be repeated or undone with the script's writes. */
 const NOT_ALLOWED = new Set(
   `acl auth client cluster command config dbsize discard eval eval_ro evalsha evalsha_ro exec
-   flushall flushdb hello info keys multi psubscribe publish pubsub punsubscribe quit randomkey
-   reset scan script slowlog spublish ssubscribe subscribe sunsubscribe unsubscribe unwatch wait
-   watch`.split(/\s+/),
+   flushall flushdb hello info multi psubscribe pubsub punsubscribe quit randomkey reset script
+   slowlog ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`.split(/\s+/),
 );
 
-function runKeyless({ nowMs }: Keyspace, args: Arguments): Reply {
+/** A call is routed, authorized and charged to a quota within one database. */
+function select({ database = 0 }: Keyspace, index: Buffer): Reply {
+  try {
+    if (parseDatabase(index) === database) return OK;
+    return error('ERR a script cannot change its database; send SELECT before the script');
+  } catch (thrown) {
+    if (thrown instanceof ReplyError) return error(thrown.message);
+    throw thrown;
+  }
+}
+
+function runKeyless(keyspace: Keyspace, args: Arguments): Reply {
+  const { nowMs } = keyspace;
   const name = args[0]?.toString('latin1', 0, 32).toLowerCase() ?? '';
   const [, first] = args;
   switch (name) {
@@ -36,8 +56,7 @@ function runKeyless({ nowMs }: Keyspace, args: Arguments): Reply {
     case 'echo':
       return args.length === 2 ? (first as Buffer) : WRONG_ARITY;
     case 'select':
-      if (args.length !== 2) return WRONG_ARITY;
-      return first?.toString() === '0' ? OK : error('ERR DB index is out of range');
+      return args.length === 2 ? select(keyspace, first as Buffer) : WRONG_ARITY;
     default:
       // MEMORY is a known command even without its subcommand.
       if (name === 'memory' && first === undefined) return WRONG_ARITY;
@@ -61,7 +80,7 @@ function callCommand(vm: LuaVm, { keyspace, isReadOnly }: Run): Reply {
     size.add(bytes.length);
     args.push(bytes);
   }
-  const command = keyspaceCommandOf(args);
+  const command = keyspaceCommandOf(args) ?? findKeylessCommand(commandNameOf(args[0]));
   if (command === undefined) return runKeyless(keyspace, args);
   if (!hasValidArity(command, args)) return WRONG_ARITY;
   if (isReadOnly && command.category === 'write')

@@ -1,4 +1,5 @@
 /** The subcommands of CLIENT. */
+import type { KillFilter } from '../../pipeline/session.js';
 import {
   OK,
   type Reply,
@@ -8,10 +9,11 @@ import {
   verbatim,
 } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
-import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
+import { argument, keyword, parseAtLeast, parseInteger } from '../../redis/datatypes/arguments.js';
 import type { Arguments } from '../../redis/datatypes/redisCommand.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
+import { type Outcome, SeveralReplies } from './serverCommand.js';
 
 const CLIENT_TYPES = ['NORMAL', 'PUBSUB', 'MASTER', 'REPLICA', 'SLAVE'];
 
@@ -39,6 +41,12 @@ function setInfo(client: ConnectionState, args: Arguments): Reply {
   return OK;
 }
 
+function parseType(bytes: Buffer): string {
+  const type = keyword(bytes);
+  if (!CLIENT_TYPES.includes(type)) throw new ReplyError(`ERR Unknown client type '${bytes}'`);
+  return type;
+}
+
 function parseFilter(args: Arguments): (line: string) => boolean {
   if (args.length === 2) return () => true;
   const option = keyword(args[2]);
@@ -47,8 +55,7 @@ function parseFilter(args: Arguments): (line: string) => boolean {
     return (line) => ids.has(Number.parseInt(line.slice('id='.length), 10));
   }
   if (option !== 'TYPE' || args.length !== 4) throw new ReplyError(SYNTAX_ERROR);
-  const type = keyword(args[3]);
-  if (!CLIENT_TYPES.includes(type)) throw new ReplyError(`ERR Unknown client type '${args[3]}'`);
+  const type = parseType(argument(args, 3));
   return (line) => type === (line.includes(' flags=P') ? 'PUBSUB' : 'NORMAL');
 }
 
@@ -63,6 +70,45 @@ async function list(client: ConnectionState, args: Arguments): Promise<Reply> {
       .map((line) => `${line}\n`)
       .join(''),
   );
+}
+
+function parseKillFilter(callerId: number, args: Arguments): KillFilter {
+  if (args.length === 3) return { fields: [`addr=${args[2]}`], callerId, skipsCaller: false };
+  // Of a repeated option, the last one counts.
+  const fields = new Map<string, string>();
+  let filter: Omit<KillFilter, 'fields'> = { callerId, skipsCaller: true };
+  for (let at = 2; at < args.length; at += 2) {
+    const [option, value] = [keyword(args[at]).toLowerCase(), args[at + 1]];
+    if (value === undefined) throw new ReplyError(SYNTAX_ERROR);
+    if (['addr', 'laddr', 'user'].includes(option)) fields.set(option, `${option}=${value}`);
+    else if (option === 'id')
+      fields.set(option, `id=${parseAtLeast(value, 1, 'ERR client-id should be greater than 0')}`);
+    else if (option === 'type') filter = { ...filter, type: parseType(value) };
+    else if (option === 'skipme' && ['YES', 'NO'].includes(keyword(value)))
+      filter = { ...filter, skipsCaller: keyword(value) === 'YES' };
+    else if (option === 'maxage') {
+      const seconds = parseInteger(value, 'ERR maxage is not an integer or out of range');
+      if (seconds <= 0) throw new ReplyError('ERR maxage should be greater than 0');
+      filter = { ...filter, minAgeMs: 1000 * seconds };
+    } else throw new ReplyError(SYNTAX_ERROR);
+  }
+  return { ...filter, fields: [...fields.values()] };
+}
+
+/** The old form, with only an address, does not count. */
+async function kill({ id, host }: ConnectionState, args: Arguments): Promise<Reply> {
+  const filter = parseKillFilter(id, args);
+  const count = await host.thread.handleAdmin('actOnThreads', { kind: 'killClients', filter });
+  if (args.length > 3) return count;
+  if (count === 0) throw new ReplyError('ERR No such client');
+  return OK;
+}
+
+function setReplyMode({ replies }: ConnectionState, args: Arguments): Outcome {
+  const mode = keyword(args[2]);
+  if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new ReplyError(SYNTAX_ERROR);
+  replies.setMode(mode);
+  return mode === 'ON' ? OK : new SeveralReplies([]);
 }
 
 const TRAITS = { group: 'connection', category: undefined, arity: 2 } as const;
@@ -91,6 +137,23 @@ export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
     arity: 4,
     summary: 'Records the name or version of the client library.',
     run: setInfo,
+  },
+  {
+    ...TRAITS,
+    name: 'client|reply',
+    arity: 3,
+    inTransaction: 'refused',
+    summary: 'Turns replies off or on, or skips the next one.',
+    run: setReplyMode,
+  },
+  {
+    ...TRAITS,
+    name: 'client|kill',
+    arity: -3,
+    category: 'admin',
+    countsAs: ['clients'],
+    summary: "Closes the node's Redis connections that match a filter.",
+    run: kill,
   },
   {
     ...TRAITS,

@@ -40,7 +40,9 @@ function spansSlots({ host }: ConnectionState, keys: readonly Uint8Array[]): boo
 }
 
 /** The key that routes a CALL. Throws `ReplyError` if the keys cannot be used together here. */
-export function routingKeyOf(client: ConnectionState, keys: readonly Uint8Array[]): Uint8Array {
+export function routingKeyOf(client: ConnectionState, named: readonly Uint8Array[]): Uint8Array {
+  // A script may declare an empty key. Using one is an error, which the call reports.
+  const keys = named.filter(({ length }) => length > 0);
   const [first] = keys;
   if (first === undefined) return NO_KEY;
   checkKey(client, first);

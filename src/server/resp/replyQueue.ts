@@ -33,6 +33,9 @@ export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
   else writer.write(outcome);
 }
 
+/** The argument of CLIENT REPLY. */
+export type ReplyMode = 'ON' | 'OFF' | 'SKIP';
+
 export class ReplyQueue {
   version: RespVersion = 2;
   /** The memory of the replies that wait for earlier ones. */
@@ -47,6 +50,11 @@ export class ReplyQueue {
   #output: ReplyWriter | undefined;
   #nextToReserve = 0;
   #nextToWrite = 0;
+  #mode: ReplyMode = 'ON';
+  /** The reserved replies that are to be discarded. */
+  #muted: Set<number> | undefined;
+  /** The writer's position at the latest `begin`. */
+  #begunAt = 0;
   readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
 
   constructor(socket: Socket, counters: ThreadCounters, onBuffered: (bytes: number) => void) {
@@ -66,8 +74,24 @@ export class ReplyQueue {
     return this.earlyBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
   }
 
-  /** Returns the sequence number of the next reply. */
+  /** Applies to later commands. Call it from a command, once the earlier ones have replied. */
+  setMode(mode: ReplyMode): void {
+    if (mode === 'SKIP' && this.#mode === 'OFF') return;
+    this.#mode = mode;
+    this.#muted = mode === 'ON' ? undefined : new Set();
+  }
+
+  /** Returns the sequence number of the next command's reply. */
   reserve(): number {
+    if (this.#muted !== undefined && this.#mode !== 'ON') {
+      this.#muted.add(this.#nextToReserve);
+      if (this.#mode === 'SKIP') this.#mode = 'ON';
+    }
+    return this.reserveForPush();
+  }
+
+  /** Like `reserve`, for a message that is sent in every mode. */
+  reserveForPush(): number {
     const sequence = this.#nextToReserve;
     this.#nextToReserve = (sequence + 1) & SEQUENCE_MASK;
     return sequence;
@@ -81,10 +105,12 @@ export class ReplyQueue {
       writer = this.#output;
     }
     writer.version = this.version;
+    this.#begunAt = writer.at;
     return writer;
   }
 
   commit(sequence: number, writer: ReplyWriter): void {
+    if (this.#muted?.delete(sequence)) writer.at = this.#begunAt;
     if (writer === earlyWriter) {
       this.#keepEarly(sequence);
       return;
@@ -95,6 +121,8 @@ export class ReplyQueue {
   }
 
   put(sequence: number, outcome: Outcome): void {
+    // As in Redis, the confirmations of subscriptions count as pushes.
+    if (outcome instanceof SeveralReplies) this.#muted?.delete(sequence);
     const writer = this.begin(sequence);
     writeOutcome(writer, outcome);
     this.commit(sequence, writer);

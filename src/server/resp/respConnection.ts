@@ -14,6 +14,7 @@ import { coalesce } from '../../base/coalesce.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
+import type { KillFilter } from '../../pipeline/session.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
@@ -181,6 +182,26 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       buffered_bytes: this.session.memoryBytes,
       resp: this.info,
     };
+  }
+
+  kill({ fields, type, minAgeMs = 0, callerId, skipsCaller }: KillFilter): boolean {
+    const isCaller = this.id === callerId;
+    if (isCaller && skipsCaller) return false;
+    if (type !== undefined && type !== (this.subscriptionCount > 0 ? 'PUBSUB' : 'NORMAL'))
+      return false;
+    if (this.#thread.clock.monotonicMs() - this.openedMs < minAgeMs) return false;
+    const { socket } = this;
+    const own = [
+      `id=${this.id}`,
+      `user=${userOf(this.principal)}`,
+      `addr=${socket.remoteAddress}:${socket.remotePort}`,
+      `laddr=${socket.localAddress}:${socket.localPort}`,
+    ];
+    if (!fields.every((field) => own.includes(field))) return false;
+    // The caller still gets its reply.
+    if (isCaller) this.close();
+    else this.destroy();
+    return true;
   }
 
   #onData(bytes: Uint8Array): void {
@@ -388,7 +409,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   push(message: Reply | EncodedReplies): void {
     if (this.#isClosing) return;
     if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
-    else this.complete(this.replies.reserve(), message);
+    else this.complete(this.replies.reserveForPush(), message);
   }
 
   onProgress(): void {
@@ -421,6 +442,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#callResetListeners();
     this.transaction = new Transaction();
     this.version = 2;
+    this.replies.setMode('ON');
     this.name = '';
     this.database = 0;
     this.#token = undefined;

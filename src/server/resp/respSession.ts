@@ -1,6 +1,6 @@
 /** The pipeline session of a RESP connection: batches requests and turns responses into replies. */
 import { COUNTER, increment } from '../../pipeline/counters.js';
-import { Session } from '../../pipeline/session.js';
+import { type KillFilter, Session } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -30,6 +30,7 @@ export interface SessionOwner {
   /** The input that it buffers. */
   readonly memoryBytes: number;
   describe(nowMs: number): ClientDescription;
+  kill(filter: KillFilter): boolean;
   /** Replies were added, or the session may take requests again. Must not submit any. */
   onProgress(): void;
   destroy(): void;
@@ -84,6 +85,10 @@ export class RespSession extends Session {
 
   override describe(nowMs: number): ClientDescription {
     return this.#owner.describe(nowMs);
+  }
+
+  override kill(filter: KillFilter): boolean {
+    return this.#owner.kill(filter);
   }
 
   override get isIdle(): boolean {

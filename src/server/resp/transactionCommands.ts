@@ -35,7 +35,7 @@ const QUEUED = status('QUEUED');
 /** The memory of a kept argument besides its bytes. */
 const ARGUMENT_OVERHEAD_BYTES = 112;
 /** Server commands that would see or delete the writes of commands that were queued after them. */
-const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan)$/;
+const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan|randomkey)$/;
 
 export function execAbortError(reason: string): ReplyError {
   return new ReplyError(

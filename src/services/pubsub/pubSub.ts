@@ -88,6 +88,15 @@ export class PubSub {
     this.#runEverywhere(request, request, false, PUBLISH_WAIT_MS, callback);
   }
 
+  /** The number of subscribers of a channel on this node. */
+  countOnNode(key: Uint8Array, isSharded: boolean): Promise<number> {
+    const flags = isSharded ? FLAG_SHARDED : 0;
+    const request = requestFrame({ id: 0, opcode: OP_CHANNELS, flags, key });
+    return new Promise((resolve) =>
+      this.runOnNode(request, (count) => resolve(Number(count ?? 0))),
+    );
+  }
+
   /** The number of subscribers of a channel on the nodes that respond. */
   async count(kind: Kind, name: Uint8Array): Promise<number> {
     return ((await this.#query(KIND_FLAGS[kind], name)) ?? 0) as number;

@@ -65,6 +65,7 @@ const entries = (draw: Draw): Nested[] => draw.some(() => keyAndValue(draw), 1, 
 const anyKey: Generator = (draw) => [draw.key()];
 const anyKeys: Generator = (draw) => draw.some(() => draw.key(), 1, 3);
 const range: Generator = (draw) => [key(draw), draw.integer(), draw.integer()];
+const bitOffset = (draw: Draw): Nested => (draw.chance(0.05) ? 2 ** 32 : draw.smallInteger(-1, 70));
 const delta: Generator = (draw) => [key(draw), draw.integer()];
 
 function set(draw: Draw): Nested[] {
@@ -140,6 +141,18 @@ export const STRING_GENERATORS: Generators = {
     draw.chance(0.05) ? 2 ** 32 : draw.smallInteger(-1, 12),
     draw.element(),
   ],
+
+  setbit: (draw) => [key(draw), bitOffset(draw), draw.pick([0, 1, 1, 1, 2, -1])],
+  getbit: (draw) => [key(draw), bitOffset(draw)],
+  bitcount: (draw) =>
+    draw.chance(0.2)
+      ? [key(draw)]
+      : [
+          key(draw),
+          draw.integer(-30, 30),
+          draw.integer(-30, 30),
+          draw.options(['BIT', 'byte'], 0.4),
+        ],
 
   incr: oneKey,
   decr: oneKey,

@@ -2,44 +2,42 @@
 
 import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
 import { CLEAR_ALL, clearTarget, storedKey } from '../../../base/databases.js';
+import { systemRandom } from '../../../base/random.js';
 import { sleep } from '../../../base/timers.js';
 import type { WorkBudget } from '../../../base/workBudget.js';
 import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
-import { OP_CLEAR, TYPE_MASK } from '../../../protocol/wire.js';
+import { OP_CLEAR } from '../../../protocol/wire.js';
 import { argument, keyword, parseInteger } from '../../../redis/datatypes/arguments.js';
-import { checkPattern, matchesGlob } from '../../../redis/datatypes/glob.js';
-import { typeName } from '../../../redis/datatypes/keys.js';
+import { matchesGlob } from '../../../redis/datatypes/glob.js';
+import {
+  literalPrefixOf,
+  MAX_SCAN_COUNT,
+  parseScan,
+  type ScanFilter,
+} from '../../../redis/datatypes/keyScan.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { readableKeys } from '../../../security/clientPrincipal.js';
 import { viewOf } from '../../../security/roles.js';
 import { membersOf } from '../../../topology/topology.js';
 import { inTurn } from '../inTurn.js';
-import type { RespClient, ServerCommand } from '../serverCommand.js';
+import type { RespClient, RespHost, ServerCommand } from '../serverCommand.js';
 import { SlotRouting } from './slotRouting.js';
 
-const DEFAULT_COUNT = 10;
-const MAX_COUNT = 1000;
 const MAX_KEYS = 100_000;
 const MAX_KEYS_BYTES = 16 * 2 ** 20;
 /** KEYS and DBSIZE give up if the cluster changes this often while they run. */
 const MAX_RESTARTS = 3;
+const CLUSTER_CHANGING = 'TRYAGAIN the cluster is changing';
 const WAIT_POLL_MS = 50;
-const TYPES = Array.from({ length: 16 }, (_, nibble) => (nibble << 4) & TYPE_MASK);
+/** The size of the pages from which RANDOMKEY picks. */
+const SAMPLE_KEYS = 32;
 
-interface Filter extends Pick<ScanRequest, 'limit' | 'types' | 'isCount'> {
-  readonly pattern?: Buffer | undefined;
-}
+type Filter = ScanFilter & Pick<ScanRequest, 'isCount'>;
 
 interface Page extends Omit<ScanResult, 'keys'> {
   readonly keys: Buffer[];
-}
-
-/** The start of a pattern that matches only itself, as far as it is printable ASCII. */
-function literalPrefixOf(pattern: Buffer | undefined): string {
-  checkPattern(pattern);
-  return (pattern?.toString('latin1') ?? '').split(/[*?[\\]|[^ -~]/, 1)[0] ?? '';
 }
 
 /**
@@ -90,35 +88,14 @@ async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<Pag
   const budget = client.host.thread.pipeline.budgetFor(client.principal);
   do {
     const page = await scanPage(client, cursor, filter, budget);
-    if (page.isRestarted && ++restarts > MAX_RESTARTS)
-      throw new ReplyError('TRYAGAIN the cluster is changing');
+    if (page.isRestarted && ++restarts > MAX_RESTARTS) throw new ReplyError(CLUSTER_CHANGING);
     yield page;
     cursor = page.cursor;
   } while (cursor !== 0 && !client.isClosed);
 }
 
-function parseScanOptions(args: Arguments): Filter {
-  let filter: Filter = { limit: DEFAULT_COUNT };
-  for (let at = 2; at < args.length; at += 2) {
-    const [option, value] = [keyword(args[at]), args[at + 1]];
-    if (value === undefined) throw new ReplyError(SYNTAX_ERROR);
-    if (option === 'MATCH') filter = { ...filter, pattern: value };
-    else if (option === 'COUNT') {
-      filter = { ...filter, limit: Math.min(MAX_COUNT, parseInteger(value)) };
-      if (filter.limit < 1) throw new ReplyError(SYNTAX_ERROR);
-    } else if (option === 'TYPE') {
-      const name = keyword(value).toLowerCase();
-      filter = { ...filter, types: TYPES.filter((type) => typeName(type) === name) };
-    } else throw new ReplyError(SYNTAX_ERROR);
-  }
-  return filter;
-}
-
 async function scan(client: RespClient, args: Arguments): Promise<Reply> {
-  const text = argument(args, 1).toString('latin1', 0, 32);
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
-    throw new ReplyError('ERR invalid cursor');
-  const { cursor, keys } = await scanPage(client, Number(text), parseScanOptions(args));
+  const { cursor, keys } = await scanPage(client, ...parseScan(args));
   return [String(cursor), keys];
 }
 
@@ -126,7 +103,10 @@ async function keys(client: RespClient, args: Arguments): Promise<Reply> {
   // A key that is written during the scan may be listed twice.
   const found = new Map<string, Buffer>();
   let bytes = 0;
-  for await (const page of allPages(client, { limit: MAX_COUNT, pattern: argument(args, 1) })) {
+  for await (const page of allPages(client, {
+    limit: MAX_SCAN_COUNT,
+    pattern: argument(args, 1),
+  })) {
     if (page.isRestarted) bytes = 0;
     for (const key of page.keys) {
       found.set(key.toString('latin1'), key);
@@ -140,9 +120,27 @@ async function keys(client: RespClient, args: Arguments): Promise<Reply> {
   return [...found.values()];
 }
 
+/** Where the next RANDOMKEY of each thread continues. */
+const SAMPLE_CURSORS = new WeakMap<RespHost, number>();
+
+/** Picks from the next page of an endless scan, which is in the order of the keys' hashes. */
+async function randomKey(client: RespClient): Promise<Reply> {
+  let cursor = SAMPLE_CURSORS.get(client.host) ?? 0;
+  // The first pass may start in the middle, so only the second shows that there are no keys.
+  for (let passes = cursor === 0 ? 1 : 2, restarts = 0; passes > 0 && !client.isClosed; ) {
+    const page = await scanPage(client, cursor, { limit: SAMPLE_KEYS });
+    if (page.isRestarted && ++restarts > MAX_RESTARTS) throw new ReplyError(CLUSTER_CHANGING);
+    cursor = page.cursor;
+    SAMPLE_CURSORS.set(client.host, cursor);
+    if (page.keys.length > 0) return page.keys[systemRandom.below(page.keys.length)] as Buffer;
+    if (cursor === 0) passes--;
+  }
+  return null;
+}
+
 async function countKeys(client: RespClient): Promise<Reply> {
   const filter = {
-    limit: MAX_COUNT,
+    limit: MAX_SCAN_COUNT,
     isCount: readableKeys(client.principal).hasDatabase(client.database),
   };
   let count = 0;
@@ -222,6 +220,15 @@ export const DATABASE_COMMANDS: readonly ServerCommand[] = [
     countsAs: ['scan'],
     summary: 'Lists the keys that match a pattern, up to 100 000.',
     run: keys,
+  },
+  {
+    name: 'randomkey',
+    arity: 1,
+    group: 'generic',
+    category: 'read',
+    countsAs: ['scan'],
+    summary: 'Returns a random key.',
+    run: randomKey,
   },
   {
     name: 'dbsize',

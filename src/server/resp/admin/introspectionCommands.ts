@@ -20,6 +20,7 @@ import {
 } from '../../../redis/datatypes/redisCommand.js';
 import { inTurn } from '../inTurn.js';
 import type { ServerCommand } from '../serverCommand.js';
+import { flagsOf, KEYS_OF_SERVER_COMMANDS, SHARDED_CHANNELS } from './commandFlags.js';
 
 export interface DescribedCommand extends CommandInfo {
   readonly keys?: KeySpec;
@@ -27,7 +28,6 @@ export interface DescribedCommand extends CommandInfo {
 
 type Table = ReadonlyMap<string, DescribedCommand>;
 
-const FLAGS = { read: ['readonly'], write: ['write'], admin: ['admin'], monitor: ['admin'] };
 /** Bounds the reply to a request that repeats a name. */
 const MAX_NAMES = 1024;
 
@@ -61,9 +61,12 @@ function keyPositionsOf(keys: KeySpec | undefined): number[] {
 }
 
 function infoOf(table: Table, command: DescribedCommand): Reply {
-  const { name, arity, category, keys } = command;
-  const movable = keys !== undefined && 'countAt' in keys ? ['movablekeys'] : [];
-  const flags = set([...(category ? FLAGS[category] : []), ...movable].map(status));
+  const {
+    name,
+    arity,
+    keys = KEYS_OF_SERVER_COMMANDS.get(name) ?? SHARDED_CHANNELS.get(name),
+  } = command;
+  const flags = set(flagsOf(command).map(status));
   const subcommands = subcommandsOf(table, command).map((one) => infoOf(table, one));
   // The empty sets are the ACL categories, the tips and the key specifications.
   return [name, arity, flags, ...keyPositionsOf(keys), set([]), set([]), set([]), subcommands];
@@ -118,10 +121,11 @@ function getKeys(table: Table, args: Arguments): Reply {
   const command = table.get(`${name}|${commandNameOf(words[1])}`) ?? table.get(name);
   if (command === undefined || name.includes('|'))
     throw new ReplyError('ERR Invalid command specified');
-  if (command.keys === undefined) throw new ReplyError('ERR The command has no key arguments');
+  const spec = command.keys ?? KEYS_OF_SERVER_COMMANDS.get(command.name);
+  if (spec === undefined) throw new ReplyError('ERR The command has no key arguments');
   if (!hasValidArity(command, words))
     throw new ReplyError('ERR Invalid number of arguments specified for command');
-  const keys = keysOf(command.keys, words);
+  const keys = keysOf(spec, words);
   if (keys.length > 0 || command.group === 'scripting') return keys;
   throw new ReplyError('ERR Invalid arguments specified for command');
 }

@@ -1,6 +1,6 @@
 /** The commands that report on the node. */
 import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
-import { map, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
+import { map, OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
 import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
 import { matchesGlob } from '../../../redis/datatypes/glob.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
@@ -97,6 +97,18 @@ export const MONITORING_COMMANDS: readonly ServerCommand[] = [
     countsAs: ['slowlog'],
     summary: 'Counts the entries of the slow log.',
     run: async (client) => (await fetchDiagnostic(client, 'slowlog')).requests.length,
+  },
+  {
+    name: 'slowlog|reset',
+    arity: 2,
+    group: 'server',
+    category: 'admin',
+    countsAs: ['slowlog'],
+    summary: 'Empties the slow log of the node.',
+    async run({ host }) {
+      await host.thread.handleAdmin('actOnThreads', { kind: 'resetSlowLog' });
+      return OK;
+    },
   },
   {
     name: 'time',

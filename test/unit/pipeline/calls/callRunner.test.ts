@@ -342,3 +342,50 @@ describe('the permissions of a call', () => {
     expect(f.runFor(0, [], writer)).toEqual(['FORBIDDEN']);
   });
 });
+
+describe('a script', () => {
+  async function evaluate(f: Fixture, script: string, session = f.client): Promise<string> {
+    const outcomes = f.runFor(0, [call(['eval', script, '1', 'k'])], session);
+    const poll = (): number => outcomes.push(...f.runFor(1, [], session));
+    await expect.poll(poll, { timeout: 30_000, interval: 1 }).toBe(1);
+    return outcomes[0] as string;
+  }
+  const PUBLISH = "redis.call('publish', 'news', 'a')";
+
+  test('publishes once, however often it is repeated', async () => {
+    const f = await Fixture.start();
+    const script = `local n = ${PUBLISH} redis.call('incr', 'k') redis.call('incr', 'j') return n`;
+    expect(await evaluate(f, script)).toBe(':7');
+    expect(f.messages).toEqual(['news a']);
+    expect(f.run(call('mget k j'))).toEqual(['*2 $1 1 $1 1']);
+  });
+
+  test('publishes before its own error, but not if nothing is stored or permitted', async () => {
+    const f = await Fixture.start();
+    const as = async (prefix: string, firewall = {}) =>
+      f.session(await principalWith([{ allow: ['read', 'write'], prefixes: [prefix] }], firewall));
+    const denied = await as('', { 'denied-commands': ['publish', 'scan'] });
+    expect(await evaluate(f, PUBLISH, denied)).toMatch(/^-NOPERM/);
+    expect(await evaluate(f, "redis.call('keys', '*')", denied)).toMatch(/^-NOPERM/);
+    expect(await evaluate(f, PUBLISH, await as('k'))).toMatch(/^-NOPERM .* channel/);
+    expect(await evaluate(f, `for i = 1, 3e4 do ${PUBLISH} end`)).toMatch(/budget/);
+    expect(f.messages).toEqual([]);
+    expect(await evaluate(f, `${PUBLISH} error('x')`)).toMatch(/^-ERR/);
+    expect(f.messages).toEqual(['news a']);
+  });
+
+  test('lists the readable keys of all arenas, with its own writes', async () => {
+    const f = await Fixture.start();
+    f.run(call('mset k1 v k2 v k3 v k4 v k5 v other v'));
+    const writes =
+      "redis.call('del', 'k1') redis.call('set', 'k2', 'w') redis.call('sadd', 'k6', 1)";
+    const sorted = "table.sort(t) return table.concat(t, ',')";
+    const keys = `local t = redis.call('keys', '*') ${sorted}`;
+    const limited = f.session(await principalWith([{ allow: ['read', 'write'], prefixes: ['k'] }]));
+    expect(await evaluate(f, `${writes} ${keys}`, limited)).toBe('$14 k2,k3,k4,k5,k6');
+    const scan = `local t, c = {}, '0' repeat
+      local page = redis.call('scan', c, 'match', '?[1-9]', 'count', 1, 'type', 'string')
+      c = page[1] t[#t + 1] = page[2][1] until c == '0' ${sorted}`;
+    expect(await evaluate(f, scan)).toBe('$11 k2,k3,k4,k5');
+  });
+});

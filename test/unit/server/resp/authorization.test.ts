@@ -20,10 +20,10 @@ it('every server command that needs a permission says which native commands deny
 });
 
 it.each([
-  ['scan', 'scan keys dbsize'],
-  ['clients', 'client|list'],
+  ['scan', 'scan keys dbsize randomkey'],
+  ['clients', 'client|list client|kill'],
   ['config', 'config|get'],
-  ['slowlog', 'slowlog|get slowlog|len'],
+  ['slowlog', 'slowlog|get slowlog|len slowlog|reset'],
   ['clear', 'flushall flushdb'],
   ['publish', 'publish spublish'],
   ['subscribe', 'subscribe psubscribe ssubscribe pubsub|channels pubsub|numsub'],
@@ -33,7 +33,10 @@ it.each([
   ['touch', 'expire pexpireat persist getex'],
 ])('denying %s denies %s', async (native, names) => {
   const principal = await adminWithout(native);
-  const denied = COMMANDS.filter((row) => refusalOf(principal, row, ARGS)).map(({ name }) => name, 0);
+  const denied = COMMANDS.filter((row) => refusalOf(principal, row, ARGS, 0)).map(
+    ({ name }) => name,
+    0,
+  );
   expect(denied).toEqual(expect.arrayContaining(names.split(' ')));
   expect(denied).not.toContain('set');
 });

@@ -1,0 +1,48 @@
+/**
+ * The messages that a script publishes. They are buffered like its writes, and sent once those are
+ * stored. PUBLISH returns a count that only other threads know, so the first attempt that has
+ * messages is discarded, and the call is repeated once their subscribers have been counted.
+ */
+import { requestFrame } from '../../protocol/request.js';
+import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
+import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
+
+/** The thread's part of pub/sub. */
+export interface Publisher {
+  readonly canPublish: boolean;
+  /** Answered after the earlier messages have reached the threads, which slows their publishers. */
+  countOnNode(channel: Uint8Array, isSharded: boolean): Promise<number>;
+  publish(request: Uint8Array, callback: () => void): void;
+}
+
+export interface ScriptMessage {
+  readonly channel: Buffer;
+  readonly payload: Buffer;
+  readonly isSharded: boolean;
+}
+
+/** By `topicOf`. */
+export type SubscriberCounts = Map<string, number>;
+
+export const topicOf = ({ channel, isSharded }: ScriptMessage): string =>
+  `${Number(isSharded)}${mapKeyOf(channel)}`;
+
+/** Fills `counts`. */
+export async function countSubscribers(
+  publisher: Publisher,
+  messages: readonly ScriptMessage[],
+  counts: SubscriberCounts,
+): Promise<void> {
+  const topics = new Map(messages.map((message) => [topicOf(message), message]));
+  const counted = [...topics].map(([topic, { channel, isSharded }]) =>
+    publisher.countOnNode(channel, isSharded).then((count) => counts.set(topic, count)),
+  );
+  await Promise.all(counted);
+}
+
+export function sendMessages(publisher: Publisher, messages: readonly ScriptMessage[]): void {
+  for (const { channel: key, payload: value, isSharded } of messages) {
+    const flags = isSharded ? FLAG_SHARDED : 0;
+    publisher.publish(requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key, value }), () => {});
+  }
+}

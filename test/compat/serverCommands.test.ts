@@ -1,0 +1,84 @@
+/** The commands that the random differential test cannot draw get Redis' replies too. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { startServer, type TestServer } from '../e2e/support/server.js';
+import { type RedisServer, startRedis } from '../support/redisServer.js';
+import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
+
+let orlop: TestServer;
+let redis: RedisServer;
+
+beforeAll(async () => {
+  redis = await startRedis();
+  const flags = ['--resp-port', '0', '--threads', '2', '--slowlog-threshold', '0ms'];
+  orlop = await startServer({ flags });
+});
+
+afterAll(() => Promise.all([orlop?.stop('SIGKILL'), redis?.stop()]));
+
+it('describes each of its commands with the arity, flags and key positions of Redis', async () => {
+  const [ours, theirs] = [
+    await RespClient.connect(orlop.respPort),
+    await RespClient.connect(redis.port),
+  ];
+  const names = (await ours.call('COMMAND', 'LIST')) as string[];
+  const describe = async (client: RespClient): Promise<string[]> => {
+    const rows = (await client.call('COMMAND', 'INFO', ...names)) as (RespValue[] | null)[];
+    await client.close();
+    return rows.map((row) => JSON.stringify(row?.slice(0, 6)));
+  };
+  expect(await describe(ours)).toEqual(await describe(theirs));
+});
+
+const RELAY = 'EVAL return(redis.pcall(unpack(ARGV))) 0';
+const COMMANDS = `FLUSHALL; RANDOMKEY; SET k 1; RANDOMKEY; RANDOMKEY; MULTI; RANDOMKEY; EXEC
+CLIENT REPLY x; CLIENT REPLY SKIP; INCR k; INCR k; CLIENT REPLY SKIP; CLIENT REPLY SKIP; NOTHING; GET k
+CLIENT REPLY OFF; INCR k; APPEND k 0; CLIENT REPLY SKIP; PING; MULTI; INCR k; EXEC; CLIENT REPLY ON; GET k
+CLIENT REPLY OFF; SUBSCRIBE a; UNSUBSCRIBE a; RESET; GET k; CLIENT REPLY SKIP; CLIENT REPLY ON
+CLIENT KILL x; CLIENT KILL ID 0; CLIENT KILL ID x; CLIENT KILL ID 999999; CLIENT KILL ID 1 TYPE
+CLIENT KILL TYPE x; CLIENT KILL MAXAGE x; CLIENT KILL MAXAGE 0; CLIENT KILL MAXAGE 9999
+CLIENT KILL SKIPME x; CLIENT KILL a b; CLIENT KILL TYPE master; SLOWLOG RESET; SLOWLOG RESET x
+COMMAND GETKEYS WATCH a b; COMMAND GETKEYS SPUBLISH a b; EVAL return(#KEYS) 2  k
+${RELAY} PUBLISH a b; ${RELAY} SPUBLISH a b; ${RELAY} PUBLISH a; ${RELAY} KEYS *; ${RELAY} SCAN x
+EVAL_RO return(redis.pcall('publish','a','b')) 0; ${RELAY} SELECT x; ${RELAY} SELECT 16
+SELECT 1; ${RELAY} SELECT 1; ${RELAY} KEYS *; RANDOMKEY; SET one 1; ${RELAY} KEYS o*; PING end`
+  .split(/; |\n/)
+  .map((line) => encodeCommand(line.split(' ')));
+
+async function transcript(port: number): Promise<string[]> {
+  const client = await RespClient.connect(port);
+  client.socket.write(Buffer.concat(COMMANDS));
+  const lines: string[] = [];
+  while (lines.at(-1) !== '$3\r\nend\r\n') lines.push((await client.read()).raw);
+  await client.close();
+  return lines;
+}
+
+it('replies like Redis', async () => {
+  expect(await transcript(orlop.respPort)).toEqual(await transcript(redis.port));
+});
+
+it.each(['Orlop', 'Redis'])('%s closes the connections that CLIENT KILL selects', async (name) => {
+  const connect = () => RespClient.connect(name === 'Orlop' ? orlop.respPort : redis.port);
+  const [admin, byId, byAddress] = [await connect(), await connect(), await connect()];
+  const subscribers = [await connect(), await connect(), await connect()];
+  for (const subscriber of subscribers) await subscriber.call('SUBSCRIBE', 'a');
+  expect(await admin.call('EVAL', "return redis.call('publish', 'a', 'b')", 0)).toBe(3);
+  await admin.call('CLIENT', 'KILL', 'TYPE', 'pubsub');
+  await admin.call('CLIENT', 'KILL', 'ID', Number(await byId.call('CLIENT', 'ID')));
+  expect(await byAddress.call('PING')).toBe('PONG');
+  await admin.call('CLIENT', 'KILL', `127.0.0.1:${byAddress.socket.localPort}`);
+  await Promise.all([byId, byAddress, ...subscribers].map(({ closed }) => closed));
+  const id = Number(await admin.call('CLIENT', 'ID'));
+  expect(await admin.call('CLIENT', 'KILL', 'ID', id)).toBe(0);
+  expect(await admin.call('CLIENT', 'KILL', 'ID', id, 'SKIPME', 'no')).toBe(1);
+  await admin.closed;
+});
+
+it('empties the slow logs of all threads', async () => {
+  const clients = await Promise.all([1, 2, 3].map(() => RespClient.connect(orlop.respPort)));
+  for (const client of clients) await client.call('SET', 'slow', 1);
+  const [client] = clients as [RespClient];
+  expect(await client.call('SLOWLOG', 'LEN')).toBeGreaterThan(0);
+  expect(await client.call('SLOWLOG', 'RESET')).toBe('OK');
+  expect(await client.call('SLOWLOG', 'LEN')).toBe(0);
+});
