@@ -138,7 +138,7 @@ function combineSortedSets(
     } else if (option === 'WITHSCORES' && !isStore) withScores = true;
     else throw new ReplyError(SYNTAX_ERROR);
   }
-  const packed = packEntries(combine(operation, inputs, aggregate).sort(compareEntries));
+  const packed = packEntries(combine(operation, inputs, aggregate).sort(compareEntries), isStore);
   if (isStore) return store(keyspace, args, TYPE_SORTED_SET, packed);
   return entriesReply(packed, boundsOf(new EntryCursor(packed)), withScores);
 }

@@ -59,18 +59,18 @@ export function compareEntries(a: Entry, b: Entry): number {
   return Buffer.compare(a.member, b.member);
 }
 
-function encodeEntry({ score, member }: Entry): Buffer {
+function encodeEntry({ score, member }: Entry, isStored = true): Buffer {
   chargeObjects(1);
   const element = Buffer.allocUnsafe(SCORE_BYTES + member.length);
   // Redis stores -0 as 0, at least in a small sorted set.
-  element.writeDoubleLE(score === 0 ? 0 : score);
+  element.writeDoubleLE(isStored && score === 0 ? 0 : score);
   element.set(member, SCORE_BYTES);
   return element;
 }
 
 /** `entries` must be in order. */
-export function packEntries(entries: readonly Entry[]): Buffer {
-  return pack(entries.map(encodeEntry));
+export function packEntries(entries: readonly Entry[], isStored = true): Buffer {
+  return pack(entries.map((entry) => encodeEntry(entry, isStored)));
 }
 
 /** The `boundsOf` the members at the ranks `from` up to but excluding `to`. */
@@ -104,7 +104,7 @@ export function replaceEntries(
     const isRemoved = unremoved > 0 && removed.has(cursor.offset);
     if (isRemoved) unremoved--;
     if (isRemoved || placed > first) {
-      const inserted = pending.slice(first, placed).map(encodeEntry);
+      const inserted = pending.slice(first, placed).map((entry) => encodeEntry(entry));
       const to = isRemoved ? cursor.end : cursor.offset;
       edits.push({ from: cursor.offset, to, removed: Number(isRemoved), inserted });
     }
