@@ -58,7 +58,7 @@ export class PipelineHarness {
   readonly failures: unknown[] = [];
   /** The refusals within calls: rule, command, user and address. */
   readonly refusals: string[] = [];
-  /** The messages that scripts have sent, as channel and payload. Each channel has 7 subscribers. */
+  /** The messages of scripts, as channel and payload. Each channel has 7 subscribers. */
   readonly messages: string[] = [];
 
   constructor(

@@ -86,7 +86,7 @@ export interface CallQueue {
   readonly wake: () => void;
 }
 
-/** Repeat at once (`again`), later (`stalled`), or after fetching values or counting subscribers. */
+/** Repeat at once (`again`), later (`stalled`), or after a fetch or a count of subscribers. */
 type Outcome = number | 'again' | 'stalled' | 'disk' | 'count';
 
 /** One `run` ends after this much time or output, so that other sessions get their turn. */

@@ -48,7 +48,8 @@ const NEEDS_NO_MEMORY = /del|rem|pop(min|max)?$|expire|^(rename|unlink|persist|l
 /** The commands on keys that Redis does not flag as `fast`. */
 const SLOW = new Set(
   words(`del copy rename memory|usage set setex psetex mset msetnx msetex getrange setrange substr
-    setbit bitcount hgetall hkeys hvals lindex linsert lmove lpos lrem lset ltrim rpoplpush smembers`),
+    setbit bitcount hgetall hkeys hvals lindex linsert lmove lpos lrem lset ltrim rpoplpush
+    smembers`),
 );
 const SLOW_FAMILIES = /range|rand|scan|mpop|inter|union|diff/;
 

@@ -362,12 +362,14 @@ describe('a script', () => {
 
   test('publishes before its own error, but not if nothing is stored or permitted', async () => {
     const f = await Fixture.start();
-    const as = async (prefix: string, firewall = {}) =>
-      f.session(await principalWith([{ allow: ['read', 'write'], prefixes: [prefix] }], firewall));
-    const denied = await as('', { 'denied-commands': ['publish', 'scan'] });
+    const as = async (scope: { prefixes?: string[] }, firewall = {}) =>
+      f.session(await principalWith([{ allow: ['read', 'write'], ...scope }], firewall));
+    const denied = await as({}, { 'denied-commands': ['publish', 'scan'] });
     expect(await evaluate(f, PUBLISH, denied)).toMatch(/^-NOPERM/);
     expect(await evaluate(f, "redis.call('keys', '*')", denied)).toMatch(/^-NOPERM/);
-    expect(await evaluate(f, PUBLISH, await as('k'))).toMatch(/^-NOPERM .* channel/);
+    expect(await evaluate(f, PUBLISH, await as({ prefixes: ['k'] }))).toMatch(
+      /^-NOPERM .* channel/,
+    );
     expect(await evaluate(f, `for i = 1, 3e4 do ${PUBLISH} end`)).toMatch(/budget/);
     expect(f.messages).toEqual([]);
     expect(await evaluate(f, `${PUBLISH} error('x')`)).toMatch(/^-ERR/);

@@ -35,7 +35,6 @@ it.each([
   const principal = await adminWithout(native);
   const denied = COMMANDS.filter((row) => refusalOf(principal, row, ARGS, 0)).map(
     ({ name }) => name,
-    0,
   );
   expect(denied).toEqual(expect.arrayContaining(names.split(' ')));
   expect(denied).not.toContain('set');
