@@ -12,7 +12,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
-import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
+import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminFailure, AdminHandler, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
@@ -106,7 +106,7 @@ export class Supervisor {
   readonly #deps: SupervisorDeps;
   readonly #threads = new Map<number, Thread>();
   /** The callbacks that wait for reports, by id. */
-  readonly #inspections = new Map<number, (report: ThreadReports[ThreadTopic]) => void>();
+  readonly #inspections = new Map<number, (report: unknown) => void>();
   /** By lane, so that replacements which keep failing to start count too. */
   readonly #stuckLanes = new Set<number>();
   #heartbeats: Heartbeats | undefined;
@@ -241,11 +241,22 @@ export class Supervisor {
 
   /** Collects the reports of the serving threads, omitting those that do not respond in time. */
   async inspect<Topic extends ThreadTopic>(topic: Topic): Promise<ThreadReports[Topic][]> {
-    const reports = await Promise.all(this.#serving.map((thread) => this.#inspect(thread, topic)));
-    return reports.filter((report) => report !== undefined) as ThreadReports[Topic][];
+    const reports = await this.#askAll((id) => ({ kind: 'inspect', id, topic }));
+    return reports as ThreadReports[Topic][];
   }
 
-  #inspect(thread: Thread, topic: ThreadTopic): Promise<unknown> {
+  /** A thread that does not respond in time still acts, but adds nothing to the sum. */
+  async act(action: ThreadAction): Promise<number> {
+    const counts = (await this.#askAll((id) => ({ kind: 'act', id, action }))) as number[];
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  async #askAll(message: (id: number) => ToIoThread): Promise<unknown[]> {
+    const reports = await Promise.all(this.#serving.map((thread) => this.#ask(thread, message)));
+    return reports.filter((report) => report !== undefined);
+  }
+
+  #ask(thread: Thread, message: (id: number) => ToIoThread): Promise<unknown> {
     const id = this.#nextInspection++;
     return new Promise((resolve) => {
       const finish = (report?: unknown): void => {
@@ -255,7 +266,7 @@ export class Supervisor {
       };
       const timer = this.#deps.timers.after(INSPECT_TIMEOUT_MS, finish);
       this.#inspections.set(id, finish);
-      this.#post(thread, { kind: 'inspect', id, topic });
+      this.#post(thread, message(id));
     });
   }
 

@@ -20,10 +20,10 @@ it('every server command that needs a permission says which native commands deny
 });
 
 it.each([
-  ['scan', 'scan keys dbsize'],
-  ['clients', 'client|list'],
+  ['scan', 'scan keys dbsize randomkey'],
+  ['clients', 'client|list client|kill'],
   ['config', 'config|get'],
-  ['slowlog', 'slowlog|get slowlog|len'],
+  ['slowlog', 'slowlog|get slowlog|len slowlog|reset'],
   ['clear', 'flushall flushdb'],
   ['publish', 'publish spublish'],
   ['subscribe', 'subscribe psubscribe ssubscribe pubsub|channels pubsub|numsub'],
