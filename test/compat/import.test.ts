@@ -3,6 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { DatabaseMap } from '../../src/cli/import/databaseMap.js';
+import { SourceScan } from '../../src/cli/import/sourceScan.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
 import { type CliOptions, orlop } from '../e2e/support/cli.js';
 import { freePort } from '../e2e/support/ports.js';
@@ -24,7 +26,7 @@ const importFrom = (url: string, flags: string[] = [], options?: CliOptions) =>
 
 beforeAll(async () => {
   const flags = ['--resp-port', '0', '--max-value', '256kb'];
-  [redis, node] = await Promise.all([startRedis(), startServer({ flags })]);
+  [redis, node] = await Promise.all([startRedis(['--databases', '32']), startServer({ flags })]);
   source = await RespClient.connect(redis.port);
   target = await RespClient.connect(node.respPort);
 });
@@ -82,7 +84,6 @@ describe('orlop import', () => {
       ['SET', 'over-max-value', 'x'.repeat(300_000)],
       ['RPUSH', 'long-list', 'x'.repeat(150_000), 'y'.repeat(150_000)],
       ['SET', 'over-max-size', 'x'.repeat(2_000_000)],
-      ['COPY', 'fine', 'fine', 'DB', 3],
       ['CONFIG', 'RESETSTAT'],
     ]);
     const result = await importFrom(redis.url, ['--max-size', '1mb', '--list-skipped']);
@@ -97,7 +98,6 @@ describe('orlop import', () => {
     });
     expect(result.code).toBe(1);
     expect(result.stderr).toContain('skipped events: of the unsupported type stream');
-    expect(result.stderr).toContain('other databases have keys, which are not imported: 3');
     expect(await source.call('INFO', 'commandstats')).toContain('cmdstat_get:calls=2,');
   });
 
@@ -110,17 +110,84 @@ describe('orlop import', () => {
     ]);
     await target.call('SET', 'user:1', 'new');
     await target.call('RPUSH', 'user:list', 'new');
-    const kept = await importFrom(`${redis.url}/2`, ['--match', 'user:*']);
+    const kept = await importFrom(`${redis.url}/2`, ['--match', 'user:*', '--map', '2:0']);
     expect(JSON.parse(kept.stdout)).toEqual({ imported: 1, skipped: { 'already in Orlop': 2 } });
     expect(kept.code).toBe(0);
     expect(await target.call('MGET', 'user:1', 'user:2', 'other')).toEqual(['new', 'old', null]);
-    await importFrom(`${redis.url}/2`, ['--replace']);
+    await importFrom(`${redis.url}/2`, ['--replace', '--map', '2:0']);
     expect(await target.call('MGET', 'user:1', 'other')).toEqual(['old', 'old']);
     expect(await target.call('LRANGE', 'user:list', 0, -1)).toEqual(['old']);
   });
 
+  it('copies all databases, and nothing while one of them has no place', async () => {
+    // Its name looks like the stored form of a key in database 1.
+    const marked = Buffer.from([0xff, 0x01, 0x6b]);
+    for (const database of [1, 20, 21, 0]) {
+      await source.pipeline([
+        ['SELECT', database],
+        ['MSET', 'k', database, marked, database],
+        ['RPUSH', 'list', database],
+      ]);
+    }
+    const refused = await importFrom(redis.url, ['--map', '21:none']);
+    expect(refused.stderr).toContain("the source's database 20 has keys");
+    expect(refused.code).toBe(2);
+    expect(await target.call('DBSIZE')).toBe(0);
+    const result = await importFrom(redis.url, ['--map', '20:3', '--map', '21:none']);
+    expect(JSON.parse(result.stdout)).toEqual({ imported: 9, skipped: {} });
+    expect(result.code).toBe(0);
+    for (const [database, value] of [
+      [1, '1'],
+      [3, '20'],
+      [0, '0'],
+    ] as const) {
+      await target.call('SELECT', database);
+      expect(await target.call('MGET', 'k', marked)).toEqual([value, value]);
+      expect(await target.call('LRANGE', 'list', 0, -1)).toEqual([value]);
+    }
+  });
+
+  it('reports with --check what would not work, without a node and without values', async () => {
+    const check = (...flags: string[]) =>
+      orlop(['import', redis.url, '--check', '--url', '127.0.0.1:1', '--timeout', '30s', ...flags]);
+    await source.pipeline([
+      ['CONFIG', 'RESETSTAT'],
+      ['SET', 'large', 'x'.repeat(300_000)],
+      ['SADD', 'long', ...Array.from({ length: 1001 }, (_, at) => at)],
+    ]);
+    const fine = await check();
+    expect(fine.stdout).toMatch(/^0 +0 +string +1 /m);
+    expect(fine.stdout).toContain('found 0 problems');
+    expect(fine.code).toBe(0);
+    await source.pipeline([
+      ['XADD', 'events', '*', 'a', 1],
+      ['XADD', 'events', '*', 'a', 2],
+      ['HSET', 'hash', 'a', 1],
+      ['HEXPIRE', 'hash', 1000, 'FIELDS', 1, 'a'],
+      ['SELECT', 20],
+      ['SET', 'key', 1],
+      ['SELECT', 0],
+    ]);
+    const result = await check('--json', '--max-value', '256kb');
+    const { problems, warnings } = JSON.parse(result.stdout);
+    expect(problems).toEqual([
+      'the command XADD is not supported (2 calls)',
+      'the command HEXPIRE is not supported (1 call)',
+      expect.stringContaining("the source's database 20 has keys"),
+      'an import would skip 1 key of the unsupported type stream',
+      'an import would skip 1 key too large',
+      'an import would skip 1 key with hash fields that expire',
+    ]);
+    expect(warnings).toEqual([
+      'the administrative command CONFIG RESETSTAT is not supported (1 call)',
+      '1 collection with more than 1000 elements would be slow',
+    ]);
+    expect(result.code).toBe(1);
+    expect(await source.call('INFO', 'commandstats')).not.toMatch(/cmdstat_(get|smembers):/);
+  });
+
   it('works with the documented permissions, and never prints the password', async () => {
-    const rules = ['+@read', '+select', '+info', '+cluster|slots'];
+    const rules = ['+@read', '+select', '+info', '+cluster|slots', '+cluster|nodes', '+asking'];
     await source.pipeline([
       ['ACL', 'SETUSER', 'reader', 'on', '>pass/word', '~app:*', ...rules],
       ['HSET', 'app:1', 'a', 1],
@@ -182,7 +249,7 @@ describe('orlop import', () => {
     expect(result.code).toBe(3);
   });
 
-  it('reads all masters of a Redis Cluster', async () => {
+  it('reads all masters of a Redis Cluster, also while a slot migrates', async () => {
     const directory = tempDir();
     const masters: { server: RedisServer; client: RespClient; busPort: number }[] = [];
     onTestFinished(async () => {
@@ -208,5 +275,39 @@ describe('orlop import', () => {
     const result = await importFrom(masters[0]?.server.url ?? '');
     expect(JSON.parse(result.stdout)).toEqual({ imported: 100, skipped: {} });
     expect(await target.call('DBSIZE')).toBe(100);
+
+    // A key moves to a master after its scan. The slot stays in migration.
+    const url = new URL(masters[0]?.server.url ?? '');
+    const options = { url, password: undefined, ca: undefined, timeoutMs: 30_000 };
+    const scan = new SourceScan(options, new DatabaseMap(url, []), () => undefined);
+    onTestFinished(() => scan.close());
+    // {b} is on the first of `masters`, and {a} on the second.
+    await masters[0]?.client.call('MSET', '{b}1', 1, '{b}2', 2);
+    await masters[1]?.client.call('MSET', '{a}1', 1, '{a}2', 2);
+    const found = new Map<string, string>();
+    let tag: string | undefined;
+    for await (const { source: server, keys } of scan.pages('{*')) {
+      if (tag === undefined) {
+        const isFirst = server.url.port === url.port;
+        const [to, from] = isFirst ? masters : [...masters].reverse();
+        if (to === undefined || from === undefined) throw new Error('a master is missing');
+        tag = isFirst ? '{a}' : '{b}';
+        const slot = Number(await to.client.call('CLUSTER', 'KEYSLOT', tag));
+        const idOf = async ({ client }: typeof to) => String(await client.call('CLUSTER', 'MYID'));
+        await to.client.call('CLUSTER', 'SETSLOT', slot, 'IMPORTING', await idOf(from));
+        await from.client.call('CLUSTER', 'SETSLOT', slot, 'MIGRATING', await idOf(to));
+        const migrate = ['MIGRATE', '127.0.0.1', to.server.port, `${tag}1`, 0, 30_000] as const;
+        expect(await from.client.call(...migrate)).toBe('OK');
+      }
+      for (const key of keys)
+        found.set(String(key), String((await server.read(await server.describe(key)))?.value));
+    }
+    expect(Object.fromEntries(found)).toEqual({
+      '{a}1': '1',
+      '{a}2': '2',
+      '{b}1': '1',
+      '{b}2': '2',
+    });
+    expect(scan.isComplete).toBe(true);
   });
 });

@@ -1,113 +1,148 @@
 /** `orlop import`: copies the keys of a running Redis, with their TTLs. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { InputError } from '../../base/errors.js';
-import { parseSize } from '../../base/sizes.js';
+import { DEFAULT_MAX_VALUE_BYTES } from '../../base/frameLimit.js';
+import { formatSizeExactly, parseSize } from '../../base/sizes.js';
 import { readFile } from '../../config/readFile.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { escapeControls } from '../formatValue.js';
+import { escapeControls, jsonText } from '../formatValue.js';
+import { DatabaseMap } from '../import/databaseMap.js';
 import { isLoss, KeyCopier } from '../import/keyCopier.js';
 import { createProgressBar } from '../import/progressBar.js';
-import { parseSourceUrl, RedisSource, type SourceOptions } from '../import/redisSource.js';
+import { parseSourceUrl } from '../import/redisSource.js';
+import { type Page, SourceScan } from '../import/sourceScan.js';
 import { summaryText } from '../import/summary.js';
 import { RawClient } from '../rawClient.js';
 
 interface ImportFlags extends ConnectionFlags {
   readonly match: string;
+  readonly map?: readonly string[];
   readonly replace?: boolean;
   readonly maxSize: string;
   readonly sourceTlsCa?: string;
   readonly listSkipped?: boolean;
+  readonly check?: boolean;
+  readonly maxValue?: string;
 }
 
 const EXAMPLES = `
 Examples:
-  orlop import redis://redis.internal:6379
+  orlop import redis://redis.internal:6379 --check
+  orlop import redis://redis.internal:6379 --map 20:3,21:none
   orlop import redis://redis.internal/2 --match 'session:*' --url cache-1:7700
   REDISCLI_AUTH=secret orlop import rediss://reader@redis.internal:6380
 
-Strings, hashes, lists, sets and sorted sets are copied with their TTLs. If the source is a node of
-a Redis Cluster, all masters are read. Redis is never written to. Keys that Orlop already has are
-kept, so an interrupted import can be run again. The exit code is 1 if a key could not be copied.`;
+Strings, hashes, lists, sets and sorted sets are copied with their TTLs, from all databases or from
+the one in the URL. If the source is a node of a Redis Cluster, all masters are read. Redis is never
+written to. Keys that Orlop already has are kept, so an interrupted import can be run again. The
+exit code is 1 if a key may not have been copied, or if --check finds that something would not work.`;
 
-/** Connects to the source, or to all masters of its cluster. The caller closes all of `opened`. */
-async function openSources(options: SourceOptions, opened: RedisSource[]): Promise<RedisSource[]> {
-  const open = async (url: URL): Promise<RedisSource> => {
-    const source = await RedisSource.connect({ ...options, url });
-    opened.push(source);
-    return source;
+function skipReporter(flags: ImportFlags, shell: Shell): (key: Buffer, reason: string) => void {
+  return (key, reason) => {
+    if (flags.listSkipped) warn(shell, `skipped ${escapeControls(key.toString())}: ${reason}`);
   };
-  const first = await open(options.url);
-  const masters = await first.masters();
-  if (masters === undefined) return [first];
-  const sources: RedisSource[] = [];
-  for (const url of masters) sources.push(await open(url));
-  return sources;
 }
 
-async function copyWithProgress(
-  sources: readonly RedisSource[],
-  copier: KeyCopier,
+async function withProgress<T>(
+  scan: SourceScan,
   flags: ImportFlags,
   shell: Shell,
-): Promise<void> {
-  let total = 0;
-  for (const source of sources) total += await source.size();
+  read: (pages: AsyncIterable<Page>) => Promise<T>,
+): Promise<T> {
+  const databases = (await scan.databases()).filter(({ target }) => target !== 'none');
+  const total = databases.reduce((sum, { keys }) => sum + keys, 0);
   const bar = createProgressBar(shell);
+  async function* pages(): AsyncGenerator<Page> {
+    for await (const page of scan.pages(flags.match)) {
+      yield page;
+      bar.increment(page.keys.length);
+    }
+  }
   if (!flags.listSkipped) bar.start(total, 0);
   try {
-    for (const source of sources) {
-      for await (const keys of source.scan(flags.match)) {
-        await copier.copy(source, keys);
-        bar.increment(keys.length);
-      }
-    }
+    return await read(pages());
   } finally {
     bar.stop();
   }
 }
 
-async function importKeys(address: string, flags: ImportFlags, shell: Shell): Promise<void> {
-  const connection = resolveConnection(flags, shell);
-  const url = parseSourceUrl(address);
-  if (flags.sourceTlsCa !== undefined && url.protocol !== 'rediss:')
-    throw new InputError('--source-tls-ca needs a rediss:// source; redis:// is not encrypted');
-  const options: SourceOptions = {
-    url,
-    password: shell.environment.REDISCLI_AUTH || undefined,
-    ca: flags.sourceTlsCa && readFile(flags.sourceTlsCa, '--source-tls-ca file'),
-    timeoutMs: connection.timeoutMs,
-  };
+/** Resolves to whether all keys were copied. */
+async function copyKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
   const maxBytes = parseSize(flags.maxSize);
-  const onSkip = (key: Buffer, reason: string): void => {
-    if (flags.listSkipped) warn(shell, `skipped ${escapeControls(key.toString())}: ${reason}`);
-  };
-  const opened: RedisSource[] = [];
-  const client = new RawClient(connection);
+  const client = new RawClient(resolveConnection(flags, shell));
   try {
     await client.topology();
-    const sources = await openSources(options, opened);
-    const others = (await sources[0]?.otherDatabases()) ?? [];
-    if (others.length > 0)
-      warn(shell, `other databases have keys, which are not imported: ${others.join(', ')}`);
+    const [unplaced] = (await scan.databases()).filter(({ target }) => target === undefined);
+    if (unplaced !== undefined) throw new InputError(scan.map.whyUnplaced(unplaced.database));
+    const onSkip = skipReporter(flags, shell);
     const copier = new KeyCopier(client, { replace: flags.replace === true, maxBytes, onSkip });
-    await copyWithProgress(sources, copier, flags, shell);
+    await withProgress(scan, flags, shell, async (pages) => {
+      for await (const page of pages) await copier.copy(page);
+    });
     print(shell, summaryText('imported', copier.imported, copier.skipped, flags.json));
-    shell.exitCode = [...copier.skipped.keys()].some(isLoss) ? EXIT.negative : EXIT.ok;
+    return ![...copier.skipped.keys()].some(isLoss);
   } finally {
-    for (const source of opened) source.close();
     await client.close();
   }
 }
 
+/** Resolves to whether everything would work. */
+async function checkKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
+  const options = {
+    maxBytes: parseSize(flags.maxSize),
+    maxValueBytes: parseSize(flags.maxValue ?? DEFAULT_MAX_VALUE_BYTES),
+    onSkip: skipReporter(flags, shell),
+  };
+  // It loads the server's command table.
+  const { checkSource, reportText } = await import('../import/check.js');
+  const report = await withProgress(scan, flags, shell, (pages) =>
+    checkSource(scan, pages, options),
+  );
+  print(shell, flags.json ? jsonText(report) : reportText(report));
+  return report.problems.length === 0;
+}
+
+async function importKeys(address: string, flags: ImportFlags, shell: Shell): Promise<void> {
+  const { timeoutMs } = resolveConnection(flags, shell);
+  const url = parseSourceUrl(address);
+  if (flags.sourceTlsCa !== undefined && url.protocol !== 'rediss:')
+    throw new InputError('--source-tls-ca needs a rediss:// source; redis:// is not encrypted');
+  if (flags.maxValue !== undefined && !flags.check)
+    throw new InputError('--max-value needs --check; an import uses the limit of the node');
+  const options = {
+    url,
+    password: shell.environment.REDISCLI_AUTH || undefined,
+    ca: flags.sourceTlsCa && readFile(flags.sourceTlsCa, '--source-tls-ca file'),
+    timeoutMs,
+  };
+  const map = new DatabaseMap(url, flags.map ?? []);
+  const scan = new SourceScan(options, map, (message) => warn(shell, message));
+  try {
+    const isFine = await (flags.check ? checkKeys : copyKeys)(scan, flags, shell);
+    shell.exitCode = isFine && scan.isComplete ? EXIT.ok : EXIT.negative;
+  } finally {
+    await scan.close();
+  }
+}
+
 export function define(command: Command, shell: Shell): void {
+  const check = new Option('--check', 'copy nothing, and report what would not work on Orlop');
+  const maxValue = formatSizeExactly(DEFAULT_MAX_VALUE_BYTES);
   addConnectionFlags(command)
     .description('Copies the keys of a running Redis or Valkey, with their TTLs.')
     .argument('<source>', 'redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS')
+    .addOption(check.conflicts('replace'))
     .option('--match <glob>', 'copy only the keys that match', '*')
+    .option(
+      '--map <from:to,...>',
+      'copy databases into others, or into "none"',
+      (text: string, earlier: string[] = []) => [...earlier, ...text.split(',')],
+    )
     .option('--replace', 'overwrite keys that Orlop already has')
     .option('--max-size <size>', 'do not read keys that take more memory in Redis', '64mb')
+    .option('--max-value <size>', `for --check, the nodes' --max-value; by default ${maxValue}`)
     .option('--source-tls-ca <file>', "PEM file with the authorities of Redis' certificate")
     .option('--list-skipped', 'name each skipped key on standard error')
     .addHelpText('after', EXAMPLES)

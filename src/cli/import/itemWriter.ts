@@ -28,18 +28,19 @@ function readCallApplied(response: ResponseReader): boolean {
 /** `ttl` is in milliseconds, or Infinity. Resolves to false if `ifAbsent` prevented the write. */
 export function writeItem(
   client: RawClient,
+  database: number,
   key: Buffer,
   value: SourceItem['value'],
   options: { readonly ttl: number; readonly ifAbsent: boolean },
 ): Promise<boolean> {
   if (Buffer.isBuffer(value))
-    return client.send(setRequest(key, value, options, false), readApplied);
+    return client.send({ ...setRequest(key, value, options, false), database }, readApplied);
   const commands = [[Buffer.from('DEL'), key], [value[0] as Buffer, key].concat(value.slice(1))];
   if (Number.isFinite(options.ttl))
     commands.push([Buffer.from('PEXPIRE'), key, Buffer.from(String(options.ttl))]);
   const watched = options.ifAbsent ? [{ key, version: 0n }] : [];
   const call = encodeCall({ version: 2, commands, watched });
-  return client.send({ id: 0, opcode: OP_CALL, key, value: call }, readCallApplied);
+  return client.send({ id: 0, opcode: OP_CALL, database, key, value: call }, readCallApplied);
 }
 
 /**

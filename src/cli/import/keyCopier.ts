@@ -1,15 +1,17 @@
 /** Copies keys from Redis to Orlop in batches of bounded size, and counts what it skips. */
 import { systemClock } from '../../base/clock.js';
 import { ForbiddenError, TooLargeError } from '../../protocol/errors.js';
-import { MAX_KEY_BYTES } from '../../protocol/wire.js';
+import { maxNameBytes } from '../../protocol/request.js';
 import type { RawClient } from '../rawClient.js';
 import { writeItem } from './itemWriter.js';
-import { isSupportedType, type KeyInfo, type RedisSource, SourceError } from './redisSource.js';
+import { isSupportedType, type KeyInfo, SourceError } from './redisSource.js';
+import type { Page } from './sourceScan.js';
 
 /** Skips that lose nothing: Orlop has the key already, or Redis no longer has it. */
 const EXISTS = 'already in Orlop';
 const EXPIRED = 'expired or deleted during the import';
-const TOO_LARGE = 'too large';
+export const TOO_LARGE = 'too large';
+export const EXPIRING_FIELDS = 'with hash fields that expire';
 
 /** Error replies that concern one key, by their first word. Any other ends the import. */
 const KEY_ERRORS: Readonly<Record<string, string>> = {
@@ -53,7 +55,21 @@ export function* inBatches<T extends { readonly bytes: number }>(
   yield batch;
 }
 
-function reasonOf(error: unknown): string | undefined {
+/** Why a key cannot go into `database`, as far as its description tells. */
+export function reasonToSkip(
+  { key, type, bytes }: KeyInfo,
+  database: number,
+  maxBytes: number,
+): string | undefined {
+  if (type === 'none') return EXPIRED;
+  if (!isSupportedType(type)) return `of the unsupported type ${type}`;
+  if (key.length === 0 || key.length > maxNameBytes(database, key))
+    return 'with an empty or too long name';
+  return bytes > maxBytes ? TOO_LARGE : undefined;
+}
+
+/** Undefined if the error concerns more than one key. */
+export function reasonOf(error: unknown): string | undefined {
   if (error instanceof TooLargeError) return TOO_LARGE;
   if (error instanceof ForbiddenError) return 'not writable by the Orlop user';
   return error instanceof SourceError ? KEY_ERRORS[error.prefix] : undefined;
@@ -72,41 +88,33 @@ export class KeyCopier {
   }
 
   /** Copies one page of a scan. Throws if Redis or Orlop fails for a reason other than one key. */
-  async copy(source: RedisSource, keys: readonly Buffer[]): Promise<void> {
+  async copy(page: Page): Promise<void> {
+    const { source, target, keys } = page;
     const copyable: KeyInfo[] = [];
     await Promise.all(
       keys.map((key) =>
         this.#attempt(key, async () => {
           const info = await source.describe(key);
-          const reason = this.#reasonToSkip(info);
+          const reason = reasonToSkip(info, target, this.#options.maxBytes);
           if (reason === undefined) copyable.push(info);
           return reason;
         }),
       ),
     );
     for (const batch of inBatches(copyable))
-      await Promise.all(
-        batch.map((info) => this.#attempt(info.key, () => this.#one(source, info))),
-      );
+      await Promise.all(batch.map((info) => this.#attempt(info.key, () => this.#one(page, info))));
   }
 
-  #reasonToSkip({ key, type, bytes }: KeyInfo): string | undefined {
-    if (type === 'none') return EXPIRED;
-    if (!isSupportedType(type)) return `of the unsupported type ${type}`;
-    if (key.length === 0 || key.length > MAX_KEY_BYTES) return 'with an empty or too long name';
-    return bytes > this.#options.maxBytes ? TOO_LARGE : undefined;
-  }
-
-  async #one(source: RedisSource, info: KeyInfo): Promise<string | undefined> {
+  async #one({ source, target }: Page, info: KeyInfo): Promise<string | undefined> {
     const startMs = systemClock.monotonicMs();
     const item = await source.read(info);
     if (item === undefined) return EXPIRED;
-    if (item.hasExpiringFields) return 'with hash fields that expire';
+    if (item.hasExpiringFields) return EXPIRING_FIELDS;
     // A relative TTL does not depend on the clocks of Redis and Orlop agreeing.
     const ttl = Math.floor(item.ttlMs - (systemClock.monotonicMs() - startMs));
     if (ttl < 1) return EXPIRED;
     const options = { ttl, ifAbsent: !this.#options.replace };
-    if (!(await writeItem(this.#target, info.key, item.value, options))) return EXISTS;
+    if (!(await writeItem(this.#target, target, info.key, item.value, options))) return EXISTS;
     this.imported++;
     return undefined;
   }

@@ -1,4 +1,4 @@
-/** Reads the keys of a Redis or Valkey server, or of all masters of a cluster. */
+/** Reads one database of a Redis or Valkey server. */
 import { ClientClosedError, createClient, ErrorReply, RESP_TYPES } from '@redis/client';
 import { InputError, messageOf } from '../../base/errors.js';
 import { isIp } from '../../base/hosts.js';
@@ -22,6 +22,17 @@ export interface KeyInfo {
   readonly bytes: number;
 }
 
+export interface DatabaseInfo {
+  readonly database: number;
+  readonly keys: number;
+  readonly hashesWithExpiringFields: number;
+}
+
+/** Returns the connection to another server of the cluster, for the same database. */
+export type ConnectTo = (url: URL) => Promise<RedisSource>;
+
+type Command = readonly (string | Buffer)[];
+
 export interface SourceItem {
   /** A string, or the name and the arguments after the key of a command that creates the value. */
   readonly value: Buffer | readonly Buffer[];
@@ -34,27 +45,34 @@ export interface SourceItem {
 export class SourceError extends OrlopError {
   /** The first word of the reply. */
   readonly prefix: string;
+  readonly reply: string;
 
   constructor(command: string, reply: string) {
     super('SOURCE_REFUSED', `Redis refused ${command}: ${reply}`);
+    this.reply = reply;
     this.prefix = reply.split(' ', 1)[0] ?? '';
   }
 }
 
-/**
- * The command that reads all elements, with its arguments after the key, and one that adds them.
- */
-const COLLECTIONS: ReadonlyMap<string, { read: readonly string[]; add: string }> = new Map([
-  ['hash', { read: ['HGETALL'], add: 'HSET' }],
-  ['list', { read: ['LRANGE', '0', '-1'], add: 'RPUSH' }],
-  ['set', { read: ['SMEMBERS'], add: 'SADD' }],
-  ['zset', { read: ['ZRANGE', '0', '-1', 'WITHSCORES'], add: 'ZADD' }],
+interface CollectionCommands {
+  /** Reads all elements; with its arguments after the key. */
+  readonly read: readonly string[];
+  readonly add: string;
+  readonly count: string;
+}
+
+const COLLECTIONS: ReadonlyMap<string, CollectionCommands> = new Map([
+  ['hash', { read: ['HGETALL'], add: 'HSET', count: 'HLEN' }],
+  ['list', { read: ['LRANGE', '0', '-1'], add: 'RPUSH', count: 'LLEN' }],
+  ['set', { read: ['SMEMBERS'], add: 'SADD', count: 'SCARD' }],
+  ['zset', { read: ['ZRANGE', '0', '-1', 'WITHSCORES'], add: 'ZADD', count: 'ZCARD' }],
 ]);
 
 export const isSupportedType = (type: string): boolean =>
   type === 'string' || COLLECTIONS.has(type);
 
 const SCAN_COUNT = '1000';
+const MAX_REDIRECTS = 5;
 const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
 const UNKNOWN_COMMAND = /unknown command/i;
 /** The replies to PTTL for a key without expiry, and for a missing key. */
@@ -80,6 +98,24 @@ export function parseSourceUrl(text: string): URL {
 }
 
 const hostOf = (url: URL): string => url.hostname.replace(/^\[|\]$/g, '');
+
+/** `url` with another server. Redis gives an empty host or `?` for "the same host". */
+export function withAddress(url: URL, host: string, port: number | string): URL {
+  const other = new URL(url);
+  if (host !== '' && host !== '?') other.hostname = host.includes(':') ? `[${host}]` : host;
+  other.port = String(port);
+  return other;
+}
+
+/** For commands that managed services disable, or that the user may not run. */
+async function optional<T>(reply: Promise<T>): Promise<T | undefined> {
+  try {
+    return await reply;
+  } catch (error) {
+    if (error instanceof SourceError) return undefined;
+    throw error;
+  }
+}
 
 function createRedisClient({ url, password, ca, timeoutMs }: SourceOptions) {
   const host = hostOf(url);
@@ -110,20 +146,22 @@ function createRedisClient({ url, password, ca, timeoutMs }: SourceOptions) {
 export class RedisSource {
   readonly #options: SourceOptions;
   readonly #client: ReturnType<typeof createRedisClient>;
+  readonly #connectTo: ConnectTo;
   #supportsFieldExpiry = true;
   #pending = 0;
   #watchdog: Timer | undefined;
   #hasTimedOut = false;
 
-  private constructor(options: SourceOptions) {
+  private constructor(options: SourceOptions, connectTo: ConnectTo) {
+    this.#connectTo = connectTo;
     this.#options = options;
     this.#client = createRedisClient(options);
     // The pending commands are rejected with the same error.
     this.#client.on('error', () => undefined);
   }
 
-  static async connect(options: SourceOptions): Promise<RedisSource> {
-    const source = new RedisSource(options);
+  static async connect(options: SourceOptions, connectTo: ConnectTo): Promise<RedisSource> {
+    const source = new RedisSource(options, connectTo);
     try {
       await source.#track('the connection', source.#client.connect());
     } catch (error) {
@@ -133,37 +171,53 @@ export class RedisSource {
     return source;
   }
 
-  /** The URLs of all masters if the server belongs to a cluster; otherwise undefined. */
-  async masters(): Promise<URL[] | undefined> {
-    let ranges: [number, number, [Buffer | null, number]][];
+  get url(): URL {
+    return this.#options.url;
+  }
+
+  /** By node id, the URLs of the masters with slots. Undefined if the server is in no cluster. */
+  async slotOwners(): Promise<Map<string, URL> | undefined> {
+    let ranges: [number, number, [Buffer | null, number, Buffer]][];
     try {
       ranges = await this.#send(['CLUSTER', 'SLOTS']);
     } catch (error) {
       if (!(error instanceof SourceError)) throw error;
       // Without this check, a user who may not run CLUSTER would import one shard of many.
-      if ((await this.#info('cluster')).includes('cluster_enabled:1')) throw error;
+      if ((await optional(this.#info('cluster')))?.includes('cluster_enabled:1')) throw error;
       return undefined;
     }
-    const masters = new Map<string, URL>();
-    for (const [, , [address, port]] of ranges) {
-      const url = new URL(this.#options.url);
-      const host = String(address ?? '');
-      if (host !== '' && host !== '?') url.hostname = host.includes(':') ? `[${host}]` : host;
-      url.port = String(port);
-      masters.set(url.host, url);
-    }
-    return [...masters.values()];
+    const owners = new Map<string, URL>();
+    for (const [, , [host, port, id]] of ranges)
+      owners.set(String(id), withAddress(this.url, String(host ?? ''), port));
+    return owners;
   }
 
-  /** The numbers of the other databases that hold keys. */
-  async otherDatabases(): Promise<number[]> {
-    const own = Number(this.#options.url.pathname.slice(1));
-    const numbers = [...(await this.#info('keyspace')).matchAll(/^db(\d+):/gm)];
-    return numbers.map(([, number]) => Number(number)).filter((number) => number !== own);
+  async clusterNodes(): Promise<string> {
+    return String(await this.#send(['CLUSTER', 'NODES']));
   }
 
-  size(): Promise<number> {
-    return this.#send(['DBSIZE']);
+  /** The databases that hold keys. */
+  async databases(): Promise<DatabaseInfo[]> {
+    const lines = (await this.#info('keyspace')).matchAll(/^db(\d+):keys=(\d+)(.*)/gm);
+    return [...lines].map(([, database, keys, rest = '']) => ({
+      database: Number(database),
+      keys: Number(keys),
+      // The names of Redis and of Valkey.
+      hashesWithExpiringFields: Number(/(?:subexpiry|volatile_items)=(\d+)/.exec(rest)?.[1] ?? 0),
+    }));
+  }
+
+  /** How often each command has run. A subcommand is `parent|name`. */
+  async commandCalls(): Promise<Map<string, number>> {
+    const lines = (await this.#info('commandstats')).matchAll(/^cmdstat_(.+?):calls=(\d+)/gm);
+    return new Map([...lines].map(([, name = '', calls]) => [name.toLowerCase(), Number(calls)]));
+  }
+
+  /** False if the server does not tell. */
+  async isAdministrative(command: string): Promise<boolean> {
+    type Row = [name: Buffer, arity: number, flags: string[]] | null;
+    const rows = await optional(this.#send<Row[]>(['COMMAND', 'INFO', command]));
+    return rows?.[0]?.[2].includes('admin') === true;
   }
 
   /** Yields pages of the keys that match a glob. A key may appear twice. */
@@ -179,10 +233,15 @@ export class RedisSource {
 
   async describe(key: Buffer): Promise<KeyInfo> {
     const [type, bytes] = await Promise.all([
-      this.#send<string>(['TYPE', key]),
-      this.#optional<number | null>(['MEMORY', 'USAGE', key]),
+      this.#sendForKey<string>(['TYPE', key]),
+      optional(this.#sendForKey<number | null>(['MEMORY', 'USAGE', key])),
     ]);
     return { key, type, bytes: bytes ?? 0 };
+  }
+
+  /** The bytes of a string, or the elements of a collection. */
+  length({ key, type }: KeyInfo): Promise<number> {
+    return this.#sendForKey([COLLECTIONS.get(type)?.count ?? 'STRLEN', key]);
   }
 
   /** Resolves to undefined if the key no longer exists. */
@@ -190,8 +249,8 @@ export class RedisSource {
     const collection = COLLECTIONS.get(type);
     const [name = 'GET', ...rest] = collection?.read ?? [];
     const [reply, pttl] = await Promise.all([
-      this.#send<Buffer | Buffer[] | null>([name, key, ...rest]),
-      this.#send<number>(['PTTL', key]),
+      this.#sendForKey<Buffer | Buffer[] | null>([name, key, ...rest]),
+      this.#sendForKey<number>(['PTTL', key]),
     ]);
     if (reply === null || pttl === NO_KEY) return undefined;
     const ttlMs = pttl === NO_EXPIRY ? Number.POSITIVE_INFINITY : pttl;
@@ -216,7 +275,7 @@ export class RedisSource {
     const fields = pairs.filter((_, at) => at % 2 === 0);
     try {
       const command = ['HPTTL', key, 'FIELDS', String(fields.length), ...fields];
-      return (await this.#send<number[]>(command)).some((pttl) => pttl >= 0);
+      return (await this.#sendForKey<number[]>(command)).some((pttl) => pttl >= 0);
     } catch (error) {
       if (!(error instanceof SourceError && UNKNOWN_COMMAND.test(error.message))) throw error;
       this.#supportsFieldExpiry = false;
@@ -225,20 +284,24 @@ export class RedisSource {
   }
 
   async #info(section: string): Promise<string> {
-    return String((await this.#optional<Buffer>(['INFO', section])) ?? '');
+    return String(await this.#send(['INFO', section]));
   }
 
-  /** For commands that managed services disable, or that the user may not run. */
-  async #optional<T>(args: readonly (string | Buffer)[]): Promise<T | undefined> {
+  /** Follows MOVED and ASK, because a key can migrate after the scan has listed it. */
+  async #sendForKey<T>(args: Command, isAsking = false, redirects = 0): Promise<T> {
     try {
-      return await this.#send<T>(args);
+      if (!isAsking) return await this.#send<T>(args);
+      return (await Promise.all([this.#send(['ASKING']), this.#send<T>(args)]))[1];
     } catch (error) {
-      if (error instanceof SourceError) return undefined;
-      throw error;
+      const reply = error instanceof SourceError ? error.reply : '';
+      const [, kind, host = '', port = ''] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(reply) ?? [];
+      if (kind === undefined || redirects === MAX_REDIRECTS) throw error;
+      const other = await this.#connectTo(withAddress(this.url, host, port));
+      return other.#sendForKey(args, kind === 'ASK', redirects + 1);
     }
   }
 
-  #send<T>(args: readonly (string | Buffer)[]): Promise<T> {
+  #send<T>(args: Command): Promise<T> {
     return this.#track(String(args[0]), this.#client.sendCommand<T>(args, AS_BYTES));
   }
 

@@ -33,6 +33,11 @@ const PARENTS = new Set(
   [...COMMANDS.keys()].filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
 );
 
+/** `name` is in lower case. A subcommand is `parent|name`; its parent alone also counts. */
+export function hasCommand(name: string): boolean {
+  return COMMANDS.has(name) || PARENTS.has(name);
+}
+
 function findCommand(name: string, args: Arguments): Command {
   const isSubcommand = PARENTS.has(name) && args.length > 1;
   const command = COMMANDS.get(isSubcommand ? `${name}|${commandNameOf(args[1])}` : name);

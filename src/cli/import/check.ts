@@ -1,0 +1,144 @@
+/** `orlop import --check`: reports what would not work on Orlop, without reading any value. */
+import { formatSize } from '../../base/sizes.js';
+import { hasCommand } from '../../server/resp/dispatch.js';
+import { escapeControls } from '../formatValue.js';
+import { formatTable } from '../table.js';
+import { EXPIRING_FIELDS, isLoss, reasonOf, reasonToSkip, TOO_LARGE } from './keyCopier.js';
+import type { KeyInfo } from './redisSource.js';
+import type { Page, SourceScan } from './sourceScan.js';
+
+export interface CheckOptions {
+  /** As in `CopyOptions`. */
+  readonly maxBytes: number;
+  /** The `--max-value` of the nodes. */
+  readonly maxValueBytes: number;
+  readonly onSkip: (key: Buffer, reason: string) => void;
+}
+
+/** The keys of one type in one database. `bytes` is their memory in Redis. */
+interface KeyGroup {
+  readonly database: number;
+  readonly target: number;
+  readonly type: string;
+  keys: number;
+  bytes: number;
+}
+
+export interface CheckReport {
+  readonly keys: readonly KeyGroup[];
+  readonly problems: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** Every command on a collection takes time in proportion to its size. */
+const SLOW_ELEMENTS = 1000;
+/** Sent by an import or by resharding. An application that needs HPTTL also sets an expiry. */
+const NOT_FROM_APPLICATIONS = new Set(['hpttl', 'asking', 'restore-asking']);
+
+const counted = (count: number, noun: string): string =>
+  `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+function add(counts: Map<string, number>, name: string, count = 1): void {
+  counts.set(name, (counts.get(name) ?? 0) + count);
+}
+
+class KeyCensus {
+  readonly groups = new Map<string, KeyGroup>();
+  /** The number of keys that an import would skip, by reason. */
+  readonly skipped = new Map<string, number>();
+  slowCollections = 0;
+  readonly #options: CheckOptions;
+
+  constructor(options: CheckOptions) {
+    this.#options = options;
+  }
+
+  async count(page: Page, key: Buffer): Promise<void> {
+    const reason = await this.#examine(page, key).catch((error) => {
+      const known = reasonOf(error);
+      if (known === undefined) throw error;
+      return known;
+    });
+    if (reason === undefined || !isLoss(reason)) return;
+    add(this.skipped, reason);
+    this.#options.onSkip(key, reason);
+  }
+
+  async #examine(page: Page, key: Buffer): Promise<string | undefined> {
+    const { maxBytes, maxValueBytes } = this.#options;
+    const info = await page.source.describe(key);
+    if (info.type !== 'none') this.#addToGroup(page, info);
+    const reason = reasonToSkip(info, page.target, maxBytes);
+    if (reason !== undefined) return reason;
+    const length = await page.source.length(info);
+    if (info.type === 'string') return length > maxValueBytes ? TOO_LARGE : undefined;
+    // The size of a collection in Orlop is known only from its elements.
+    if (info.bytes > maxValueBytes) return `probably ${TOO_LARGE}`;
+    if (length > SLOW_ELEMENTS) this.slowCollections++;
+    return undefined;
+  }
+
+  #addToGroup({ database, target }: Page, { type, bytes }: KeyInfo): void {
+    const name = `${database} ${type}`;
+    const group = this.groups.get(name) ?? { database, target, type, keys: 0, bytes: 0 };
+    this.groups.set(name, group);
+    group.keys++;
+    group.bytes += bytes;
+  }
+}
+
+/** The commands that the source has run and Orlop lacks, the most frequent first. */
+async function checkCommands(scan: SourceScan): Promise<Omit<CheckReport, 'keys'>> {
+  const servers = await scan.servers();
+  const totals = new Map<string, number>();
+  for (const server of servers)
+    for (const [name, calls] of await server.commandCalls()) add(totals, name, calls);
+  const [problems, warnings]: [string[], string[]] = [[], []];
+  for (const [name, calls] of [...totals].sort((a, b) => b[1] - a[1])) {
+    if (calls === 0 || hasCommand(name) || NOT_FROM_APPLICATIONS.has(name)) continue;
+    const command = escapeControls(name.replace('|', ' ').toUpperCase());
+    const text = `command ${command} is not supported (${counted(calls, 'call')})`;
+    if (await servers[0]?.isAdministrative(name)) warnings.push(`the administrative ${text}`);
+    else problems.push(`the ${text}`);
+  }
+  return { problems, warnings };
+}
+
+export async function checkSource(
+  scan: SourceScan,
+  pages: AsyncIterable<Page>,
+  options: CheckOptions,
+): Promise<CheckReport> {
+  const commands = await checkCommands(scan);
+  const [problems, warnings] = [[...commands.problems], [...commands.warnings]];
+  const census = new KeyCensus(options);
+  for (const { database, target, hashesWithExpiringFields: hashes } of await scan.databases()) {
+    if (target === undefined) problems.push(scan.map.whyUnplaced(database));
+    if (target !== 'none' && hashes > 0) add(census.skipped, EXPIRING_FIELDS, hashes);
+  }
+  for await (const page of pages)
+    await Promise.all(page.keys.map((key) => census.count(page, key)));
+  for (const [reason, keys] of [...census.skipped].sort())
+    problems.push(`an import would skip ${counted(keys, 'key')} ${reason}`);
+  if (census.slowCollections > 0) {
+    const collections = counted(census.slowCollections, 'collection');
+    warnings.push(`${collections} with more than ${SLOW_ELEMENTS} elements would be slow`);
+  }
+  const keys = [...census.groups.values()].sort(
+    (a, b) => a.database - b.database || a.type.localeCompare(b.type),
+  );
+  return { keys, problems, warnings };
+}
+
+export function reportText({ keys, problems, warnings }: CheckReport): string {
+  const rows = keys.map(({ database, target, type, keys: count, bytes }) =>
+    [database, target, escapeControls(type), count, formatSize(bytes)].map(String),
+  );
+  return [
+    formatTable([['DATABASE', 'IN ORLOP', 'TYPE', 'KEYS', 'MEMORY IN REDIS'], ...rows]),
+    '',
+    ...problems.map((problem) => `problem: ${problem}`),
+    ...warnings.map((warning) => `warning: ${warning}`),
+    `found ${counted(problems.length, 'problem')}`,
+  ].join('\n');
+}
