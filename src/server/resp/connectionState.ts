@@ -28,6 +28,8 @@ export interface ConnectionState extends RespClient {
   readonly session: RespSession;
   readonly replies: ReplyQueue;
   transaction: Transaction;
+  /** Increases whenever all input so far has been started, so a pipeline is within one batch. */
+  readonly batch: number;
   /** Parts of replies that are being collected. */
   collectedBytes: number;
   libraryName: string;

@@ -59,6 +59,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   subscriptionCount = 0;
   redirect: Redirect | undefined;
   transaction = new Transaction();
+  batch = 0;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
@@ -240,6 +241,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     while (this.#canStartCommand(maxUnanswered)) {
       if (!this.#nextCommand()) {
         this.#isStalled = false;
+        if (this.#parser.unreadBytes === 0) this.batch++;
         return;
       }
       this.#commands++;

@@ -1,4 +1,4 @@
-/** Cluster clients with their default options, through a join and a failover. */
+/** Cluster clients with their default options, through a join, a failover and a frozen node. */
 import { expect, it } from 'vitest';
 import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
 import type { TestServer } from '../../e2e/support/server.js';
@@ -48,4 +48,30 @@ it('cluster clients follow a join and a failover, and a plain client sees no MOV
     expect(await second.incr(key)).toBe(2);
   }
   expect(plainErrors.filter((message) => message.startsWith('MOVED'))).toEqual([]);
+});
+
+it('cluster clients leave a frozen node, and ioredis repeats its waiting commands', async () => {
+  const cluster = await TestCluster.start(FLAGS);
+  const first = ioredisCluster(respClusterPortOf(cluster.at(0)));
+  const second = await nodeRedisCluster(respClusterPortOf(cluster.at(0)));
+  await Promise.all(KEYS.map((key) => first.set(key, key)));
+
+  await cluster.at(2).freeze();
+  const waiting = Promise.all(KEYS.map((key) => first.set(key, 'later')));
+  // It is awaited below, unless the poll fails.
+  waiting.catch(() => undefined);
+  const ports = ascending([cluster.at(0), cluster.at(1)].map(respClusterPortOf));
+  const masters = () => {
+    // An application does not wait for one request before it serves the next.
+    for (const key of KEYS) void Promise.allSettled([first.get(key), second.get(key)]);
+    return [
+      ascending(first.nodes('master').map(({ options }) => options.port ?? 0)),
+      ascending(second.masters.map(({ port }) => port)),
+    ];
+  };
+  await expect.poll(masters, { interval: 250 }).toEqual([ports, ports]);
+  expect(await waiting).toEqual(KEYS.map(() => 'OK'));
+  await expect
+    .poll(() => Promise.all(KEYS.map((key) => second.get(key))))
+    .toEqual(KEYS.map(() => 'later'));
 });

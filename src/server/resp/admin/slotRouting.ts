@@ -1,14 +1,18 @@
 /**
  * One thread's slot map, and the MOVED replies of the cluster port. Cluster clients fetch the map
  * on connections of their own, so only the port tells their data connections from a plain client's.
+ *
+ * A frozen node closes no connections, so its clients have no reason to fetch the map again. After
+ * a master has failed, each open connection therefore gets MOVED for one batch of commands.
  * See docs/adr/0056-a-second-port-for-redis-cluster-clients.md.
  */
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { slotOfName } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../ports/protocolServer.js';
+import type { ConnectionState } from '../connectionState.js';
 import type { Redirect, RespClient } from '../serverCommand.js';
-import { type SlotMap, SlotMapCache, standaloneSlotMap } from './slotMap.js';
+import { type Master, type SlotMap, SlotMapCache, standaloneSlotMap } from './slotMap.js';
 
 const REFRESH_MS = 250;
 /**
@@ -21,6 +25,13 @@ const RANGE_PARTITIONER =
   'ERR this cluster uses the range partitioner and has no hash slots; ' +
   'connect with a client that is not in cluster mode';
 
+function mayAnnounceTo({ transaction, libraryName }: ConnectionState): boolean {
+  // A client would repeat a redirected transaction without its WATCH.
+  if (transaction.watched.size > 0) return false;
+  // After MOVED, Valkey GLIDE can stop serving all keys for as long as a node is frozen.
+  return !libraryName.startsWith('Glide');
+}
+
 export class SlotRouting {
   static readonly #byThread = new WeakMap<ProtocolHost, SlotRouting>();
   readonly #thread: ProtocolHost;
@@ -28,6 +39,11 @@ export class SlotRouting {
   #latest: SlotMap | undefined;
   #unchangedRefreshes = 0;
   #isRefreshing = false;
+  /** The number of settled maps that followed the failure of a master. */
+  #failovers = 0;
+  #hasUnsettledFailure = false;
+  /** Another live master if there is one: some clients reconnect if MOVED names the same node. */
+  #detour: Master | undefined;
 
   static of({ host: { thread } }: RespClient): SlotRouting {
     const routing = SlotRouting.#byThread.get(thread) ?? new SlotRouting(thread);
@@ -53,16 +69,41 @@ export class SlotRouting {
   }
 
   /** For `RespClient.redirect`. Without a settled map, it leaves the command to be forwarded. */
-  redirectFor(client: RespClient): Redirect {
+  redirectFor(client: ConnectionState): Redirect {
     this.#startRefreshing();
+    let announcedFailovers = this.#failovers;
+    let [batch, isAnnouncing] = [-1, false];
     return (bytes, at, end) => {
       const map = this.#latest;
-      if (map === undefined || this.#unchangedRefreshes < SETTLED_REFRESHES) return undefined;
+      const isSettled = map !== undefined && this.#unchangedRefreshes >= SETTLED_REFRESHES;
+      if (batch !== client.batch) {
+        // All of a batch or nothing, so that the client repeats its commands in their order.
+        batch = client.batch;
+        isAnnouncing = announcedFailovers !== this.#failovers && isSettled && mayAnnounceTo(client);
+        if (isAnnouncing) announcedFailovers = this.#failovers;
+      }
+      if (map === undefined || !(isSettled || isAnnouncing)) return undefined;
       const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
-      if (master === map.self || READ_ONLY.get(client)) return undefined;
-      return `MOVED ${slot} ${master.host}:${master.port}`;
+      if ((master === map.self && !isAnnouncing) || READ_ONLY.get(client)) return undefined;
+      const { host, port } = master === map.self ? (this.#detour ?? master) : master;
+      return `MOVED ${slot} ${host}:${port}`;
     };
+  }
+
+  #refresh(): void {
+    const map = this.#cache?.current();
+    if (map !== this.#latest) {
+      const { view } = this.#thread;
+      if (this.#latest?.masters.some(({ name, isAlive }) => isAlive && !view.isAlive(name)))
+        this.#hasUnsettledFailure = true;
+      this.#latest = map;
+      this.#detour = map?.masters.find((master) => master.isAlive && master !== map.self);
+      this.#unchangedRefreshes = 0;
+    } else if (++this.#unchangedRefreshes >= SETTLED_REFRESHES && this.#hasUnsettledFailure) {
+      this.#hasUnsettledFailure = false;
+      this.#failovers++;
+    }
   }
 
   /** Polls, because no event reports that a peer has caught up. */
@@ -75,11 +116,8 @@ export class SlotRouting {
     };
     view.onTopology(unsettle);
     view.onLiveness(unsettle);
-    const refresh = (): void => {
-      const map = this.#cache?.current();
-      this.#unchangedRefreshes = map === this.#latest ? this.#unchangedRefreshes + 1 : 0;
-      this.#latest = map;
-    };
+    const refresh = (): void => this.#refresh();
+    refresh();
     timers.every(REFRESH_MS, () => this.#thread.guard(refresh)).unref();
   }
 }
