@@ -37,7 +37,7 @@ Examples:
 Strings, hashes, lists, sets and sorted sets are copied with their TTLs, from all databases or from
 the one in the URL. If the source is a node of a Redis Cluster, all masters are read. Redis is never
 written to. Keys that Orlop already has are kept, so an interrupted import can be run again. The
-exit code is 1 if a key may not have been copied, or if --check finds that something would not work.`;
+exit code is 1 if a key may not have been copied, or if --check finds a problem.`;
 
 function skipReporter(flags: ImportFlags, shell: Shell): (key: Buffer, reason: string) => void {
   return (key, reason) => {
