@@ -61,6 +61,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   redirect: Redirect | undefined;
   transaction = new Transaction();
   tracking: Tracking | undefined;
+  batch = 0;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
@@ -264,6 +265,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     while (this.#canStartCommand(maxUnanswered)) {
       if (!this.#nextCommand()) {
         this.#isStalled = false;
+        if (this.#parser.unreadBytes === 0) this.batch++;
         return;
       }
       this.#commands++;
