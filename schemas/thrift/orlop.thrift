@@ -144,6 +144,8 @@ struct ScanRequest {
   2: optional i32 limit,
   /** From the previous page. */
   3: optional string cursor,
+  /** Without it, 0. */
+  4: optional i32 database,
 }
 
 struct ScanPage {
@@ -157,7 +159,7 @@ struct ScanPage {
  * Any node serves any key. Calls may be pipelined, and the replies come in the same order.
  *
  * A miss or a failed condition is a result, not an exception. A batch has at most 1000 entries,
- * returns one result for each in the same order, and is not atomic.
+ * returns one result for each in the same order, and is not atomic. A database is from 0 to 15.
  */
 service Cache {
   /**
@@ -167,46 +169,68 @@ service Cache {
    */
   void login(1: Credentials credentials) throws (1: CacheError error),
 
-  GetResult get(1: binary key, 2: Consistency consistency = Consistency.ONE)
-    throws (1: CacheError error),
+  GetResult get(
+    1: binary key,
+    2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
+  ) throws (1: CacheError error),
 
   /** The SET command. */
-  WriteResult put(1: PutRequest request, 2: Consistency consistency = Consistency.ONE)
-    throws (1: CacheError error),
+  WriteResult put(
+    1: PutRequest request,
+    2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
+  ) throws (1: CacheError error),
 
   /** The DELETE command. */
-  WriteResult remove(1: RemoveRequest request, 2: Consistency consistency = Consistency.ONE)
-    throws (1: CacheError error),
+  WriteResult remove(
+    1: RemoveRequest request,
+    2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
+  ) throws (1: CacheError error),
 
   /** Changes the TTL of an item. */
-  WriteResult touch(1: TouchRequest request, 2: Consistency consistency = Consistency.ONE)
-    throws (1: CacheError error),
+  WriteResult touch(
+    1: TouchRequest request,
+    2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
+  ) throws (1: CacheError error),
 
   /** Adds to a counter, which is stored as decimal text. Fails with NOT_A_NUMBER or OVERFLOW. */
-  WriteResult increment(1: IncrementRequest request, 2: Consistency consistency = Consistency.ONE)
-    throws (1: CacheError error),
+  WriteResult increment(
+    1: IncrementRequest request,
+    2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
+  ) throws (1: CacheError error),
 
-  list<GetResult> get_batch(1: list<binary> keys, 2: Consistency consistency = Consistency.ONE)
-    throws (1: CacheError error),
+  list<GetResult> get_batch(
+    1: list<binary> keys,
+    2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
+  ) throws (1: CacheError error),
 
   list<WriteResult> put_batch(
     1: list<PutRequest> requests,
     2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> remove_batch(
     1: list<RemoveRequest> requests,
     2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> touch_batch(
     1: list<TouchRequest> requests,
     2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> increment_batch(
     1: list<IncrementRequest> requests,
     2: Consistency consistency = Consistency.ONE,
+    3: i32 database = 0,
   ) throws (1: CacheError error),
 
   /** One page of the keys of the whole cluster that the user may read, in no particular order. */

@@ -9,6 +9,7 @@
  */
 
 export const DATABASES = 16;
+export const DATABASE_NUMBERS: readonly number[] = Array.from({ length: DATABASES }, (_, n) => n);
 export const DATABASE_RULE = `an integer from 0 to ${DATABASES - 1}`;
 export const PREFIX_BYTES = 2;
 export const PREFIX_MARK = 0xff;

@@ -1,5 +1,7 @@
 /** Flags shared by all commands that connect to a node: address, token, TLS, timeout and level. */
-import { type Command, Option } from 'commander';
+
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { DATABASE_RULE, DATABASES, isDatabase } from '../base/databases.js';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { InputError } from '../base/errors.js';
 import type { TlsOptions } from '../client/options.js';
@@ -17,6 +19,8 @@ export interface ConnectionFlags {
   readonly tlsKey?: string | undefined;
   readonly timeout: string;
   readonly json?: boolean;
+  /** Set only on commands that use `addDatabaseFlag`. */
+  readonly database?: number;
   /** Set only on commands that use `addConsistencyFlags`. */
   readonly level?: ConsistencyLevel;
   /** File holding the read-your-writes token; see `addConsistencyFlags`. */
@@ -50,9 +54,19 @@ export function addConnectionFlags(command: Command): Command {
     .option('--json', 'print JSON');
 }
 
+function parseDatabase(text: string): number {
+  if (/^\d+$/.test(text) && isDatabase(Number(text))) return Number(text);
+  throw new InvalidArgumentError(`It must be ${DATABASE_RULE}.`);
+}
+
+export function addDatabaseFlag(command: Command, fallback = '0'): Command {
+  const help = `the database of the keys, 0 to ${DATABASES - 1}; by default ${fallback}`;
+  return command.option('--database <number>', help, parseDatabase);
+}
+
 /** Adds the flags of commands that read or write keys. */
 export function addConsistencyFlags(command: Command): Command {
-  return command
+  return addDatabaseFlag(command)
     .addOption(
       new Option('--level <level>', 'consistency level: how many owners must respond').choices(
         CONSISTENCY_LEVELS,

@@ -10,6 +10,7 @@ import type { ConnectionOptions } from './connectionFlags.js';
 import { RawClient } from './rawClient.js';
 
 export interface Item {
+  /** The stored key. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly fields: RecordFields;
@@ -32,7 +33,7 @@ export class ItemReader extends RawClient {
     this.#level = level;
   }
 
-  /** Resolves to the items of those keys that exist. */
+  /** Resolves to the items of those stored keys that exist. */
   async read(keys: readonly Uint8Array[]): Promise<Item[]> {
     const results = await Promise.allSettled(keys.map((key) => this.#get(key)));
     const items: Item[] = [];

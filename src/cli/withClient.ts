@@ -61,6 +61,7 @@ export async function withClient(
     tls,
     timeoutMs,
     connectTimeoutMs: timeoutMs,
+    database: flags.database,
     level: flags.level,
     session: flags.session !== undefined && (readSessionFile(flags.session) || true),
     name: 'orlop-cli',

@@ -8,6 +8,7 @@ import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import type {
   Absent,
+  ClearOptions,
   Counter,
   DelOptions,
   DelResult,
@@ -552,9 +553,9 @@ export class Client<V = unknown> {
     return new Watcher({ ...deps, ping: () => this.ping() }, prefix, options);
   }
 
-  /** Deletes all keys. Fails with `OUTCOME_UNKNOWN` unless all live nodes confirm. */
-  clear(options?: CallOptions): Promise<void> {
-    return this.#write(() => clearRequest(options), readOk, options);
+  /** Deletes the database's keys. Fails with `OUTCOME_UNKNOWN` unless all live nodes confirm. */
+  clear(options?: ClearOptions & CallOptions): Promise<void> {
+    return this.#write(() => clearRequest(options, this.#settings.database), readOk, options);
   }
 
   /** Pings a node and resolves to the round-trip time in milliseconds. */

@@ -107,10 +107,14 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       this.#expire(nowMs),
     );
     this.#connection = new Connection(urls, settings, runtime, this);
-    this.#frames = new FrameBuilder(settings.maxFrameBytes, (frame) => {
-      this.#connection.send(frame);
-      this.#inFlight.markSent();
-    });
+    this.#frames = new FrameBuilder(
+      settings.maxFrameBytes,
+      (frame) => {
+        this.#connection.send(frame);
+        this.#inFlight.markSent();
+      },
+      settings.database,
+    );
     this.#keepalive = new Keepalive(settings, runtime, this.#inFlight, this.#connection, () =>
       this.#sendKeepalive(),
     );

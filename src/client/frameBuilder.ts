@@ -34,11 +34,17 @@ export class FrameBuilder {
   readonly #configuredBytes: number;
   #frameBytes: number;
   readonly #send: (frame: Uint8Array<ArrayBuffer>) => void;
+  readonly #database: number;
   #limits: Limits | undefined;
   #lastOpcode = 0;
 
-  /** The view passed to `send` is valid only until it returns. */
-  constructor(frameBytes: number, send: (frame: Uint8Array<ArrayBuffer>) => void) {
+  /** The view passed to `send` is valid only until it returns. Keys are names in `database`. */
+  constructor(
+    frameBytes: number,
+    send: (frame: Uint8Array<ArrayBuffer>) => void,
+    database: number,
+  ) {
+    this.#database = database;
     this.#configuredBytes = frameBytes;
     this.#frameBytes = frameBytes;
     this.#send = send;
@@ -73,7 +79,7 @@ export class FrameBuilder {
     if (isWatch(opcode) && !isWatch(this.#lastOpcode)) this.flush();
     this.#lastOpcode = opcode;
     const start = this.#writer.at;
-    const size = encodeRequest(this.#writer, request);
+    const size = encodeRequest(this.#writer, request, this.#database);
     const error = this.#limitError(request, start, size);
     if (error !== undefined) {
       this.#writer.at = start;

@@ -1,5 +1,6 @@
 /** Client options, with their defaults and validation. */
 
+import { DATABASE_RULE, isDatabase } from '../base/databases.js';
 import { KIB, MIB } from '../base/sizes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
@@ -53,7 +54,7 @@ export interface TlsOptions {
   readonly servername?: string | undefined;
 }
 
-/** Options of `connect`. Numbers must be greater than 0 and at most 2^31 - 1. */
+/** Options of `connect`. Times and sizes must be above 0 and at most 2^31 - 1. */
 export interface ClientOptions<V = unknown> {
   /** The authentication token. Takes precedence over a token in the URL. */
   readonly token?: string | undefined;
@@ -71,6 +72,8 @@ export interface ClientOptions<V = unknown> {
    * reports.
    */
   readonly cluster?: string | undefined;
+  /** The database of all keys, 0 to 15. Channels, locks and strong keys have none. Default: 0. */
+  readonly database?: number | undefined;
   /** Timeout of a call in milliseconds; can be overridden per call. Default: 5000. */
   readonly timeoutMs?: number | undefined;
   /**
@@ -181,10 +184,11 @@ const DEFAULTS = {
   session: false,
   zone: '',
   cluster: '',
+  database: 0,
 } as const satisfies Settings | Omit<Settings, 'token' | 'onEvent' | 'isSessionImplied'>;
 
 const NUMERIC_OPTIONS = Object.entries(DEFAULTS)
-  .filter(([, value]) => typeof value === 'number')
+  .filter(([name, value]) => typeof value === 'number' && name !== 'database')
   .map(([name]) => name as keyof typeof DEFAULTS);
 
 const OPTION_NAMES: ReadonlySet<string> = new Set([
@@ -248,6 +252,8 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
   } as Settings;
   for (const name of NUMERIC_OPTIONS) checkPositive(name, settings[name] as number);
   levelNumber(settings.level);
+  if (!isDatabase(settings.database))
+    throw new InvalidArgumentError(`database must be ${DATABASE_RULE}`);
   if (!['boolean', 'string'].includes(typeof settings.session)) {
     throw new InvalidArgumentError('session must be true, false or a session token');
   }

@@ -1,4 +1,5 @@
 /** The validated configuration of a node, and the allowed values of its enumerated settings. */
+import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { HostPort } from '../base/hosts.js';
 
@@ -261,6 +262,8 @@ export interface Config {
   readonly policy: Policy;
   /** Reads after which `s3fifo` promotes an item to its main pool. */
   readonly promotion: number;
+  /** At most one for each database. */
+  readonly quotas?: readonly Quota[];
   /** Maximum value size. */
   readonly maxValueBytes: number;
   /** Directory of the data log. Without it, nothing is persisted. */

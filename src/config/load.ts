@@ -2,6 +2,7 @@
  * Resolves settings into a `Config`. The layers, in order of precedence, are flags, environment,
  * file and defaults. The first layer that contains a setting determines its value.
  */
+
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import type { ClusterConfig, Config } from './config.js';
@@ -22,6 +23,7 @@ import {
 import { toLogOutputs } from './logSettings.js';
 import { detectMachine, type Machine } from './machine.js';
 import { type MemoryPlan, planMemory } from './processBudget.js';
+import { parseQuotas } from './quotas.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
 import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
@@ -213,6 +215,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     arenas: values.arenas,
     policy: values.policy,
     promotion: values.promotion,
+    ...optional('quotas', parseQuotas(values.quota, values.memory)),
     maxValueBytes: values['max-value'],
     ...optional('dataDir', values['data-dir']),
     fsync: values.fsync,

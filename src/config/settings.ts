@@ -118,6 +118,14 @@ const store = {
     placeholder: 'reads',
     help: 'reads after which s3fifo promotes an item to its main pool',
   } satisfies Setting<number>,
+  quota: {
+    schema: textField(/\S/, 'must be a list such as 1=256mb,2=512mb:noeviction'),
+    defaultValue: () => undefined,
+    format: showText,
+    placeholder: 'quotas',
+    help: 'memory reserved for databases, as DATABASE=SIZE[:noeviction|:volatile],…',
+    isRepeatable: true,
+  } satisfies Setting<string | undefined>,
   'max-value': {
     schema: sizeField(1024, 512 * MIB),
     defaultValue: (plan) => plan.maxValueBytes,

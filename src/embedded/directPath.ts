@@ -4,7 +4,9 @@
  * describes the calls. A call that may wait or fail is left to the `SyncExecutor`, so that each
  * error has one source.
  */
+
 import type { Clock } from '../base/clock.js';
+import { prefixLength } from '../base/databases.js';
 import type { Key } from '../protocol/apiTypes.js';
 import type { Request } from '../protocol/request.js';
 import { writeText } from '../protocol/text.js';
@@ -50,7 +52,7 @@ export class DirectPath {
   /** Returns the value, undefined on a miss, or `USE_EXECUTOR`. `key` has passed `checkKey`. */
   get(key: Key, decode: Decode): unknown {
     const keyBytes = this.#write(0, key);
-    if (keyBytes > MAX_KEY_BYTES) return USE_EXECUTOR;
+    if (!this.#isStoredAsIs(keyBytes)) return USE_EXECUTOR;
     let length = this.#lane.getDirect(keyBytes, NO_CLOCK);
     if (length === this.#needsClock) length = this.#lane.getDirect(keyBytes, this.#clock.nowMs());
     if (length < 0) return length === this.#miss ? undefined : USE_EXECUTOR;
@@ -63,7 +65,7 @@ export class DirectPath {
     const { flags = 0, key = '', value = '', encoding = ENCODING_RAW } = request;
     if ((flags & ~FLAG_TTL) !== 0 || value.length > this.#maxValueLength) return false;
     const keyBytes = this.#write(0, key);
-    if (keyBytes > MAX_KEY_BYTES) return false;
+    if (!this.#isStoredAsIs(keyBytes)) return false;
     const length = this.#write(keyBytes, value) - keyBytes;
     if (flags === 0) {
       const result = this.#lane.setDirect(keyBytes, length, encoding, 0, NO_CLOCK);
@@ -74,6 +76,11 @@ export class DirectPath {
     // A fake clock can start at 0, and the core would then count the TTL from an earlier reading.
     if (nowMs === NO_CLOCK) return false;
     return this.#lane.setDirect(keyBytes, length, encoding, ttlMs, nowMs) === this.#stored;
+  }
+
+  /** The executor refuses a key that is too long, and escapes one that looks like a database's. */
+  #isStoredAsIs(keyBytes: number): boolean {
+    return keyBytes <= MAX_KEY_BYTES && prefixLength(this.#inbox, 0, keyBytes) === 0;
   }
 
   /** Writes to the inbox and returns the end offset. Throws for a lone surrogate. */

@@ -99,7 +99,7 @@ export class SyncExecutor {
   /** Appends a request to the frame, which is unchanged if this throws. */
   #append(request: Request): void {
     const start = this.#writer.at;
-    const bytes = encodeRequest(this.#writer, request);
+    const bytes = encodeRequest(this.#writer, request, 0);
     if (bytes <= this.#maxFrameBytes) return;
     this.#writer.at = start;
     throw new TooLargeError(STATUS.TOO_LARGE);

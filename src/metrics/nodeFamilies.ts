@@ -18,6 +18,7 @@ import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
+import { databaseFamilies } from './databases.js';
 import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
@@ -85,6 +86,7 @@ function storeFamilies(snapshot: Snapshot): Family[] {
       ['stubs', segments.stubs],
     ]),
     ...arenaFamilies(snapshot),
+    ...databaseFamilies(store, snapshot.quotas),
     scalar(
       'counter',
       'orlop_segments_reclaimed_total',

@@ -1,5 +1,7 @@
 /** The sources of a node's metrics and statistics, and a snapshot that reads each of them once. */
+
 import type { Clock } from '../base/clock.js';
+import type { Quota } from '../base/databases.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
 import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
@@ -92,6 +94,7 @@ export interface Snapshot {
   /** Summed over all arenas. */
   readonly store: ArenaStats;
   readonly arenas: readonly ArenaStats[];
+  readonly quotas: readonly Quota[];
   readonly connections: number;
   readonly uptimeMs: number;
   /** Summed over all threads. Meaningless for event loop delays, which are read per thread. */
@@ -133,6 +136,7 @@ export function takeSnapshot({ store, shared, info, clock, log }: MetricSources)
   return {
     store: sumStats(arenas),
     arenas,
+    quotas: store.quotas,
     connections: shared.connections,
     uptimeMs: Math.max(0, clock.nowMs() - info.startedMs),
     sums: Object.fromEntries(sums) as Record<CounterName, number>,

@@ -1,5 +1,7 @@
 /** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
+
 import type { MemoryUse } from '../store/stats.js';
+import { databaseSections } from './databases.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
 function memorySection(memory: MemoryUse) {
@@ -73,6 +75,7 @@ export function statsDocument(sources: MetricSources) {
     arenas: arenas.map(({ items, itemBytes, memory }) => {
       return { items, bytes: itemBytes, used_bytes: memory.usedBytes };
     }),
+    databases: databaseSections(store, sources.store.quotas),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },
     busy: store.busy,
     connections: {

@@ -2,6 +2,7 @@
  * Per-connection and per-node resource limits, derived from the configuration and the process's
  * open file limit.
  */
+import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { Config } from '../config/config.js';
 import type { SessionMemoryLimits } from './sessionMemory.js';
@@ -29,6 +30,8 @@ export interface Limits {
   readonly slowlogThresholdMs?: number;
   /** The origins whose pages may use the HTTP API. Without any, CORS is off. */
   readonly corsOrigins?: readonly string[] | undefined;
+  /** For reports; the store enforces them. */
+  readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
 }
@@ -94,6 +97,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     frameTimeoutMs: config.frameTimeoutMs,
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
+    quotas: config.quotas,
     budget: threadBudget(config, threads),
   };
 }

@@ -1,4 +1,5 @@
 /** Keys as the diagnostics keep them: strings with one character for each byte. */
+import { databaseOf, nameOf, prefixLength } from '../base/databases.js';
 import type { JsonKey } from '../protocol/diagnostics.js';
 
 /** Of a longer key, only this prefix is shown. */
@@ -6,7 +7,7 @@ const MAX_SHOWN_BYTES = 256;
 
 /** The key `bytes[at, end)`. A long one keeps one byte more than is shown, to mark it as cut. */
 export function sampledKey(bytes: Uint8Array, at: number, end: number): string {
-  const length = Math.min(end - at, MAX_SHOWN_BYTES + 1);
+  const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SHOWN_BYTES + 1);
   return Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString('latin1');
 }
 
@@ -17,6 +18,8 @@ export function jsonKeyOf(bytes: Buffer): JsonKey {
 
 /** Converts a result of `sampledKey`. */
 export function jsonKeyOfSample(key: string): JsonKey {
-  const shown = jsonKeyOf(Buffer.from(key.slice(0, MAX_SHOWN_BYTES), 'latin1'));
-  return key.length > MAX_SHOWN_BYTES ? { ...shown, key_truncated: true } : shown;
+  const stored = Buffer.from(key, 'latin1');
+  const [database, name] = [databaseOf(stored), nameOf(stored)];
+  const shown = { ...jsonKeyOf(name.subarray(0, MAX_SHOWN_BYTES)), ...(database && { database }) };
+  return name.length > MAX_SHOWN_BYTES ? { ...shown, key_truncated: true } : shown;
 }

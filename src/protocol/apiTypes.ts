@@ -122,3 +122,9 @@ export interface ScanOptions {
   /** Approximate number of keys fetched per request, 1 to 10,000. Default: 100. */
   readonly pageSize?: number | undefined;
 }
+
+/** Options of `clear`. */
+export interface ClearOptions {
+  /** Deletes the keys of all databases, which needs the `admin` permission. Default: false. */
+  readonly all?: boolean | undefined;
+}

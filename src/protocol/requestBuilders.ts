@@ -4,9 +4,11 @@
  * the deadline.
  */
 
+import { clearTarget } from '../base/databases.js';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
 import type {
+  ClearOptions,
   DelWithMetaOptions,
   Expiry,
   IncrOptions,
@@ -101,6 +103,7 @@ const INCR_OPTIONS = optionNames<IncrOptions>(
   { ttl: true, expiresAt: true, initial: true, ifPresent: true },
   CALL_OPTIONS,
 );
+const CLEAR_OPTIONS = optionNames<ClearOptions>({ all: true }, CALL_OPTIONS);
 const SCAN_OPTIONS = optionNames<ScanOptions>({ prefix: true, pageSize: true }, CALL_OPTIONS);
 
 /** Throws unless `options` has only those that every call accepts. */
@@ -309,10 +312,12 @@ export function scanRequest(options: ScanOptions | undefined, cursor: bigint | u
   return request;
 }
 
-/** Builds a CLEAR. */
-export function clearRequest(options?: object): Request {
-  checkOptions(options, NO_OPTIONS);
-  return newRequest(OP_CLEAR, undefined);
+/** Builds the CLEAR of `database`, or without one of all. */
+export function clearRequest(options?: ClearOptions, database?: number): Request {
+  checkOptions(options, CLEAR_OPTIONS);
+  const request = newRequest(OP_CLEAR, undefined);
+  if (database !== undefined && options?.all !== true) request.encoding = clearTarget(database);
+  return request;
 }
 
 /** Builds a PING. */

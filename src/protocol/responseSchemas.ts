@@ -159,6 +159,9 @@ export const Stats = z.object({
     'store_bytes table_bytes ghost_bytes used_bytes dead_bytes min_store_bytes resident_bytes',
   ),
   arenas: z.array(counts('items bytes used_bytes')),
+  databases: z
+    .array(counts('database keys bytes quota_bytes evicted refused').extend({ mode: string }))
+    .describe('Database 0, and the others that are in use or have a quota.'),
   segments: counts('total free small main overflow pages stubs bytes reclaimed'),
   busy: int,
   connections: counts('open opened closed rejected frames_in messages_out bytes_in bytes_out'),
@@ -188,6 +191,7 @@ function byNode<Shape extends z.ZodRawShape>(shape: Shape) {
 
 const SAMPLED_KEY = {
   ...KEY,
+  database: z.int().optional().describe('Absent for database 0.'),
   key_truncated: z.literal(true).optional().describe('The key is longer than 256 bytes.'),
 };
 

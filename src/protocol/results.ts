@@ -3,6 +3,7 @@
  * returns the command's result, or throws the error for its status.
  */
 
+import { nameOf } from '../base/databases.js';
 import type { DelResult, FailedCondition, Meta, SetResult, Siblings } from './apiTypes.js';
 import { toBase64Url } from './base64Url.js';
 import { errorOfStatus, ProtocolError, UnsafeIntegerError, withUnknownOutcome } from './errors.js';
@@ -158,7 +159,7 @@ export function readScanPage(response: ResponseReader): ScanPage<string> {
 
 /** A page of keys as bytes. */
 export function readRawScanPage(response: ResponseReader): ScanPage<Uint8Array> {
-  return scanPage(response, decodeRawScanPage);
+  return scanPage(response, (...page) => decodeRawScanPage(...page).map(nameOf));
 }
 
 /** Throws unless the status is OK. */

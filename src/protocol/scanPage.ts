@@ -1,4 +1,5 @@
 /** The body of a SCAN response: a sequence of (u16 length, key bytes). */
+import { prefixLength } from '../base/databases.js';
 import { copyBytes } from './bytes.js';
 import { ProtocolError } from './errors.js';
 import { readText } from './text.js';
@@ -20,14 +21,16 @@ export function forEachKey(
   }
 }
 
-/** Decodes keys as strings; invalid UTF-8 becomes U+FFFD. Throws `ProtocolError` if malformed. */
+/** Decodes names as strings; invalid UTF-8 becomes U+FFFD. Throws `ProtocolError` if malformed. */
 export function decodeScanPage(bytes: Uint8Array, at = 0, end = bytes.length): string[] {
   const keys: string[] = [];
-  forEachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(readText(bytes, keyAt, keyEnd)));
+  forEachKey(bytes, at, end, (keyAt, keyEnd) =>
+    keys.push(readText(bytes, keyAt + prefixLength(bytes, keyAt, keyEnd), keyEnd)),
+  );
   return keys;
 }
 
-/** Decodes keys as bytes. Throws `ProtocolError` if the page is malformed. */
+/** Decodes stored keys. Throws `ProtocolError` if the page is malformed. */
 export function decodeRawScanPage(bytes: Uint8Array, at = 0, end = bytes.length): Uint8Array[] {
   const keys: Uint8Array[] = [];
   forEachKey(bytes, at, end, (keyAt, keyEnd) => keys.push(copyBytes(bytes, keyAt, keyEnd)));

@@ -177,6 +177,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
 const jsonBodies = (key: string): Record<string, object> => ({
   '/v1/strong/txn': { on_success: [{ op: 'del', key }] },
   '/v1/counters/{key}': {},
+  '/v1/clear': { all: true },
   '/v1/batch/get': { items: [{ key }] },
   '/v1/batch/set': { items: [{ key, value: { encoding: 'text', data: '1' } }] },
   '/v1/batch/delete': { items: [{ key }] },

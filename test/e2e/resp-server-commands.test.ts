@@ -76,7 +76,7 @@ it('shows statistics only to a user who may monitor', async () => {
   expect(await root.call('INFO', 'keyspace')).toMatch(/\ndb0:keys=\d+,expires=-1,avg_ttl=-1\r\n$/);
   expect(await shop.call('INFO')).toMatch(/redis_version:7[\s\S]*loading:0\r\n[\s\S]*role:master/);
   expect(await shop.call('INFO')).not.toMatch(/db0|used_memory/);
-  expect(await root.call('CONFIG', 'GET', 'DATA*')).toEqual(['databases', '1']);
+  expect(await root.call('CONFIG', 'GET', 'DATA*')).toEqual(['databases', '16']);
   expect(await root.call('SLOWLOG', 'GET', 0)).toEqual([]);
   expect(await shop.raw('CONFIG', 'GET', '*')).toMatch(/^-NOPERM/);
   expect(await shop.raw('SLOWLOG', 'GET')).toMatch(/^-NOPERM/);

@@ -64,7 +64,7 @@ describe('the handshake', () => {
       ],
       ['CLIENT GETNAME', '$3\r\napp\r\n'],
       ['ACL WHOAMI', '$7\r\ndefault\r\n'],
-      ['SELECT 1', '-ERR DB index is out of range\r\n'],
+      ['SELECT 16', '-ERR DB index is out of range\r\n'],
       ['NOSUCH a', "-ERR unknown command 'NOSUCH', with args beginning with: 'a' \r\n"],
       ['GET', "-ERR wrong number of arguments for 'get' command\r\n"],
     );

@@ -1,5 +1,7 @@
 /** A node returns with keys that were cleared while it was away. */
+
 import { expect, it } from 'vitest';
+import { clearTarget } from '../../src/base/databases.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { LEVEL_QUORUM, OP_CLEAR, OP_DELETE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
@@ -96,4 +98,24 @@ it('a clear from before a node had peers does not spread, also after a restart',
   const read = alone.send('a', OP_GET, 'key', LEVEL_QUORUM);
   alone.world.run(SECOND_MS);
   expect([alone.nodesWith('key'), read.status]).toEqual([['b'], STATUS.OK]);
+});
+
+it.each(['hints', 'repair'])('it learns the clear of each database from %s', (source) => {
+  const cluster = new ScriptedCluster('a', 'b', 'c');
+  const [key, databases] = ['k', [0, 1, 2, 3]];
+  for (const database of databases)
+    cluster.call('a', { opcode: OP_SET, database, key, value: 'v' });
+  cluster.world.run(5 * SECOND_MS);
+  cluster.world.host('c').crash(false);
+  for (const database of [1, 3])
+    cluster.call('a', { opcode: OP_CLEAR, encoding: clearTarget(database) });
+  cluster.world.run(10 * SECOND_MS);
+  for (const id of source === 'repair' ? ['a', 'b', 'c'] : ['c']) cluster.start(id);
+  cluster.world.run(10 * SECOND_MS);
+  for (const id of ['a', 'b', 'c']) {
+    const isStored = (database: number): boolean =>
+      cluster.call(id, { opcode: OP_GET, database, key, level: LEVEL_QUORUM }).status === STATUS.OK;
+    expect(databases.filter(isStored)).toEqual([0, 2]);
+    expect(cluster.node(id).store.clearVersions).toEqual(cluster.node('a').store.clearVersions);
+  }
 });

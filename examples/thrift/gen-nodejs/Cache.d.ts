@@ -30,7 +30,7 @@ import ScanPage = ttypes.ScanPage
  * Any node serves any key. Calls may be pipelined, and the replies come in the same order.
  * 
  * A miss or a failed condition is a result, not an exception. A batch has at most 1000 entries,
- * returns one result for each in the same order, and is not atomic.
+ * returns one result for each in the same order, and is not atomic. A database is from 0 to 15.
  */
 declare class Client {
     private output: thrift.TTransport;
@@ -53,69 +53,69 @@ declare class Client {
      */
     login(credentials: Credentials, callback: (error: ttypes.CacheError, response: void)=>void): void;
 
-    get(key: Buffer, consistency?: Consistency): Promise<GetResult>;
+    get(key: Buffer, consistency?: Consistency, database?: number): Promise<GetResult>;
 
-    get(key: Buffer, consistency?: Consistency, callback: (error: ttypes.CacheError, response: GetResult)=>void): void;
-
-    /**
-     * The SET command.
-     */
-    put(request: PutRequest, consistency?: Consistency): Promise<WriteResult>;
+    get(key: Buffer, consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: GetResult)=>void): void;
 
     /**
      * The SET command.
      */
-    put(request: PutRequest, consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
+    put(request: PutRequest, consistency?: Consistency, database?: number): Promise<WriteResult>;
+
+    /**
+     * The SET command.
+     */
+    put(request: PutRequest, consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
 
     /**
      * The DELETE command.
      */
-    remove(request: RemoveRequest, consistency?: Consistency): Promise<WriteResult>;
+    remove(request: RemoveRequest, consistency?: Consistency, database?: number): Promise<WriteResult>;
 
     /**
      * The DELETE command.
      */
-    remove(request: RemoveRequest, consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
+    remove(request: RemoveRequest, consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
 
     /**
      * Changes the TTL of an item.
      */
-    touch(request: TouchRequest, consistency?: Consistency): Promise<WriteResult>;
+    touch(request: TouchRequest, consistency?: Consistency, database?: number): Promise<WriteResult>;
 
     /**
      * Changes the TTL of an item.
      */
-    touch(request: TouchRequest, consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
+    touch(request: TouchRequest, consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
 
     /**
      * Adds to a counter, which is stored as decimal text. Fails with NOT_A_NUMBER or OVERFLOW.
      */
-    increment(request: IncrementRequest, consistency?: Consistency): Promise<WriteResult>;
+    increment(request: IncrementRequest, consistency?: Consistency, database?: number): Promise<WriteResult>;
 
     /**
      * Adds to a counter, which is stored as decimal text. Fails with NOT_A_NUMBER or OVERFLOW.
      */
-    increment(request: IncrementRequest, consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
+    increment(request: IncrementRequest, consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult)=>void): void;
 
-    get_batch(keys: Buffer[], consistency?: Consistency): Promise<GetResult[]>;
+    get_batch(keys: Buffer[], consistency?: Consistency, database?: number): Promise<GetResult[]>;
 
-    get_batch(keys: Buffer[], consistency?: Consistency, callback: (error: ttypes.CacheError, response: GetResult[])=>void): void;
+    get_batch(keys: Buffer[], consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: GetResult[])=>void): void;
 
-    put_batch(requests: PutRequest[], consistency?: Consistency): Promise<WriteResult[]>;
+    put_batch(requests: PutRequest[], consistency?: Consistency, database?: number): Promise<WriteResult[]>;
 
-    put_batch(requests: PutRequest[], consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
+    put_batch(requests: PutRequest[], consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
 
-    remove_batch(requests: RemoveRequest[], consistency?: Consistency): Promise<WriteResult[]>;
+    remove_batch(requests: RemoveRequest[], consistency?: Consistency, database?: number): Promise<WriteResult[]>;
 
-    remove_batch(requests: RemoveRequest[], consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
+    remove_batch(requests: RemoveRequest[], consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
 
-    touch_batch(requests: TouchRequest[], consistency?: Consistency): Promise<WriteResult[]>;
+    touch_batch(requests: TouchRequest[], consistency?: Consistency, database?: number): Promise<WriteResult[]>;
 
-    touch_batch(requests: TouchRequest[], consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
+    touch_batch(requests: TouchRequest[], consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
 
-    increment_batch(requests: IncrementRequest[], consistency?: Consistency): Promise<WriteResult[]>;
+    increment_batch(requests: IncrementRequest[], consistency?: Consistency, database?: number): Promise<WriteResult[]>;
 
-    increment_batch(requests: IncrementRequest[], consistency?: Consistency, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
+    increment_batch(requests: IncrementRequest[], consistency?: Consistency, database?: number, callback: (error: ttypes.CacheError, response: WriteResult[])=>void): void;
 
     /**
      * One page of the keys of the whole cluster that the user may read, in no particular order.

@@ -127,12 +127,16 @@ const Cache_get_args = class {
   constructor(args) {
     this.key = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.key !== undefined && args.key !== null) {
         this.key = args.key;
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -161,6 +165,13 @@ const Cache_get_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -180,6 +191,11 @@ const Cache_get_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -263,12 +279,16 @@ const Cache_put_args = class {
   constructor(args) {
     this.request = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.request !== undefined && args.request !== null) {
         this.request = new ttypes.PutRequest(args.request);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -298,6 +318,13 @@ const Cache_put_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -317,6 +344,11 @@ const Cache_put_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -400,12 +432,16 @@ const Cache_remove_args = class {
   constructor(args) {
     this.request = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.request !== undefined && args.request !== null) {
         this.request = new ttypes.RemoveRequest(args.request);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -435,6 +471,13 @@ const Cache_remove_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -454,6 +497,11 @@ const Cache_remove_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -537,12 +585,16 @@ const Cache_touch_args = class {
   constructor(args) {
     this.request = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.request !== undefined && args.request !== null) {
         this.request = new ttypes.TouchRequest(args.request);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -572,6 +624,13 @@ const Cache_touch_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -591,6 +650,11 @@ const Cache_touch_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -674,12 +738,16 @@ const Cache_increment_args = class {
   constructor(args) {
     this.request = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.request !== undefined && args.request !== null) {
         this.request = new ttypes.IncrementRequest(args.request);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -709,6 +777,13 @@ const Cache_increment_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -728,6 +803,11 @@ const Cache_increment_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -811,12 +891,16 @@ const Cache_get_batch_args = class {
   constructor(args) {
     this.keys = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.keys !== undefined && args.keys !== null) {
         this.keys = Thrift.copyList(args.keys, [null]);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -853,6 +937,13 @@ const Cache_get_batch_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -879,6 +970,11 @@ const Cache_get_batch_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -977,12 +1073,16 @@ const Cache_put_batch_args = class {
   constructor(args) {
     this.requests = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.requests !== undefined && args.requests !== null) {
         this.requests = Thrift.copyList(args.requests, [ttypes.PutRequest]);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -1020,6 +1120,13 @@ const Cache_put_batch_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -1046,6 +1153,11 @@ const Cache_put_batch_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -1144,12 +1256,16 @@ const Cache_remove_batch_args = class {
   constructor(args) {
     this.requests = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.requests !== undefined && args.requests !== null) {
         this.requests = Thrift.copyList(args.requests, [ttypes.RemoveRequest]);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -1187,6 +1303,13 @@ const Cache_remove_batch_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -1213,6 +1336,11 @@ const Cache_remove_batch_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -1311,12 +1439,16 @@ const Cache_touch_batch_args = class {
   constructor(args) {
     this.requests = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.requests !== undefined && args.requests !== null) {
         this.requests = Thrift.copyList(args.requests, [ttypes.TouchRequest]);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -1354,6 +1486,13 @@ const Cache_touch_batch_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -1380,6 +1519,11 @@ const Cache_touch_batch_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -1478,12 +1622,16 @@ const Cache_increment_batch_args = class {
   constructor(args) {
     this.requests = null;
     this.consistency = 0;
+    this.database = 0;
     if (args) {
       if (args.requests !== undefined && args.requests !== null) {
         this.requests = Thrift.copyList(args.requests, [ttypes.IncrementRequest]);
       }
       if (args.consistency !== undefined && args.consistency !== null) {
         this.consistency = args.consistency;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -1521,6 +1669,13 @@ const Cache_increment_batch_args = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -1547,6 +1702,11 @@ const Cache_increment_batch_args = class {
     if (this.consistency !== null && this.consistency !== undefined) {
       output.writeFieldBegin('consistency', Thrift.Type.I32, 2);
       output.writeI32(this.consistency);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 3);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -1826,22 +1986,23 @@ const CacheClient = class CacheClient {
     callback(null);
   }
 
-  get (key, consistency) {
+  get (key, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_get(key, consistency);
+      self.send_get(key, consistency, database);
     });
   }
 
-  send_get (key, consistency) {
+  send_get (key, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       key: key,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_get_args(params);
     try {
@@ -1881,22 +2042,23 @@ const CacheClient = class CacheClient {
     return callback('get failed: unknown result');
   }
 
-  put (request, consistency) {
+  put (request, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_put(request, consistency);
+      self.send_put(request, consistency, database);
     });
   }
 
-  send_put (request, consistency) {
+  send_put (request, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       request: request,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_put_args(params);
     try {
@@ -1936,22 +2098,23 @@ const CacheClient = class CacheClient {
     return callback('put failed: unknown result');
   }
 
-  remove (request, consistency) {
+  remove (request, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_remove(request, consistency);
+      self.send_remove(request, consistency, database);
     });
   }
 
-  send_remove (request, consistency) {
+  send_remove (request, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       request: request,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_remove_args(params);
     try {
@@ -1991,22 +2154,23 @@ const CacheClient = class CacheClient {
     return callback('remove failed: unknown result');
   }
 
-  touch (request, consistency) {
+  touch (request, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_touch(request, consistency);
+      self.send_touch(request, consistency, database);
     });
   }
 
-  send_touch (request, consistency) {
+  send_touch (request, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       request: request,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_touch_args(params);
     try {
@@ -2046,22 +2210,23 @@ const CacheClient = class CacheClient {
     return callback('touch failed: unknown result');
   }
 
-  increment (request, consistency) {
+  increment (request, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_increment(request, consistency);
+      self.send_increment(request, consistency, database);
     });
   }
 
-  send_increment (request, consistency) {
+  send_increment (request, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       request: request,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_increment_args(params);
     try {
@@ -2101,22 +2266,23 @@ const CacheClient = class CacheClient {
     return callback('increment failed: unknown result');
   }
 
-  get_batch (keys, consistency) {
+  get_batch (keys, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_get_batch(keys, consistency);
+      self.send_get_batch(keys, consistency, database);
     });
   }
 
-  send_get_batch (keys, consistency) {
+  send_get_batch (keys, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       keys: keys,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_get_batch_args(params);
     try {
@@ -2156,22 +2322,23 @@ const CacheClient = class CacheClient {
     return callback('get_batch failed: unknown result');
   }
 
-  put_batch (requests, consistency) {
+  put_batch (requests, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_put_batch(requests, consistency);
+      self.send_put_batch(requests, consistency, database);
     });
   }
 
-  send_put_batch (requests, consistency) {
+  send_put_batch (requests, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       requests: requests,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_put_batch_args(params);
     try {
@@ -2211,22 +2378,23 @@ const CacheClient = class CacheClient {
     return callback('put_batch failed: unknown result');
   }
 
-  remove_batch (requests, consistency) {
+  remove_batch (requests, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_remove_batch(requests, consistency);
+      self.send_remove_batch(requests, consistency, database);
     });
   }
 
-  send_remove_batch (requests, consistency) {
+  send_remove_batch (requests, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       requests: requests,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_remove_batch_args(params);
     try {
@@ -2266,22 +2434,23 @@ const CacheClient = class CacheClient {
     return callback('remove_batch failed: unknown result');
   }
 
-  touch_batch (requests, consistency) {
+  touch_batch (requests, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_touch_batch(requests, consistency);
+      self.send_touch_batch(requests, consistency, database);
     });
   }
 
-  send_touch_batch (requests, consistency) {
+  send_touch_batch (requests, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       requests: requests,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_touch_batch_args(params);
     try {
@@ -2321,22 +2490,23 @@ const CacheClient = class CacheClient {
     return callback('touch_batch failed: unknown result');
   }
 
-  increment_batch (requests, consistency) {
+  increment_batch (requests, consistency, database) {
     this._seqid = this.new_seqid();
     const self = this;
     return new Promise((resolve, reject) => {
       self._reqs[self.seqid()] = (error, result) => {
         return error ? reject(error) : resolve(result);
       };
-      self.send_increment_batch(requests, consistency);
+      self.send_increment_batch(requests, consistency, database);
     });
   }
 
-  send_increment_batch (requests, consistency) {
+  send_increment_batch (requests, consistency, database) {
     const output = new this.pClass(this.output);
     const params = {
       requests: requests,
-      consistency: consistency
+      consistency: consistency,
+      database: database
     };
     const args = new Cache_increment_batch_args(params);
     try {
@@ -2495,10 +2665,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_get_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.get.length === 2) {
+    if (this._handler.get.length === 3) {
       new Promise((resolve) => resolve(this._handler.get.bind(this._handler)(
         args.key,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_get_result({success: result});
         output.writeMessageBegin("get", Thrift.MessageType.REPLY, seqid);
@@ -2519,7 +2690,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.get(args.key, args.consistency, (err, result) => {
+      this._handler.get(args.key, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_get_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2538,10 +2709,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_put_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.put.length === 2) {
+    if (this._handler.put.length === 3) {
       new Promise((resolve) => resolve(this._handler.put.bind(this._handler)(
         args.request,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_put_result({success: result});
         output.writeMessageBegin("put", Thrift.MessageType.REPLY, seqid);
@@ -2562,7 +2734,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.put(args.request, args.consistency, (err, result) => {
+      this._handler.put(args.request, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_put_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2581,10 +2753,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_remove_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.remove.length === 2) {
+    if (this._handler.remove.length === 3) {
       new Promise((resolve) => resolve(this._handler.remove.bind(this._handler)(
         args.request,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_remove_result({success: result});
         output.writeMessageBegin("remove", Thrift.MessageType.REPLY, seqid);
@@ -2605,7 +2778,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.remove(args.request, args.consistency, (err, result) => {
+      this._handler.remove(args.request, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_remove_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2624,10 +2797,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_touch_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.touch.length === 2) {
+    if (this._handler.touch.length === 3) {
       new Promise((resolve) => resolve(this._handler.touch.bind(this._handler)(
         args.request,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_touch_result({success: result});
         output.writeMessageBegin("touch", Thrift.MessageType.REPLY, seqid);
@@ -2648,7 +2822,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.touch(args.request, args.consistency, (err, result) => {
+      this._handler.touch(args.request, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_touch_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2667,10 +2841,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_increment_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.increment.length === 2) {
+    if (this._handler.increment.length === 3) {
       new Promise((resolve) => resolve(this._handler.increment.bind(this._handler)(
         args.request,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_increment_result({success: result});
         output.writeMessageBegin("increment", Thrift.MessageType.REPLY, seqid);
@@ -2691,7 +2866,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.increment(args.request, args.consistency, (err, result) => {
+      this._handler.increment(args.request, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_increment_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2710,10 +2885,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_get_batch_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.get_batch.length === 2) {
+    if (this._handler.get_batch.length === 3) {
       new Promise((resolve) => resolve(this._handler.get_batch.bind(this._handler)(
         args.keys,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_get_batch_result({success: result});
         output.writeMessageBegin("get_batch", Thrift.MessageType.REPLY, seqid);
@@ -2734,7 +2910,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.get_batch(args.keys, args.consistency, (err, result) => {
+      this._handler.get_batch(args.keys, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_get_batch_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2753,10 +2929,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_put_batch_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.put_batch.length === 2) {
+    if (this._handler.put_batch.length === 3) {
       new Promise((resolve) => resolve(this._handler.put_batch.bind(this._handler)(
         args.requests,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_put_batch_result({success: result});
         output.writeMessageBegin("put_batch", Thrift.MessageType.REPLY, seqid);
@@ -2777,7 +2954,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.put_batch(args.requests, args.consistency, (err, result) => {
+      this._handler.put_batch(args.requests, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_put_batch_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2796,10 +2973,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_remove_batch_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.remove_batch.length === 2) {
+    if (this._handler.remove_batch.length === 3) {
       new Promise((resolve) => resolve(this._handler.remove_batch.bind(this._handler)(
         args.requests,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_remove_batch_result({success: result});
         output.writeMessageBegin("remove_batch", Thrift.MessageType.REPLY, seqid);
@@ -2820,7 +2998,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.remove_batch(args.requests, args.consistency, (err, result) => {
+      this._handler.remove_batch(args.requests, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_remove_batch_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2839,10 +3017,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_touch_batch_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.touch_batch.length === 2) {
+    if (this._handler.touch_batch.length === 3) {
       new Promise((resolve) => resolve(this._handler.touch_batch.bind(this._handler)(
         args.requests,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_touch_batch_result({success: result});
         output.writeMessageBegin("touch_batch", Thrift.MessageType.REPLY, seqid);
@@ -2863,7 +3042,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.touch_batch(args.requests, args.consistency, (err, result) => {
+      this._handler.touch_batch(args.requests, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_touch_batch_result((err !== null || typeof err === 'undefined') ? err : {success: result});
@@ -2882,10 +3061,11 @@ const CacheProcessor = class CacheProcessor {
     const args = new Cache_increment_batch_args();
     args[Symbol.for("read")](input);
     input.readMessageEnd();
-    if (this._handler.increment_batch.length === 2) {
+    if (this._handler.increment_batch.length === 3) {
       new Promise((resolve) => resolve(this._handler.increment_batch.bind(this._handler)(
         args.requests,
-        args.consistency
+        args.consistency,
+        args.database
       ))).then(result => {
         const result_obj = new Cache_increment_batch_result({success: result});
         output.writeMessageBegin("increment_batch", Thrift.MessageType.REPLY, seqid);
@@ -2906,7 +3086,7 @@ const CacheProcessor = class CacheProcessor {
         output.flush();
       });
     } else {
-      this._handler.increment_batch(args.requests, args.consistency, (err, result) => {
+      this._handler.increment_batch(args.requests, args.consistency, args.database, (err, result) => {
         let result_obj;
         if ((err === null || typeof err === 'undefined') || err instanceof ttypes.CacheError) {
           result_obj = new Cache_increment_batch_result((err !== null || typeof err === 'undefined') ? err : {success: result});

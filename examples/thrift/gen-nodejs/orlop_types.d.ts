@@ -139,8 +139,9 @@ declare class ScanRequest {
     public prefix?: string;
     public limit?: number;
     public cursor?: string;
+    public database?: number;
 
-      constructor(args?: { prefix?: string; limit?: number; cursor?: string; });
+      constructor(args?: { prefix?: string; limit?: number; cursor?: string; database?: number; });
   }
 
 declare class ScanPage {

@@ -998,6 +998,7 @@ const ScanRequest = module.exports.ScanRequest = class {
     this.prefix = null;
     this.limit = null;
     this.cursor = null;
+    this.database = null;
     if (args) {
       if (args.prefix !== undefined && args.prefix !== null) {
         this.prefix = args.prefix;
@@ -1007,6 +1008,9 @@ const ScanRequest = module.exports.ScanRequest = class {
       }
       if (args.cursor !== undefined && args.cursor !== null) {
         this.cursor = args.cursor;
+      }
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
       }
     }
   }
@@ -1042,6 +1046,13 @@ const ScanRequest = module.exports.ScanRequest = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.I32) {
+          this.database = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -1066,6 +1077,11 @@ const ScanRequest = module.exports.ScanRequest = class {
     if (this.cursor !== null && this.cursor !== undefined) {
       output.writeFieldBegin('cursor', Thrift.Type.STRING, 3);
       output.writeString(this.cursor);
+      output.writeFieldEnd();
+    }
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.I32, 4);
+      output.writeI32(this.database);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

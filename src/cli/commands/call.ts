@@ -1,6 +1,6 @@
 /** `orlop call`: runs a Redis command on keys. */
 import type { Command } from 'commander';
-import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
@@ -12,7 +12,7 @@ Examples:
   orlop call LRANGE jobs 0 -1                 prints a JSON array`;
 
 export function define(command: Command, shell: Shell): void {
-  addConnectionFlags(command)
+  addDatabaseFlag(addConnectionFlags(command))
     .description('Runs a Redis command on keys and prints its reply. Needs no Redis port.')
     .argument('<command>', 'the name of the command')
     .argument('[arguments...]', 'its arguments')

@@ -33,8 +33,8 @@ function printable(cell: string | number): string {
   );
 }
 
-function keyCell({ key = '-', key_truncated }: OptionalKey): string {
-  return key_truncated ? `${key}…` : key;
+function keyCell({ key = '-', key_truncated, database }: OptionalKey): string {
+  return `${key}${key_truncated ? '…' : ''}${database ? ` (database ${database})` : ''}`;
 }
 
 const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {

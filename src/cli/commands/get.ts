@@ -1,7 +1,9 @@
 /** `orlop get`: prints the value of a key. */
+
 import { writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
+import { storedKey } from '../../base/databases.js';
 import { formatDuration } from '../../base/durations.js';
 import type { Meta } from '../../protocol/apiTypes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
@@ -64,7 +66,9 @@ function showValue(
 /** Returns false if the key holds no collection. */
 async function showCollection(key: string, flags: GetFlags, shell: Shell): Promise<boolean> {
   const reader = new ItemReader(resolveConnection(flags, shell), flags.level ?? 'one');
-  const [item] = await reader.read([Buffer.from(key)]).finally(() => reader.close());
+  const [item] = await reader
+    .read([storedKey(flags.database ?? 0, Buffer.from(key))])
+    .finally(() => reader.close());
   const type = item && collectionTypeOf(item.fields.encoding);
   if (item === undefined || type === undefined) return false;
   const { version, expiryMs } = item.fields;

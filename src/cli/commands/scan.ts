@@ -1,6 +1,6 @@
 /** `orlop scan`: lists keys. */
 import type { Command } from 'commander';
-import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, waitForDrain } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
@@ -39,7 +39,7 @@ async function scan(flags: ScanFlags, shell: Shell): Promise<void> {
 }
 
 export function define(command: Command, shell: Shell): void {
-  addConnectionFlags(command)
+  addDatabaseFlag(addConnectionFlags(command))
     .description('Lists keys in no particular order, without blocking other clients.')
     .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many keys')

@@ -1,10 +1,17 @@
 /** `orlop warm`: fills a cluster from another one or from a backup, without overwriting. */
+
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
+import { DATABASE_NUMBERS } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import { systemTimers } from '../../base/timers.js';
 import { isFile } from '../backup/readBackup.js';
-import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
+import {
+  addConnectionFlags,
+  addDatabaseFlag,
+  type ConnectionFlags,
+  resolveConnection,
+} from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { createProgressBar } from '../import/progressBar.js';
@@ -39,6 +46,7 @@ const MAX_RATE = 100_000_000;
 
 async function openSource(flags: WarmFlags, shell: Shell): Promise<Source> {
   const { from, prefix = '', fromTokenFile, timeout } = flags;
+  const databases = flags.database === undefined ? DATABASE_NUMBERS : [flags.database];
   if (from.includes('://')) {
     const sourceFlags: ConnectionFlags = {
       url: from,
@@ -49,11 +57,15 @@ async function openSource(flags: WarmFlags, shell: Shell): Promise<Source> {
       ...(fromTokenFile !== undefined && { authTokenFile: fromTokenFile }),
     };
     // The environment has the credentials of the target, which the source must not get.
-    return clusterSource(resolveConnection(sourceFlags, { ...shell, environment: {} }), prefix);
+    return clusterSource(
+      resolveConnection(sourceFlags, { ...shell, environment: {} }),
+      prefix,
+      databases,
+    );
   }
   if (!(await isFile(from).catch(() => false)))
     throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');
-  return backupSource({ file: from, keys: loadDataKeys(flags), shell }, prefix);
+  return backupSource({ file: from, keys: loadDataKeys(flags), shell }, prefix, databases);
 }
 
 async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
@@ -84,7 +96,7 @@ async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
 }
 
 export function define(command: Command, shell: Shell): void {
-  addConnectionFlags(command)
+  addDatabaseFlag(addConnectionFlags(command), 'all')
     .description('Copies the keys that a cluster lacks from another cluster or from a backup.')
     .requiredOption('--from <source>', 'a backup file, or the URL of a node, with its scheme')
     .option('--prefix <prefix>', 'copy only the keys with this prefix, and their tags')

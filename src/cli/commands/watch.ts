@@ -1,7 +1,7 @@
 /** `orlop watch`: prints the changes of keys as they happen. */
 import type { Command } from 'commander';
 import type { WatchEvent } from '../../client/index.js';
-import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, waitForDrain, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
@@ -46,7 +46,7 @@ async function watch(flags: WatchFlags, shell: Shell): Promise<void> {
 }
 
 export function define(command: Command, shell: Shell): void {
-  addConnectionFlags(command)
+  addDatabaseFlag(addConnectionFlags(command))
     .description('Prints writes and deletes on all nodes as they happen.')
     .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many events')

@@ -1,4 +1,5 @@
 /** Writes an imported value and its TTL in one atomic request. */
+import { databaseOf, nameOf } from '../../base/databases.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { CommandError, errorOfStatus } from '../../protocol/errors.js';
 import { setRequest } from '../../protocol/requestBuilders.js';
@@ -52,10 +53,8 @@ export function writeStoredItemIfAbsent(
   const { encoding, expiryMs } = fields;
   if (collectionTypeOf(encoding) === undefined) {
     const options = { ifAbsent: true, expiresAt: expiryMs || undefined };
-    return client.send(
-      setRequest(key, new PackedValue(value, encoding), options, false),
-      readApplied,
-    );
+    const request = setRequest(nameOf(key), new PackedValue(value, encoding), options, false);
+    return client.send({ ...request, database: databaseOf(key) }, readApplied);
   }
   const request = restoreCollectionRequest({ key, value, encoding, expiryMs }, true);
   return client.send(request, readCallApplied);

@@ -1,11 +1,14 @@
 /** The sources of `orlop warm`: a running cluster, or a backup. */
+
+import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
 import { connect } from '../../client/index.js';
 import { rethrowTagError } from '../../client/tags.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';
+import { binaryName } from '../../protocol/changes.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
-import { readText, textBytes } from '../../protocol/text.js';
+import { textBytes } from '../../protocol/text.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
 import { type BackupFile, readBackup } from '../backup/readBackup.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
@@ -23,11 +26,18 @@ export interface Source {
   close(): Promise<void>;
 }
 
-/** The keys of an item's tags that `prefix` does not cover. */
-function otherTagKeys(encoding: number, value: Uint8Array, prefix: string): string[] {
+/** The stored keys of an item's tags that `prefix` does not cover, as `binaryName`s. */
+function otherTagKeys(
+  key: Uint8Array,
+  encoding: number,
+  value: Uint8Array,
+  prefix: string,
+): string[] {
   const entry = encoding === TYPE_TAGGED ? decodeTaggedEntry(value) : undefined;
   const keys = [...(entry?.tags.keys() ?? [])].map((tag) => TAG_KEY_PREFIX + tag);
-  return keys.filter((key) => !key.startsWith(prefix));
+  return keys
+    .filter((name) => !name.startsWith(prefix))
+    .map((name) => binaryName(storedKey(databaseOf(key), textBytes(name))));
 }
 
 /** Rethrows an error with a message that names the source, to distinguish it from the target. */
@@ -37,19 +47,27 @@ function rethrowSourceError(error: unknown): never {
   throw Object.create(error, { message: { value: `cannot read the source: ${error.message}` } });
 }
 
-export function clusterSource(options: ConnectionOptions, prefix: string): Source {
+export function clusterSource(
+  options: ConnectionOptions,
+  prefix: string,
+  databases: readonly number[],
+): Source {
   const { urls, token, tls, timeoutMs } = options;
-  const client = connect(urls, { token, tls, timeoutMs, name: 'orlop-cli' });
   const reader = new ItemReader(options, 'one');
   const copiedTags = new Set<string>();
 
   async function* pages(): AsyncGenerator<Uint8Array[]> {
     const page: Uint8Array[] = [];
-    try {
-      for await (const key of client.scanBytes({ prefix, pageSize: 1000 }))
-        if (page.push(key) === PAGE_KEYS) yield page.splice(0);
-    } catch (error) {
-      rethrowSourceError(error);
+    for (const database of databases) {
+      const client = connect(urls, { token, tls, timeoutMs, database, name: 'orlop-cli' });
+      try {
+        for await (const name of client.scanBytes({ prefix, pageSize: 1000 }))
+          if (page.push(storedKey(database, name)) === PAGE_KEYS) yield page.splice(0);
+      } catch (error) {
+        rethrowSourceError(error);
+      } finally {
+        await client.close({ drainMs: 1 });
+      }
     }
     yield page;
   }
@@ -57,9 +75,10 @@ export function clusterSource(options: ConnectionOptions, prefix: string): Sourc
   async function readWithTags(keys: readonly Uint8Array[]): Promise<Item[]> {
     const items = await reader.read(keys);
     const tagKeys = items
-      .flatMap(({ fields, value }) => otherTagKeys(fields.encoding, value, prefix))
-      .filter((key) => !copiedTags.has(key) && copiedTags.add(key));
-    return [...(await reader.read(tagKeys.map(textBytes)).catch(rethrowTagError)), ...items];
+      .flatMap(({ key, fields, value }) => otherTagKeys(key, fields.encoding, value, prefix))
+      .filter((key) => !copiedTags.has(key) && copiedTags.add(key))
+      .map((key) => Buffer.from(key, 'latin1'));
+    return [...(await reader.read(tagKeys).catch(rethrowTagError)), ...items];
   }
 
   return {
@@ -72,7 +91,7 @@ export function clusterSource(options: ConnectionOptions, prefix: string): Sourc
       for await (const page of pages())
         await onItems(await readWithTags(page).catch(rethrowSourceError));
     },
-    close: async () => void (await Promise.all([client.close({ drainMs: 1 }), reader.close()])),
+    close: () => reader.close(),
   };
 }
 
@@ -83,19 +102,25 @@ function itemOf(record: RecordCursor): Item {
 }
 
 /** Verifies the whole backup first, and throws `InputError` if it is damaged. */
-export async function backupSource(backup: BackupFile, prefix: string): Promise<Source> {
+export async function backupSource(
+  backup: BackupFile,
+  prefix: string,
+  databases: readonly number[],
+): Promise<Source> {
   const prefixBytes = Buffer.from(prefix);
   const hasPrefix = (record: RecordCursor): boolean =>
-    prefixBytes.equals(record.key().subarray(0, prefixBytes.length));
+    databases.includes(databaseOf(record.key())) &&
+    prefixBytes.equals(nameOf(record.key()).subarray(0, prefixBytes.length));
   const tagKeys = new Set<string>();
   let count = 0;
   await readBackup(backup, (record) => {
     if (record.kind !== 'put' || !hasPrefix(record)) return;
     count++;
-    for (const key of otherTagKeys(record.encoding, record.value(), prefix)) tagKeys.add(key);
+    for (const key of otherTagKeys(record.key(), record.encoding, record.value(), prefix))
+      tagKeys.add(key);
   });
   const isWanted = (record: RecordCursor): boolean =>
-    hasPrefix(record) || (tagKeys.size > 0 && tagKeys.has(readText(record.key())));
+    hasPrefix(record) || (tagKeys.size > 0 && tagKeys.has(binaryName(record.key())));
   return {
     count: async () => count + tagKeys.size,
     async read(onItems) {

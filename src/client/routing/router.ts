@@ -85,7 +85,7 @@ export class Router implements CallRouter, PeerOwner {
     // Every connection emits `closed`; suppress those and emit one for the whole client.
     const onEvent: EventListener = (event) => void (event.type !== 'closed' && this.#emit(event));
     this.#settings = { ...settings, onEvent };
-    this.#routingTable = new RoutingTable(settings.zone);
+    this.#routingTable = new RoutingTable(settings.zone, settings.database);
     this.#retryQueue = new RetryQueue(settings);
     this.#seedPeer = new Peer(this, urls, this.#settings, runtime, { session });
     this.#single = this.#seedPeer;

@@ -6,6 +6,7 @@
  * Multi-master writes go to the first owner, so that concurrent writes to a key are ordered on one
  * node instead of conflicting later.
  */
+import { storedKey } from '../../base/databases.js';
 import { slotOf } from '../../base/slot.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
@@ -36,9 +37,11 @@ const REMEMBER_LEADERS_MS = 30_000;
 class OwnerMap {
   readonly #layout: Layout;
   readonly #partitioner: Partitioner;
+  readonly #database: number;
   #placement: Placement | undefined;
 
-  constructor(layout: Layout, partitioner: Partitioner) {
+  constructor(layout: Layout, partitioner: Partitioner, database: number) {
+    this.#database = database;
     this.#layout = layout;
     this.#partitioner = partitioner;
   }
@@ -61,7 +64,7 @@ class OwnerMap {
   }
 
   #partitionOfBytes(key: Uint8Array): number {
-    return partitionOf(this.#layout, this.#partitioner, key);
+    return partitionOf(this.#layout, this.#partitioner, storedKey(this.#database, key));
   }
 }
 
@@ -71,6 +74,7 @@ type Routes = (readonly Member[] | undefined)[];
 /** The client's view of key ownership. */
 export class RoutingTable {
   readonly #zone: string;
+  readonly #database: number;
   #topology: Topology | undefined;
   #target: OwnerMap | undefined;
   #previous: OwnerMap | undefined;
@@ -80,8 +84,9 @@ export class RoutingTable {
   /** The monotonic time at which `#voters` returns to the preferred order, if it has left it. */
   #leadersExpiryMs = Number.POSITIVE_INFINITY;
 
-  /** `zone` is the client's zone, or empty for no preference. */
-  constructor(zone = '') {
+  /** `zone` is the client's zone, or empty for no preference. Keys are names in `database`. */
+  constructor(zone = '', database = 0) {
+    this.#database = database;
     this.#zone = zone;
   }
 
@@ -102,8 +107,9 @@ export class RoutingTable {
     if (sameCluster && known.version >= topology.version) return false;
     const { target, previous, partitioner } = topology;
     this.#topology = topology;
-    this.#target = new OwnerMap(target, partitioner);
-    this.#previous = previous === undefined ? undefined : new OwnerMap(previous, partitioner);
+    this.#target = new OwnerMap(target, partitioner, this.#database);
+    this.#previous =
+      previous === undefined ? undefined : new OwnerMap(previous, partitioner, this.#database);
     this.#routes = { read: [], write: [], list: [] };
     this.#forgetLeaders();
     return true;

@@ -286,6 +286,8 @@ export class NodeChangeStream {
   }
 
   #dispatch(change: ChangeReader): void {
+    // All filters of a client are in its database.
+    change.skipDatabase();
     if (change.kind === CHANGE_CLEAR || change.kind === CHANGE_RESET) {
       for (const filter of this.#filters()) notify(filter, change);
       return;

@@ -28,10 +28,19 @@ const LEVEL_TONES: Readonly<Record<string, Tone>> = {
 
 function KeyName({ name }: { name: OptionalKey }) {
   const mayRead = useDenial()('GET', '/v1/keys/') === undefined;
-  const { key } = name;
+  const { key, database } = name;
   if (key === undefined) return '–';
-  const text = <code>{printable(name.key_truncated ? `${key}…` : key)}</code>;
-  return mayRead && !addressProblem({ ...name, key }) ? <a href={keyLink(key)}>{text}</a> : text;
+  const text = (
+    <>
+      <code>{printable(name.key_truncated ? `${key}…` : key)}</code>
+      {database !== undefined && ` (database ${database})`}
+    </>
+  );
+  return mayRead && !addressProblem({ ...name, key }) ? (
+    <a href={keyLink(key, database)}>{text}</a>
+  ) : (
+    text
+  );
 }
 
 const KEY = {

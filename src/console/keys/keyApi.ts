@@ -1,7 +1,9 @@
 /** Reads and writes keys over the HTTP API. */
+
 import { COLLECTION_TYPES, type CollectionPage } from '../../protocol/collections.js';
 import type { JsonKey, KeyMeta, KeyPage } from '../../protocol/diagnostics.js';
 import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
+import { route } from '../route.js';
 import { keyUrl, parseHex } from './encoding.js';
 
 /** The most that is read of a value. */
@@ -22,6 +24,17 @@ const CONTENT_TYPES: Readonly<Record<Format, string>> = {
 
 const HAS_TYPE_NAME = /^application\/(protobuf|vnd\.orlop\.custom);/;
 
+/** Adds the database that the page shows. */
+function queryOf(parameters: Record<string, string>): URLSearchParams {
+  const { database } = route.get();
+  return new URLSearchParams({ ...parameters, ...(database !== 0 && { database: `${database}` }) });
+}
+
+function urlOf(resource: Parameters<typeof keyUrl>[0], key: string, parameters = {}): string {
+  const query = queryOf(parameters);
+  return keyUrl(resource, key) + (query.size === 0 ? '' : `?${query}`);
+}
+
 export async function scanKeys(
   prefix: string,
   start: string | null,
@@ -30,7 +43,7 @@ export async function scanKeys(
   const keys = new Map<string, JsonKey>();
   let cursor = start;
   for (let scans = 0; scans < MAX_SCANS_PER_PAGE && keys.size < PAGE_KEYS; scans++) {
-    const query = new URLSearchParams({ limit: `${PAGE_KEYS}`, ...(cursor && { cursor }) });
+    const query = queryOf({ limit: `${PAGE_KEYS}`, ...(cursor && { cursor }) });
     const path = `/v1/keys?prefix=${encodeURIComponent(prefix)}&${query}`;
     const page = await requestJson<KeyPage>(path, { signal });
     for (const key of page.keys) keys.set(identityOf(key), key);
@@ -62,7 +75,7 @@ const versionOf = ({ headers }: Response, meta: KeyMeta): string =>
 const NO_VALUE = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
 
 async function readCollection(key: string, meta: KeyMeta, options: RequestOptions): Promise<Item> {
-  const response = await request(`${keyUrl('collections', key)}?limit=${MAX_ELEMENTS}`, options);
+  const response = await request(urlOf('collections', key, { limit: `${MAX_ELEMENTS}` }), options);
   const collection = (await response.json()) as CollectionPage;
   return { ...meta, ...NO_VALUE, key, collection, version: versionOf(response, meta) };
 }
@@ -89,12 +102,12 @@ export async function readItem(
 ): Promise<Item | null> {
   const options = { signal, headers: session ? { 'orlop-session': session } : {} };
   try {
-    const meta = await requestJson<KeyMeta>(keyUrl('meta', key), options);
+    const meta = await requestJson<KeyMeta>(urlOf('meta', key), options);
     if (COLLECTION_TYPES.some((type) => type === meta.type))
       return await readCollection(key, meta, options);
     if (meta.type === 'tagged') return { ...meta, ...NO_VALUE, key };
     const isSiblings = meta.type === 'siblings';
-    const response = await request(keyUrl(isSiblings ? 'siblings' : 'keys', key), options);
+    const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', key), options);
     const type = response.headers.get('content-type') ?? '';
     return {
       ...meta,
@@ -136,8 +149,7 @@ function putOptions(
   return { method: 'PUT', headers, body: format === 'Hex' ? parseHex(text) : text };
 }
 
-const withTtl = (key: string, ttl: string): string =>
-  keyUrl('keys', key) + (ttl === '' ? '' : `?ttl=${encodeURIComponent(ttl)}`);
+const withTtl = (key: string, ttl: string): string => urlOf('keys', key, ttl === '' ? {} : { ttl });
 
 const ifUnchanged = ({ version }: Item): Record<string, string> => ({ 'if-match': `"${version}"` });
 
@@ -148,7 +160,7 @@ export function createItem(key: string, draft: Draft, ttl: string): Promise<stri
 
 /** Keeps the expiry time, which a PUT would remove. */
 export async function updateItem(item: Item, draft: Draft): Promise<string> {
-  const current = await requestJson<KeyMeta>(keyUrl('meta', item.key));
+  const current = await requestJson<KeyMeta>(urlOf('meta', item.key));
   // A replica that is behind would report the TTL of an earlier version.
   const { ttl_ms: ttlMs } = current.version === item.version ? current : item;
   const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
@@ -160,5 +172,5 @@ export function expireItem({ key }: Item, ttl: string): Promise<string> {
 }
 
 export function deleteItem(item: Item): Promise<string> {
-  return write(keyUrl('keys', item.key), { method: 'DELETE', headers: ifUnchanged(item) });
+  return write(urlOf('keys', item.key), { method: 'DELETE', headers: ifUnchanged(item) });
 }

@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from 'react';
+import { DATABASE_NUMBERS } from '../../base/databases.js';
 import type { JsonKey } from '../../protocol/diagnostics.js';
 import { printable } from '../format.js';
 import { keyLink, route } from '../route.js';
@@ -78,12 +79,33 @@ function useSelection(): [Selection | undefined, (selection?: Selection) => void
   const select = (selection?: Selection): void => {
     setSelected(selection);
     const isLinkable = selection !== undefined && addressProblem(selection) === undefined;
-    history.replaceState(null, '', isLinkable ? keyLink(selection.key) : '#/keys');
+    history.replaceState(
+      null,
+      '',
+      keyLink(isLinkable ? selection.key : undefined, current.database),
+    );
   };
   return [selected, select];
 }
 
+function DatabaseSelect({ database }: { database: number }) {
+  return (
+    <select
+      aria-label="Database"
+      value={database}
+      onChange={(event) => location.assign(keyLink(undefined, Number(event.target.value)))}
+    >
+      {DATABASE_NUMBERS.map((number) => (
+        <option key={number} value={number}>
+          Database {number}
+        </option>
+      ))}
+    </select>
+  );
+}
+
 export function KeysPage() {
+  const { database } = useStore(route);
   const [selected, select] = useSelection();
   const [search, setSearch] = useState({ prefix: '', serial: 0 });
   const [deleted, setDeleted] = useState<readonly string[]>([]);
@@ -109,10 +131,15 @@ export function KeysPage() {
       <PageHeader
         title="Keys"
         subtitle="The cache of the whole cluster"
-        actions={<CreateKey onCreated={onCreated} />}
+        actions={
+          <>
+            <DatabaseSelect database={database} />
+            <CreateKey onCreated={onCreated} />
+          </>
+        }
       />
       <Permitted path="/v1/keys">
-        <div className="split">
+        <div className="split" key={database}>
           <section className="card stack" aria-label="Search">
             <SearchForm onSearch={onSearch} onOpen={(key) => select({ key })} />
             <KeyList

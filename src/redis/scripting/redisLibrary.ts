@@ -25,7 +25,7 @@ const NOT_ALLOWED = new Set(
    watch`.split(/\s+/),
 );
 
-function runKeyless({ nowMs }: Keyspace, args: Arguments): Reply {
+function runKeyless({ nowMs, database = 0 }: Keyspace, args: Arguments): Reply {
   const name = args[0]?.toString('latin1', 0, 32).toLowerCase() ?? '';
   const [, first] = args;
   switch (name) {
@@ -37,7 +37,8 @@ function runKeyless({ nowMs }: Keyspace, args: Arguments): Reply {
       return args.length === 2 ? (first as Buffer) : WRONG_ARITY;
     case 'select':
       if (args.length !== 2) return WRONG_ARITY;
-      return first?.toString() === '0' ? OK : error('ERR DB index is out of range');
+      if (first?.toString() === `${database}`) return OK;
+      return error('ERR a script cannot select another database');
     default:
       // MEMORY is a known command even without its subcommand.
       if (name === 'memory' && first === undefined) return WRONG_ARITY;

@@ -28,12 +28,14 @@ interface BatchRequest {
   readonly keys?: readonly Uint8Array[];
   readonly requests?: readonly KeyRequest[];
   readonly consistency: number;
+  readonly database: number;
 }
 
 interface ScanRequest {
   readonly prefix: string;
   readonly page_size: number;
   readonly cursor: string;
+  readonly database: number;
 }
 
 /** Adds the five methods for a single key. */
@@ -63,7 +65,9 @@ function runBatch(kind: Kind, batch: BatchRequest, call: GrpcCall, reply: Reply)
     try {
       if (request.consistency && levelOf(request.consistency) !== level)
         throw badRequest('an entry cannot have another consistency level than its batch');
-      operations.push(operationOf(kind, request));
+      if (request.database && request.database !== batch.database)
+        throw badRequest('an entry cannot have another database than its batch');
+      operations.push({ ...operationOf(kind, request), database: batch.database });
       return undefined;
     } catch (error) {
       return toStatusError(error);
@@ -80,13 +84,14 @@ function runBatch(kind: Kind, batch: BatchRequest, call: GrpcCall, reply: Reply)
 
 async function* scan(request: ScanRequest, call: GrpcCall): AsyncGenerator<object> {
   const { host } = call.owner;
-  const [prefix, limit] = [request.prefix, request.page_size || undefined];
+  const { database, prefix } = request;
+  const limit = request.page_size || undefined;
   let cursor = request.cursor || undefined;
   do {
     const refusal = await new Promise((resolve) => call.login(resolve));
     if (refusal !== undefined) throw refusal;
     if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
-    const page = await host.scanPage(call.principal, { prefix, limit, cursor });
+    const page = await host.scanPage(call.principal, { database, prefix, limit, cursor });
     cursor = page.cursor ?? undefined;
     const keys = page.keys.map(({ key, key_base64 }) =>
       key_base64 === undefined ? Buffer.from(key) : Buffer.from(key_base64, 'base64'),

@@ -40,6 +40,7 @@ export interface KeyRequest {
   readonly delta?: Long | null;
   readonly initial?: Long | null;
   readonly consistency?: number;
+  readonly database?: number;
 }
 
 /** A message with the oneof `operation`, which names the field that is set. */
@@ -73,6 +74,7 @@ export function operationOf(kind: Kind, request: KeyRequest): Operation {
   const { value, ttl_ms, if_version, delta, initial } = request;
   return {
     kind,
+    database: request.database,
     key: request.key,
     value: value ? typedValueOf(value) : undefined,
     ttlMs: ttl_ms ? toNumber(ttl_ms) : undefined,

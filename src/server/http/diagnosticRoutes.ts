@@ -1,4 +1,5 @@
 /** The queries of `/v1/keys`, `/v1/diagnostics/…` and `/metrics`, and the body of `/v1/whoami`. */
+
 import { keyListRequest } from '../../admin/diagnostics/keyListRequest.js';
 import {
   type DiagnosticRequest,
@@ -13,6 +14,7 @@ import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
+import { parseDatabaseParameter } from './databaseParameter.js';
 import type { Reply } from './exchange.js';
 import { jsonReply } from './replies.js';
 
@@ -40,12 +42,15 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
 }
 
 export function parseKeyList(text: string, principal: Principal): KeyListRequest {
-  const query = parseQuery(text, ['prefix', 'limit', 'cursor']);
+  const query = parseQuery(text, ['prefix', 'limit', 'cursor', 'database']);
   const prefix = query.get('prefix') ?? '';
   const cursor = query.get('cursor') ?? '';
   const digits = query.get('limit');
   const limit = digits === null ? undefined : /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
-  return keyListRequest({ prefix, limit, cursor }, principal);
+  return keyListRequest(
+    { database: parseDatabaseParameter(text), prefix, limit, cursor },
+    principal,
+  );
 }
 
 export function parseDiagnosticRequest(

@@ -32,6 +32,7 @@ import { parseTransaction, transactionResultText } from './transactionJson.js';
 export interface JsonCall {
   readonly exchange: HttpExchange;
   readonly principal: Principal;
+  readonly database?: number;
   readonly level: number;
   readonly tokenState: TokenState | undefined;
   /** Empty unless the key is in the path, as that of a counter is. */
@@ -50,8 +51,11 @@ export interface JsonCall {
 const TOKEN_UPDATE_ID = 2 ** 32 - 1;
 
 function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ items: BatchItem[] }>) {
-  const { exchange, pipeline, limits, principal, level, tokenState } = call;
-  const operations = parseBody(schema, call.body).items.map((item) => operationOf(kind, item));
+  const { exchange, pipeline, limits, principal, database, level, tokenState } = call;
+  const operations = parseBody(schema, call.body).items.map((item) => ({
+    ...operationOf(kind, item),
+    database,
+  }));
   const session = new OperationSession(pipeline, limits, principal, 'http batch');
   if (tokenState !== undefined) tokenState.id = TOKEN_UPDATE_ID;
   session.tokenState = tokenState;
@@ -85,9 +89,10 @@ function increment({ key, body, execute }: JsonCall): void {
   });
 }
 
-function clear({ body, execute }: JsonCall): void {
-  parseBody(ClearRequest, body);
-  execute(clearRequest(), ({ status }) =>
+function clear({ body, database, execute }: JsonCall): void {
+  const { all } = parseBody(ClearRequest, body);
+  if (all && database) throw new InvalidArgumentError('give either a database or "all"');
+  execute(clearRequest({ all }, database), ({ status }) =>
     status === STATUS.OK ? { status: 204, headers: [], body: '' } : codeReply(status),
   );
 }

@@ -7,6 +7,7 @@
  * A POST has a JSON body, which is read here and handled by `jsonRoutes.ts`.
  */
 
+import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { parseDuration } from '../../base/durations.js';
 import { messageOf } from '../../base/errors.js';
 import type { Timers } from '../../base/timers.js';
@@ -16,7 +17,7 @@ import { TokenState } from '../../pipeline/tokenState.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
-import { encodeRequest, type Request } from '../../protocol/request.js';
+import { encodeRequest, maxNameBytes, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { encodeSiblingWrite } from '../../protocol/siblings.js';
@@ -31,7 +32,6 @@ import {
   FLAG_TTL,
   FLAG_WITH_META,
   LEVEL_ONE,
-  MAX_KEY_BYTES,
   MAX_TTL_MS,
   NAMESPACE_STRONG,
   OP_DELETE,
@@ -47,6 +47,7 @@ import type { ClusterView } from '../../topology/view.js';
 import { type RoutedRequest, readAuthorizedBody } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
+import { parseDatabaseParameter } from './databaseParameter.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
 import type { JsonRouteId } from './jsonRoutes.js';
@@ -95,7 +96,8 @@ export interface KeyRoutesDeps {
 }
 
 interface Call extends RoutedRequest {
-  /** Empty if the route has no key in its path. */
+  readonly database?: number;
+  /** The name in the path; empty if the route has none. */
   readonly key: Uint8Array;
   readonly namespace?: number;
   readonly level: number;
@@ -140,13 +142,15 @@ export class KeyRoutes {
   /** The handler of a route of the cache, whose headers may set a level and a session. */
   #inCache(serve: (call: Call) => void): RouteHandler {
     return (exchange, route, principal) => {
-      const key = parseKey(exchange, route);
+      const database = parseDatabaseParameter(exchange.query);
+      const key = parseKey(exchange, route, database);
       const level = parseLevel(exchange);
       const tokenState = parseToken(exchange);
       if (typeof key === 'string') this.#reject(exchange, badRequest(key));
+      else if (!isDatabase(database)) this.#reject(exchange, BAD_DATABASE);
       else if (level === undefined) this.#reject(exchange, BAD_LEVEL);
       else if (tokenState === null) this.#reject(exchange, BAD_TOKEN);
-      else serve({ exchange, route, principal, key, level, tokenState });
+      else serve({ exchange, route, principal, database, key, level, tokenState });
     };
   }
 
@@ -171,7 +175,7 @@ export class KeyRoutes {
         return;
       }
     }
-    if (!this.#checkQuery(exchange, [])) return;
+    if (!this.#checkQuery(call, [])) return;
     const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, key };
     this.#execute(call, request, (response) => readReply(exchange, response));
   }
@@ -183,8 +187,8 @@ export class KeyRoutes {
       this.#reject(exchange, condition);
       return;
     }
-    if (!this.#checkQuery(exchange, ['ttl'])) return;
-    const keepsTtl = exchange.query === 'ttl=keep';
+    if (!this.#checkQuery(call, ['ttl'])) return;
+    const keepsTtl = new URLSearchParams(exchange.query).get('ttl') === 'keep';
     const ttlMs = keepsTtl ? undefined : parseTtl(exchange.query);
     if (typeof ttlMs === 'string') {
       this.#reject(exchange, badRequest(ttlMs));
@@ -208,7 +212,7 @@ export class KeyRoutes {
       this.#reject(exchange, condition);
       return;
     }
-    if (!this.#checkQuery(exchange, [])) return;
+    if (!this.#checkQuery(call, [])) return;
     // DELETE has no if-present flag: it already fails on an absent key.
     const flags = condition.version === undefined ? 0 : condition.flags;
     const request = { ...condition, id: 0, opcode: OP_DELETE, flags, key };
@@ -217,7 +221,7 @@ export class KeyRoutes {
 
   #touch(call: Call): void {
     const { exchange, key } = call;
-    if (!this.#checkQuery(exchange, ['ttl'])) return;
+    if (!this.#checkQuery(call, ['ttl'])) return;
     const condition = parseCondition('PATCH', exchange.headers);
     const isNever = new URLSearchParams(exchange.query).get('ttl') === 'never';
     const ttlMs = isNever ? 0 : (parseTtl(exchange.query) ?? 'expected ?ttl=10s or ?ttl=never');
@@ -234,20 +238,22 @@ export class KeyRoutes {
 
   /** Only a GET with the value tells its size. */
   #meta(call: Call): void {
-    if (!this.#checkQuery(call.exchange, [])) return;
-    this.#getAnyType(call, (response) => metaReply(call.key, response, this.#deps.cluster));
+    if (!this.#checkQuery(call, [])) return;
+    this.#getAnyType(call, (response) =>
+      metaReply(storedKeyOf(call), response, this.#deps.cluster),
+    );
   }
 
   #collection(call: Call): void {
     const { exchange } = call;
-    if (!this.#checkQuery(exchange, ['offset', 'limit'])) return;
+    if (!this.#checkQuery(call, ['offset', 'limit'])) return;
     const page = parsePageQuery(exchange.query);
     if ('status' in page) this.#reject(exchange, page);
     else this.#getAnyType(call, (response) => collectionReply(response, page));
   }
 
   #getAnyType(call: Call, translate: (response: ResponseReader) => Reply): void {
-    const read = new AnyTypeRead(call.key, FLAG_WITH_META);
+    const read = new AnyTypeRead(storedKeyOf(call), FLAG_WITH_META);
     const send = (): void =>
       this.#execute(call, read.request, (response) => {
         if (read.accept(response)) return translate(response);
@@ -266,14 +272,13 @@ export class KeyRoutes {
 
   #getSiblings(call: Call): void {
     const { exchange, key } = call;
-    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(exchange, [])) return;
+    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(call, [])) return;
     this.#execute(call, { id: 0, opcode: OP_GET, encoding: TYPE_SIBLINGS, key }, siblingsReply);
   }
 
   #writeSibling(call: Call, action: 'put' | 'delete'): void {
     const { exchange, key } = call;
-    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(exchange, ['context', 'ttl']))
-      return;
+    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(call, ['context', 'ttl'])) return;
     const context = parseContextParameter(exchange);
     const ttlMs = parseTtl(exchange.query);
     if ('status' in context || typeof ttlMs === 'string') {
@@ -308,7 +313,7 @@ export class KeyRoutes {
       this.#reject(exchange, badRequest('content-type must be application/json'));
       return;
     }
-    if (!this.#checkQuery(exchange, [])) return;
+    if (!this.#checkQuery(call, [])) return;
     const limitBytes = limitOf(limits);
     const reply = (reply: Reply): void => this.#deps.reply(exchange, withToken(reply, tokenState));
     this.#collect(call, limitBytes, (body, principal) => {
@@ -372,12 +377,12 @@ export class KeyRoutes {
     translate: (response: ResponseReader) => Reply | undefined,
   ): void {
     const { pipeline, reply } = this.#deps;
-    const { exchange, namespace = 0, level, tokenState } = call;
+    const { exchange, database, namespace = 0, level, tokenState } = call;
     const respond = (response: ResponseReader): void => {
       const translated = translate(response);
       if (translated !== undefined) reply(exchange, withToken(translated, tokenState));
     };
-    encodeRequest(this.#writer, { ...request, namespace, level });
+    encodeRequest(this.#writer, { ...request, database, namespace, level });
     const cancel = pipeline.call(call.principal, this.#writer.frame(), respond, tokenState);
     this.#writer.clear(KEEP_BYTES);
     exchange.onAborted(cancel);
@@ -385,8 +390,9 @@ export class KeyRoutes {
     pipeline.flush();
   }
 
-  #checkQuery(exchange: HttpExchange, known: readonly string[]): boolean {
+  #checkQuery({ exchange, database }: Call, own: readonly string[]): boolean {
     if (exchange.query === '') return true;
+    const known = database === undefined ? own : [...own, 'database'];
     for (const name of new URLSearchParams(exchange.query).keys()) {
       if (known.includes(name)) continue;
       const hint = known.length > 0 ? `; expected ${known.join(', ')}` : '';
@@ -422,13 +428,23 @@ function optionsLimitBytes({ maxFrameBytes }: Limits): number {
   return Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
 }
 
+const BAD_DATABASE = badRequest(`database must be ${DATABASE_RULE}`);
+
+function storedKeyOf({ database = 0, key }: Call): Uint8Array {
+  return storedKey(database, key);
+}
+
 /** Returns the key in the path, or an error message. */
-function parseKey({ path }: HttpExchange, { parameterAt }: HttpRoute): Uint8Array | string {
+function parseKey(
+  { path }: HttpExchange,
+  { parameterAt }: HttpRoute,
+  database = 0,
+): Uint8Array | string {
   if (parameterAt < 0) return NO_KEY;
   const key = percentDecode(path.slice(parameterAt));
   if (key === undefined) return 'the key is not percent-encoded UTF-8';
   if (key.length === 0) return 'the key is missing';
-  return key.length > MAX_KEY_BYTES ? 'the key is too long' : key;
+  return key.length > maxNameBytes(database, key) ? 'the key is too long' : key;
 }
 
 const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);

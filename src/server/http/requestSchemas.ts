@@ -90,7 +90,9 @@ export const IncrementRequest = z.strictObject({
   if_present: z.boolean().optional().describe('Does not create the counter.'),
 });
 
-export const ClearRequest = z.strictObject({});
+export const ClearRequest = z.strictObject({
+  all: z.boolean().optional().describe('Clears all databases. Needs the `admin` permission.'),
+});
 
 const stepValue = {
   value: z.unknown().optional().describe('A string is stored as text, anything else as JSON.'),

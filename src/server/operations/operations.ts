@@ -2,7 +2,9 @@
  * The operations on keys that gRPC, Thrift and the batch routes of HTTP have in common, and their
  * translation to requests and from responses of the binary protocol.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -39,6 +41,8 @@ export const OPCODES = {
 /** One operation on one key. Fields that its kind does not have must be absent. */
 export interface Operation {
   readonly kind: keyof typeof OPCODES;
+  /** Default: 0. Ignored in the strong keyspace. */
+  readonly database?: number | undefined;
   /** A string is taken as UTF-8. */
   readonly key: string | Uint8Array;
   /** Required for `set`. */
@@ -103,6 +107,7 @@ export function checkValue({ encoding, data }: TypedValue): void {
   check(isJson(data), `the value must be JSON in UTF-8, at most ${MAX_VALUE_DEPTH} levels deep`);
 }
 
+const BAD_DATABASE = `the database must be ${DATABASE_RULE}`;
 const TTL_RANGE = `the TTL must be from 1 to ${MAX_TTL_MS} milliseconds`;
 
 function flagsOf(operation: Operation): number {
@@ -136,7 +141,8 @@ const NO_VALUE = { value: '', encoding: 0 };
 
 /** The request for an operation, with id 0. Throws `InvalidArgumentError`. */
 export function requestOf(operation: Operation): Request {
-  const { kind, key, value } = operation;
+  const { kind, database = 0, key, value } = operation;
+  check(isDatabase(database), BAD_DATABASE);
   check(key.length > 0, 'the key must not be empty');
   check(kind !== 'set' || value !== undefined, 'a set needs a value');
   if (value !== undefined) checkValue(value);
@@ -148,6 +154,7 @@ export function requestOf(operation: Operation): Request {
     namespace: 0,
     deadlineMs: 0,
     flags: flagsOf(operation),
+    database,
     key,
     value: stored.value,
     encoding: stored.encoding,

@@ -5,6 +5,7 @@
  */
 
 import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
+import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
@@ -92,16 +93,19 @@ function readBatch(reader: MessageReader, kind: Kind): Operation[] {
 
 function readKeyCall(reader: MessageReader, kind: Kind, isBatch: boolean): KeyCall {
   let operations: Operation[] | undefined;
-  let level = 0;
+  let [level, database] = [0, 0];
   reader.beginStruct();
   while (reader.nextField()) {
     if (reader.fieldId === 1)
       operations = isBatch ? readBatch(reader, kind) : [readOperation(reader, kind)];
     else if (reader.fieldId === 2) level = reader.i32();
+    else if (reader.fieldId === 3) database = reader.i32();
     else reader.skip();
   }
   if (operations === undefined) throw badRequest('the first argument is missing');
   if (CONSISTENCY_LEVELS[level] === undefined) throw badRequest(`unknown consistency ${level}`);
+  if (!isDatabase(database)) throw badRequest(`the database must be ${DATABASE_RULE}`);
+  if (database !== 0) operations = operations.map((operation) => ({ ...operation, database }));
   return { type: 'keys', kind, isBatch, operations, level };
 }
 
@@ -137,6 +141,7 @@ function readScan(reader: MessageReader): Call {
     if (id === 1) request.prefix = reader.string();
     else if (id === 2) request.limit = reader.i32();
     else if (id === 3) request.cursor = reader.string() || undefined;
+    else if (id === 4) request.database = reader.i32();
     else reader.skip();
   });
   return { type: 'scan', request };

@@ -164,7 +164,7 @@ class RestClient implements ProtocolClient {
   }
 
   async clear(): Promise<StatusName> {
-    return (await this.#post('/v1/clear', {}, 'one')).status;
+    return (await this.#post('/v1/clear', { all: true }, 'one')).status;
   }
 
   async close(): Promise<void> {

@@ -107,7 +107,8 @@ class Region {
   async clear(): Promise<void> {
     const url = `${this.cluster.at(0).httpUrl}/v1/clear`;
     const headers = { 'content-type': 'application/json' };
-    expect((await fetch(url, { method: 'POST', headers, body: '{}' })).status).toBe(204);
+    const body = '{"all":true}';
+    expect((await fetch(url, { method: 'POST', headers, body })).status).toBe(204);
   }
 }
 

@@ -76,7 +76,9 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
     const batchEnd = at('L_BATCH') + at('BATCH_SIZE') * at('BATCH_SLOT_BYTES');
     const scratchEnd = at('L_SCRATCH') + at('CLEANER_BATCH_SIZE') * at('CLEANER_SLOT_BYTES');
     const evictedEnd = at('L_EVICTED') + at('EVICTED_MAX') * 8;
-    expect(batchEnd).toBeLessThanOrEqual(at('L_SCRATCH'));
+    const databasesEnd = at('L_DATABASES') + at('DATABASES') * at('DATABASE_COUNTERS_BYTES');
+    expect(batchEnd).toBeLessThanOrEqual(at('L_DATABASES'));
+    expect(databasesEnd).toBeLessThanOrEqual(at('L_SCRATCH'));
     expect(scratchEnd).toBeLessThanOrEqual(at('L_EVICTED'));
     expect(evictedEnd).toBeLessThanOrEqual(at('L_TEXT'));
   });

@@ -134,7 +134,7 @@ describe('invalid arguments are rejected with a descriptive message', () => {
     ['touch with ifAbsent', () => touchRequest('k', 5, { ifAbsent: true } as never), /"ifAbsent"/],
     ['incr with ifVersion', () => incrRequest('k', 1, { ifVersion: 1n } as never), /"ifVersion"/],
     ['scan with a pattern', () => scanRequest({ match: 'a*' } as never, undefined), /"match"/],
-    ['clear with a prefix', () => clearRequest({ prefix: 'session:' }), /"prefix"/],
+    ['clear with a prefix', () => clearRequest({ prefix: 'session:' } as object), /"prefix"/],
   ])('%s', (_, make, message) => {
     expect(make).toThrow(InvalidArgumentError);
     expect(make).toThrow(message);

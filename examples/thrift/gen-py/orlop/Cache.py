@@ -24,7 +24,7 @@ class Iface(object):
     Any node serves any key. Calls may be pipelined, and the replies come in the same order.
 
     A miss or a failed condition is a result, not an exception. A batch has at most 1000 entries,
-    returns one result for each in the same order, and is not atomic.
+    returns one result for each in the same order, and is not atomic. A database is from 0 to 15.
 
     """
     def login(self, credentials):
@@ -39,100 +39,110 @@ class Iface(object):
         """
         pass
 
-    def get(self, key, consistency):
+    def get(self, key, consistency, database):
         """
         Parameters:
          - key
          - consistency
+         - database
 
         """
         pass
 
-    def put(self, request, consistency):
+    def put(self, request, consistency, database):
         """
         The SET command.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
         pass
 
-    def remove(self, request, consistency):
+    def remove(self, request, consistency, database):
         """
         The DELETE command.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
         pass
 
-    def touch(self, request, consistency):
+    def touch(self, request, consistency, database):
         """
         Changes the TTL of an item.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
         pass
 
-    def increment(self, request, consistency):
+    def increment(self, request, consistency, database):
         """
         Adds to a counter, which is stored as decimal text. Fails with NOT_A_NUMBER or OVERFLOW.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
         pass
 
-    def get_batch(self, keys, consistency):
+    def get_batch(self, keys, consistency, database):
         """
         Parameters:
          - keys
          - consistency
+         - database
 
         """
         pass
 
-    def put_batch(self, requests, consistency):
+    def put_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
         pass
 
-    def remove_batch(self, requests, consistency):
+    def remove_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
         pass
 
-    def touch_batch(self, requests, consistency):
+    def touch_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
         pass
 
-    def increment_batch(self, requests, consistency):
+    def increment_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
         pass
@@ -153,7 +163,7 @@ class Client(Iface):
     Any node serves any key. Calls may be pipelined, and the replies come in the same order.
 
     A miss or a failed condition is a result, not an exception. A batch has at most 1000 entries,
-    returns one result for each in the same order, and is not atomic.
+    returns one result for each in the same order, and is not atomic. A database is from 0 to 15.
 
     """
     def __init__(self, iprot, oprot=None):
@@ -198,21 +208,23 @@ class Client(Iface):
             raise result.error
         return
 
-    def get(self, key, consistency):
+    def get(self, key, consistency, database):
         """
         Parameters:
          - key
          - consistency
+         - database
 
         """
-        self.send_get(key, consistency)
+        self.send_get(key, consistency, database)
         return self.recv_get()
 
-    def send_get(self, key, consistency):
+    def send_get(self, key, consistency, database):
         self._oprot.writeMessageBegin('get', TMessageType.CALL, self._seqid)
         args = get_args()
         args.key = key
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -234,23 +246,25 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "get failed: unknown result")
 
-    def put(self, request, consistency):
+    def put(self, request, consistency, database):
         """
         The SET command.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
-        self.send_put(request, consistency)
+        self.send_put(request, consistency, database)
         return self.recv_put()
 
-    def send_put(self, request, consistency):
+    def send_put(self, request, consistency, database):
         self._oprot.writeMessageBegin('put', TMessageType.CALL, self._seqid)
         args = put_args()
         args.request = request
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -272,23 +286,25 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "put failed: unknown result")
 
-    def remove(self, request, consistency):
+    def remove(self, request, consistency, database):
         """
         The DELETE command.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
-        self.send_remove(request, consistency)
+        self.send_remove(request, consistency, database)
         return self.recv_remove()
 
-    def send_remove(self, request, consistency):
+    def send_remove(self, request, consistency, database):
         self._oprot.writeMessageBegin('remove', TMessageType.CALL, self._seqid)
         args = remove_args()
         args.request = request
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -310,23 +326,25 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "remove failed: unknown result")
 
-    def touch(self, request, consistency):
+    def touch(self, request, consistency, database):
         """
         Changes the TTL of an item.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
-        self.send_touch(request, consistency)
+        self.send_touch(request, consistency, database)
         return self.recv_touch()
 
-    def send_touch(self, request, consistency):
+    def send_touch(self, request, consistency, database):
         self._oprot.writeMessageBegin('touch', TMessageType.CALL, self._seqid)
         args = touch_args()
         args.request = request
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -348,23 +366,25 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "touch failed: unknown result")
 
-    def increment(self, request, consistency):
+    def increment(self, request, consistency, database):
         """
         Adds to a counter, which is stored as decimal text. Fails with NOT_A_NUMBER or OVERFLOW.
 
         Parameters:
          - request
          - consistency
+         - database
 
         """
-        self.send_increment(request, consistency)
+        self.send_increment(request, consistency, database)
         return self.recv_increment()
 
-    def send_increment(self, request, consistency):
+    def send_increment(self, request, consistency, database):
         self._oprot.writeMessageBegin('increment', TMessageType.CALL, self._seqid)
         args = increment_args()
         args.request = request
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -386,21 +406,23 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "increment failed: unknown result")
 
-    def get_batch(self, keys, consistency):
+    def get_batch(self, keys, consistency, database):
         """
         Parameters:
          - keys
          - consistency
+         - database
 
         """
-        self.send_get_batch(keys, consistency)
+        self.send_get_batch(keys, consistency, database)
         return self.recv_get_batch()
 
-    def send_get_batch(self, keys, consistency):
+    def send_get_batch(self, keys, consistency, database):
         self._oprot.writeMessageBegin('get_batch', TMessageType.CALL, self._seqid)
         args = get_batch_args()
         args.keys = keys
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -422,21 +444,23 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "get_batch failed: unknown result")
 
-    def put_batch(self, requests, consistency):
+    def put_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
-        self.send_put_batch(requests, consistency)
+        self.send_put_batch(requests, consistency, database)
         return self.recv_put_batch()
 
-    def send_put_batch(self, requests, consistency):
+    def send_put_batch(self, requests, consistency, database):
         self._oprot.writeMessageBegin('put_batch', TMessageType.CALL, self._seqid)
         args = put_batch_args()
         args.requests = requests
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -458,21 +482,23 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "put_batch failed: unknown result")
 
-    def remove_batch(self, requests, consistency):
+    def remove_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
-        self.send_remove_batch(requests, consistency)
+        self.send_remove_batch(requests, consistency, database)
         return self.recv_remove_batch()
 
-    def send_remove_batch(self, requests, consistency):
+    def send_remove_batch(self, requests, consistency, database):
         self._oprot.writeMessageBegin('remove_batch', TMessageType.CALL, self._seqid)
         args = remove_batch_args()
         args.requests = requests
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -494,21 +520,23 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "remove_batch failed: unknown result")
 
-    def touch_batch(self, requests, consistency):
+    def touch_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
-        self.send_touch_batch(requests, consistency)
+        self.send_touch_batch(requests, consistency, database)
         return self.recv_touch_batch()
 
-    def send_touch_batch(self, requests, consistency):
+    def send_touch_batch(self, requests, consistency, database):
         self._oprot.writeMessageBegin('touch_batch', TMessageType.CALL, self._seqid)
         args = touch_batch_args()
         args.requests = requests
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -530,21 +558,23 @@ class Client(Iface):
             raise result.error
         raise TApplicationException(TApplicationException.MISSING_RESULT, "touch_batch failed: unknown result")
 
-    def increment_batch(self, requests, consistency):
+    def increment_batch(self, requests, consistency, database):
         """
         Parameters:
          - requests
          - consistency
+         - database
 
         """
-        self.send_increment_batch(requests, consistency)
+        self.send_increment_batch(requests, consistency, database)
         return self.recv_increment_batch()
 
-    def send_increment_batch(self, requests, consistency):
+    def send_increment_batch(self, requests, consistency, database):
         self._oprot.writeMessageBegin('increment_batch', TMessageType.CALL, self._seqid)
         args = increment_batch_args()
         args.requests = requests
         args.consistency = consistency
+        args.database = database
         args.write(self._oprot)
         self._oprot.writeMessageEnd()
         self._oprot.trans.flush()
@@ -673,7 +703,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = get_result()
         try:
-            result.success = self._handler.get(args.key, args.consistency)
+            result.success = self._handler.get(args.key, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -699,7 +729,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = put_result()
         try:
-            result.success = self._handler.put(args.request, args.consistency)
+            result.success = self._handler.put(args.request, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -725,7 +755,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = remove_result()
         try:
-            result.success = self._handler.remove(args.request, args.consistency)
+            result.success = self._handler.remove(args.request, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -751,7 +781,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = touch_result()
         try:
-            result.success = self._handler.touch(args.request, args.consistency)
+            result.success = self._handler.touch(args.request, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -777,7 +807,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = increment_result()
         try:
-            result.success = self._handler.increment(args.request, args.consistency)
+            result.success = self._handler.increment(args.request, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -803,7 +833,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = get_batch_result()
         try:
-            result.success = self._handler.get_batch(args.keys, args.consistency)
+            result.success = self._handler.get_batch(args.keys, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -829,7 +859,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = put_batch_result()
         try:
-            result.success = self._handler.put_batch(args.requests, args.consistency)
+            result.success = self._handler.put_batch(args.requests, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -855,7 +885,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = remove_batch_result()
         try:
-            result.success = self._handler.remove_batch(args.requests, args.consistency)
+            result.success = self._handler.remove_batch(args.requests, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -881,7 +911,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = touch_batch_result()
         try:
-            result.success = self._handler.touch_batch(args.requests, args.consistency)
+            result.success = self._handler.touch_batch(args.requests, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -907,7 +937,7 @@ class Processor(Iface, TProcessor):
         iprot.readMessageEnd()
         result = increment_batch_result()
         try:
-            result.success = self._handler.increment_batch(args.requests, args.consistency)
+            result.success = self._handler.increment_batch(args.requests, args.consistency, args.database)
             msg_type = TMessageType.REPLY
         except TTransport.TTransportException:
             raise
@@ -1090,14 +1120,16 @@ class get_args(object):
     Attributes:
      - key
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, key = None, consistency =     0,):
+    def __init__(self, key = None, consistency =     0, database = 0,):
         self.key = key
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1118,6 +1150,11 @@ class get_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1136,6 +1173,10 @@ class get_args(object):
         if self.consistency is not None:
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
+            oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
             oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
@@ -1158,6 +1199,7 @@ get_args.thrift_spec = (
     None,  # 0
     (1, TType.STRING, 'key', 'BINARY', None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -1242,14 +1284,16 @@ class put_args(object):
     Attributes:
      - request
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, request = None, consistency =     0,):
+    def __init__(self, request = None, consistency =     0, database = 0,):
         self.request = request
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1271,6 +1315,11 @@ class put_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1289,6 +1338,10 @@ class put_args(object):
         if self.consistency is not None:
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
+            oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
             oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
@@ -1311,6 +1364,7 @@ put_args.thrift_spec = (
     None,  # 0
     (1, TType.STRUCT, 'request', [PutRequest, None], None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -1395,14 +1449,16 @@ class remove_args(object):
     Attributes:
      - request
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, request = None, consistency =     0,):
+    def __init__(self, request = None, consistency =     0, database = 0,):
         self.request = request
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1424,6 +1480,11 @@ class remove_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1442,6 +1503,10 @@ class remove_args(object):
         if self.consistency is not None:
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
+            oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
             oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
@@ -1464,6 +1529,7 @@ remove_args.thrift_spec = (
     None,  # 0
     (1, TType.STRUCT, 'request', [RemoveRequest, None], None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -1548,14 +1614,16 @@ class touch_args(object):
     Attributes:
      - request
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, request = None, consistency =     0,):
+    def __init__(self, request = None, consistency =     0, database = 0,):
         self.request = request
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1577,6 +1645,11 @@ class touch_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1595,6 +1668,10 @@ class touch_args(object):
         if self.consistency is not None:
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
+            oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
             oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
@@ -1617,6 +1694,7 @@ touch_args.thrift_spec = (
     None,  # 0
     (1, TType.STRUCT, 'request', [TouchRequest, None], None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -1701,14 +1779,16 @@ class increment_args(object):
     Attributes:
      - request
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, request = None, consistency =     0,):
+    def __init__(self, request = None, consistency =     0, database = 0,):
         self.request = request
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1730,6 +1810,11 @@ class increment_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1748,6 +1833,10 @@ class increment_args(object):
         if self.consistency is not None:
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
+            oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
             oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
@@ -1770,6 +1859,7 @@ increment_args.thrift_spec = (
     None,  # 0
     (1, TType.STRUCT, 'request', [IncrementRequest, None], None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -1854,14 +1944,16 @@ class get_batch_args(object):
     Attributes:
      - keys
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, keys = None, consistency =     0,):
+    def __init__(self, keys = None, consistency =     0, database = 0,):
         self.keys = keys
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1887,6 +1979,11 @@ class get_batch_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1909,6 +2006,10 @@ class get_batch_args(object):
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
             oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
+            oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
 
@@ -1930,6 +2031,7 @@ get_batch_args.thrift_spec = (
     None,  # 0
     (1, TType.LIST, 'keys', (TType.STRING, 'BINARY', False), None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -2022,14 +2124,16 @@ class put_batch_args(object):
     Attributes:
      - requests
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, requests = None, consistency =     0,):
+    def __init__(self, requests = None, consistency =     0, database = 0,):
         self.requests = requests
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -2056,6 +2160,11 @@ class put_batch_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -2078,6 +2187,10 @@ class put_batch_args(object):
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
             oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
+            oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
 
@@ -2099,6 +2212,7 @@ put_batch_args.thrift_spec = (
     None,  # 0
     (1, TType.LIST, 'requests', (TType.STRUCT, [PutRequest, None], False), None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -2191,14 +2305,16 @@ class remove_batch_args(object):
     Attributes:
      - requests
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, requests = None, consistency =     0,):
+    def __init__(self, requests = None, consistency =     0, database = 0,):
         self.requests = requests
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -2225,6 +2341,11 @@ class remove_batch_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -2247,6 +2368,10 @@ class remove_batch_args(object):
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
             oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
+            oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
 
@@ -2268,6 +2393,7 @@ remove_batch_args.thrift_spec = (
     None,  # 0
     (1, TType.LIST, 'requests', (TType.STRUCT, [RemoveRequest, None], False), None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -2360,14 +2486,16 @@ class touch_batch_args(object):
     Attributes:
      - requests
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, requests = None, consistency =     0,):
+    def __init__(self, requests = None, consistency =     0, database = 0,):
         self.requests = requests
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -2394,6 +2522,11 @@ class touch_batch_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -2416,6 +2549,10 @@ class touch_batch_args(object):
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
             oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
+            oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
 
@@ -2437,6 +2574,7 @@ touch_batch_args.thrift_spec = (
     None,  # 0
     (1, TType.LIST, 'requests', (TType.STRUCT, [TouchRequest, None], False), None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 
@@ -2529,14 +2667,16 @@ class increment_batch_args(object):
     Attributes:
      - requests
      - consistency
+     - database
 
     """
     thrift_spec = None
 
 
-    def __init__(self, requests = None, consistency =     0,):
+    def __init__(self, requests = None, consistency =     0, database = 0,):
         self.requests = requests
         self.consistency = consistency
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -2563,6 +2703,11 @@ class increment_batch_args(object):
                     self.consistency = iprot.readI32()
                 else:
                     iprot.skip(ftype)
+            elif fid == 3:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -2585,6 +2730,10 @@ class increment_batch_args(object):
             oprot.writeFieldBegin('consistency', TType.I32, 2)
             oprot.writeI32(self.consistency)
             oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 3)
+            oprot.writeI32(self.database)
+            oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
 
@@ -2606,6 +2755,7 @@ increment_batch_args.thrift_spec = (
     None,  # 0
     (1, TType.LIST, 'requests', (TType.STRUCT, [IncrementRequest, None], False), None, ),  # 1
     (2, TType.I32, 'consistency', None,     0, ),  # 2
+    (3, TType.I32, 'database', None, 0, ),  # 3
 )
 
 

@@ -1039,15 +1039,17 @@ class ScanRequest(object):
      - prefix: Without it, all keys.
      - limit: The most keys in a page, from 1 to 1000. Without it, 100.
      - cursor: From the previous page.
+     - database: Without it, 0.
 
     """
     thrift_spec = None
 
 
-    def __init__(self, prefix = None, limit = None, cursor = None,):
+    def __init__(self, prefix = None, limit = None, cursor = None, database = None,):
         self.prefix = prefix
         self.limit = limit
         self.cursor = cursor
+        self.database = database
 
     def read(self, iprot):
         if iprot._fast_decode is not None and isinstance(iprot.trans, TTransport.CReadableTransport) and self.thrift_spec is not None:
@@ -1073,6 +1075,11 @@ class ScanRequest(object):
                     self.cursor = iprot.readString().decode('utf-8', errors='replace') if sys.version_info[0] == 2 else iprot.readString()
                 else:
                     iprot.skip(ftype)
+            elif fid == 4:
+                if ftype == TType.I32:
+                    self.database = iprot.readI32()
+                else:
+                    iprot.skip(ftype)
             else:
                 iprot.skip(ftype)
             iprot.readFieldEnd()
@@ -1095,6 +1102,10 @@ class ScanRequest(object):
         if self.cursor is not None:
             oprot.writeFieldBegin('cursor', TType.STRING, 3)
             oprot.writeString(self.cursor.encode('utf-8') if sys.version_info[0] == 2 else self.cursor)
+            oprot.writeFieldEnd()
+        if self.database is not None:
+            oprot.writeFieldBegin('database', TType.I32, 4)
+            oprot.writeI32(self.database)
             oprot.writeFieldEnd()
         oprot.writeFieldStop()
         oprot.writeStructEnd()
@@ -1288,6 +1299,7 @@ ScanRequest.thrift_spec = (
     (1, TType.STRING, 'prefix', 'UTF8', None, ),  # 1
     (2, TType.I32, 'limit', None, None, ),  # 2
     (3, TType.STRING, 'cursor', 'UTF8', None, ),  # 3
+    (4, TType.I32, 'database', None, None, ),  # 4
 )
 all_structs.append(ScanPage)
 ScanPage.thrift_spec = (

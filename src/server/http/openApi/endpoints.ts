@@ -2,6 +2,7 @@
 
 import { MAX_PAGE_KEYS } from '../../../admin/diagnostics/keyListRequest.js';
 import type * as adminRequests from '../../../admin/requestSchemas.js';
+import { DATABASES } from '../../../base/databases.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
 import type { RouteId } from '../../../protocol/httpRoutes.js';
 import type { Parameter } from '../../../protocol/openApi.js';
@@ -48,7 +49,14 @@ function header(name: string, description: string, schema?: Parameter['schema'])
 
 const flag = (name: string, description: string) => query(name, description, { type: 'boolean' });
 
-const CLUSTER_HEADERS = [
+const DATABASE = query('database', 'The database of the keys.', {
+  type: 'integer',
+  minimum: 0,
+  maximum: DATABASES - 1,
+  default: 0,
+});
+const CACHE_PARAMETERS = [
+  DATABASE,
   header('orlop-level', 'The consistency level.', { enum: CONSISTENCY_LEVELS, default: 'one' }),
   header('orlop-session', 'For read-your-writes: `new`, or the token of an earlier response.'),
 ];
@@ -120,7 +128,7 @@ function batch(summary: string, body: Body): Endpoint {
   return {
     summary,
     description: 'A batch is not atomic. Each item has its own result, also if it fails.',
-    parameters: CLUSTER_HEADERS,
+    parameters: CACHE_PARAMETERS,
     body,
     responses: { 200: ['The results.', 'BatchResponse'], 413: TOO_LARGE },
   };
@@ -138,7 +146,7 @@ function change(summary: string, body?: Body, result: Body = 'CommittedChange') 
   } satisfies Endpoint;
 }
 
-const KEY = keyEndpoints('key', CLUSTER_HEADERS);
+const KEY = keyEndpoints('key', CACHE_PARAMETERS);
 const STRONG_KEY = keyEndpoints('strong key', []);
 
 const KEYS = {
@@ -150,13 +158,13 @@ const KEYS = {
     parameters: [
       { ...query('ttl', `${TTL}, or \`never\`.`), required: true },
       IF_MATCH,
-      ...CLUSTER_HEADERS,
+      ...CACHE_PARAMETERS,
     ],
     responses: { 204: WRITTEN, 404: MISSING, 412: CONDITION_FAILED },
   },
   getKeyMeta: {
     summary: 'Describe a key without its value',
-    parameters: CLUSTER_HEADERS,
+    parameters: CACHE_PARAMETERS,
     responses: { 200: ['Success.', 'KeyMeta'], 404: MISSING },
   },
   getCollection: {
@@ -169,7 +177,7 @@ const KEYS = {
         maximum: MAX_PAGE_ELEMENTS,
         default: DEFAULT_PAGE_ELEMENTS,
       }),
-      ...CLUSTER_HEADERS,
+      ...CACHE_PARAMETERS,
     ],
     responses: {
       200: ['Success.', 'CollectionPage', 'etag'],
@@ -188,11 +196,12 @@ const KEYS = {
       default: DEFAULT_SCAN_LIMIT,
     }),
     query('cursor', 'From the previous page. Any node accepts it.'),
+    DATABASE,
   ),
   increment: {
     summary: 'Add to a counter',
     description: 'A counter is a text value. Needs the `read` permission too.',
-    parameters: CLUSTER_HEADERS,
+    parameters: CACHE_PARAMETERS,
     body: 'IncrementRequest',
     responses: {
       200: ['The new count.', 'Counter'],
@@ -204,9 +213,9 @@ const KEYS = {
   batchSet: batch('Write several keys', 'BatchSetRequest'),
   batchDelete: batch('Delete several keys', 'BatchDeleteRequest'),
   clear: {
-    summary: 'Delete all keys of the cache, on all nodes',
-    description: 'Strong keys stay.',
-    parameters: CLUSTER_HEADERS,
+    summary: 'Delete all keys of a database, or of all databases, on all nodes',
+    description: 'A role may clear a database whose keys it may all write. Strong keys stay.',
+    parameters: CACHE_PARAMETERS,
     body: 'ClearRequest',
     responses: { 204: ['Cleared.'] },
   },
@@ -217,18 +226,18 @@ const NOT_SIBLINGS: Outcome = ['The key has a plain value, or would have too man
 const SIBLINGS = {
   getSiblings: {
     summary: 'Read the concurrent values of a key',
-    parameters: CLUSTER_HEADERS,
+    parameters: CACHE_PARAMETERS,
     responses: { 200: ['The siblings; none if the key is absent.', 'Siblings'], 409: NOT_SIBLINGS },
   },
   putSibling: {
     summary: 'Add a sibling, or replace those of a context',
-    parameters: [CONTEXT, query('ttl', `${TTL}.`), ...CLUSTER_HEADERS],
+    parameters: [CONTEXT, query('ttl', `${TTL}.`), ...CACHE_PARAMETERS],
     body: VALUE,
     responses: { 204: ['Written.'], 409: NOT_SIBLINGS, 413: TOO_LARGE, 507: NO_SPACE },
   },
   deleteSiblings: {
     summary: 'Delete the siblings of a context',
-    parameters: [{ ...CONTEXT, required: true }, ...CLUSTER_HEADERS],
+    parameters: [{ ...CONTEXT, required: true }, ...CACHE_PARAMETERS],
     responses: { 204: ['Deleted.'], 409: NOT_SIBLINGS },
   },
 } satisfies Partial<Endpoints>;

@@ -9,8 +9,8 @@ import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
 
 type Sections = Record<string, Record<string, string | number>>;
 
-/** Orlop's policies all evict any key, and weigh how often it is read. */
-export const MAXMEMORY_POLICY = 'allkeys-lfu';
+/** Orlop's policies all weigh how often a key is read. */
+const POLICIES = { evict: 'allkeys-lfu', volatile: 'volatile-lfu', noeviction: 'noeviction' };
 const SECTIONS = [
   'Server',
   'Clients',
@@ -23,6 +23,12 @@ const SECTIONS = [
   'Keyspace',
 ];
 const ALL_SECTIONS = ['ALL', 'DEFAULT', 'EVERYTHING'];
+
+/** Redis' name for the eviction mode of the client's database. */
+export function maxmemoryPolicyOf({ host, database }: RespClient): string {
+  const quota = host.thread.limits.quotas?.find((quota) => quota.database === database);
+  return POLICIES[quota?.mode ?? 'evict'];
+}
 
 function humanBytes(bytes: number): string {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
@@ -45,6 +51,8 @@ function basicSections(client: RespClient): Sections {
       redis_mode: isCluster && hasSlots ? 'cluster' : 'standalone',
       tcp_port: client.socket.localPort ?? 0,
     },
+    // Symfony's tag-aware adapter stores nothing unless it sees a policy that keeps its tags.
+    Memory: { maxmemory_policy: maxmemoryPolicyOf(client) },
     // The port opens after the data log has been loaded.
     Persistence: { loading: 0 },
     Replication: { role: 'master' },
@@ -55,7 +63,7 @@ function basicSections(client: RespClient): Sections {
 function statsSections(client: RespClient, stats: StatsDocument): Sections {
   const { server, settings, items, reads, memory, connections, log } = stats;
   const sum = (counts: object): number => Object.values(counts).reduce((a, b) => a + b, 0);
-  const keys = Math.max(0, items.count - items.tombstones);
+  const selected = stats.databases.find(({ database }) => database === client.database);
   const cpu = process.cpuUsage();
   return {
     Server: {
@@ -72,8 +80,9 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
       ...withHuman('used_memory_rss', memory.resident_bytes),
       ...withHuman('maxmemory', settings.memory_bytes),
       used_memory_dataset: items.bytes,
-      maxmemory_policy: MAXMEMORY_POLICY,
       orlop_policy: settings.policy,
+      orlop_database_bytes: selected?.bytes ?? 0,
+      orlop_database_quota: selected?.quota_bytes ?? 0,
     },
     Persistence: {
       aof_enabled: Number(log !== undefined),
@@ -95,7 +104,11 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
       used_cpu_user: (cpu.user / 1e6).toFixed(6),
     },
     // The store does not count TTLs, but without `expires` the Prometheus exporter reports 0 keys.
-    Keyspace: keys === 0 ? {} : { db0: `keys=${keys},expires=-1,avg_ttl=-1` },
+    Keyspace: Object.fromEntries(
+      stats.databases
+        .filter(({ keys }) => keys > 0)
+        .map(({ database, keys }) => [`db${database}`, `keys=${keys},expires=-1,avg_ttl=-1`]),
+    ),
   };
 }
 

@@ -1,11 +1,12 @@
 /** The commands that report on the node. */
+import { DATABASES } from '../../../base/databases.js';
 import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
 import { map, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
 import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
 import { matchesGlob } from '../../../redis/datatypes/glob.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
-import { info, MAXMEMORY_POLICY } from './info.js';
+import { info, maxmemoryPolicyOf } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
 
 const DEFAULT_SLOWLOG_COUNT = 10;
@@ -18,11 +19,11 @@ async function parametersOf(client: RespClient): Promise<Record<string, string |
   return {
     appendonly: log === undefined ? 'no' : 'yes',
     ...(log && { appendfsync: log.fsync }),
-    databases: 1,
+    databases: DATABASES,
     'io-threads': Math.max(1, settings.threads),
     maxclients: maxConnections,
     maxmemory: settings.memory_bytes,
-    'maxmemory-policy': MAXMEMORY_POLICY,
+    'maxmemory-policy': maxmemoryPolicyOf(client),
     'notify-keyspace-events': '',
     port: client.socket.localPort ?? 0,
     save: '',

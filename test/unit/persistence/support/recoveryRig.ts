@@ -1,5 +1,6 @@
 /** Runs the production recovery code on the test thread. */
 
+import type { Quota } from '../../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import type { Policy } from '../../../../src/config/config.js';
@@ -26,6 +27,7 @@ export interface RecoverOptions {
   readonly feedBytes?: number;
   readonly maxValueBytes?: number;
   readonly policy?: Policy;
+  readonly quotas?: readonly Quota[];
   /** If set, the files are loaded in random order. */
   readonly random?: Random;
   readonly device?: Device;
@@ -75,6 +77,7 @@ async function recoverOpened(
         feedBytes,
         maxValueBytes,
         policy: options.policy,
+        quotas: options.quotas,
         tier: options.tier,
         hashKey: HASH_KEY,
       });

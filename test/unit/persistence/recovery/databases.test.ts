@@ -1,0 +1,59 @@
+import { expect, test } from 'vitest';
+import { clearTarget, type Quota, storedKey } from '../../../../src/base/databases.js';
+import { MIB, type Rig } from '../../../support/rig.js';
+import { OP, STATUS } from '../../../support/wire.js';
+import { openCompacted, recoverCopy } from '../support/compactionRig.js';
+import { LogRig } from '../support/logRig.js';
+import { recoverRig } from '../support/recoveryRig.js';
+
+const keyOf = (database: number, name: string): Uint8Array =>
+  storedKey(database, Buffer.from(name));
+
+test('the clear of a database spares the others after a restart and a compaction', async () => {
+  const { log, compactor } = openCompacted();
+  const { rig, writer } = log;
+  for (const database of [0, 1, 2, 3]) rig.set(keyOf(database, 'k'), 'v');
+  for (const database of [1, 3]) rig.call({ op: OP.CLEAR, encoding: clearTarget(database) });
+  writer.commit();
+  const check = (copy: Rig): void => {
+    expect([0, 1, 2, 3].map((n) => copy.get(keyOf(n, 'k')))).toEqual([
+      'v',
+      undefined,
+      'v',
+      undefined,
+    ]);
+    expect(copy.store.clearVersions).toEqual(rig.store.clearVersions);
+  };
+  check(await recoverCopy(log));
+  await compactor.compact();
+  expect(log.walState.counter('compactions')).toBe(1);
+  check(await recoverCopy(log));
+});
+
+test.each([0, 3])(
+  'old keys that are never evicted are recovered from a flood of database %i',
+  async (flooded) => {
+    const quotas: Quota[] = [
+      { database: 2, bytes: 64 * 1024, mode: 'noeviction' },
+      { database: 3, bytes: 64 * 1024, mode: 'volatile' },
+    ];
+    const log = new LogRig({ fsync: 'never', fileBytes: MIB });
+    const { rig } = log;
+    const value = new Uint8Array(20_000);
+    // Until the deletes are replayed, these exceed the quota.
+    for (let n = 0; n < 10; n++) rig.set(keyOf(2, `deleted ${n}`), value);
+    for (const database of [1, 2, 3]) rig.set(keyOf(database, 'old'), 'v');
+    for (let n = 0; n < 10; n++) rig.delete(keyOf(2, `deleted ${n}`));
+    for (let n = 0; n < 600; n++) {
+      rig.nowMs += 100;
+      rig.set(keyOf(flooded, `${n}`), value, { ttlMs: 3_600_000 });
+      log.writer.commit();
+    }
+    const options = { folder: log.folder, memoryBytes: 8 * MIB, nowMs: rig.nowMs, quotas };
+    const { rig: copy, recovered } = await recoverRig(options);
+    expect([1, 2, 3].map((n) => copy.get(keyOf(n, 'old')))).toEqual([undefined, 'v', 'v']);
+    expect(copy.meta(keyOf(flooded, '599')).status).toBe(STATUS.OK);
+    expect(recovered.rejected).toBe(0);
+    expect(copy.set(keyOf(2, 'large'), new Uint8Array(100_000)).status).toBe(STATUS.NO_SPACE);
+  },
+);
