@@ -1,6 +1,4 @@
-/**
- * The database of a stored key. `src/base/databases.ts` describes the prefix.
- */
+/** The database of a stored key. `src/base/databases.ts` describes the prefix. */
 
 export const DATABASES: u32 = 16;
 /** A CLEAR's encoding byte is its target: this for all databases, or the database plus 1. */

@@ -18,7 +18,9 @@ import { databaseOf } from "../base/database";
 import {
   H_QUOTA_BYTES, L_DATABASES, laneAt, laneBlock, lanes, noevictionQuotas, quotas, volatileQuotas,
 } from "../base/layout";
-import { ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase } from "./item";
+import {
+  ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, shortKeyLength,
+} from "./item";
 import { isTombstone, itemFootprint } from "./itemStatus";
 import { isStub } from "./stub";
 
@@ -38,8 +40,8 @@ const STEP_BYTES: u32 = 16 << 10;
 /** Masks of databases as of the last `refreshQuotas`. */
 let withinQuota: u32 = 0;
 let nearLimit: u32 = 0;
-/** Bytes that this lane has written or evicted since then. */
-let uncheckedBytes: u32 = STEP_BYTES;
+/** Bytes that this lane may write or evict before the next. */
+let stepBytesLeft: i32 = 0;
 
 @inline
 function countersOf(database: u32): u32 {
@@ -69,6 +71,16 @@ export function chargeDatabase(item: u32, bytes: u32, sign: i32): void {
   add<i64>(at + DATABASE_BYTES, charge);
   if (isPersistent(item)) add<i64>(at + DATABASE_PERSISTENT, charge);
   add<i32>(at + DATABASE_KEYS, sign);
+}
+
+/** Like two calls of `chargeDatabase`, for an overwrite of an item with a short key. */
+@inline
+export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32): void {
+  const at = countersOf(databaseOf(old + ITEM_HEADER_BYTES, shortKeyLength(old)));
+  const added = select<u32>(bytes + ENTRY_CHARGE, 0, isPersistent(item));
+  const removed = select<u32>(oldBytes + ENTRY_CHARGE, 0, isPersistent(old));
+  add<i64>(at + DATABASE_BYTES, i32(bytes - oldBytes));
+  add<i64>(at + DATABASE_PERSISTENT, i32(added - removed));
 }
 
 /** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */
@@ -114,7 +126,8 @@ function limitedBytes(database: u32): i64 {
 
 /** Sums the counters of the databases with a quota. Call before evicting. */
 export function refreshQuotas(): void {
-  withinQuota = nearLimit = uncheckedBytes = 0;
+  withinQuota = nearLimit = 0;
+  stepBytesLeft = STEP_BYTES;
   for (let rest = quotas; rest != 0; rest &= rest - 1) {
     const database = ctz(rest);
     const quota = quotaOf(database);
@@ -126,8 +139,8 @@ export function refreshQuotas(): void {
 /** Returns whether the step was complete, and the masks were refreshed. */
 @inline
 function step(bytes: u32): bool {
-  uncheckedBytes += bytes;
-  if (uncheckedBytes <= STEP_BYTES) return false;
+  stepBytesLeft -= bytes;
+  if (stepBytesLeft > 0) return false;
   refreshQuotas();
   return true;
 }

@@ -19,7 +19,7 @@ import {
   isCleared, isExpired, isExpiryTombstone, isPaged, isTombstone,
 } from "../memory/itemStatus";
 import { chargePages, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
-import { chargeDatabase, chargeSpecial } from "../memory/quota";
+import { chargeDatabase, chargeOverwrite, chargeSpecial } from "../memory/quota";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { raiseFloor } from "../memory/version";
@@ -112,8 +112,7 @@ export function accountSimpleReplace(old: u32, item: u32, length: u32, policySta
   const oldLength = ITEM_HEADER_BYTES + shortKeyLength(old) + shortValueLength(old);
   countInsert(length, policyState);
   countRemove(old, oldLength, alignUp(oldLength, ITEM_ALIGN));
-  chargeDatabase(item, alignUp(length, ITEM_ALIGN), 1);
-  chargeDatabase(old, alignUp(oldLength, ITEM_ALIGN), -1);
+  chargeOverwrite(old, alignUp(oldLength, ITEM_ALIGN), item, alignUp(length, ITEM_ALIGN));
   markUnlinked(old);
 }
 

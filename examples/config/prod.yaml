@@ -66,6 +66,9 @@ policy: s3fifo
 # Reads after which s3fifo promotes an item to its main pool: 1 to 3.
 # promotion: 1
 
+# Memory reserved for databases, so that a flood in one does not evict the others.
+# quota: 1=256mb,2=128mb:noeviction
+
 # Maximum value size. Each thread reserves buffers for about six such values.
 max-value: 16mb
 

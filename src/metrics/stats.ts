@@ -4,6 +4,10 @@ import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
+function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
+  return { items: arena.items, bytes: arena.itemBytes, used_bytes: arena.memory.usedBytes };
+}
+
 function memorySection(memory: MemoryUse) {
   return {
     store_bytes: memory.storeBytes,
@@ -72,9 +76,7 @@ export function statsDocument(sources: MetricSources) {
     },
     operations: store.commands,
     memory: memorySection(store.memory),
-    arenas: arenas.map(({ items, itemBytes, memory }) => {
-      return { items, bytes: itemBytes, used_bytes: memory.usedBytes };
-    }),
+    arenas: arenas.map(arenaSection),
     databases: databaseSections(store, sources.store.quotas),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },
     busy: store.busy,

@@ -106,10 +106,8 @@ export class Privileges {
       NATIVE_COMMANDS.some((name) => this.#deniedCommands.includes(name));
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
-    const mayFlush = write.wholeDatabases !== 0 && !this.#deniedCommands.includes('clear');
     this.permissions =
-      allowed.reduce((mask, { permission }) => mask | permission, mayFlush ? PERMISSION.clear : 0) &
-      ~PERMISSION.merge;
+      allowed.reduce((mask, { permission }) => mask | permission, 0) & ~PERMISSION.merge;
     for (const command of allowed) {
       // An administrative command must reach the audit log, which the fast path skips.
       if (command.routed && command.category !== 'admin')
@@ -141,7 +139,8 @@ export class Privileges {
   /** The rule that refuses an operation whatever its key, if any. */
   checkOperation({ name, category }: Operation): Rule | undefined {
     if (category === undefined) return undefined;
-    if (this.#scopes[category].isEmpty) return 'role';
+    const mayClearSome = name === 'clear' && this.#scopes.write.wholeDatabases !== 0;
+    if (this.#scopes[category].isEmpty && !mayClearSome) return 'role';
     const denied = this.#deniedCommands;
     const isDenied =
       denied.includes(name) || DENIED_WITH[name]?.some((other) => denied.includes(other));
@@ -158,11 +157,10 @@ export class Privileges {
       const category = this.readable.isEmpty ? 'write' : 'read';
       return this.checkOperation({ name: command.name, category });
     }
-    // A database may also be cleared by a role that can write all of its keys.
-    const isFlush = opcode === OP_CLEAR && this.#isWritable(request.encoding);
-    const rule = this.checkOperation(isFlush ? { name: command.name, category: 'write' } : command);
+    const rule = this.checkOperation(command);
     if (rule !== undefined) return rule;
     if ((requiredPermissions(opcode, flags) & ~this.permissions) !== 0) return 'role';
+    if (opcode === OP_CLEAR) return this.#mayClear(request.encoding) ? undefined : 'role';
     // Filtering the keys is not enough: the cursor reveals whether any key matched the prefix.
     if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
       return 'role';
@@ -189,7 +187,9 @@ export class Privileges {
     return isTooLarge ? 'size' : undefined;
   }
 
-  #isWritable(clearTarget: number): boolean {
+  /** Without `admin`, a role may clear a database of which it may write all keys. */
+  #mayClear(clearTarget: number): boolean {
+    if (!this.#scopes.admin.isEmpty) return true;
     return isDatabase(clearTarget - 1) && this.#scopes.write.hasDatabase(clearTarget - 1);
   }
 

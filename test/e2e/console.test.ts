@@ -179,6 +179,18 @@ it('creates, expires and deletes a key that looks like markup and a path', async
   await expect.poll(() => client.get(key), WAIT).toBeUndefined();
 });
 
+it('keeps the keys of another database apart', async () => {
+  const select = tab.page.getByLabel('Database', { exact: true });
+  await select.selectOption('3');
+  await tab.see(/^No keys/, tab.region('Search'));
+  await tab.act('New key', { Key: 'user:7', Value: 'third' });
+  await tab.see('third', tab.region('Stored value'));
+  expect(await client.get('user:7')).toBe('concurrent');
+  await tab.act('Delete');
+  await select.selectOption('0');
+  await tab.see(/^Page 1, /);
+});
+
 it.each([
   ['hash', ['HSET', 'name', '<b>Ada</b>'], ['name', '<b>Ada</b>']],
   ['list', ['RPUSH', 'first', Uint8Array.of(0xff)], ['0', 'first', '1', 'base64:/w==']],

@@ -1,7 +1,10 @@
 /** The dialogs that create, edit, expire and delete a key. */
+
 import { useId, useState } from 'react';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
+import { route } from '../route.js';
+import { useStore } from '../store.js';
 import { Action } from '../ui/action.tsx';
 import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Icon } from '../ui/icon.tsx';
@@ -55,9 +58,10 @@ function TtlField() {
 }
 
 export function CreateKey({ onCreated }: { onCreated: (key: string, session: string) => void }) {
+  const { database } = useStore(route);
   const create = async (form: FormData): Promise<string> => {
     const key = textOf(form, 'key');
-    onCreated(key, await createItem(key, draftOf(form), textOf(form, 'ttl')));
+    onCreated(key, await createItem({ key, database }, draftOf(form), textOf(form, 'ttl')));
     return 'Key created.';
   };
   return (

@@ -1,9 +1,7 @@
 /** Reads and writes keys over the HTTP API. */
-
 import { COLLECTION_TYPES, type CollectionPage } from '../../protocol/collections.js';
 import type { JsonKey, KeyMeta, KeyPage } from '../../protocol/diagnostics.js';
 import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
-import { route } from '../route.js';
 import { keyUrl, parseHex } from './encoding.js';
 
 /** The most that is read of a value. */
@@ -24,18 +22,23 @@ const CONTENT_TYPES: Readonly<Record<Format, string>> = {
 
 const HAS_TYPE_NAME = /^application\/(protobuf|vnd\.orlop\.custom);/;
 
-/** Adds the database that the page shows. */
-function queryOf(parameters: Record<string, string>): URLSearchParams {
-  const { database } = route.get();
+/** A key and its database, which is 0 by default. */
+export interface Address {
+  readonly key: string;
+  readonly database?: number;
+}
+
+function queryOf(database: number, parameters: Record<string, string>): URLSearchParams {
   return new URLSearchParams({ ...parameters, ...(database !== 0 && { database: `${database}` }) });
 }
 
-function urlOf(resource: Parameters<typeof keyUrl>[0], key: string, parameters = {}): string {
-  const query = queryOf(parameters);
-  return keyUrl(resource, key) + (query.size === 0 ? '' : `?${query}`);
+function urlOf(resource: Parameters<typeof keyUrl>[0], address: Address, parameters = {}): string {
+  const query = queryOf(address.database ?? 0, parameters);
+  return keyUrl(resource, address.key) + (query.size === 0 ? '' : `?${query}`);
 }
 
 export async function scanKeys(
+  database: number,
   prefix: string,
   start: string | null,
   signal: AbortSignal,
@@ -43,7 +46,7 @@ export async function scanKeys(
   const keys = new Map<string, JsonKey>();
   let cursor = start;
   for (let scans = 0; scans < MAX_SCANS_PER_PAGE && keys.size < PAGE_KEYS; scans++) {
-    const query = queryOf({ limit: `${PAGE_KEYS}`, ...(cursor && { cursor }) });
+    const query = queryOf(database, { limit: `${PAGE_KEYS}`, ...(cursor && { cursor }) });
     const path = `/v1/keys?prefix=${encodeURIComponent(prefix)}&${query}`;
     const page = await requestJson<KeyPage>(path, { signal });
     for (const key of page.keys) keys.set(identityOf(key), key);
@@ -56,8 +59,7 @@ export async function scanKeys(
 /** Unlike `key`, this differs for any two keys. */
 export const identityOf = ({ key, key_base64 }: JsonKey): string => `${key_base64 ?? ''}:${key}`;
 
-export interface Item extends KeyMeta {
-  readonly key: string;
+export interface Item extends KeyMeta, Address {
   /** At most `MAX_VALUE_BYTES`. */
   readonly value: Uint8Array;
   readonly isTruncated: boolean;
@@ -74,10 +76,10 @@ const versionOf = ({ headers }: Response, meta: KeyMeta): string =>
 
 const NO_VALUE = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
 
-async function readCollection(key: string, meta: KeyMeta, options: RequestOptions): Promise<Item> {
-  const response = await request(urlOf('collections', key, { limit: `${MAX_ELEMENTS}` }), options);
+async function readCollection(at: Address, meta: KeyMeta, options: RequestOptions): Promise<Item> {
+  const response = await request(urlOf('collections', at, { limit: `${MAX_ELEMENTS}` }), options);
   const collection = (await response.json()) as CollectionPage;
-  return { ...meta, ...NO_VALUE, key, collection, version: versionOf(response, meta) };
+  return { ...meta, ...NO_VALUE, ...at, collection, version: versionOf(response, meta) };
 }
 
 async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
@@ -96,23 +98,23 @@ async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isT
 
 /** Null if the key does not exist. `session` is the read-your-writes token of a write. */
 export async function readItem(
-  key: string,
+  at: Address,
   session: string | undefined,
   signal: AbortSignal,
 ): Promise<Item | null> {
   const options = { signal, headers: session ? { 'orlop-session': session } : {} };
   try {
-    const meta = await requestJson<KeyMeta>(urlOf('meta', key), options);
+    const meta = await requestJson<KeyMeta>(urlOf('meta', at), options);
     if (COLLECTION_TYPES.some((type) => type === meta.type))
-      return await readCollection(key, meta, options);
-    if (meta.type === 'tagged') return { ...meta, ...NO_VALUE, key };
+      return await readCollection(at, meta, options);
+    if (meta.type === 'tagged') return { ...meta, ...NO_VALUE, ...at };
     const isSiblings = meta.type === 'siblings';
-    const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', key), options);
+    const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', at), options);
     const type = response.headers.get('content-type') ?? '';
     return {
       ...meta,
       ...(await readPrefix(response)),
-      key,
+      ...at,
       format: FORMATS.find((format) => type.startsWith(CONTENT_TYPES[format])) ?? 'Hex',
       fixedContentType: HAS_TYPE_NAME.test(type) ? type : undefined,
       version: versionOf(response, meta),
@@ -149,28 +151,28 @@ function putOptions(
   return { method: 'PUT', headers, body: format === 'Hex' ? parseHex(text) : text };
 }
 
-const withTtl = (key: string, ttl: string): string => urlOf('keys', key, ttl === '' ? {} : { ttl });
+const withTtl = (at: Address, ttl: string): string => urlOf('keys', at, ttl === '' ? {} : { ttl });
 
 const ifUnchanged = ({ version }: Item): Record<string, string> => ({ 'if-match': `"${version}"` });
 
-export function createItem(key: string, draft: Draft, ttl: string): Promise<string> {
+export function createItem(at: Address, draft: Draft, ttl: string): Promise<string> {
   const options = putOptions(draft, { 'if-none-match': '*' });
-  return write(withTtl(key, ttl), options, 'This key exists already.');
+  return write(withTtl(at, ttl), options, 'This key exists already.');
 }
 
 /** Keeps the expiry time, which a PUT would remove. */
 export async function updateItem(item: Item, draft: Draft): Promise<string> {
-  const current = await requestJson<KeyMeta>(urlOf('meta', item.key));
+  const current = await requestJson<KeyMeta>(urlOf('meta', item));
   // A replica that is behind would report the TTL of an earlier version.
   const { ttl_ms: ttlMs } = current.version === item.version ? current : item;
   const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
-  return write(withTtl(item.key, ttl), putOptions(draft, ifUnchanged(item), item.fixedContentType));
+  return write(withTtl(item, ttl), putOptions(draft, ifUnchanged(item), item.fixedContentType));
 }
 
-export function expireItem({ key }: Item, ttl: string): Promise<string> {
-  return write(withTtl(key, ttl || 'never'), { method: 'PATCH' });
+export function expireItem(item: Item, ttl: string): Promise<string> {
+  return write(withTtl(item, ttl || 'never'), { method: 'PATCH' });
 }
 
 export function deleteItem(item: Item): Promise<string> {
-  return write(urlOf('keys', item.key), { method: 'DELETE', headers: ifUnchanged(item) });
+  return write(urlOf('keys', item), { method: 'DELETE', headers: ifUnchanged(item) });
 }

@@ -1,6 +1,8 @@
 import { useCallback, useMemo, useState } from 'react';
 import { useResource } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
+import { route } from '../route.js';
+import { useStore } from '../store.js';
 import { Button } from '../ui/button.tsx';
 import { Choice } from '../ui/form.tsx';
 import { Icon } from '../ui/icon.tsx';
@@ -71,12 +73,13 @@ interface KeyDetailProps {
 }
 
 export function KeyDetail({ name, session, onDeleted }: KeyDetailProps) {
+  const { database } = useStore(route);
   // A new object loads the key again, even with the same token.
   const [lastWrite, setLastWrite] = useState({ session });
   const resource = useResource(
     useCallback(
-      (signal: AbortSignal) => readItem(name, lastWrite.session, signal),
-      [name, lastWrite],
+      (signal: AbortSignal) => readItem({ key: name, database }, lastWrite.session, signal),
+      [name, database, lastWrite],
     ),
   );
   const onChanged = (token: string): void => setLastWrite({ session: token });

@@ -1,8 +1,11 @@
 /** One page of the keys with a prefix. */
+
 import { useCallback, useState } from 'react';
 import type { JsonKey } from '../../protocol/diagnostics.js';
 import { useResource } from '../api/resource.js';
 import { plural, printable } from '../format.js';
+import { route } from '../route.js';
+import { useStore } from '../store.js';
 import { Loaded, Placeholder } from '../ui/states.tsx';
 import { Pager } from '../ui/table.tsx';
 import { identityOf, scanKeys } from './keyApi.js';
@@ -16,11 +19,15 @@ interface KeyListProps {
 }
 
 export function KeyList({ prefix, selected, deleted, onSelect }: KeyListProps) {
+  const { database } = useStore(route);
   // The cursors that lead to this page, because a scan cannot go backward.
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const start = cursors.at(-1) ?? null;
   const page = useResource(
-    useCallback((signal: AbortSignal) => scanKeys(prefix, start, signal), [prefix, start]),
+    useCallback(
+      (signal: AbortSignal) => scanKeys(database, prefix, start, signal),
+      [database, prefix, start],
+    ),
   );
   const keys = page.data?.keys.filter((key) => !deleted.includes(identityOf(key))) ?? [];
   const next = page.data?.cursor ?? null;

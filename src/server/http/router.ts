@@ -22,7 +22,6 @@ import {
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { PERMISSION } from '../../protocol/commands.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
@@ -164,7 +163,6 @@ export class HttpRouter {
     if (!(principal instanceof ClientPrincipal)) return undefined;
     // The pipeline checks a key request, but only after memory was reserved for its body.
     if (route.access === 'keys' && !principal.privileges.checkOperation(route)) return undefined;
-    if (route.id === 'clear' && principal.permissions & PERMISSION.clear) return undefined;
     const rule = principal.authorize(route);
     if (rule !== undefined) return refusalReply(new Refusal(rule));
     if (route.category === 'admin') this.#auditWhenReplied(exchange, route, principal);

@@ -31,7 +31,7 @@ it('an edit keeps the encoding and the type name of a protobuf value', async () 
     if (path.startsWith('/v1/meta/')) return Response.json({ ...META, type: 'protobuf' });
     return new Response(Uint8Array.of(8, 1), { headers: { 'content-type': type } });
   });
-  const item = await readItem('a', undefined, new AbortController().signal);
+  const item = await readItem({ key: 'a' }, undefined, new AbortController().signal);
   if (item !== null) await updateItem(item, { format: item.format, text: '08 02' });
   expect(written).toEqual([type]);
 });

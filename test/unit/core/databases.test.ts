@@ -61,6 +61,7 @@ describeStores('databases', (open) => {
     );
     expect([flush(rig, 1), flush(rig, 2), flush(rig, 16)]).toEqual([0, 0, STATUS.BAD_REQUEST]);
     expect([0, 1, 15].map((database) => namesIn(rig, database))).toEqual([NAMES, [], NAMES]);
+    rig.set(keyOf(1, 'a'), 'a longer value', { ttlMs: 1000 });
     rig.set(keyOf(1, 'a'), 'new');
     flush(rig, 0);
     expect([0, 1, 15].map((n) => rig.get(keyOf(n, 'a')))).toEqual([undefined, 'new', '15']);

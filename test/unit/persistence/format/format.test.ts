@@ -191,7 +191,7 @@ test('the footer counts records and has the documented layout', () => {
     expect(each?.purges).toBe(1);
     expect(each?.minVersion).toBe(versionAt(START_MS + 2));
     expect(each?.maxVersion).toBe(versionAt(START_MS + 9));
-    expect(each?.clearVersions[0]).toBe(versionAt(START_MS + 9));
+    expect(each?.clearVersions[clear.encoding]).toBe(versionAt(START_MS + 9));
     expect(each?.ages.bytes.reduce((sum, bytes) => sum + bytes, 0)).toBe(168);
   }
   expect(Footer.decode(encoded.subarray(1))).toBeUndefined();
