@@ -200,8 +200,8 @@ test('the footer counts records and has the documented layout', () => {
   expect(view.getBigUint64(16, true)).toBe(168n);
   expect(view.getBigUint64(24, true)).toBe(versionAt(START_MS + 2));
   expect(view.getBigUint64(32, true)).toBe(versionAt(START_MS + 9));
-  expect(view.getBigUint64(40, true)).toBe(versionAt(START_MS + 9));
-  expect(Number(view.getBigUint64(48, true))).toBe(START_MS + 2);
+  expect(Number(view.getBigUint64(40, true))).toBe(START_MS + 2);
+  expect(view.getBigUint64(312 + 8 * clear.encoding, true)).toBe(versionAt(START_MS + 9));
   file.close();
 });
 
