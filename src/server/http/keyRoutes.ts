@@ -307,8 +307,8 @@ export class KeyRoutes {
   #collectValue(call: Call, done: (principal: Principal, value: StoredValue) => void): void {
     const { exchange } = call;
     const { limits, reply } = this.#deps;
-    const key = storedKey(call.database ?? 0, call.key);
-    const refusal = refuseWrite(call, key, Number(exchange.headers.contentLength));
+
+    const refusal = refuseWrite(call, storedKeyOf(call), Number(exchange.headers.contentLength));
     if (refusal !== undefined) {
       reply(exchange, refusal);
       return;
