@@ -257,7 +257,7 @@ export class ComputedWrites implements Stage {
       first: undefined,
       isWaiting: false,
       wake: () => this.wake(session),
-      run: () => this.#runCalls(queue),
+      run: () => this.#runCalls(backlog, queue),
     };
     backlog.calls.set(user, queue);
     if (queue.calls.length === 0 && this.#calls !== undefined) this.#deps.turns.add(queue);
@@ -272,10 +272,13 @@ export class ComputedWrites implements Stage {
     else if (canRun(queue)) this.#deps.turns.add(queue);
   }
 
-  #runCalls(queue: UserCalls): void {
+  #runCalls({ session, frames, calls }: Backlog, queue: UserCalls): void {
     if (this.#calls === undefined || !canRun(queue)) return;
     const responses = this.#calls.run(queue);
-    if (responses.length > 0) this.#deps.executor.respond(queue.session, responses);
+    if (responses.length > 0) this.#deps.executor.respond(session, responses);
+    // A connection that waits for room looks again after a response, which may precede `#advance`.
+    if (session.principal.kind === 'client' && calls.size === 1 && queue.calls.length === 0)
+      session.deferredBytes = frames.bytes;
     if (!queue.isWaiting) queue.wake();
   }
 

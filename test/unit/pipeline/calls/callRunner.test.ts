@@ -342,3 +342,20 @@ describe('the permissions of a call', () => {
     expect(f.runFor(0, [], writer)).toEqual(['FORBIDDEN']);
   });
 });
+
+test('a call no longer counts as queued in the tick that delivers its response', async () => {
+  const f = await Fixture.start();
+  f.pipeline.submit(f.client, frameOf(call('append k v')));
+  expect(f.client.queuedBytes).toBeGreaterThan(0);
+  let queuedBytes: number | undefined;
+  const deliver = f.client.deliver.bind(f.client);
+  // Like a Redis connection, which then decides whether to start its next command.
+  vi.spyOn(f.client, 'deliver').mockImplementation((...args) => {
+    f.timers.soon(() => {
+      queuedBytes = f.client.queuedBytes;
+    });
+    return deliver(...args);
+  });
+  expect(f.run()).toEqual([':1']);
+  expect(queuedBytes).toBe(0);
+});
