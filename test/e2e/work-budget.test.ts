@@ -106,6 +106,37 @@ it('charges or bounds every server command', async () => {
   }
 });
 
+it('discards the transaction after a WATCH that exceeds the budget', async () => {
+  const keys = Array.from({ length: 300 }, (_, n) => `watched:${n}`);
+  const commands = [['WATCH', ...keys], ['MULTI'], ['SET', 'mark', 1], ['EXEC']];
+  const replies = await limited.pipeline(commands);
+  expect(replies[0]?.raw).toMatch(OVER_BUDGET);
+  expect(replies[3]?.raw).toMatch(/^-EXECABORT/);
+  expect(await root.call('EXISTS', 'mark')).toBe(0);
+});
+
+it('runs no server command of a transaction that exceeds the budget', async () => {
+  const commands = [['MULTI'], ['CLIENT', 'SETNAME', 'ran'], ['EVAL', LOOP, 0], ['EXEC']];
+  const [count, ...errors] = (await limited.pipeline(commands))[3]?.raw.trim().split('\r\n') ?? [];
+  expect(count).toBe('*2');
+  for (const text of errors) expect(text).toMatch(OVER_BUDGET);
+  expect(await limited.call('CLIENT', 'GETNAME')).toBe(null);
+});
+
+it('stops queuing commands when the budget cannot pay for their arguments', async () => {
+  const commands = Array.from({ length: 1000 }, () => ['SET', 'mark', 1]);
+  const replies = await limited.pipeline([['MULTI'], ...commands, ['EXEC']]);
+  expect(replies.at(-2)?.raw).toMatch(OVER_BUDGET);
+  expect(replies.at(-1)?.raw).toMatch(/^-EXECABORT/);
+});
+
+it('stops copying the scripts of a transaction at the size limit', async () => {
+  const sha = String(await root.call('SCRIPT', 'LOAD', `return 1 --${'x'.repeat(100_000)}`));
+  const commands = Array.from({ length: 60 }, () => ['EVALSHA', sha, 0]);
+  const replies = await root.pipeline([['MULTI'], ...commands, ['EXEC']]);
+  expect(replies.at(-1)?.raw).toMatch(/^-EXECABORT .* exceeds the size limit/);
+});
+
 it('counts the refusals', async () => {
   expect(await limited.raw('LRANGE', 'list', 0, -1)).toMatch(OVER_BUDGET);
   const headers = { authorization: `Bearer ${keyOf('root')}` };

@@ -24,6 +24,7 @@ import {
 } from '../../base/workBudget.js';
 import { u32At } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
+import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
@@ -412,7 +413,7 @@ export class CallRunner {
 
 /** Any other exception than these is a bug or a damaged collection. */
 function errorTextOf(thrown: unknown): string {
-  if (thrown instanceof OverBudgetError) return `ERR ${thrown.message}; nothing was stored`;
+  if (thrown instanceof OverBudgetError) return `ERR ${thrown.message}${NOTHING_STORED}`;
   const isReply = thrown instanceof ReplyError || thrown instanceof CallAborted;
   return `${isReply ? '' : 'ERR internal error: '}${messageOf(thrown)}`;
 }

@@ -44,6 +44,9 @@ export interface CallPrefix<Bytes extends Uint8Array> {
   readonly origin?: Bytes;
 }
 
+/** Ends the error that every command of a call gets when the call exceeds a limit. */
+export const NOTHING_STORED = '; nothing was stored';
+
 const LIMITS_TAG = 0;
 const LENGTH_BYTES = 4;
 const VERSION_BYTES = 8;

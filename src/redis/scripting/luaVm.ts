@@ -7,6 +7,7 @@
 
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
+import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { CallAborted } from '../datatypes/keyspace.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
@@ -41,9 +42,7 @@ const LONG_JUMP = Symbol('longjmp');
 
 export function outOfMemory(): CallAborted {
   const limit = `${MAX_MEMORY_BYTES / MIB} MiB`;
-  return new CallAborted(
-    `ERR the script exceeded the memory limit of ${limit}; nothing was stored`,
-  );
+  return new CallAborted(`ERR the script exceeded the memory limit of ${limit}${NOTHING_STORED}`);
 }
 
 /** Text in this class is Latin-1: one character for each byte. Indexes are those of Lua's stack. */

@@ -3,6 +3,7 @@
 import type { Random } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
+import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { WasmModule } from '../../store/wasm.js';
 import { CallAborted, type Keyspace } from '../datatypes/keyspace.js';
@@ -194,7 +195,7 @@ export class ScriptEngine {
     } catch (thrown) {
       isUsable = thrown instanceof ReplyError;
       if (thrown instanceof RangeError && /call stack/.test(thrown.message))
-        throw new CallAborted('ERR the script exceeded the stack limit; nothing was stored');
+        throw new CallAborted(`ERR the script exceeded the stack limit${NOTHING_STORED}`);
       throw thrown;
     } finally {
       if (isUsable) this.#keep(user, interpreter, interpreter.memoryBytes !== knownBytes);

@@ -41,6 +41,8 @@ const EMPTY = new Uint8Array(0);
 const EMPTY_VIEW = new DataView(EMPTY.buffer);
 
 export interface DeferredArguments {
+  /** The first one. */
+  readonly name: Buffer;
   readonly count: number;
   /** The memory that they take until they are split. */
   readonly bytes: number;
@@ -169,7 +171,8 @@ export class CommandParser {
     const { count } = this;
     const [copy, bounds] = [this.#copyCommand(), this.bounds.slice(0, 2 * count)];
     const bytes = copy.length + bounds.byteLength;
-    return { count, bytes, split: () => splitArguments(copy, bounds, count) };
+    const name = splitArguments(copy, bounds, 1)[0] as Buffer;
+    return { name, count, bytes, split: () => splitArguments(copy, bounds, count) };
   }
 
   #copyCommand(): Buffer {

@@ -1,4 +1,5 @@
 /** The state that handshake and transaction commands need beyond `RespClient`. */
+import type { WorkBudget } from '../../base/workBudget.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { Arguments, KeyspaceCommand } from '../../redis/datatypes/redisCommand.js';
 import type { Refusal } from '../../security/accessControl.js';
@@ -22,6 +23,8 @@ export class Transaction {
   /** A queued server command that uses the keyspace, which no command on keys may follow. */
   keyspaceCommand: string | undefined;
   memoryBytes = 0;
+  /** Pays for the queued arguments, which EXEC checks and encodes outside a turn. */
+  budget: WorkBudget | undefined;
 }
 
 export interface ConnectionState extends RespClient {

@@ -141,11 +141,12 @@ export async function dispatchLong(
   client: ConnectionState,
   deferred: DeferredArguments,
 ): Promise<void> {
+  const name = commandNameOf(deferred.name);
   const task = (): void => {
     if (client.isClosed) return;
     chargeObjects(deferred.count);
     const args = deferred.split();
-    const command = findCommand(commandNameOf(args[0]), args);
+    const command = findCommand(name, args);
     // Each key, channel or other operand of a server command may become a request of its own.
     const requests = 'keys' in command ? keysOf(command.keys, args).length : args.length;
     chargeWork(requests * COST.key);
@@ -153,5 +154,9 @@ export async function dispatchLong(
     // It may run the requests of other clients.
     withoutCharge(() => dispatch(client, args));
   };
-  await inTurn(client, 'call', task).catch((thrown) => refuse(client, '', thrown));
+  await inTurn(client, 'call', task).catch((thrown) => {
+    // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded.
+    if (name === 'watch') client.transaction.hasErrors = true;
+    refuse(client, name, thrown);
+  });
 }

@@ -3,8 +3,9 @@
  * after it, on this thread, and their replies are put in their places.
  */
 
+import { OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
-import type { WatchedKey } from '../../protocol/resp/call.js';
+import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
 import {
   error,
   NULL_ARRAY,
@@ -34,6 +35,8 @@ import { EncodedReplies, type Outcome, type ServerCommand } from './serverComman
 const QUEUED = status('QUEUED');
 /** The memory of a kept argument besides its bytes. */
 const ARGUMENT_OVERHEAD_BYTES = 112;
+/** A script can return a longer error with the same ending, which must not be repeated. */
+const MAX_ABORT_BYTES = 128;
 /** Server commands that would see or delete the writes of commands that were queued after them. */
 const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan)$/;
 
@@ -48,6 +51,15 @@ function charge(client: ConnectionState, args: Arguments): void {
   const { transaction, session, host } = client;
   if (transaction.memoryBytes + bytes > host.thread.limits.maxPipelinedBytes)
     throw new ReplyError(COMMAND_TOO_LARGE);
+  const { pipeline } = host.thread;
+  transaction.budget ??= pipeline.budgetFor(client.principal);
+  try {
+    transaction.budget.chargeObjects(1 + args.length);
+  } catch (thrown) {
+    if (!(thrown instanceof OverBudgetError)) throw thrown;
+    if (!transaction.hasErrors) pipeline.recordOverBudget(client.principal, 'exec');
+    throw new ReplyError(`ERR ${thrown.message}`);
+  }
   transaction.memoryBytes += bytes;
   session.memory?.onBuffered(bytes);
 }
@@ -125,6 +137,14 @@ function authorizeAll(client: ConnectionState, queued: readonly QueuedCommand[])
   }
 }
 
+/** The reply of each command of a CALL that ended at a limit. Server commands then get it too. */
+function abortReplyIn(replies: Buffer): Buffer | undefined {
+  if (replies.toString('latin1', 0, 1) !== '-') return undefined;
+  const first = replies.subarray(0, replyEnd(replies, 0));
+  const isAbort = first.length <= MAX_ABORT_BYTES && first.includes(`${NOTHING_STORED}\r\n`);
+  return isAbort ? first : undefined;
+}
+
 /** With only `KeyspaceCommand`s, the CALL is added before this returns, so it keeps its order. */
 async function exec(client: ConnectionState): Promise<Outcome> {
   const { queued, watched, hasErrors } = client.transaction;
@@ -133,8 +153,15 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   if (hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   authorizeAll(client, queued);
-  for (const [at, entry] of queued.entries())
-    if ('rewrite' in entry.command) queued[at] = await rewritten(client, entry);
+  let rewrittenBytes = 0;
+  for (const [at, entry] of queued.entries()) {
+    if (!('rewrite' in entry.command)) continue;
+    queued[at] = await rewritten(client, entry);
+    // Each EVALSHA becomes a copy of its script, so the size of the CALL cannot be checked last.
+    for (const { length } of queued[at].args) rewrittenBytes += length;
+    if (rewrittenBytes > client.host.thread.limits.maxFrameBytes)
+      throw execAbortError(COMMAND_TOO_LARGE);
+  }
   const keyed = queued.filter(({ command }) => 'keys' in command);
   const replies = await call(client, keyed, [...watched.values()]);
   if (replies === undefined) return NULL_ARRAY;
@@ -145,13 +172,15 @@ async function exec(client: ConnectionState): Promise<Outcome> {
     return new EncodedReplies(writer.frame());
   }
   const maxBytes = replies.length + client.host.thread.limits.maxFrameBytes;
+  const abort = abortReplyIn(replies);
   let at = 0;
   for (const entry of queued) {
     const start = at;
     if ('keys' in entry.command) {
       at = replyEnd(replies, start);
       writer.data(replies.subarray(start, at));
-    } else if (writer.at > maxBytes) writer.write(error(COMMAND_TOO_LARGE));
+    } else if (abort !== undefined) writer.data(abort);
+    else if (writer.at > maxBytes) writer.write(error(COMMAND_TOO_LARGE));
     else writeOutcome(writer, await runQueued(client, entry));
   }
   return new EncodedReplies(writer.frame());
@@ -162,7 +191,7 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
   for (const key of named) checkKey(client, key);
   routingKeyOf(client, named);
   const keys = named.filter((key) => !watched.has(key.toString('latin1')));
-  charge(client, keys);
+  if (keys.length > 0) charge(client, keys);
   const responses = await Promise.all(
     keys.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
   );
