@@ -8,6 +8,7 @@ import { STATUS } from '../../protocol/status.js';
 import { LEVEL_ONE } from '../../protocol/wire.js';
 import type { Access } from '../../redis/datatypes/keyspace.js';
 import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { RESTORE_COLLECTION_COMMAND } from '../../redis/datatypes/restoreCollection.js';
 import { callCommandOf } from '../../redis/scripting/evalCommands.js';
 import { type CallLimits, DEFAULT_USER, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
@@ -142,10 +143,17 @@ export class PreparedCall {
 
   /** Each attempt has a whole budget, so that conflicts cannot fail a sound call. */
   newBudget(): WorkBudget {
-    const budget = new WorkBudget(this.#work, this.limits?.maxWork);
+    const work = this.#isRestore ? { ...this.#work, maxWork: Infinity } : this.#work;
+    const budget = new WorkBudget(work, this.limits?.maxWork);
     budget.used = this.#decoding.used;
     budget.objects = this.#decoding.objects;
     return budget;
+  }
+
+  /** A restore has no role, and must accept every collection that a backup can have. */
+  get #isRestore(): boolean {
+    if (this.limits !== undefined || !this.commands.has(RESTORE_COLLECTION_COMMAND)) return false;
+    return this.call.commands.length === 1;
   }
 
   /** The error reply of every command, if the call as a whole cannot run. */
