@@ -19,7 +19,17 @@ export const REPLY_TOO_LARGE = 'ERR the reply would exceed the maximum value siz
 
 /** The least that an element adds to a reply: `$0\r\n\r\n`. */
 const FRAMING_BYTES = 6;
+const ENDING_BYTES = 8;
 const MAX_CURSOR = 2n ** 64n - 1n;
+
+/** A hash of a name's length and last bytes, which rules out most elements without a string. */
+function endingOf(bytes: Buffer, start: number, end: number): number {
+  chargeWork(3 * COST.step);
+  let hash = end - start;
+  for (let at = Math.max(start, end - ENDING_BYTES); at < end; at++)
+    hash = (hash * 31 + (bytes[at] as number)) & 0xff_ffff;
+  return hash;
+}
 
 /**
  * Looks all `members` up in one pass. Returns, for each, what `read` makes of the cursor at that
@@ -36,7 +46,9 @@ export function lookUp<C extends Cursor, T>(
   const names = members.map((member) => mapKeyOf(member));
   const wanted = new Set(names);
   const found = new Map<string, T>();
+  const endings = new Set(members.map((member) => endingOf(member, 0, member.length)));
   while (found.size < wanted.size && cursor.next()) {
+    if (!endings.has(endingOf(cursor.packed, cursor.start, cursor.end))) continue;
     const name = cursor.mapKey();
     if (wanted.has(name)) found.set(name, read(cursor));
   }
