@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
+import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
 import type { Request } from '../../../../src/protocol/request.js';
 import { encodeLimits } from '../../../../src/protocol/resp/call.js';
@@ -343,19 +344,16 @@ describe('the permissions of a call', () => {
   });
 });
 
-test('a call no longer counts as queued in the tick that delivers its response', async () => {
+test('a call no longer counts as queued after the turn that delivers its response', async () => {
   const f = await Fixture.start();
-  f.pipeline.submit(f.client, frameOf(call('append k v')));
-  expect(f.client.queuedBytes).toBeGreaterThan(0);
+  const { flush } = FairQueue.prototype;
   let queuedBytes: number | undefined;
-  const deliver = f.client.deliver.bind(f.client);
-  // Like a Redis connection, which then decides whether to start its next command.
-  vi.spyOn(f.client, 'deliver').mockImplementation((...args) => {
-    f.timers.soon(() => {
-      queuedBytes = f.client.queuedBytes;
-    });
-    return deliver(...args);
+  // A Redis connection may look for room next, and nothing tells it to look again.
+  const spy = vi.spyOn(FairQueue.prototype, 'flush').mockImplementation(function (this: FairQueue) {
+    flush.call(this);
+    if (f.client.responses.length > 0) queuedBytes ??= f.client.queuedBytes;
   });
-  expect(f.run()).toEqual([':1']);
-  expect(queuedBytes).toBe(0);
+  const outcomes = f.run(call('append k v'));
+  spy.mockRestore();
+  expect([outcomes, queuedBytes]).toEqual([[':1'], 0]);
 });
