@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
+import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
 import type { Request } from '../../../../src/protocol/request.js';
 import { encodeLimits } from '../../../../src/protocol/resp/call.js';
@@ -390,4 +391,18 @@ describe('a script', () => {
       c = page[1] t[#t + 1] = page[2][1] until c == '0' ${sorted}`;
     expect(await evaluate(f, scan)).toBe('$11 k2,k3,k4,k5');
   });
+});
+
+test('a call no longer counts as queued after the turn that delivers its response', async () => {
+  const f = await Fixture.start();
+  const { flush } = FairQueue.prototype;
+  let queuedBytes: number | undefined;
+  // A Redis connection may look for room next, and nothing tells it to look again.
+  const spy = vi.spyOn(FairQueue.prototype, 'flush').mockImplementation(function (this: FairQueue) {
+    flush.call(this);
+    if (f.client.responses.length > 0) queuedBytes ??= f.client.queuedBytes;
+  });
+  const outcomes = f.run(call('append k v'));
+  spy.mockRestore();
+  expect([outcomes, queuedBytes]).toEqual([[':1'], 0]);
 });
