@@ -18,6 +18,7 @@ export const LOG_FORMATS = ['auto', 'json', 'text'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
 /** `native` is uWebSockets.js, `portable` uses Node's sockets; `auto` prefers native. */
+export const CROSS_SLOT_POLICIES = ['split', 'refuse'] as const;
 export const LISTENERS = ['auto', 'native', 'portable'] as const;
 export type ListenerKind = (typeof LISTENERS)[number];
 
@@ -245,6 +246,7 @@ export interface Config {
   readonly port: number;
   /** Further ports on the same address, with the same TLS; 0 picks a free one. */
   readonly protocolPorts?: ProtocolPorts;
+  readonly respCrossSlot: (typeof CROSS_SLOT_POLICIES)[number];
   /** Without it, the port serves plain text. */
   readonly tls?: TlsConfig;
   /** Whether the node may listen beyond loopback without `tls`. Default: false. */

@@ -204,6 +204,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     host: values.host,
     port: values.port,
     ...optional('protocolPorts', toProtocolPorts(values)),
+    respCrossSlot: values['resp-cross-slot'],
     ...optional('tls', toTlsConfig(values)),
     allowPlaintext: values['allow-plaintext'],
     threads: values.threads,

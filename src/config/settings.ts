@@ -9,6 +9,7 @@ import { DEFAULT_MAX_WORK, MAX_MAX_WORK, MIN_MAX_WORK } from '../base/workBudget
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
+  CROSS_SLOT_POLICIES,
   DISK_FULL_POLICIES,
   FSYNC_POLICIES,
   LISTENERS,
@@ -74,6 +75,13 @@ const network = {
   'thrift-port': protocolPort('Thrift'),
   'resp-port': protocolPort('the Redis protocol'),
   'resp-cluster-port': protocolPort('redirecting Redis Cluster clients'),
+  'resp-cross-slot': {
+    schema: choiceField(CROSS_SLOT_POLICIES),
+    defaultValue: () => 'split',
+    format: String,
+    placeholder: 'policy',
+    help: 'for an MSET or a transaction on several slots of a cluster: split, or refuse',
+  } satisfies Setting<(typeof CROSS_SLOT_POLICIES)[number]>,
   threads: {
     schema: integerField(0, 63),
     defaultValue: (plan) => plan.threads,

@@ -76,7 +76,8 @@ function checkEach(
     // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
     const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
     const count = principal.hasRateLimit ? commandsIn(frame, request) : 1;
-    const isWithinRate = isExempt || principal.takeRequests(count, count) === count;
+    const isWithinRate =
+      isExempt || session.isRateCounted || principal.takeRequests(count, count) === count;
     const rule = isWithinRate ? privileges.checkRequest(frame, request) : principal.exceededRate;
     if (rule !== undefined) {
       principal.recordRefusal(rule, command?.name);

@@ -33,6 +33,8 @@ export interface Limits {
   readonly slowlogThresholdMs?: number;
   /** The origins whose pages may use the HTTP API. Without any, CORS is off. */
   readonly corsOrigins?: readonly string[] | undefined;
+  /** Without it, `split`. */
+  readonly respCrossSlot?: Config['respCrossSlot'];
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
 }
@@ -99,6 +101,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     work: { maxWork: config.maxWork, maxHeapBytes: requestHeapBytes(config.budget) },
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
+    respCrossSlot: config.respCrossSlot,
     budget: threadBudget(config, threads),
   };
 }

@@ -23,6 +23,8 @@ export abstract class Session {
   tokenState: TokenState | undefined;
   /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
   routesToLeader = false;
+  /** The frame being submitted is part of a batch that the rate limits have admitted whole. */
+  isRateCounted = false;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */

@@ -69,8 +69,17 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
     expect(replies.slice(-2)).toEqual(['*1 +OK', '$7 watched']);
   });
 
+  it('a batch on the keys of all nodes keeps its place in a pipeline', async () => {
+    const mset = `MSET ${KEYS.map((key, at) => `${key} ${at}`).join(' ')}`;
+    const [first, last] = [KEYS[0], KEYS.at(-1)];
+    const batch = ['MULTI', `INCR ${last}`, 'PING', `MGET ${last} none ${first}`, `DEL ${first}`];
+    const exists = `EXISTS ${KEYS.join(' ')}`;
+    const replies = await send(plain[n], `SET ${first} old`, mset, ...batch, 'EXEC', exists);
+    expect(replies.slice(-2)).toEqual(['*4 :200 +PONG *3 $3 200 $-1 $1 0 :1', ':199']);
+  });
+
   it.each([
-    ['PING', 'SET {u}c 1', /^-CROSSSLOT/],
+    ['PING', 'RENAME {t}c {u}c', /^-CROSSSLOT/],
     ['WATCH {u}c', 'PING', /^-CROSSSLOT/],
     ['WATCH {t}c {u}c', 'PING', /^-EXECABORT/],
   ])('nothing runs across slots: %s, MULTI, %s', async (before, queued, refusal) => {
@@ -157,15 +166,15 @@ describe('in order', () => {
     expect(await client.raw('GET', 'key:0')).toBe(moved);
   });
 
-  it('refuses a transaction or a multi-key write on two slots, and writes nothing', async () => {
-    const transaction = async (...keys: string[]) => {
-      await plain[0].pipeline([['MULTI'], ...keys.map((key) => ['SET', key, 1])]);
-      return plain[0].raw('EXEC');
+  it('refuses a batch on two slots on the cluster port, and writes nothing', async () => {
+    const transaction = async (client: RespClient, ...keys: string[]) => {
+      await client.pipeline([['MULTI'], ...keys.map((key) => ['SET', key, 1])]);
+      return client.raw('EXEC');
     };
-    expect(await plain[0].raw('MSET', 'a', 1, 'b', 1)).toMatch(/^-CROSSSLOT/);
-    expect(await transaction('a', 'b')).toMatch(/^-CROSSSLOT/);
+    expect(await redirecting[0].raw('MSET', 'a', 1, 'b', 1)).toMatch(/^-CROSSSLOT/);
+    expect(await transaction(redirecting[0], 'a', 'b')).toMatch(/^-CROSSSLOT/);
     expect(await plain[1].call('MGET', 'a', 'b')).toEqual([null, null]);
-    expect(await transaction('{t}a', '{t}b')).toBe('*2\r\n+OK\r\n+OK\r\n');
+    expect(await transaction(plain[0], '{t}a', '{t}b')).toBe('*2\r\n+OK\r\n+OK\r\n');
     expect(await plain[1].call('DEL', '{t}a', '{t}b', 'a')).toBe(2);
     expect(await plain[0].call('WAIT', 1, 0)).toBe(1);
   });

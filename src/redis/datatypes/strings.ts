@@ -18,7 +18,7 @@ import {
 } from './redisCommand.js';
 import { boundedReply } from './replyLimit.js';
 
-const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
+export const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 const INVALID_KEY_COUNT = 'ERR invalid numkeys value';
 const MAX_KEY_COUNT = 2 ** 31 - 1;
 const DIGEST_DIGITS = 16;

@@ -3,9 +3,14 @@
  * when it arrives, so that a refusal discards its transaction, and again with the current role when
  * it runs: a server command here, and a command on keys by the keyspace of its CALL.
  */
+import { StatusError } from '../../protocol/errors.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
-import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
+import {
+  type Arguments,
+  type KeyspaceCommand,
+  keysOf,
+} from '../../redis/datatypes/redisCommand.js';
 import type { Rule } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';
@@ -40,12 +45,29 @@ export function authorize(client: ConnectionState, command: Command, args: Argum
   throw new ReplyError(refusal.text);
 }
 
+/** For a command that reads, or writes, every key. Throws `StatusError`, as its CALL would fail. */
+export function authorizeEachKey(
+  { principal, database }: ConnectionState,
+  { name, category }: Pick<KeyspaceCommand, 'name' | 'category'>,
+  keys: readonly Buffer[],
+): void {
+  if (!(principal instanceof ClientPrincipal)) return;
+  if (!keys.some((key) => principal.callLimits.checkAccess(key, category, database))) return;
+  principal.recordRefusal('role', name);
+  throw new StatusError(STATUS.FORBIDDEN);
+}
+
 /** Counts a command against the rate limits, unless the pipeline will. Throws `ReplyError`. */
 export function checkRate(client: ConnectionState, command: Command): void {
   if ('keys' in command || command.isAuthorizedByPipeline || command.isAllowedBeforeLogin) return;
-  const { principal } = client;
-  if (!(principal instanceof ClientPrincipal) || principal.takeRequests(1) === 1) return;
-  principal.recordRefusal(principal.exceededRate, command.name);
+  takeRate(client, 1, command.name);
+}
+
+/** Counts all of `count` commands against the rate limits, or throws `ReplyError`. */
+export function takeRate({ principal }: ConnectionState, count: number, name: string): void {
+  if (!(principal instanceof ClientPrincipal)) return;
+  if (principal.takeRequests(count, count) === count) return;
+  principal.recordRefusal(principal.exceededRate, name);
   throw new ReplyError(statusErrorText(STATUS.RATE_LIMITED));
 }
 

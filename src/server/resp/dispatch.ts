@@ -20,8 +20,9 @@ import { type ConnectionCommand, type ConnectionState, Transaction } from './con
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { startKeyedCommand } from './keyedCommands.js';
-import type { Outcome, RewrittenCommand } from './serverCommand.js';
+import { EncodedReplies, type Outcome, type RewrittenCommand } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
+import { isSplit, runSplit } from './splitBatch.js';
 import { execAbortError, queueCommand } from './transactionCommands.js';
 
 type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;
@@ -101,12 +102,27 @@ function startRewritten(client: ConnectionState, command: RewrittenCommand, args
   else start(result);
 }
 
+function startKeyspaceCommand(
+  client: ConnectionState,
+  command: KeyspaceCommand,
+  args: Arguments,
+): void {
+  if (command.name !== 'mset' || !isSplit(client, keysOf(command.keys, args))) {
+    startKeyedCommand(client, command, args);
+    return;
+  }
+  const sequence = client.replies.reserve();
+  void runSplit(client, command.name, [{ command, args }])
+    .then((bytes) => new EncodedReplies(bytes), errorReplyOf)
+    .then((outcome) => client.complete(sequence, outcome));
+}
+
 function start(client: ConnectionState, command: Command, args: Arguments): void {
   const isImmediate = !('keys' in command) && command.inTransaction === 'immediate';
   if (client.transaction.queued !== undefined && !isImmediate)
     reply(client, queueCommand(client, { command, args }));
   else if ('rewrite' in command) startRewritten(client, command, args);
-  else if ('keys' in command) startKeyedCommand(client, command, args);
+  else if ('keys' in command) startKeyspaceCommand(client, command, args);
   else if (command.isPipelined?.(client)) void run(client, command, args);
   else {
     client.afterEarlierCommands(() => {

@@ -33,7 +33,7 @@ export function checkKey({ database }: ConnectionState, key: Uint8Array): void {
     throw new ReplyError(`ERR a key must have 1 to ${maxBytes} bytes`);
 }
 
-function spansSlots({ host }: ConnectionState, keys: readonly Uint8Array[]): boolean {
+export function spansSlots({ host }: ConnectionState, keys: readonly Uint8Array[]): boolean {
   if (keys.length < 2 || !host.hasPeers) return false;
   const slot = slotOfName(keys[0] as Uint8Array);
   return keys.some((key) => slotOfName(key) !== slot);

@@ -49,7 +49,7 @@ for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_re
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
 
-function sizeOf({ commands, watched }: Call): number {
+function sizeOf({ commands, watched }: Omit<Call, 'version'>): number {
   let bytes = 0;
   for (const { key } of watched) bytes += 12 + key.length;
   for (const args of commands) {
@@ -112,9 +112,7 @@ export class RespSession extends Session {
 
   /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
   addCall(key: Uint8Array, call: Call, callback?: ResponseCallback): void {
-    const bytes = CALL_MARGIN_BYTES + key.length + sizeOf(call);
-    if (bytes > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
-    this.#makeRoom(bytes);
+    this.#makeRoom(this.checkCallSize(key.length, call));
     const id = callback
       ? this.#register(callback)
       : (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.encoded;
@@ -122,6 +120,13 @@ export class RespSession extends Session {
     encodeRequest(frame, { id, opcode: OP_CALL, key }, this.database);
     writeCall(frame, call);
     frame.view.setUint32(start + SIZE_AT, frame.at - start, true);
+  }
+
+  /** Returns the size of its request. Throws `ReplyError` if that is too large. */
+  checkCallSize(keyBytes: number, call: Omit<Call, 'version'>): number {
+    const bytes = CALL_MARGIN_BYTES + keyBytes + sizeOf(call);
+    if (bytes > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
+    return bytes;
   }
 
   /** Like `addNative`, for a valid request that fits in a frame. */

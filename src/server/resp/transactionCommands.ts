@@ -1,6 +1,7 @@
 /**
- * MULTI, EXEC and WATCH. The queued commands on keys travel as one CALL. Queued server commands run
- * after it, on this thread, and their replies are put in their places.
+ * MULTI, EXEC and WATCH. The queued commands on keys travel as one CALL, or as one for each slot
+ * (`splitBatch.ts`). Queued server commands run afterwards, on this thread, and their replies are
+ * put in their places.
  */
 
 import { StatusError } from '../../protocol/errors.js';
@@ -30,6 +31,7 @@ import { checkKey, routingKeyOf } from './keyedCommands.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
 import { EncodedReplies, type Outcome, type ServerCommand } from './serverCommand.js';
+import { type BatchCommand, isSplit, runSplit } from './splitBatch.js';
 
 const QUEUED = status('QUEUED');
 /** The memory of a kept argument besides its bytes. */
@@ -69,26 +71,31 @@ export function queueCommand(client: ConnectionState, entry: QueuedCommand): Rep
 /** Resolves to the encoded replies, or to undefined if a watched key has changed. */
 function call(
   client: ConnectionState,
-  keyed: readonly QueuedCommand[],
+  keyed: readonly BatchCommand[],
   watched: readonly WatchedKey[],
 ): Promise<Buffer | undefined> {
   if (keyed.length + watched.length === 0) return Promise.resolve(Buffer.alloc(0));
-  const keys = keyed.flatMap(({ command, args }) =>
-    'keys' in command ? keysOf(command.keys, args) : [],
-  );
+  const keys = keyed.flatMap(({ command, args }) => keysOf(command.keys, args));
+  if (watched.length === 0 && isSplit(client, keys)) return runSplit(client, 'exec', keyed);
   const key = routingKeyOf(client, [...keys, ...watched.map((entry) => entry.key)]);
   const commands = keyed.map(({ args }) => args);
   return new Promise((resolve, reject) => {
     client.session.addCall(key, { version: client.version, commands, watched }, (response) => {
       if (response?.status === STATUS.OK) resolve(Buffer.from(response.body().buffer));
       else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
-      else if (response?.status === STATUS.FORBIDDEN)
-        reject(execAbortError(statusErrorText(response.status)));
       else reject(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
     });
     client.submit();
   });
 }
+
+function abortIfForbidden(thrown: unknown): never {
+  const isForbidden = thrown instanceof StatusError && thrown.status === STATUS.FORBIDDEN;
+  throw isForbidden ? execAbortError(statusErrorText(STATUS.FORBIDDEN)) : thrown;
+}
+
+const isKeyed = (entry: QueuedCommand): entry is QueuedCommand & BatchCommand =>
+  'keys' in entry.command;
 
 const isKeyspaceCommand = ({ command }: QueuedCommand): boolean =>
   'keys' in command && 'run' in command;
@@ -125,7 +132,7 @@ function authorizeAll(client: ConnectionState, queued: readonly QueuedCommand[])
   }
 }
 
-/** With only `KeyspaceCommand`s, the CALL is added before this returns, so it keeps its order. */
+/** With only `KeyspaceCommand`s, it has its place among the requests before this returns. */
 async function exec(client: ConnectionState): Promise<Outcome> {
   const { queued, watched, hasErrors } = client.transaction;
   if (queued === undefined) throw new ReplyError('ERR EXEC without MULTI');
@@ -135,8 +142,8 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   authorizeAll(client, queued);
   for (const [at, entry] of queued.entries())
     if ('rewrite' in entry.command) queued[at] = await rewritten(client, entry);
-  const keyed = queued.filter(({ command }) => 'keys' in command);
-  const replies = await call(client, keyed, [...watched.values()]);
+  const keyed = queued.filter(isKeyed);
+  const replies = await call(client, keyed, [...watched.values()]).catch(abortIfForbidden);
   if (replies === undefined) return NULL_ARRAY;
   const writer = new ReplyWriter(client.version, replies.length + 16);
   writer.arrayHeader(queued.length);
