@@ -6,6 +6,7 @@ import { InvalidArgumentError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import {
   FIELD_FLAGS,
+  FLAG_AUTHOR,
   FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_EXPIRY,
@@ -43,6 +44,8 @@ export interface Request {
   expiryMs?: number;
   /** If it is set, `key` is a name in this database. Otherwise it is the stored key. */
   database?: number | undefined;
+  /** Needs `FLAG_AUTHOR`. */
+  author?: number;
   /** A string is written as UTF-8. */
   key?: string | Uint8Array;
   /** The encoded value; a string is written as UTF-8. */
@@ -58,6 +61,7 @@ function writeFields(writer: FrameWriter, request: Request, flags: number): void
   if (flags & FLAG_CURSOR) writer.bigU64(request.cursor ?? 0n);
   if (flags & FLAG_LIMIT) writer.u64(request.limit ?? 0);
   if (flags & FLAG_EXPIRY) writer.u64(request.expiryMs ?? 0);
+  if (flags & FLAG_AUTHOR && request.author !== undefined) writer.u64(request.author);
 }
 
 /** Writes the header as 32-bit words. Size and key length are filled in once they are known. */
@@ -113,8 +117,8 @@ function writeRequest(
   writer.view.setUint32(start, writer.at - start, true);
 }
 
-/** The header plus all seven optional fields. */
-const FIXED_BYTES = REQUEST_HEADER_BYTES + 7 * 8;
+/** The header plus all eight optional fields. */
+const FIXED_BYTES = REQUEST_HEADER_BYTES + 8 * 8;
 
 /**
  * Appends a request and returns its size in bytes. Throws `InvalidArgumentError` for an oversized

@@ -125,3 +125,8 @@ export function readableKeys(principal: Principal | undefined): KeyScope {
 export function userOf(principal: Principal): string {
   return (principal instanceof ClientPrincipal ? principal.userName : null) ?? DEFAULT_USER;
 }
+
+/** The user of a `SharedPool`. */
+export function poolUserOf(principal: Principal | undefined): string | null {
+  return principal instanceof ClientPrincipal ? principal.userName : null;
+}

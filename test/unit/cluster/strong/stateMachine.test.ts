@@ -14,6 +14,7 @@ import {
 import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
 import {
+  FLAG_AUTHOR,
   RESPONSE_HAS_VALUE,
   RESPONSE_TTL,
   RESPONSE_VERSION,
@@ -127,6 +128,36 @@ describe('the state machine of a shard', () => {
     expect(copy.endedWaits).toMatchObject([
       { waiter: { owner: 'z', attempt: 7 }, outcome: { item: { expiryMs: 9_013 } } },
     ]);
+  });
+
+  it('counts a key for its last writer, also after a snapshot', () => {
+    const machine = new StateMachine(1, new Uint8Array(0));
+    for (const [index, [name, author]] of (
+      [
+        ['a', 7],
+        ['b', 7],
+        ['b', 8],
+      ] as const
+    ).entries()) {
+      const set = { ...setRequest(name, 'v', undefined, false), flags: FLAG_AUTHOR, author };
+      machine.apply(index + 1, command(0, set));
+    }
+    const { usage, bytes } = new StateMachine(1, machine.serialize());
+    expect([usage.of(7), usage.of(8)]).toEqual([bytes / 2, bytes / 2]);
+  });
+
+  it('counts a waiter, and the lock that it gets, for its own author', () => {
+    const machine = new StateMachine(1, new Uint8Array(0));
+    const by = (author: number, request: Request): Uint8Array =>
+      command(0, { ...request, flags: (request.flags ?? 0) | FLAG_AUTHOR, author });
+    const wait = { holdMs: 1, attempt: 0 };
+    machine.apply(1, by(7, lockRequest('lock', 'a', 9000, { wait })));
+    machine.apply(2, by(8, lockRequest('lock', 'b', 9000, { wait })));
+    const copy = new StateMachine(1, machine.serialize());
+    const half = copy.bytes / 2;
+    expect([copy.usage.of(7), copy.usage.of(8)]).toEqual([half, half]);
+    copy.apply(3, by(7, unlockRequest('lock', 'a')));
+    expect([copy.usage.of(7), copy.usage.of(8), copy.bytes]).toEqual([0, half, half]);
   });
 
   it('issues versions that follow the wall clock, and grow when it goes back', () => {

@@ -3,7 +3,7 @@ import { KEYSPACE_COMMANDS } from '../../../../src/redis/datatypes/commandTable.
 import { parseFirewallFile } from '../../../../src/security/firewallFile.js';
 import { refusalOf } from '../../../../src/server/resp/authorization.js';
 import { SERVER_COMMANDS } from '../../../../src/server/resp/serverCommandTable.js';
-import { mayRead } from '../../../../src/services/pubsub/subscriptions.js';
+import { mayRead } from '../../../../src/services/pubsub/subscriber.js';
 import { principalWith } from '../../../support/accessHarness.js';
 
 const COMMANDS = [...KEYSPACE_COMMANDS, ...SERVER_COMMANDS];
