@@ -6,6 +6,7 @@ import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
 import { startRedis } from '../../support/redisServer.js';
 import { describeClusterClients, describeIoredis, describeNodeRedis } from './clients.js';
 import { type Deployment, ioredis, portAt } from './deployment.js';
+import { describeFrameworks, describeRedisPyCluster, SYMFONY_FLAGS } from './frameworks.js';
 import {
   describeCaches,
   describeLimitersAndLocks,
@@ -23,6 +24,7 @@ function describePlainClients(deployment: Deployment): void {
   describeCaches(deployment);
   describeLimitersAndLocks(deployment);
   describeSocketIo(deployment);
+  describeFrameworks(deployment);
   describeTools(deployment);
 }
 
@@ -40,12 +42,13 @@ describe('one node', () => {
   const deployment: Deployment = { ports: [] };
   let server: TestServer;
   beforeAll(async () => {
-    server = await startServer({ flags: ['--resp-port', '0'] });
+    server = await startServer({ flags: ['--resp-port', '0', ...SYMFONY_FLAGS] });
     deployment.ports = [respPortOf(server)];
   });
   afterAll(() => server.stop('SIGKILL'));
   describePlainClients(deployment);
   describeClusterClients(() => portAt(deployment), 1);
+  describeRedisPyCluster(deployment);
 
   it('redis-benchmark fails at XADD', async () => {
     const running = run('redis-benchmark', portAt(deployment), ['-t', 'xadd', '-n', '1']);
@@ -56,13 +59,15 @@ describe('one node', () => {
 describe('three nodes', () => {
   const deployment: Deployment = { ports: [] };
   beforeAll(async () => {
-    const cluster = await TestCluster.start([...RESP_PORT_FLAGS, '--replicas', '2']);
+    const flags = [...RESP_PORT_FLAGS, ...SYMFONY_FLAGS, '--replicas', '2'];
+    const cluster = await TestCluster.start(flags);
     deployment.ports = cluster.servers.map(respPortOf);
     await cluster.waitUntilRecovered();
   });
   afterAll(stopClusters);
   describePlainClients(deployment);
   describeClusterClients(() => portAt(deployment), 3);
+  describeRedisPyCluster(deployment);
   describeSocketIoOnCluster(deployment);
 
   it('redis-cli --cluster check finds all slots covered', async () => {
