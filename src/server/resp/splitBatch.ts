@@ -273,7 +273,10 @@ class SplitBatch {
 /** Whether a batch on these keys runs slot by slot. A cluster client splits its own. */
 export function isSplit(client: ConnectionState, keys: readonly Uint8Array[]): boolean {
   const isAllowed = client.host.thread.limits.respCrossSlot !== 'refuse';
-  return isAllowed && client.redirect === undefined && spansSlots(client, keys);
+  if (!isAllowed || client.redirect !== undefined) return false;
+  // A script may declare an empty key that it does not use.
+  const used = keys.filter(({ length }) => length > 0);
+  return spansSlots(client, used);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Runs every suite against one node and three, and against Redis, which checks the suites. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { RESP_PORT_FLAGS, respPortOf } from '../../e2e/support/respPorts.js';
+import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/support/respPorts.js';
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
 import { startRedis } from '../../support/redisServer.js';
@@ -42,13 +42,13 @@ describe('one node', () => {
   const deployment: Deployment = { ports: [] };
   let server: TestServer;
   beforeAll(async () => {
-    server = await startServer({ flags: ['--resp-port', '0', ...SYMFONY_FLAGS] });
+    server = await startServer({ flags: [...RESP_PORT_FLAGS, ...SYMFONY_FLAGS] });
     deployment.ports = [respPortOf(server)];
   });
   afterAll(() => server.stop('SIGKILL'));
   describePlainClients(deployment);
   describeClusterClients(() => portAt(deployment), 1);
-  describeRedisPyCluster(deployment);
+  describeRedisPyCluster(() => [respClusterPortOf(server)]);
 
   it('redis-benchmark fails at XADD', async () => {
     const running = run('redis-benchmark', portAt(deployment), ['-t', 'xadd', '-n', '1']);
@@ -58,16 +58,17 @@ describe('one node', () => {
 
 describe('three nodes', () => {
   const deployment: Deployment = { ports: [] };
+  let cluster: TestCluster;
   beforeAll(async () => {
     const flags = [...RESP_PORT_FLAGS, ...SYMFONY_FLAGS, '--replicas', '2'];
-    const cluster = await TestCluster.start(flags);
+    cluster = await TestCluster.start(flags);
     deployment.ports = cluster.servers.map(respPortOf);
     await cluster.waitUntilRecovered();
   });
   afterAll(stopClusters);
   describePlainClients(deployment);
   describeClusterClients(() => portAt(deployment), 3);
-  describeRedisPyCluster(deployment);
+  describeRedisPyCluster(() => cluster.servers.map(respClusterPortOf));
   describeSocketIoOnCluster(deployment);
 
   it('redis-cli --cluster check finds all slots covered', async () => {

@@ -10,7 +10,7 @@ import { expect, it } from 'vitest';
 import { type Deployment, portAt, urlOf } from './deployment.js';
 
 /** Symfony's tag-aware adapter stores nothing unless its tags are safe from eviction. */
-export const SYMFONY_FLAGS = ['--quota', '0=16mb:volatile'] as const;
+export const SYMFONY_FLAGS = ['--quota', '0=8mb:volatile'] as const;
 
 /** Other installations on the PATH do not see Debian's packages. */
 const INTERPRETERS: Readonly<Record<string, string>> = {
@@ -56,8 +56,8 @@ export function describeFrameworks(deployment: Deployment): void {
   });
 }
 
-export function describeRedisPyCluster(deployment: Deployment): void {
+export function describeRedisPyCluster(clusterPorts: () => number[]): void {
   it("redis-py's cluster client runs batches, locks and publishes", async () => {
-    await runProgram('redis_py.py', ...urlsOf(deployment), 'cluster');
+    await runProgram('redis_py.py', ...urlsOf({ ports: clusterPorts() }), 'cluster');
   });
 }

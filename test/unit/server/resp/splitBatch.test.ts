@@ -138,7 +138,7 @@ it.each<[string, string[], RegExp, Options & { grants?: object[]; firewall?: obj
   ['a watch', ['WATCH a', ...transaction('SET a 1', 'SET b 1')], /^-CROSSSLOT/, {}],
   ['a command on two slots', transaction('SET a 1', 'RENAME b c'), /^-CROSSSLOT/, {}],
   ['a condition', ['MSETNX a 1 b 1'], /^-CROSSSLOT/, {}],
-  ['an empty key', ['MSET a 1  1'], /^-ERR a key must have/, {}],
+  ['an empty key', ['MSET a 1 b 1  1'], /^-ERR a key must have/, {}],
   [
     'its size',
     transaction('SET a 1', ...LONG_SETS),
