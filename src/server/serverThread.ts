@@ -3,7 +3,7 @@
  * connections and their timeouts, and the HTTP router. A listener supplies the sockets.
  */
 
-import type { ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
+import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminHandler } from '../admin/operations.js';
 import type { Clock } from '../base/clock.js';
 import { type Random, seededRandom } from '../base/random.js';
@@ -43,6 +43,7 @@ import type { SecurityPolicy } from '../security/securityPolicy.js';
 import { Broker, type ConnectBroker } from '../services/pubsub/broker.js';
 import { PubSub } from '../services/pubsub/pubSub.js';
 import { PubSubService } from '../services/pubsub/pubSubService.js';
+import { ClusterChanges, type ClusterChangesListener } from '../services/watch/clusterChanges.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
@@ -236,6 +237,14 @@ export class ServerThread implements ExchangeHost {
     return reports[topic]();
   }
 
+  /** This thread's part of an action. Returns the number of connections that it has closed. */
+  act(action: ThreadAction): number {
+    if (action.kind === 'killClients')
+      return [...this.pipeline.sessions].filter((session) => session?.kill(action.filter)).length;
+    this.#slowLog.reset();
+    return 0;
+  }
+
   /** Closes peer connections that use a cluster key that has been removed. */
   #rekey(): void {
     for (const session of [...this.pipeline.sessions]) {
@@ -322,6 +331,7 @@ export class ServerThread implements ExchangeHost {
       connectStrong,
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
+      publisher: this.pubSub,
       changeRing: this.#deps.changeRing,
       onFailure,
     });
@@ -373,6 +383,17 @@ export class ServerThread implements ExchangeHost {
 
   get refusesClients(): boolean {
     return this.#deps.refusesClients === true;
+  }
+
+  /** Reports the changes on all nodes until the result is stopped. */
+  readonly followChanges = (listener: ClusterChangesListener): ClusterChanges => {
+    const { pipeline, view } = this;
+    const credentials = this.#deps.clusterState?.credentials;
+    return new ClusterChanges({ ...this.#deps, pipeline, view, credentials }, listener);
+  };
+
+  get store(): Store {
+    return this.#deps.store;
   }
 
   get sharedState(): SharedState {

@@ -23,6 +23,7 @@ import {
   withTemporaryObjects,
 } from '../../base/workBudget.js';
 import { u32At } from '../../protocol/bytes.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -45,6 +46,12 @@ import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
 import { type CallView, headerOf, PreparedCall } from './preparedCall.js';
 import {
+  countSubscribers,
+  type Publisher,
+  type ScriptMessage,
+  sendMessages,
+} from './scriptMessages.js';
+import {
   type AccessedStore,
   itemOf,
   MUST_WAIT,
@@ -64,6 +71,8 @@ export interface CallRunnerDeps {
   readonly counters: ThreadCounters;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
+  /** Without it, scripts cannot publish. */
+  readonly publisher?: Publisher | undefined;
 }
 
 /** The CALLs of one session that have not finished. */
@@ -78,8 +87,8 @@ export interface CallQueue {
   readonly wake: () => void;
 }
 
-/** `again`: repeat at once. `stalled`: repeat later. `disk`: fetch values first. */
-type Outcome = number | 'again' | 'stalled' | 'disk';
+/** Repeat at once (`again`), later (`stalled`), or after a fetch or a count of subscribers. */
+type Outcome = number | 'again' | 'stalled' | 'disk' | 'count';
 
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
 const SLICE_MS = 1;
@@ -100,7 +109,9 @@ const COMMIT_ATTEMPTS = 100_000;
 const CALL_BYTES = 64 * MIB;
 const MAX_CALL_BYTES = 512 * MIB;
 const KEEP_BYTES = 64 * 1024;
+const CHANGES_BYTES = 64;
 const CONCURRENT_FETCHES = 16;
+const NO_MESSAGES: readonly ScriptMessage[] = [];
 /** A peek for a client, which brings the value back into memory. */
 const FETCH_FLAGS =
   wire.FLAG_PEEK | wire.FLAG_VERSION | wire.FLAG_WITH_META | wire.FLAG_WITH_EXPIRY;
@@ -114,6 +125,8 @@ export class CallRunner {
   readonly #output = new ReplyWriter(2);
   readonly #fetcher = new UnlimitedClient(LOCAL_WRITER);
   #keysOnDisk: readonly Buffer[] = [];
+  /** Those of the latest attempt. */
+  #messages = NO_MESSAGES;
   /** Counts the attempts to enter the section. */
   #entries = 0;
   #isPausing = false;
@@ -155,7 +168,14 @@ export class CallRunner {
     const id = u32At(frame.bytes, wire.ID_AT);
     const flags = typeof prepared !== 'number' && prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
+    const listsWrites = u32At(frame.bytes, wire.REQUEST_FLAGS_AT) & wire.FLAG_WITH_META;
+    const changes = listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
+    this.#access.changes = changes;
     const status = typeof prepared === 'number' ? prepared : this.#advance(queue, prepared);
+    if (changes !== undefined) {
+      output.data(changes.frame());
+      output.u64(changes.at);
+    }
     if (status === STATUS.OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
     else output.at = start;
     if (status === undefined) {
@@ -200,9 +220,19 @@ export class CallRunner {
     let outcome: Outcome = 'again';
     while (outcome === 'again') {
       this.#output.at = start;
+      this.#messages = NO_MESSAGES;
       outcome = prepared.isExclusive ? this.#attemptExclusively(prepared) : this.#attempt(prepared);
       // A costly call is repeated in its next turn.
       if (outcome === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
+    }
+    const messages = this.#messages;
+    this.#messages = NO_MESSAGES;
+    // Only an attempt with a publisher has messages.
+    const publisher = this.#deps.publisher as Publisher;
+    if (outcome === STATUS.OK) sendMessages(publisher, messages);
+    if (outcome === 'count') {
+      prepared.subscribers = new Map();
+      return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));
     }
     if (outcome === 'disk') return waitFor(queue, prepared, this.#fetch(prepared));
     return outcome === 'stalled' ? this.#stall(queue, prepared) : outcome;
@@ -275,6 +305,11 @@ export class CallRunner {
       refuseCommand: prepared.refuseCommand,
       refuseAccess: prepared.refuseAccess,
       refuseKey: prepared.refuseKey,
+      refuseChannel: prepared.refuseChannel,
+      readable: prepared.limits?.readable,
+      hasPeers: prepared.hasPeers,
+      canPublish: this.#deps.publisher?.canPublish ?? false,
+      subscribers: prepared.subscribers,
     });
     const start = this.#output.at;
     this.#output.version = prepared.call.version;
@@ -290,7 +325,9 @@ export class CallRunner {
       return this.#refuse(prepared, errorTextOf(thrown));
     }
     if (!Array.isArray(result)) return result;
-    const { nowMs } = keyspace;
+    const { nowMs, messages } = keyspace;
+    this.#messages = messages;
+    if (messages.length > 0 && prepared.subscribers === undefined) return 'count';
     if (prepared.isExclusive) return this.#commitAll(result, nowMs);
     return result[0] === undefined ? STATUS.OK : this.#commitOne(prepared, result[0], nowMs);
   }

@@ -34,6 +34,11 @@ const PARENTS = new Set(
   [...COMMANDS.keys()].filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
 );
 
+/** `name` is in lower case. A subcommand is `parent|name`; its parent alone also counts. */
+export function hasCommand(name: string): boolean {
+  return COMMANDS.has(name) || PARENTS.has(name);
+}
+
 function findCommand(name: string, args: Arguments): Command {
   const isSubcommand = PARENTS.has(name) && args.length > 1;
   const command = COMMANDS.get(isSubcommand ? `${name}|${commandNameOf(args[1])}` : name);
@@ -94,19 +99,12 @@ function run(
   return undefined;
 }
 
-function startRewritten(client: ConnectionState, command: RewrittenCommand, args: Arguments): void {
-  const start = (rewritten: Arguments): void => startKeyedCommand(client, command, rewritten);
-  const result = command.rewrite(client, args);
-  if (result instanceof Promise)
-    client.holdUntil(result.then(start).catch((thrown) => reply(client, errorReplyOf(thrown))));
-  else start(result);
-}
-
-function startKeyspaceCommand(
+function startKeyed(
   client: ConnectionState,
-  command: KeyspaceCommand,
+  command: KeyspaceCommand | RewrittenCommand,
   args: Arguments,
 ): void {
+  client.tracking?.beforeKeys([{ command, args }]);
   if (command.name !== 'mset' || !isSplit(client, keysOf(command.keys, args))) {
     startKeyedCommand(client, command, args);
     return;
@@ -117,12 +115,20 @@ function startKeyspaceCommand(
     .then((outcome) => client.complete(sequence, outcome));
 }
 
+function startRewritten(client: ConnectionState, command: RewrittenCommand, args: Arguments): void {
+  const start = (rewritten: Arguments): void => startKeyed(client, command, rewritten);
+  const result = command.rewrite(client, args);
+  if (result instanceof Promise)
+    client.holdUntil(result.then(start).catch((thrown) => reply(client, errorReplyOf(thrown))));
+  else start(result);
+}
+
 function start(client: ConnectionState, command: Command, args: Arguments): void {
   const isImmediate = !('keys' in command) && command.inTransaction === 'immediate';
   if (client.transaction.queued !== undefined && !isImmediate)
     reply(client, queueCommand(client, { command, args }));
   else if ('rewrite' in command) startRewritten(client, command, args);
-  else if ('keys' in command) startKeyspaceCommand(client, command, args);
+  else if ('keys' in command) startKeyed(client, command, args);
   else if (command.isPipelined?.(client)) void run(client, command, args);
   else {
     client.afterEarlierCommands(() => {
@@ -140,6 +146,7 @@ export function dispatch(client: ConnectionState, args: Arguments): void {
     client.destroy();
     return;
   }
+  client.tracking?.onCommand(name);
   try {
     const command = findCommand(name, args);
     check(client, command, args);
@@ -147,6 +154,7 @@ export function dispatch(client: ConnectionState, args: Arguments): void {
   } catch (thrown) {
     refuse(client, name, thrown);
   }
+  client.tracking?.send();
 }
 
 /** Starting a command with no more arguments than this fits in the lowest budget of work. */

@@ -14,6 +14,7 @@ import { coalesce } from '../../base/coalesce.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
+import type { KillFilter } from '../../pipeline/session.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
@@ -26,7 +27,7 @@ import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
-import { type ConnectionState, Transaction } from './connectionState.js';
+import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
 import type { NativeRequest } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
@@ -59,6 +60,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   subscriptionCount = 0;
   redirect: Redirect | undefined;
   transaction = new Transaction();
+  tracking: Tracking | undefined;
+  batch = 0;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
@@ -152,7 +155,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
 
   get memoryBytes(): number {
     const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
-    return this.#parser.memoryBytes + commandBytes + this.collectedBytes;
+    const trackingBytes = this.tracking?.memoryBytes ?? 0;
+    return this.#parser.memoryBytes + commandBytes + this.collectedBytes + trackingBytes;
   }
 
   get info(): string {
@@ -162,7 +166,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return [
       `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
-      `flags=${flags || 'N'} db=${this.database} multi=${transaction.queued?.length ?? -1}`,
+      `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
+      `multi=${transaction.queued?.length ?? -1}`,
       `watch=${transaction.watched.size} qbuf=${this.#parser.unreadBytes}`,
       `omem=${this.replies.unsentBytes} user=${userOf(this.principal)} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
@@ -181,6 +186,26 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       buffered_bytes: this.session.memoryBytes,
       resp: this.info,
     };
+  }
+
+  kill({ fields, type, minAgeMs = 0, callerId, skipsCaller }: KillFilter): boolean {
+    const isCaller = this.id === callerId;
+    if (isCaller && skipsCaller) return false;
+    if (type !== undefined && type !== (this.subscriptionCount > 0 ? 'PUBSUB' : 'NORMAL'))
+      return false;
+    if (this.#thread.clock.monotonicMs() - this.openedMs < minAgeMs) return false;
+    const { socket } = this;
+    const own = [
+      `id=${this.id}`,
+      `user=${userOf(this.principal)}`,
+      `addr=${socket.remoteAddress}:${socket.remotePort}`,
+      `laddr=${socket.localAddress}:${socket.localPort}`,
+    ];
+    if (!fields.every((field) => own.includes(field))) return false;
+    // The caller still gets its reply.
+    if (isCaller) this.close();
+    else this.destroy();
+    return true;
   }
 
   #onData(bytes: Uint8Array): void {
@@ -240,6 +265,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     while (this.#canStartCommand(maxUnanswered)) {
       if (!this.#nextCommand()) {
         this.#isStalled = false;
+        if (this.#parser.unreadBytes === 0) this.batch++;
         return;
       }
       this.#commands++;
@@ -284,7 +310,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     }
   }
 
-  /** A command that would be refused or queued is left to `dispatch`. */
+  /** A command that would be refused, queued or tracked is left to `dispatch`. */
   #startNative(): boolean {
     const parser = this.#parser;
     const { nativeRequest } = this.host;
@@ -292,6 +318,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if (command === undefined || (this.session.principal.permissions & command.permission) === 0)
       return false;
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
+    if (this.tracking !== undefined) return false;
     const { bytes, bounds } = parser;
     if (this.redirect?.(bytes, bounds[2] as number, bounds[3] as number) !== undefined)
       return false;
@@ -388,7 +415,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   push(message: Reply | EncodedReplies): void {
     if (this.#isClosing) return;
     if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
-    else this.complete(this.replies.reserve(), message);
+    else this.complete(this.replies.reserveForPush(), message);
   }
 
   onProgress(): void {
@@ -421,6 +448,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#callResetListeners();
     this.transaction = new Transaction();
     this.version = 2;
+    this.replies.setMode('ON');
     this.name = '';
     this.database = 0;
     this.#token = undefined;

@@ -37,7 +37,7 @@ const QUEUED = status('QUEUED');
 /** The memory of a kept argument besides its bytes. */
 const ARGUMENT_OVERHEAD_BYTES = 112;
 /** Server commands that would see or delete the writes of commands that were queued after them. */
-const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan)$/;
+const USES_KEYSPACE = /^(flushall|flushdb|dbsize|keys|scan|randomkey)$/;
 
 export function execAbortError(reason: string): ReplyError {
   return new ReplyError(
@@ -140,6 +140,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   if (hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   authorizeAll(client, queued);
+  client.tracking?.beforeKeys(queued);
   for (const [at, entry] of queued.entries())
     if ('rewrite' in entry.command) queued[at] = await rewritten(client, entry);
   const keyed = queued.filter(isKeyed);
