@@ -337,5 +337,6 @@ export function isReadModifyWrite(opcode: number, flags: number): boolean {
 
 /** Whether its key, or its prefix of keys, belongs to a database if it is sent to the cache. */
 export function usesDatabase(opcode: number): boolean {
-  return isRouted(opcode) || opcode === OP_SCAN || opcode === OP_WATCH || opcode === OP_UNWATCH;
+  if (isRouted(opcode) || opcode === OP_MERGE) return true;
+  return opcode === OP_SCAN || opcode === OP_WATCH || opcode === OP_UNWATCH;
 }

@@ -110,6 +110,16 @@ it('EXPIRE does not bring back a collection, but a write of one does', async () 
   }
 });
 
+it('a call changes the expiry in its own database, and in no other', async () => {
+  const { cluster, key } = start();
+  await run(cluster, 'a', { ...set(key, 'value'), database: 1 });
+  await run(cluster, 'a', { ...call(['persist', key]), database: 1 });
+  cluster.world.run(50);
+  const isPersistent = "return redis.call('ttl', KEYS[1]) == -1 and 1 or 0";
+  await run(cluster, 'a', { ...call(['eval', isPersistent, '1', key]), database: 1 });
+  expect(cluster.nodesWith(key)).toEqual([]);
+});
+
 it('many touches lose to a delete by a clock that is behind the value', () => {
   const { cluster, key, split, heal } = start();
   cluster.world.host('b').skewMs = -400;
