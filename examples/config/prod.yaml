@@ -23,7 +23,8 @@ port: 7700
 # resp-port: 6379
 # resp-cluster-port: 6380
 
-# In a cluster, an MSET or a transaction on several slots runs slot by slot (split), or gets CROSSSLOT (refuse).
+# In a cluster, an MSET or a transaction on several slots runs slot by slot (split), or gets
+# CROSSSLOT (refuse).
 resp-cross-slot: split
 
 # I/O threads. Default: the number of CPUs minus one, at least one.
