@@ -8,6 +8,7 @@ import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import type {
   Absent,
+  ClearOptions,
   Counter,
   DelOptions,
   DelResult,
@@ -210,13 +211,10 @@ export class Client<V = unknown> {
         submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
       submit,
       store: (request, options) => this.#call(() => request, readApplied, options),
-      renew: (request, options) =>
-        this.#control.submit(
-          request,
-          readApplied,
-          this.#policy(options, false),
-          this.#timeoutMs(options),
-        ),
+      renew: (request, options) => {
+        const policy = this.#policy(options, false);
+        return this.#control.submit(request, readApplied, policy, this.#timeoutMs(options));
+      },
       emit: safeListener(this.#settings.onEvent),
       watchKey: (key, wake) => this.#changes.watchKey(key, wake),
     });
@@ -563,9 +561,9 @@ export class Client<V = unknown> {
     return new Watcher({ ...deps, ping: () => this.ping() }, prefix, options);
   }
 
-  /** Deletes all keys. Fails with `OUTCOME_UNKNOWN` unless all live nodes confirm. */
-  clear(options?: CallOptions): Promise<void> {
-    return this.#write(() => clearRequest(options), readOk, options);
+  /** Deletes the database's keys. Fails with `OUTCOME_UNKNOWN` unless all live nodes confirm. */
+  clear(options?: ClearOptions & CallOptions): Promise<void> {
+    return this.#write(() => clearRequest(options, this.#settings.database), readOk, options);
   }
 
   /** Pings a node and resolves to the round-trip time in milliseconds. */

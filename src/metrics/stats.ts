@@ -1,6 +1,12 @@
 /** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
+
 import type { MemoryUse } from '../store/stats.js';
+import { databaseSections } from './databases.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
+
+function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
+  return { items: arena.items, bytes: arena.itemBytes, used_bytes: arena.memory.usedBytes };
+}
 
 function memorySection(memory: MemoryUse) {
   return {
@@ -70,9 +76,8 @@ export function statsDocument(sources: MetricSources) {
     },
     operations: store.commands,
     memory: memorySection(store.memory),
-    arenas: arenas.map(({ items, itemBytes, memory }) => {
-      return { items, bytes: itemBytes, used_bytes: memory.usedBytes };
-    }),
+    arenas: arenas.map(arenaSection),
+    databases: databaseSections(store, sources.store.quotas),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },
     busy: store.busy,
     connections: {

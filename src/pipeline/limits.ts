@@ -2,6 +2,7 @@
  * Per-connection and per-node resource limits, derived from the configuration and the process's
  * open file limit.
  */
+import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { WorkLimits } from '../base/workBudget.js';
 import type { Config } from '../config/config.js';
@@ -35,6 +36,8 @@ export interface Limits {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without it, `split`. */
   readonly respCrossSlot?: Config['respCrossSlot'];
+  /** For reports; the store enforces them. */
+  readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
 }
@@ -102,6 +105,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
+    quotas: config.quotas,
     budget: threadBudget(config, threads),
   };
 }
