@@ -34,6 +34,8 @@ export interface Limits {
   readonly slowlogThresholdMs?: number;
   /** The origins whose pages may use the HTTP API. Without any, CORS is off. */
   readonly corsOrigins?: readonly string[] | undefined;
+  /** Without it, `split`. */
+  readonly respCrossSlot?: Config['respCrossSlot'];
   /** For reports; the store enforces them. */
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
@@ -102,6 +104,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     work: { maxWork: config.maxWork, maxHeapBytes: requestHeapBytes(config.budget) },
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
+    respCrossSlot: config.respCrossSlot,
     quotas: config.quotas,
     budget: threadBudget(config, threads),
   };

@@ -20,8 +20,9 @@ import { type ConnectionCommand, type ConnectionState, Transaction } from './con
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { startKeyedCommand } from './keyedCommands.js';
-import type { Outcome, RewrittenCommand } from './serverCommand.js';
+import { EncodedReplies, type Outcome, type RewrittenCommand } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
+import { isSplit, runSplit } from './splitBatch.js';
 import { execAbortError, queueCommand } from './transactionCommands.js';
 
 type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;
@@ -104,7 +105,14 @@ function startKeyed(
   args: Arguments,
 ): void {
   client.tracking?.beforeKeys([{ command, args }]);
-  startKeyedCommand(client, command, args);
+  if (command.name !== 'mset' || !isSplit(client, keysOf(command.keys, args))) {
+    startKeyedCommand(client, command, args);
+    return;
+  }
+  const sequence = client.replies.reserve();
+  void runSplit(client, command.name, [{ command, args }])
+    .then((bytes) => new EncodedReplies(bytes), errorReplyOf)
+    .then((outcome) => client.complete(sequence, outcome));
 }
 
 function startRewritten(client: ConnectionState, command: RewrittenCommand, args: Arguments): void {
