@@ -299,6 +299,9 @@ class Acquisition {
         const sentMs = clock.monotonicMs();
         const result = await this.#attempt();
         if (typeof result === 'bigint' && this.#cancelled === undefined) {
+          // After a pause of this process, the lease may have ended and the lock have passed on.
+          if (clock.monotonicMs() - sentMs >= ABORT_SHARE * this.#lease.ttlMs)
+            throw new TimeoutError('the lock was granted too late to be used');
           this.#isGranted = true;
           return new Lock(this.#lease, result, sentMs);
         }

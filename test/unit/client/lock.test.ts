@@ -9,6 +9,7 @@ import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_IF_PRESENT, OP_LOCK, RESPONSE_VERSION } from '../../../src/protocol/wire.js';
 import { ManualTimers } from '../../support/manualTimers.js';
+import { track } from './support/fakeEnvironment.js';
 
 /** One key without expiry. `fault` decides how the next requests end. */
 function rig() {
@@ -78,6 +79,20 @@ describe('a lock', () => {
     const resumedMs = timers.monotonicMs() + 10_000;
     timers.monotonicMs = () => resumedMs;
     expect(held.signal.aborted).toBe(true);
+  });
+
+  it('asks again if its grant is read only after a pause', async () => {
+    const [kept, lost] = [rig(), rig()];
+    const calls = [kept, lost].map(({ state, lock }) => {
+      state.delayMs = 4_000;
+      const call = track(lock({ wait: '5s' }));
+      state.delayMs = 0;
+      return call;
+    });
+    lost.state.owner = 'another';
+    await Promise.all([kept.run(6_000), lost.run(6_000)]);
+    expect(calls[0]?.value?.signal.aborted).toBe(false);
+    expect(calls[1]?.error).toMatchObject({ code: 'LOCK_TIMEOUT' });
   });
 
   it('aborts when another owner has the key, and does not release theirs', async () => {
