@@ -44,6 +44,11 @@ export class Liveness {
       if (monitor.node === reporter.node) monitor.isSuspected = false;
   }
 
+  /** Whether the node with this name is suspected. */
+  isNodeSuspected(node: string): boolean {
+    return [...this.#monitors].some((monitor) => monitor.node === node && monitor.isSuspected);
+  }
+
   /** Whether the node that was last reached at `url` is suspected. */
   isSuspected(url: string): boolean {
     return [...this.#monitors].some((monitor) => monitor.url === url && monitor.isSuspected);

@@ -3,6 +3,7 @@ import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
+import type { Liveness } from '../liveness.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
 import type { Settings } from '../options.js';
 import { SESSION_ID, type SessionTracker } from '../readYourWrites.js';
@@ -28,7 +29,7 @@ export const RANK = {
   ready: 0,
   /** Not connected yet; the first attempt has not started, or is not overdue. */
   connecting: 1,
-  /** Connected, but not responding to in-flight requests, or suspected by another connection. */
+  /** Not responding to in-flight requests, or suspected by another connection. */
   silent: 2,
   /** Reconnecting after a failure, or the first attempt is overdue. */
   reconnecting: 3,
@@ -45,6 +46,7 @@ export class Peer {
   /** Whether the node is overdue with a response or its handshake. Updated by `poll`. */
   #silent = false;
   readonly urls: readonly string[];
+  readonly #liveness: Liveness;
   readonly #createDispatcher: () => Dispatcher;
   #dispatcher: Dispatcher | undefined;
 
@@ -57,6 +59,7 @@ export class Peer {
   ) {
     this.id = id;
     this.urls = urls;
+    this.#liveness = settings.liveness;
     const sync = session?.createSync();
     const isSingle = (): boolean => owner.single === this;
     const observer = {
@@ -109,7 +112,10 @@ export class Peer {
   /** A `RANK` value. */
   get rank(): number {
     const dispatcher = this.#dispatcher;
-    if (dispatcher === undefined) return RANK.connecting;
+    if (dispatcher === undefined) {
+      const isSuspected = this.id !== undefined && this.#liveness.isNodeSuspected(this.id);
+      return isSuspected ? RANK.silent : RANK.connecting;
+    }
     if (dispatcher.connected)
       return this.#silent || dispatcher.isSuspected ? RANK.silent : RANK.ready;
     if (dispatcher.isFirstAttempt && !this.#silent) return RANK.connecting;

@@ -25,12 +25,16 @@ async function serve(env: FakeEnvironment, socket: FakeSocket, spanMs: number): 
   }
 }
 
-async function twoNodes() {
+async function connectToTwoNodes() {
   const env = new FakeEnvironment();
   const nodes = new FakeCluster(env, ['a', 'b'], 2);
   const shards = [{ generation: 1, founder: '0'.repeat(16) }];
   nodes.topology = { ...nodes.topology, shards };
-  const client = await nodes.connect();
+  return { env, nodes, client: await nodes.connect() };
+}
+
+async function twoNodes() {
+  const { env, nodes, client } = await connectToTwoNodes();
   track(client.lock('job'));
   nodes.handshake('a');
   await env.tick();
@@ -66,6 +70,16 @@ test('a node that holds the response to a waiter is left only once that is overd
   expect(socketsToB()).toBe(0);
   await env.advance(500);
   expect(socketsToB()).toBe(1);
+});
+
+test('the first lock avoids a node that other calls have found silent', async () => {
+  const { env, nodes, client } = await connectToTwoNodes();
+  track(client.set(nodes.keysOf('a', 1)[0] ?? '', 'v'));
+  await env.advance(300);
+  track(client.lock('job'));
+  nodes.handshake('b');
+  await env.tick();
+  expect(locksOn(nodes.socket('b'))).toHaveLength(1);
 });
 
 test('a topology that arrives on the connection of a lock is used for all calls', async () => {

@@ -2,22 +2,30 @@
 import { expect, test } from 'vitest';
 import type { ClientOptions } from '../../../src/client/options.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { ENCODING_UTF8, OP_HELLO, RESPONSE_HAS_VALUE } from '../../../src/protocol/wire.js';
-import { FakeEnvironment, requestsIn } from './support/fakeEnvironment.js';
+import {
+  ENCODING_UTF8,
+  OP_HELLO,
+  OP_LOCK,
+  RESPONSE_HAS_VALUE,
+} from '../../../src/protocol/wire.js';
+import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
 
 const LIFETIME_MS = 16_000;
 
-async function logIn(credentials: ClientOptions['credentials']) {
+function respondToLogin(socket: FakeSocket, id: number, status: number): void {
+  const body = JSON.stringify({ expiresInMs: LIFETIME_MS });
+  const fields = { flags: RESPONSE_HAS_VALUE, encoding: ENCODING_UTF8, body };
+  socket.respond({ id, opcode: OP_HELLO, status, ...fields });
+}
+
+async function logIn(credentials: ClientOptions['credentials'], options?: ClientOptions) {
   const env = new FakeEnvironment();
-  const client = env.connect({ credentials });
+  const client = env.connect({ credentials, ...options });
   const { socket } = env;
   const hellos = () =>
     socket.frames.flatMap(requestsIn).filter(({ opcode }) => opcode === OP_HELLO);
-  const respond = (status: number): void => {
-    const body = JSON.stringify({ expiresInMs: LIFETIME_MS });
-    const fields = { flags: RESPONSE_HAS_VALUE, encoding: ENCODING_UTF8, body };
-    socket.respond({ id: hellos().at(-1)?.id ?? 0, opcode: OP_HELLO, status, ...fields });
-  };
+  const respond = (status: number): void =>
+    respondToLogin(socket, hellos().at(-1)?.id ?? 0, status);
   socket.events.onOpen();
   await env.tick();
   respond(STATUS.OK);
@@ -51,6 +59,25 @@ test.each<[string, () => Promise<string>]>([
   await env.advance(LIFETIME_MS / 4);
   expect(tokens().filter((token) => token === 'good')).toHaveLength(2);
   expect([client.connected, env.sockets.length]).toEqual([true, 1]);
+});
+
+test('renews ahead of the calls that wait for room in flight', async () => {
+  const { env, client, tokens } = await logIn(() => 'token', { maxInFlightBytes: 1 });
+  for (const key of 'abc') track(client.set(key, 'v', { timeoutMs: 60_000 }));
+  await env.advance(LIFETIME_MS / 2);
+  expect([env.socket.requests().length, tokens().length]).toEqual([1, 2]);
+});
+
+test('renews on the connection of its locks too', async () => {
+  const { env, client } = await logIn(() => 'token', { timeoutMs: 60_000 });
+  track(client.lock('job', { ttl: '1h' }));
+  const { socket } = env;
+  socket.events.onOpen();
+  await env.tick();
+  respondToLogin(socket, 0, STATUS.OK);
+  await env.advance(LIFETIME_MS / 2);
+  const sent = socket.frames.flatMap(requestsIn).map(({ opcode }) => opcode);
+  expect(sent).toEqual([OP_HELLO, OP_LOCK, OP_HELLO]);
 });
 
 test('does not send a fixed token again', async () => {
