@@ -8,8 +8,8 @@
  */
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
-  FIELD_BYTES, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL, RESPONSE_VERSION,
-  STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
+  FIELD_BYTES, FLAG_IF_PRESENT, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL,
+  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
 } from "../base/wire";
 import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
 import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
@@ -28,7 +28,8 @@ import {
 
 /**
  * Responds with the key's value, or grants a lease of TTL milliseconds, or reports the lease of
- * another client. A value that has the request's VERSION counts as missing.
+ * another client. A value that has the request's VERSION counts as missing. With IF_PRESENT, the
+ * lease is granted only in place of that value.
  */
 export function lease(hash: u64): u32 {
   const fit = checkFits(keyLength, 0);
@@ -38,6 +39,7 @@ export function lease(hash: u64): u32 {
   while (true) {
     lookUp(hash, keyAt, keyLength);
     if (current != 0 && !isRequestedVersion(current)) return respondCurrent();
+    if (current == 0 && has(FLAG_IF_PRESENT)) return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     const heldMs = present == 0 ? 0 : remainingMs(present);
     if (heldMs != 0) {
       count(COUNTER_SET_MISS);

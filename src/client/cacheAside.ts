@@ -4,11 +4,13 @@
  *
  * A missing key is loaded under its lease. A stale value must stay readable while it is refreshed,
  * so that lease is on a companion key, and the new value is written if the version is unchanged.
+ * If the value is about to expire meanwhile, the refresh replaces it with a lease of the key.
  * A failed refresh fills the companion key for `retryDelay`, so that no client gets its lease.
  */
 
 import { ignore } from '../base/ignore.js';
 import type { Random } from '../base/random.js';
+import type { Timer } from '../base/timers.js';
 import type { Key, Meta } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
 import { OrlopError, TimeoutError } from '../protocol/errors.js';
@@ -19,9 +21,17 @@ import { readExists } from '../protocol/results.js';
 import type { TaggedEntry, TagSnapshot } from '../protocol/taggedEntry.js';
 import { textBytes } from '../protocol/text.js';
 import { checkValue } from '../protocol/value.js';
+import { OP_SET } from '../protocol/wire.js';
 import type { EventListener } from './events.js';
 import type { Loader, LoadPolicy } from './getOrSetOptions.js';
-import { awaitLease, HeldLease, type LeaseDeps, type LeaseRequest, tryLease } from './leases.js';
+import {
+  awaitLease,
+  HeldLease,
+  type LeaseDeps,
+  type LeaseRequest,
+  replaceByLease,
+  tryLease,
+} from './leases.js';
 import type { CallOptions } from './options.js';
 import { decodeEntry, entryOf, type Tags, withTags } from './tags.js';
 
@@ -56,6 +66,8 @@ const REFRESH_SUFFIX = ':orlop-refresh';
 const MAX_REPLACED = 4;
 /** How long a caller waits for the write of its value, which then continues in the background. */
 const STORE_WAIT_MS = 250;
+/** How long before its expiry a stale value makes way for the lease of its refresh, at most. */
+const EXPIRY_MARGIN_MS = 250;
 /** The codes of errors that do not pass by themselves. Hidden, they would disable the cache. */
 const REFUSALS = new Set([
   ...['INVALID_ARGUMENT', 'SERIALIZER_MISMATCH', 'BAD_VALUE', 'WRONG_TYPE', 'TOO_LARGE'],
@@ -168,8 +180,12 @@ export class CacheAside {
   async #snapshot(held: HeldLease | undefined): Promise<TagSnapshot | undefined> {
     const { tags, call } = this.#policy;
     const snapshot = (await ignoreOutage(this.#deps.tags.snapshot(tags, call)))?.response;
-    if (snapshot?.size) held?.keepWhile(() => this.#deps.tags.isCurrent(snapshot, call));
+    this.#keepWhileCurrent(held, snapshot);
     return snapshot;
+  }
+
+  #keepWhileCurrent(held: HeldLease | undefined, tags: TagSnapshot | undefined): void {
+    if (tags?.size) held?.keepWhile(() => this.#deps.tags.isCurrent(tags, this.#policy.call));
   }
 
   async #loadMissing(): Promise<Outcome> {
@@ -266,7 +282,7 @@ export class CacheAside {
 
   /** Replaces the value of `version`. Resolves to undefined if another client was first. */
   async #refresh(version: bigint, leaseVersion: bigint | undefined): Promise<Outcome | undefined> {
-    const { call, retryMs } = this.#policy;
+    const { retryMs } = this.#policy;
     const lease = this.#refreshLease();
     const held =
       leaseVersion === undefined
@@ -274,11 +290,18 @@ export class CacheAside {
         : new HeldLease(this.#deps, lease, leaseVersion, this.#onVoid);
     let write: Request | undefined;
     let failureMark: Request | undefined;
+    let timer: Timer | undefined;
+    let keyLease: Promise<HeldLease | undefined> | undefined;
     try {
-      if ((await this.#get())?.response?.version !== version) return undefined;
+      const readMs = this.#deps.clock.monotonicMs();
+      const stale = (await this.#get())?.response;
+      if (stale?.version !== version) return undefined;
       const tags = await this.#snapshot(held);
       if (tags === undefined) return undefined;
-      held?.keepWhile(() => this.#hasVersion(version));
+      timer = this.#beforeExpiry(readMs + (stale.ttlMs ?? Number.POSITIVE_INFINITY), () => {
+        keyLease = this.#leaseKey(version, tags);
+      });
+      held?.keepWhile(async () => (await keyLease) !== undefined || this.#hasVersion(version));
       const outcome = await this.#runLoader((value) => {
         write =
           value === undefined
@@ -289,9 +312,35 @@ export class CacheAside {
         failureMark = setRequest(lease.key, '', { ttl: retryMs }, false);
       return outcome;
     } finally {
-      const stored = write === undefined ? Promise.resolve() : this.#deps.store(write, call);
+      timer?.cancel();
+      const stored = this.#storeRefresh(write, keyLease);
       await this.#awaitWrite(stored.finally(() => held?.end(failureMark)));
     }
+  }
+
+  /** Runs `task` shortly before the monotonic time `expiryMs`, if a load can last that long. */
+  #beforeExpiry(expiryMs: number, task: () => void): Timer | undefined {
+    const { clock, timers } = this.#deps;
+    const { staleMs, hardMs } = this.#policy;
+    const delayMs = expiryMs - Math.min(EXPIRY_MARGIN_MS, staleMs / 10) - clock.monotonicMs();
+    return delayMs < hardMs ? timers.after(Math.max(0, Math.floor(delayMs)), task) : undefined;
+  }
+
+  /** Once the value has expired, only a lease can tell whether the key was deleted too. */
+  async #leaseKey(version: bigint, tags: TagSnapshot): Promise<HeldLease | undefined> {
+    const lease = { ...this.#refreshLease(), key: this.#key };
+    const held = await replaceByLease(this.#deps, lease, version, this.#onVoid);
+    this.#keepWhileCurrent(held, tags);
+    return held;
+  }
+
+  async #storeRefresh(
+    write: Request | undefined,
+    keyLease: Promise<HeldLease | undefined> | undefined,
+  ): Promise<void> {
+    const held = keyLease && (await keyLease);
+    if (held !== undefined) await held.end(write?.opcode === OP_SET ? write : undefined);
+    else if (write !== undefined) await this.#deps.store(write, this.#policy.call);
   }
 
   #hasVersion(version: bigint): Promise<boolean> {

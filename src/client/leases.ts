@@ -18,6 +18,7 @@ import {
   readLease,
   releaseRequest,
   renewRequest,
+  replaceByLeaseRequest,
 } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
 import { TYPE_TAGGED } from '../protocol/wire.js';
@@ -75,6 +76,22 @@ export function tryLease<T>(deps: LeaseDeps, lease: LeaseRequest<T>): Promise<Le
   const { key, leaseMs, replaces, read, call } = lease;
   const request = { ...leaseRequest(key, leaseMs, replaces), encoding: TYPE_TAGGED };
   return deps.submit(request, (response) => readLease(response, read), call);
+}
+
+/** Takes a lease in place of the value `version`. Undefined if that is gone, or on any failure. */
+export async function replaceByLease(
+  deps: LeaseDeps,
+  lease: LeaseRequest,
+  version: bigint,
+  onVoid: () => void,
+): Promise<HeldLease | undefined> {
+  const { key, leaseMs, call } = lease;
+  const request = { ...replaceByLeaseRequest(key, leaseMs, version), encoding: TYPE_TAGGED };
+  const result = await deps
+    .submit(request, (response) => readLease(response, ignore), call)
+    .catch(ignore);
+  if (result?.kind !== 'granted') return undefined;
+  return new HeldLease(deps, lease, result.version, onVoid);
 }
 
 /**

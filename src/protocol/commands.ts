@@ -207,7 +207,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'write',
     permission: PERMISSION.set,
-    flags: FLAG_TTL | FLAG_VERSION,
+    flags: FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT,
   }),
   command(OP_FILL, 'fill', {
     access: 'read-modify-write',

@@ -4,7 +4,14 @@ import { errorOfStatus } from './errors.js';
 import type { Request } from './request.js';
 import type { ResponseReader } from './responseReader.js';
 import { STATUS } from './status.js';
-import { FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, OP_FILL, OP_LEASE } from './wire.js';
+import {
+  FLAG_IF_PRESENT,
+  FLAG_NO_VALUE,
+  FLAG_TTL,
+  FLAG_VERSION,
+  OP_FILL,
+  OP_LEASE,
+} from './wire.js';
 
 export type LeaseResult<T> =
   | { readonly kind: 'value'; readonly entry: T }
@@ -14,6 +21,12 @@ export type LeaseResult<T> =
 export function leaseRequest(key: Key, leaseMs: number, replaces?: bigint): Request {
   const flags = FLAG_TTL | (replaces === undefined ? 0 : FLAG_VERSION);
   return { id: 0, opcode: OP_LEASE, flags, key, ttlMs: leaseMs, version: replaces ?? 0n };
+}
+
+/** Like `leaseRequest`, but `NOT_FOUND` if the key has no value. */
+export function replaceByLeaseRequest(key: Key, leaseMs: number, version: bigint): Request {
+  const flags = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
+  return { ...leaseRequest(key, leaseMs, version), flags };
 }
 
 /** `readValue` reads the key's value, if the response has one. */
@@ -28,7 +41,7 @@ export function readLease<T>(
   return { kind, version: response.version() ?? 0n, remainingMs: response.ttlMs() ?? 0 };
 }
 
-/** Converts an unconditional SET to the FILL of the lease `version`. */
+/** Converts a SET to the FILL of the lease `version`, which replaces its `ifVersion`. */
 export function fillRequest(set: Request, version: bigint): Request {
   return { ...set, opcode: OP_FILL, flags: (set.flags ?? 0) | FLAG_VERSION, version };
 }

@@ -154,6 +154,7 @@ const anyTemplate = fc.oneof(
   { weight: 30, arbitrary: incr },
   { weight: 20, arbitrary: merge },
   { weight: 30, arbitrary: template(OP.LEASE, shortTtl, NONE, compare) },
+  { weight: 5, arbitrary: template(OP.LEASE, shortTtl, fc.constant(FLAG.IF_PRESENT), compare) },
   { weight: 30, arbitrary: fill },
   {
     weight: 1,

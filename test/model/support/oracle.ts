@@ -359,6 +359,8 @@ class ResponseChecker {
       const meta = this.#current(item) ?? this.#ttl(item.expiryMs);
       return { mismatch: this.#status(STATUS.OK) ?? meta ?? this.#value(item), after: stored };
     }
+    if (item === undefined && has(this.#request, FLAG.IF_PRESENT))
+      return { mismatch: this.#status(STATUS.NOT_FOUND), after: stored };
     if (stored?.leaseEndMs !== undefined && stored.leaseEndMs > this.#nowMs) {
       const meta = this.#current(stored) ?? this.#ttl(stored.leaseEndMs);
       return { mismatch: this.#status(STATUS.EXISTS) ?? meta ?? this.#noValue(), after: stored };

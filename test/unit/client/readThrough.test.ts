@@ -532,6 +532,58 @@ describe('a stale value', () => {
     expect(fleet.rig.get(KEY)).toBeUndefined();
   });
 
+  describe.each([3, 7])('that expires during its refresh (%d s old)', (age) => {
+    const options = { ...OPTIONS, tags: ['t'] };
+
+    async function expire(meanwhile?: (client: Client) => Promise<unknown>) {
+      const fleet = new Fleet();
+      await (await fleet.start(options)).end('old');
+      await fleet.wait(age);
+      const { end } = await fleet.start(options);
+      await fleet.wait(9 - age);
+      await fleet.env.advance(500);
+      void meanwhile?.(fleet.connect());
+      await fleet.settle();
+      await fleet.env.advance(300);
+      await fleet.wait(5);
+      return { fleet, end };
+    }
+
+    async function read(fleet: Fleet): Promise<unknown> {
+      const value = track(fleet.connect().get(KEY));
+      await fleet.settle();
+      return value.value;
+    }
+
+    test('is replaced by that load, for which later callers wait', async () => {
+      const { fleet, end } = await expire();
+      const later = await fleet.start(options);
+      await end('new');
+      await fleet.wait(1);
+      expect([later.result.value, later.loader.calls]).toEqual(['new', 0]);
+    });
+
+    test.each([undefined, FAILURE])('leaves no lease if the load ends with %s', async (outcome) => {
+      const { fleet, end } = await expire();
+      await end(outcome);
+      expect((await fleet.start(options)).loader.calls).toBe(1);
+    });
+
+    test.each<[string, (client: Client) => Promise<unknown>, string | undefined]>([
+      ['del', (client) => client.del(KEY), undefined],
+      ['set', (client) => client.set(KEY, 'set'), 'set'],
+      ['invalidateTags', (client) => client.invalidateTags(['t']), undefined],
+    ])('is not replaced after %s, before or after the expiry', async (_, change, value) => {
+      const [before, after] = [await expire(change), await expire()];
+      void change(after.fleet.connect());
+      for (const { fleet, end } of [before, after]) {
+        await fleet.settle();
+        await end('late');
+        expect(await read(fleet)).toBe(value);
+      }
+    });
+  });
+
   test('is deleted if the refresh finds nothing', async () => {
     const fleet = await storedAgo(3);
     await (await fleet.start(OPTIONS)).end(undefined);

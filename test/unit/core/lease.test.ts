@@ -139,6 +139,19 @@ describeBuilds('leases', (open) => {
     expect(rig.get('k')).toBeUndefined();
   });
 
+  test('with IF_PRESENT, a lease is granted only in place of the value that it names', () => {
+    const rig = open();
+    const flags = FLAG.IF_PRESENT;
+    rig.set('k', 'deleted');
+    const version = rig.meta('k').version as bigint;
+    rig.delete('k');
+    expect(lease(rig, { flags, version }).status).toBe(STATUS.NOT_FOUND);
+    rig.set('k', 'newer');
+    expect(textOf(lease(rig, { flags, version }).value)).toBe('newer');
+    take(rig, { flags, version: rig.meta('k').version as bigint });
+    expect(lease(rig, { flags, version }).status).toBe(STATUS.NOT_FOUND);
+  });
+
   test("a peer's delete during the lease wins even if it arrives after the fill", () => {
     const rig = open();
     const version = take(rig);
