@@ -2,9 +2,11 @@
  * Every command and route for every role, on three nodes with two copies of each key. Each request
  * goes to all three, so its key is local on two of them and forwarded by the third.
  */
+
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
+import { encodeHello } from '../../src/protocol/hello.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import type { Request } from '../../src/protocol/request.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
@@ -56,7 +58,7 @@ const NO_CONTEXT = Uint8Array.of(0, 0);
 const RENEWAL = { flags: wire.FLAG_TTL | wire.FLAG_IF_PRESENT, ttlMs: 1, value: 'owner' };
 
 const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
-  hello: [{ needs: '', request: { value: Uint8Array.of(1, 0, 0, 0) } }],
+  hello: [{ needs: '' }],
   ping: [{ needs: '' }],
   identify: [{ needs: '' }],
   get: [
@@ -237,6 +239,8 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
           : [...cache, ...(isStrongToo ? [{ namespace: wire.NAMESPACE_STRONG }] : [])];
         for (const [at, variant] of variants.entries()) {
           const base = { opcode, ...(keyRule !== 'none' && { key }), ...request };
+          // It renews the connection's login.
+          if (name === 'hello') Object.assign(base, { value: encodeHello(keyOf(role)) });
           if (call) Object.assign(base, callRequest(id, [call(key)]));
           const label = `${name} ${key} variant ${at} needs ${needs}`;
           yield [label, { ...base, ...variant, id: id++ }, isGranted(role, n, needs)];

@@ -29,7 +29,9 @@ export function refusalOf(
   const { name, category, countsAs = [] } = command;
   if ('keys' in command)
     return principal.callLimits.check(command, keysOf(command.keys, args), database);
-  const rule = principal.privileges.checkCommand(category, countsAs);
+  const { privileges } = principal;
+  const isPartial = command.writesDatabase && !privileges.mayWriteDatabase(database);
+  const rule = isPartial ? 'role' : privileges.checkCommand(category, countsAs);
   return rule && { rule, text: noPermissionError(principal, name) };
 }
 

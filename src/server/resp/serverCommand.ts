@@ -90,6 +90,8 @@ export type Outcome = Reply | SeveralReplies | EncodedReplies;
  * has no arguments.
  */
 export interface ServerCommand extends CommandInfo {
+  /** A role needs `write` for all keys of the selected database. */
+  readonly writesDatabase?: boolean;
   readonly isAllowedBeforeLogin?: boolean;
   readonly isAllowedWhenSubscribed?: boolean;
   /** By default it is `queued` after MULTI, and EXEC runs it. */

@@ -250,6 +250,7 @@ export const DATABASE_COMMANDS: readonly ServerCommand[] = [
     ...FLUSH,
     name: 'flushdb',
     category: 'write',
+    writesDatabase: true,
     summary: 'Removes the keys of the selected database in the cluster.',
     run: (client, args) => flush(client, args, clearTarget(client.database)),
   },
