@@ -20,6 +20,7 @@ import {
   FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT, quotas,
 } from "../base/layout";
 import { itemDatabase, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
+import { isCleared } from "../memory/itemStatus";
 import { floorVersion, raise } from "../memory/version";
 
 export const WATERMARK_SLOTS: u32 = 16384;
@@ -63,7 +64,8 @@ export function raiseWatermark(item: u32): void {
 
 function raiseSlotWatermark(item: u32): void {
   const table = load<u32>(H_WATERMARKS_AT);
-  if (table == 0) return;
+  // The clear version covers a cleared item, and unlike the slot's watermark only in its database.
+  if (table == 0 || isCleared(item)) return;
   const slot = slotOfKey(itemKeyAt(item), itemKeyLength(item));
   raise(table + (slot << 3), itemVersion(item));
   const database = itemDatabase(item);

@@ -3,7 +3,17 @@
 import { expect, it } from 'vitest';
 import { clearTarget } from '../../src/base/databases.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { LEVEL_QUORUM, OP_CLEAR, OP_DELETE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import {
+  FLAG_VERSION,
+  LEVEL_ALL,
+  LEVEL_QUORUM,
+  OP_CLEAR,
+  OP_DELETE,
+  OP_GET,
+  OP_MERGE,
+  OP_SET,
+} from '../../src/protocol/wire.js';
+import { PEER } from '../../src/security/principal.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 function join(cluster: ScriptedCluster, id: string): void {
@@ -118,4 +128,22 @@ it.each(['hints', 'repair'])('it learns the clear of each database from %s', (so
     expect(databases.filter(isStored)).toEqual([0, 2]);
     expect(cluster.node(id).store.clearVersions).toEqual(cluster.node('a').store.clearVersions);
   }
+});
+
+it('the clear of a database does not keep a write to another from being repaired', () => {
+  const cluster = new ScriptedCluster('a', 'b', 'c');
+  cluster.world.run(10 * SECOND_MS);
+  // A write from a peer is not replicated further, so only `a` has it.
+  const version = BigInt(Math.floor(cluster.world.host('a').clock.nowMs())) << 22n;
+  const missed = { id: 1, opcode: OP_MERGE, flags: FLAG_VERSION, key: 'k', value: 'v', version };
+  cluster.node('a').callAs(PEER, missed, () => {});
+  cluster.world.run(SECOND_MS);
+  cluster.call('a', { opcode: OP_SET, level: LEVEL_ALL, database: 1, key: 'k', value: 'newer' });
+  cluster.call('a', { opcode: OP_CLEAR, encoding: clearTarget(1) });
+  // The sweep removes the cleared item, which has the same slot.
+  cluster.world.run(6 * SECOND_MS);
+  expect(cluster.nodesWith('k')).toEqual(['a']);
+  for (const id of ['b', 'c']) cluster.start(id);
+  cluster.world.run(10 * SECOND_MS);
+  expect(cluster.nodesWith('k')).toEqual(['a', 'b', 'c']);
 });
