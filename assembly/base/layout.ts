@@ -145,6 +145,8 @@ export const H_QUOTA_BYTES: u32 = 2752;
 export const H_QUOTAS: u32 = 2816;
 export const H_QUOTAS_NOEVICTION: u32 = 2820;
 export const H_QUOTAS_VOLATILE: u32 = 2824;
+/** Written by the host: the factor by which a merge may exceed a quota, an f32. */
+export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
 /** The block of u64 gauges written by `collectGauges`. */

@@ -16,7 +16,8 @@
  */
 import { databaseOf } from "../base/database";
 import {
-  H_QUOTA_BYTES, L_DATABASES, laneAt, laneBlock, lanes, noevictionQuotas, quotas, volatileQuotas,
+  H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes, noevictionQuotas, quotas,
+  volatileQuotas,
 } from "../base/layout";
 import {
   ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, shortKeyLength,
@@ -167,7 +168,7 @@ export function mayExceedQuota(keyAt: u32, keyLength: u32, length: u32): bool {
 
 /**
  * Whether the database's mode refuses a change by `bytes`, of which `persistentBytes` have no TTL.
- * With `hasSlack`, the quota is a quarter higher.
+ * With `hasSlack`, the quota is multiplied by H_QUOTA_SLACK.
  */
 export function exceedsQuota(
   database: u32, bytes: i32, persistentBytes: i32, hasSlack: bool,
@@ -175,5 +176,6 @@ export function exceedsQuota(
   if (!includes(noevictionQuotas | volatileQuotas, database)) return false;
   const added = includes(volatileQuotas, database) ? persistentBytes : bytes;
   const quota = quotaOf(database);
-  return added > 0 && limitedBytes(database) + added > quota + (hasSlack ? quota >> 2 : 0);
+  const limit = hasSlack ? i64(f64(quota) * f64(load<f32>(H_QUOTA_SLACK))) : quota;
+  return added > 0 && limitedBytes(database) + added > limit;
 }

@@ -314,8 +314,13 @@ function format(core: Core, geometry: ArenaGeometry, options: ArenaOptions): voi
 
 /** Segments that a lane may be filling or keeping free. */
 const SEGMENTS_PER_LANE = 7;
-/** Replicated writes may exceed a quota by this factor. */
+/**
+ * Replicated writes may exceed the quotas by this factor, or until they take this share of the
+ * segments. A write that one owner has accepted loses a copy if another refuses it, and owners are
+ * not equally full: they share different keys with each peer, and take over those of one that left.
+ */
 const QUOTA_SLACK = 1.25;
+const QUOTA_SLACK_SHARE = 0.6;
 
 /** Throws `InputError` if the protected items could leave no segment for other writes. */
 function writeQuotas(core: Core, { memory, geometry, quotas }: ArenaHandle): void {
@@ -323,8 +328,10 @@ function writeQuotas(core: Core, { memory, geometry, quotas }: ArenaHandle): voi
   const words = new Uint32Array(memory.buffer);
   const at = (name: string): number => core.constant(name) / 4;
   const segments = (words[at('H_SEGMENTS')] ?? 0) - SEGMENTS_PER_LANE * (geometry.lanes + 1);
-  const maxBytes = (segments * 2 ** (words[at('H_SEGMENT_SHIFT')] ?? 0)) / QUOTA_SLACK;
-  if (quotas.reduce((sum, { bytes }) => sum + bytes, 0) > maxBytes) {
+  const usableBytes = segments * 2 ** (words[at('H_SEGMENT_SHIFT')] ?? 0);
+  const maxBytes = usableBytes / QUOTA_SLACK;
+  const totalBytes = quotas.reduce((sum, { bytes }) => sum + bytes, 0);
+  if (totalBytes > maxBytes) {
     throw new InputError(
       `memory ${formatSize(geometry.storeBytes)} with ${geometry.lanes} threads (including the ` +
         `main and data log threads) has room for quotas of ${Math.floor(maxBytes / 1024)}kb: ` +
@@ -332,6 +339,8 @@ function writeQuotas(core: Core, { memory, geometry, quotas }: ArenaHandle): voi
     );
   }
   for (const { database, bytes } of quotas) words[at('H_QUOTA_BYTES') + database] = bytes;
+  const slack = Math.max(QUOTA_SLACK, (QUOTA_SLACK_SHARE * usableBytes) / Math.max(1, totalBytes));
+  new Float32Array(memory.buffer)[at('H_QUOTA_SLACK')] = slack;
   words[at('H_QUOTAS_NOEVICTION')] = maskOfModes(quotas, 'noeviction');
   words[at('H_QUOTAS_VOLATILE')] = maskOfModes(quotas, 'volatile');
 }

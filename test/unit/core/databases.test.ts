@@ -115,15 +115,24 @@ describe('quotas', () => {
     expect(fill(rig, 'd')).toBe(98);
   });
 
-  test('a replica accepts a quarter more', () => {
-    const rig = withQuota('noeviction');
-    const merges = Array.from({ length: 200 }, (_, n) => ({
-      op: OP.MERGE,
-      key: keyOf(1, `k${n}`),
-      value: VALUE,
-      version: 1n,
-    }));
-    expect(rig.run(merges).filter(({ status }) => status === STATUS.OK)).toHaveLength(123);
+  /** The bytes that database 1 accepts from peers, if a quota of `otherBytes` exists besides. */
+  function mergedBytes(otherBytes: number): number {
+    const quotas: Quota[] = [
+      { database: 1, bytes: 100 * KIB, mode: 'noeviction' },
+      { database: 2, bytes: otherBytes, mode: 'evict' },
+    ];
+    const rig = new Rig({ quotas, memoryBytes: 8 * MIB, segmentBytes: 32 * KIB });
+    for (let n = 0; n < 1000; n++)
+      rig.call({ op: OP.MERGE, key: keyOf(1, `k${n}`), value: VALUE, version: 1n });
+    expect(rig.set(keyOf(1, 'new'), VALUE).status).toBe(STATUS.NO_SPACE);
+    return rig.store.stats().databases[1]?.bytes ?? 0;
+  }
+
+  test('a replica accepts a quarter more, or its share of the memory that has no quota', () => {
+    expect(Math.round(mergedBytes(4 * MIB) / KIB)).toBe(125);
+    const bytes = mergedBytes(900 * KIB);
+    expect(bytes).toBeGreaterThan(300 * KIB);
+    expect(bytes).toBeLessThan(0.1 * 0.6 * 8 * MIB);
   });
 
   test('volatile limits only the keys without a TTL', () => {
