@@ -1,3 +1,4 @@
+import type { Quota } from '../../src/base/databases.js';
 import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
@@ -67,11 +68,13 @@ export class PipelineHarness {
     maxValueBytes = MIB,
     log: LogLink | undefined = undefined,
     reader: TierLink['reader'] | undefined = undefined,
+    quotas: readonly Quota[] | undefined = undefined,
   ) {
     const memoryBytes = arenas * 64 * MIB;
-    const feedBytes = log && 4 * MIB;
+    const feedBytes = (log ?? quotas) && 4 * MIB;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
-    this.store = Store.create({ memoryBytes, arenas, lanes: 2, maxValueBytes, tier, feedBytes });
+    const options = { memoryBytes, arenas, maxValueBytes, tier, feedBytes, quotas };
+    this.store = Store.create({ ...options, lanes: 2 });
     this.lane = this.store.openLane(0);
     this.counters = SharedState.create(1).counters(0);
     const { lane, timers, counters } = this;

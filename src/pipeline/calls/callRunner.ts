@@ -342,7 +342,11 @@ export class CallRunner {
       if (thrown instanceof LaneTrap || keyspace.interruption === undefined) throw thrown;
     }
     if (keyspace.interruption !== undefined) return this.#onInterrupted(prepared, keyspace);
-    return status !== STATUS.OK || prepared.isReadOnly ? status : keyspace.takeWrites();
+    if (status !== STATUS.OK || prepared.isReadOnly) return status;
+    const writes = keyspace.takeWrites();
+    const room = prepared.isExclusive ? this.#access.checkRoom(writes, keyspace.nowMs) : STATUS.OK;
+    if (room === STATUS.OK) return writes;
+    return room === MUST_WAIT ? 'stalled' : room;
   }
 
   #refuse({ call }: PreparedCall, text: string): number {
@@ -392,8 +396,6 @@ export class CallRunner {
 
   /** A write can still fail if the disk fails or memory runs out while the others are stored. */
   #commitAll(writes: readonly Entry[], nowMs: number): Outcome {
-    const room = this.#access.checkRoom(writes, nowMs);
-    if (room !== STATUS.OK) return room === MUST_WAIT ? 'stalled' : room;
     for (const [n, write] of writes.entries()) {
       let status = this.#access.write(write, undefined, nowMs);
       if (n === 0 && status !== STATUS.OK) return status === MUST_WAIT ? 'stalled' : status;

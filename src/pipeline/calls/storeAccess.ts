@@ -6,7 +6,7 @@ import {
   POSITIONS,
   toStoreCursor,
 } from '../../base/numericCursor.js';
-import { chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
@@ -135,11 +135,8 @@ export class StoreAccess {
    * Returns the status or `MUST_WAIT`. With a `version`, 0n for an absent key, it returns
    * VERSION_MISMATCH if the key has changed.
    */
-  write(
-    { database, key, item, stored }: Write,
-    version: bigint | undefined,
-    nowMs: number,
-  ): number {
+  write(write: Write, version: bigint | undefined, nowMs: number): number {
+    const { database, key, item, stored } = write;
     const request: Request = {
       id: 0,
       opcode: wire.OP_DELETE,
@@ -159,6 +156,9 @@ export class StoreAccess {
       // TOUCH (`assembly/memory/version.ts`). That command would wait for a value that is on disk.
       const isTouch = item.value === stored?.value && item.kind === stored.kind;
       if (isTouch && this.#store.isPublishing('peers')) {
+        // The core lets a merge exceed the quota. Without a version, `checkRoom` has checked it.
+        const room = version === undefined ? STATUS.OK : this.#checkQuota([write], nowMs);
+        if (room !== STATUS.OK) return room;
         if (version !== undefined) flags |= wire.FLAG_CURSOR;
         flags |= wire.FLAG_VERSION;
         request.opcode = wire.OP_MERGE;
@@ -219,7 +219,8 @@ export class StoreAccess {
 
   /**
    * In the exclusive section: returns OK if the arenas, their feeds and the quota can take all the
-   * writes now, `MUST_WAIT` if they can later, and otherwise the error status.
+   * writes now, `MUST_WAIT` if they can later, and otherwise the error status. Charges the running
+   * budget for the items that it has to read.
    */
   checkRoom(writes: readonly Write[], nowMs: number): number {
     const { feedBytes, keysOnlyFeeds } = this.#store.geometry;
@@ -256,6 +257,7 @@ export class StoreAccess {
       // A blind write has not read the item that it replaces.
       const old = stored ?? this.read(database, key, true, nowMs);
       if (old === MUST_WAIT) return MUST_WAIT;
+      if (stored === undefined) chargeWork(COST.key + 2 * (old?.value?.length ?? 0) * COST.byte);
       for (const [counted, sign] of [
         [item, 1],
         [old, -1],

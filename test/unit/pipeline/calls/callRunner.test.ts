@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest';
+import type { Quota } from '../../../../src/base/databases.js';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
@@ -22,8 +23,8 @@ class Fixture extends PipelineHarness {
   readonly client = this.session();
 
   /** Two arenas, and the call runner loaded, so that all further work is synchronous. */
-  static async start(log?: LogLink): Promise<Fixture> {
-    const fixture = new Fixture(2, undefined, undefined, log);
+  static async start(log?: LogLink, quotas?: readonly Quota[]): Promise<Fixture> {
+    const fixture = new Fixture(2, undefined, undefined, log, undefined, quotas);
     fixture.run(call('exists none'));
     await expect.poll(() => fixture.run(), { timeout: 30_000, interval: 5 }).toEqual([':0']);
     return fixture;
@@ -194,6 +195,28 @@ test('a forwarded call has the budget of its user, and stores nothing beyond it'
   expect(f.run(call('exists k0 k19'))).toEqual([':0']);
   expect(f.refusals).toEqual(['work set ann peer', 'work call ann peer']);
   expect(f.runFor(0, [forwarded('ann', 1000, ...writes)], peer)[0]).toMatch(/^\+OK/);
+});
+
+test('a call pays for the values that its quota has to read', async () => {
+  const f = await Fixture.start(undefined, [{ database: 0, bytes: 8 * MIB, mode: 'noeviction' }]);
+  const peer = f.session(PEER);
+  const overwrite = forwarded('ann', 200, 'mset a 1 b 2');
+  expect(f.runFor(0, [overwrite], peer)).toEqual(['+OK']);
+  f.run(set(0, 'a', 'x'.repeat(MIB / 2)));
+  expect(f.runFor(0, [overwrite], peer)[0]).toMatch(/^-ERR .*max-work 200/);
+  expect(f.run(call('strlen a'))).toEqual([`:${MIB / 2}`]);
+});
+
+test('PERSIST cannot exceed a volatile quota on a node with peers', async () => {
+  // Each of the two arenas has half of the quota.
+  const f = await Fixture.start(undefined, [{ database: 0, bytes: 20_000, mode: 'volatile' }]);
+  f.store.publish(true, 'peers');
+  for (const key of ['{k}1', '{k}2']) f.run(call(['setex', key, '100', 'x'.repeat(6000)]));
+  expect(f.run(call('persist {k}1'), call('persist {k}2'), call('expire {k}2 200'))).toEqual([
+    ':1',
+    'NO_SPACE',
+    ':1',
+  ]);
 });
 
 test("forwarded calls of one user do not wait behind another's", async () => {
