@@ -211,7 +211,8 @@ export class Privileges {
   /** The rule that would refuse a write of at least `valueBytes`, before its value has arrived. */
   checkWrite(key: Uint8Array, valueBytes: number): Rule | undefined {
     if (!this.#scopes.write.includes(viewOf(key), 0, key.length)) return 'role';
-    return key.length > this.#maxKeyBytes || valueBytes > this.#maxValueBytes ? 'size' : undefined;
+    const nameBytes = key.length - prefixLength(key);
+    return nameBytes > this.#maxKeyBytes || valueBytes > this.#maxValueBytes ? 'size' : undefined;
   }
 
   /** Every step of a transaction must be permitted, whichever branch would run. */

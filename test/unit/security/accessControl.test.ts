@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { storedKey } from '../../../src/base/databases.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { configFromFlags } from '../../../src/config/load.js';
 import { COMMANDS } from '../../../src/protocol/commands.js';
@@ -150,6 +151,18 @@ it.each([
   const privileges = new Privileges(['r'], roles, firewall(`denied-commands: [${name}]`));
   const denied = COMMANDS.filter((one) => privileges.checkOperation(one) === 'denied_command');
   expect(denied.map((one) => one.name)).toEqual(expected);
+});
+
+it('the early check of a write applies max-key to the name in a database', () => {
+  const roles = new Map([['r', [{ allow: ['write' as const], databases: [1] }]]]);
+  const privileges = new Privileges(['r'], roles, firewall('{roles: {r: {max-key: 3b}}}'));
+  const ruleOf = (database: number, name: string) =>
+    privileges.checkWrite(storedKey(database, Buffer.from(name)), 1);
+  expect([ruleOf(1, 'abc'), ruleOf(1, 'abcd'), ruleOf(0, 'a')]).toEqual([
+    undefined,
+    'size',
+    'role',
+  ]);
 });
 
 it('a scan is refused if no readable key can have its prefix', () => {
