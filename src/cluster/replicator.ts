@@ -11,6 +11,7 @@
  */
 
 import { coalesce } from '../base/coalesce.js';
+import { maskOfModes } from '../base/databases.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
@@ -140,6 +141,7 @@ export class Replicator {
       onPeerClearVersions: (versions) => this.#clusterClear.onPeerVersions(versions),
       isReadOnly: () => store.isRejectingWrites,
       hasUnsavedTopology: deps.hasUnsavedTopology,
+      refusingDatabases: maskOfModes(store.quotas, 'noeviction', 'volatile'),
       isEmpty: store.stats().items === 0,
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,

@@ -205,7 +205,11 @@ export class Privileges {
   /** Without `admin`, a role may clear a database of which it may write all keys. */
   #mayClear(clearTarget: number): boolean {
     if (!this.#scopes.admin.isEmpty) return true;
-    return isDatabase(clearTarget - 1) && this.#scopes.write.hasDatabase(clearTarget - 1);
+    return isDatabase(clearTarget - 1) && this.mayWriteDatabase(clearTarget - 1);
+  }
+
+  mayWriteDatabase(database: number): boolean {
+    return this.#scopes.write.hasDatabase(database);
   }
 
   /** The rule that would refuse a write of at least `valueBytes`, before its value has arrived. */

@@ -378,11 +378,13 @@ describe('the server commands of the Redis port', () => {
   }
 
   /** Every argument is a key of the role. That need not be valid: a refusal comes first. */
-  function caseOf(role: string, { name, arity, category }: Row) {
+  function caseOf(role: string, row: Row) {
+    const { name, arity, category = '' } = row;
     const n = role === 'shop' ? 0 : 1;
     const words = name.split('|');
     while (words.length < Math.abs(arity)) words.push(KEYS[n]);
-    return { words, isAllowed: isGranted(role, n, category ?? '') };
+    const needed = 'writesDatabase' in row ? [...KEYS.keys()] : [n];
+    return { words, isAllowed: needed.every((key) => isGranted(role, key, category)) };
   }
 
   it.each(Object.keys(GRANTED))('are decided for %s, directly and in MULTI', async (role) => {

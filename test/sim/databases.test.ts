@@ -23,6 +23,7 @@ import { callRequest } from '../support/calls.js';
 import { argumentListsOf, fillCommand } from '../support/commandExamples.js';
 import { replayLine, seed } from '../support/seed.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+import { createStore } from './store.js';
 
 type Command = Omit<Request, 'id'>;
 
@@ -166,4 +167,38 @@ it('two tenants see the same after their databases are swapped', async () => {
     /UNAVAILABLE|TIMEOUT|UNKNOWN|BAD_REQUEST/.test(line),
   );
   expect(failed).toEqual([]);
+});
+
+it('a migration waits while a noeviction database of the new owner is full', () => {
+  const cluster = new ScriptedCluster('a');
+  const keys = Array.from({ length: 50 }, (_, n) => `session ${n}`);
+  const value = 'v'.repeat(4000);
+  const { world } = cluster;
+  const run = (opcode: number, named: readonly string[]): void => {
+    for (const key of named)
+      cluster.call('a', { opcode, key, database: 1, ...(opcode === wire.OP_SET && { value }) });
+  };
+  run(wire.OP_SET, keys);
+  cluster.admit('b');
+  const quotas = [
+    { database: 1, bytes: 64 * 1024, mode: 'noeviction' },
+    { database: 2, bytes: 2 * 1024 * 1024, mode: 'evict' },
+  ] as const;
+  cluster.start('b', createStore(world.host('b'), 2, quotas));
+  let isCommitted = false;
+  const addressOf = (id: string): string => world.host(id).address;
+  for (const id of ['a', 'b']) {
+    const commit = (): void => {
+      isCommitted = true;
+    };
+    cluster
+      .node(id)
+      .createRebalancer(addressOf, { isController: () => id === 'a', commit })
+      .start();
+  }
+  world.run(20 * SECOND_MS);
+  expect(isCommitted).toBe(false);
+  run(wire.OP_DELETE, keys.slice(2));
+  world.run(20 * SECOND_MS);
+  expect(isCommitted).toBe(true);
 });

@@ -88,12 +88,11 @@ export class ScriptedCluster {
     }
   }
 
-  /** Starts a node, or restarts it with its store. */
-  start(id: string): void {
+  /** Starts a node, or restarts it with its store or with the given one. */
+  start(id: string, store = this.nodes.get(id)?.store): void {
     const host = this.#host(id);
     if (host.running) host.crash(false);
     host.start(() => {
-      const store = this.nodes.get(id)?.store;
       const node = new DataNode(host, this.#topology, this.#maxSkewMs, true, store);
       this.nodes.set(id, node);
       return node;

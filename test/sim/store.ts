@@ -1,3 +1,4 @@
+import type { Quota } from '../../src/base/databases.js';
 import { Store } from '../../src/store/store.js';
 import type { Host } from './host.js';
 
@@ -8,11 +9,12 @@ const KIB = 1024;
  * Creates the store of a simulated node: the release core with little memory and a hash key derived
  * from the seed. Every call passes the time in, so the store sees only the host's clock.
  */
-export function createStore(host: Host, lanes = 1): Store {
+export function createStore(host: Host, lanes = 1, quotas?: readonly Quota[]): Store {
   return Store.create({
     memoryBytes: 8 * MIB,
     maxValueBytes: 64 * KIB,
     lanes,
+    quotas,
     feedBytes: 256 * KIB,
     build: 'release',
     random: host.random,

@@ -291,6 +291,7 @@ export class Rebalancer {
       source: task.source,
       cursor: this.#cursors.get(cursorKey) ?? 0n,
       isWanted: keyFilter(task.partitions, (key) => view.partitionOf(key)),
+      isMigration: true,
       shouldContinue: () => !this.#stopped && this.#plan === plan && isSourceUp(),
       onPage: ({ cursor, repaired, bytes }) => {
         this.#cursors.set(cursorKey, cursor);

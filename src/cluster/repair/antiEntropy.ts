@@ -11,7 +11,7 @@
  * The scheduler also owns the checks for a rejoining replica (`rejoin/`), and provides streaming
  * and rollback to the rebalancer.
  */
-import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
+import { type ClearVersions, databaseOf, NO_CLEARS } from '../../base/databases.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
@@ -37,6 +37,9 @@ import { RepairHandler } from './repairHandler.js';
 import { type RepairReport, runRepairSession } from './repairSession.js';
 import { type StreamDeps, streamFrom } from './streaming.js';
 
+const WAITS_FOR_ROOM =
+  'a migration waits for room in a database: delete keys, or raise --quota and --memory';
+
 export interface RepairSchedulerDeps
   extends Runtime,
     Pick<CatchUpGateDeps, 'isReadOnly' | 'hasUnsavedTopology'> {
@@ -54,6 +57,8 @@ export interface RepairSchedulerDeps
   readonly clearVersions: () => ClearVersions;
   /** Called with the latest clears that a peer knows. */
   readonly onPeerClearVersions?: (versions: ClearVersions) => void;
+  /** The databases that refuse writes rather than lose keys, as a mask. */
+  readonly refusingDatabases: number;
   /** Whether the node started with no keys. */
   readonly isEmpty: boolean;
   /** Absent without a data directory. */
@@ -406,11 +411,20 @@ export class RepairScheduler {
     const { source } = request;
     const shouldContinue = (): boolean =>
       !this.#stopped && this.#deps.connected(source) !== undefined && request.shouldContinue();
-    streamFrom(this.#streamDeps(source), {
-      ...request,
-      shouldContinue,
-      ignoreWatermark: true,
-    });
+    let fullDatabase: number | undefined;
+    const waitsForRoom = (key: Uint8Array): boolean => {
+      const database = databaseOf(key);
+      if (!request.isMigration || !(this.#deps.refusingDatabases & (1 << database))) return false;
+      fullDatabase = database;
+      return true;
+    };
+    const done: StreamRequest['done'] = (end) => {
+      if (!end.complete && fullDatabase !== undefined)
+        this.#deps.log.warn({ database: fullDatabase }, WAITS_FOR_ROOM);
+      request.done(end);
+    };
+    const options = { ...request, shouldContinue, done, ignoreWatermark: true };
+    streamFrom({ ...this.#streamDeps(source), waitsForRoom }, options);
   }
 
   /** Rolls back local writes that no in-sync owner has. Never throws. */

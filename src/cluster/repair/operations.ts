@@ -25,6 +25,8 @@ export interface StreamRequest {
   readonly cursor: bigint;
   /** Selects the keys to fetch. */
   readonly isWanted: (key: Uint8Array) => boolean;
+  /** The source may drop its copies afterwards, so a key that a quota refuses ends the stream. */
+  readonly isMigration?: boolean;
   /** Called after each page or part of it. Returns the pause before the next, in milliseconds. */
   readonly onPage: (page: StreamPage) => number;
   readonly shouldContinue: () => boolean;

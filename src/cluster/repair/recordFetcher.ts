@@ -34,6 +34,8 @@ export interface RecordFetcherDeps {
   readonly maxValueBytes?: number;
   /** If given, a key that either store fails to read from disk is reported here and skipped. */
   readonly onUnreadable?: () => void;
+  /** Asked about a key for which there is no room. If it returns true, the key is not skipped. */
+  readonly waitsForRoom?: ((key: Uint8Array) => boolean) | undefined;
   /** Sends a batch to the peer's store. */
   readonly sendRemoteBatch: SendBatch;
   /** Sends a batch to the local store. */
@@ -189,11 +191,15 @@ class RecordBatch implements Applied {
     return true;
   }
 
-  /** Encodes the same request as `mergeRequest`, without copying the value twice. */
-  #appendMerge(index: number, version: bigint, response: ResponseReader): void {
+  #keyOf(index: number): Uint8Array {
     const { body } = this.#page;
     const keyAt = this.#entries[index] as number;
-    const key = body.subarray(keyAt, keyEndOf(body, keyAt));
+    return body.subarray(keyAt, keyEndOf(body, keyAt));
+  }
+
+  /** Encodes the same request as `mergeRequest`, without copying the value twice. */
+  #appendMerge(index: number, version: bigint, response: ResponseReader): void {
+    const key = this.#keyOf(index);
     const isTombstone = response.status === STATUS.NOT_FOUND;
     const value = response.bytes.subarray(response.bodyAt, isTombstone ? 0 : response.bodyEnd);
     const expiryMs = isTombstone ? this.#nowMs + TOMBSTONE_GRACE_MS : response.expiryMs();
@@ -221,11 +227,13 @@ class RecordBatch implements Applied {
     this.#deps.sendLocalBatch({
       frame: writer.frame(),
       onResponse: (id, { status }) => {
+        const index = indexes[id] as number;
+        if (status === STATUS.NO_SPACE && this.#deps.waitsForRoom?.(this.#keyOf(index))) return;
         if (status === STATUS.OK) {
           this.repaired++;
           this.bytes += sizes[id] as number;
         } else if (!FINAL_STATUSES.includes(status) && !this.#skipUnreadable(status)) return;
-        this.#isFinished[indexes[id] as number] = 1;
+        this.#isFinished[index] = 1;
       },
       done,
     });

@@ -197,7 +197,7 @@ export class KeyRoutes {
       return;
     }
     if (!this.#checkQuery(call, ['ttl'])) return;
-    const keepsTtl = new URLSearchParams(exchange.query).get('ttl') === 'keep';
+    const keepsTtl = new URLSearchParams(exchange.query).getAll('ttl').join() === 'keep';
     const ttlMs = keepsTtl ? undefined : parseTtl(exchange.query);
     if (typeof ttlMs === 'string') {
       this.#reject(exchange, badRequest(ttlMs));
@@ -232,7 +232,7 @@ export class KeyRoutes {
     const { exchange, key } = call;
     if (!this.#checkQuery(call, ['ttl'])) return;
     const condition = parseCondition('PATCH', exchange.headers);
-    const isNever = new URLSearchParams(exchange.query).get('ttl') === 'never';
+    const isNever = new URLSearchParams(exchange.query).getAll('ttl').join() === 'never';
     const ttlMs = isNever ? 0 : (parseTtl(exchange.query) ?? 'expected ?ttl=10s or ?ttl=never');
     if ('status' in condition || typeof ttlMs === 'string') {
       this.#reject(exchange, 'status' in condition ? condition : badRequest(String(ttlMs)));
