@@ -36,21 +36,22 @@ if token := os.environ.get("ORLOP_TOKEN"):
 
 ONE = Consistency.ONE
 value = Value(data=b"hello", encoding=Encoding.TEXT)
-cache.put(PutRequest(key=b"greeting", value=value, ttl_ms=60_000), Consistency.QUORUM)
-print("greeting:", cache.get(b"greeting", ONE).value.data.decode())
+# The last argument is the database. Python's generated client has no default arguments.
+cache.put(PutRequest(key=b"greeting", value=value, ttl_ms=60_000), Consistency.QUORUM, 0)
+print("greeting:", cache.get(b"greeting", ONE, 0).value.data.decode())
 
-second = cache.put(PutRequest(key=b"greeting", value=value, if_absent=True), ONE)
+second = cache.put(PutRequest(key=b"greeting", value=value, if_absent=True), ONE, 0)
 print("written again:", str(second.applied).lower(), Reason._VALUES_TO_NAMES[second.reason])
 
-print("visits:", cache.increment(IncrementRequest(key=b"visits", delta=5), ONE).counter)
+print("visits:", cache.increment(IncrementRequest(key=b"visits", delta=5), ONE, 0).counter)
 
-results = cache.get_batch([b"greeting", b"missing"], ONE)
+results = cache.get_batch([b"greeting", b"missing"], ONE, 0)
 print("found:", *(str(result.found).lower() for result in results))
 
 try:
-    cache.increment(IncrementRequest(key=b"greeting"), ONE)
+    cache.increment(IncrementRequest(key=b"greeting"), ONE, 0)
 except CacheError as error:
     print("error:", error.status)
 
-cache.remove_batch([RemoveRequest(key=b"greeting"), RemoveRequest(key=b"visits")], ONE)
+cache.remove_batch([RemoveRequest(key=b"greeting"), RemoveRequest(key=b"visits")], ONE, 0)
 transport.close()

@@ -38,28 +38,29 @@ def raised(kind, call, *args):
 
 cache, protocol = connect(TTransport.TFramedTransport)
 a, b, c = (f"{name}:{letter}".encode() for letter in "abc")
-same(raised(CacheError, cache.get, a, ONE).status, "UNAUTHENTICATED")
+same(raised(CacheError, cache.get, a, ONE, 0).status, "UNAUTHENTICATED")
 cache.login(Credentials(token=token))
 
 value = Value(bytes(range(256)) * 1000, Encoding.PROTOBUF, "shop.Order")
-version = cache.put(PutRequest(a, value, ttl_ms=3_600_000), ALL).version
+version = cache.put(PutRequest(a, value, ttl_ms=3_600_000), ALL, 0).version
 assert version > 2**53, version
-item = cache.get(a, None)
+item = cache.get(a, None, 0)
 same((item.found, item.value, item.version), (True, value, version))
 assert 0 < item.ttl_ms <= 3_600_000, item.ttl_ms
-same(cache.touch(TouchRequest(a, if_version=version + 1), ONE).reason, Reason.VERSION_MISMATCH)
-same(cache.touch(TouchRequest(a, if_version=version), ONE).applied, True)
-same(cache.get(a, ONE).ttl_ms, None)
+same(cache.touch(TouchRequest(a, if_version=version + 1), ONE, 0).reason, Reason.VERSION_MISMATCH)
+same(cache.touch(TouchRequest(a, if_version=version), ONE, 0).applied, True)
+same(cache.get(a, ONE, 0).ttl_ms, None)
 
-same(cache.increment(IncrementRequest(b, initial=2**63 - 2), ONE).counter, 2**63 - 1)
-same(raised(CacheError, cache.increment, IncrementRequest(b), ONE).status, "OVERFLOW")
-results = cache.increment_batch([IncrementRequest(c, delta=-(2**63)), IncrementRequest(a)], ONE)
+same(cache.increment(IncrementRequest(b, initial=2**63 - 2), ONE, 0).counter, 2**63 - 1)
+same(raised(CacheError, cache.increment, IncrementRequest(b), ONE, 0).status, "OVERFLOW")
+results = cache.increment_batch([IncrementRequest(c, delta=-(2**63)), IncrementRequest(a)], ONE, 0)
 same((results[0].counter, results[1].error.status), (-(2**63), "NOT_A_NUMBER"))
 
-same(cache.remove(RemoveRequest(c), ONE).applied, True)
-same([one.found for one in cache.get_batch([a, c, b], ONE)], [True, False, True])
-same([one.applied for one in cache.touch_batch([TouchRequest(c), TouchRequest(b)], ONE)], [0, 1])
-results = cache.put_batch([PutRequest(key, Value(b""), if_absent=True) for key in (a, c)], ONE)
+same(cache.remove(RemoveRequest(c), ONE, 0).applied, True)
+same([one.found for one in cache.get_batch([a, c, b], ONE, 0)], [True, False, True])
+results = cache.touch_batch([TouchRequest(c), TouchRequest(b)], ONE, 0)
+same([one.applied for one in results], [0, 1])
+results = cache.put_batch([PutRequest(key, Value(b""), if_absent=True) for key in (a, c)], ONE, 0)
 same([(one.applied, one.reason) for one in results], [(False, Reason.EXISTS), (True, None)])
 
 keys, cursor = [], None
@@ -75,7 +76,8 @@ Cache.scan_args().write(protocol)
 protocol.writeMessageEnd()
 protocol.trans.flush()
 same(raised(TApplicationException, cache.recv_scan).type, TApplicationException.UNKNOWN_METHOD)
-same([one.applied for one in cache.remove_batch([RemoveRequest(k) for k in keys], ONE)], [1] * 3)
+results = cache.remove_batch([RemoveRequest(k) for k in keys], ONE, 0)
+same([one.applied for one in results], [1] * 3)
 
 unframed, _ = connect(TTransport.TBufferedTransport)
 error = raised(TTransport.TTransportException, unframed.get, a, ONE)
