@@ -1,8 +1,10 @@
 /** Adapts the `ws` package to the client's `Socket` interface. */
+import type { Writable } from 'node:stream';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
 import { SUBPROTOCOL } from '../protocol/wire.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
+import { maskedFrame } from './maskedFrame.js';
 import { toConnectionOptions } from './nodeTls.js';
 import type { TlsOptions, TlsProvider } from './options.js';
 import type { Socket, SocketEvents, SocketFactory } from './socket.js';
@@ -68,9 +70,16 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
 /** A class, because V8 is slow to read the accessors of a literal, and every call reads `open`. */
 class NodeSocket implements Socket {
   readonly #socket: WebSocket;
+  /** The connection beneath it. Without compression, `ws` queues nothing to be overtaken. */
+  #stream: Writable | undefined;
 
   constructor(socket: WebSocket) {
     this.#socket = socket;
+    // Other runtimes replace `ws`, or the sockets that it uses.
+    if ('bun' in process.versions || 'deno' in process.versions) return;
+    socket.once('upgrade', (response) => {
+      this.#stream = response.socket;
+    });
   }
 
   get open(): boolean {
@@ -78,7 +87,8 @@ class NodeSocket implements Socket {
   }
 
   send(message: Uint8Array): void {
-    this.#socket.send(message);
+    if (this.#stream !== undefined && this.open) this.#stream.write(maskedFrame(message));
+    else this.#socket.send(message);
   }
 
   get bufferedBytes(): number {
