@@ -80,6 +80,6 @@ results = cache.remove_batch([RemoveRequest(k) for k in keys], ONE, 0)
 same([one.applied for one in results], [1] * 3)
 
 unframed, _ = connect(TTransport.TBufferedTransport)
-error = raised(TTransport.TTransportException, unframed.get, a, ONE)
+error = raised(TTransport.TTransportException, unframed.get, a, ONE, 0)
 same(error.type, TTransport.TTransportException.END_OF_FILE)
 print("passed")

@@ -383,8 +383,8 @@ describe('the server commands of the Redis port', () => {
     const n = role === 'shop' ? 0 : 1;
     const words = name.split('|');
     while (words.length < Math.abs(arity)) words.push(KEYS[n]);
-    const needed = 'writesDatabase' in row ? [...KEYS.keys()] : [n];
-    return { words, isAllowed: needed.every((key) => isGranted(role, key, category)) };
+    const isPartial = 'writesDatabase' in row && !['writer', 'admin'].includes(role);
+    return { words, isAllowed: !isPartial && isGranted(role, n, category) };
   }
 
   it.each(Object.keys(GRANTED))('are decided for %s, directly and in MULTI', async (role) => {

@@ -1,4 +1,5 @@
 import type { Quota } from '../../src/base/databases.js';
+import type { WorkLimits } from '../../src/base/workBudget.js';
 import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
@@ -69,6 +70,7 @@ export class PipelineHarness {
     log: LogLink | undefined = undefined,
     reader: TierLink['reader'] | undefined = undefined,
     quotas: readonly Quota[] | undefined = undefined,
+    work: WorkLimits | undefined = undefined,
   ) {
     const memoryBytes = arenas * 64 * MIB;
     const feedBytes = (log ?? quotas) && 4 * MIB;
@@ -88,6 +90,7 @@ export class PipelineHarness {
       clock: timers,
       slowLog: this.slowLog,
       maxPipelinedBytes,
+      work,
       log,
       tier: reader && { reader },
       latency: new LatencySampler(commandTotals(this.store, lane), counters, timers),

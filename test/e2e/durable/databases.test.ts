@@ -1,0 +1,32 @@
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { tempDir } from '../../support/tempDir.js';
+import { waitFor } from '../../support/waitFor.js';
+import { TestCluster } from '../support/testCluster.js';
+
+const KEYS = Array.from({ length: 40 }, (_, n) => `key:${n}`);
+
+it('a flush that one node has missed affects only its database after a restart', async () => {
+  const folder = tempDir();
+  const flags = ['--replicas', '2', '--quota', '2=1mb:noeviction'];
+  const cluster = await TestCluster.start((name) => [...flags, '--data-dir', join(folder, name)]);
+  await cluster.waitUntilReady();
+  async function inDatabase<T>(database: number, task: (client: Client) => Promise<T>): Promise<T> {
+    const client = connect(cluster.at(0).url, { database, level: 'all' });
+    return waitFor(() => task(client)).finally(() => client.close());
+  }
+  for (const database of [0, 1, 2])
+    await inDatabase(database, (client) => client.setMany(KEYS.map((key) => [key, database])));
+  await cluster.at(2).stop('SIGTERM');
+  await inDatabase(1, (client) => client.clear({ level: 'one' }));
+  await cluster.stop('SIGTERM');
+  await cluster.launchAll();
+  await cluster.waitUntilReady();
+  for (const database of [0, 1, 2]) {
+    const expected = KEYS.map(() => (database === 1 ? undefined : database));
+    await inDatabase(database, async (client) =>
+      expect(await client.getMany(KEYS)).toEqual(expected),
+    );
+  }
+});
