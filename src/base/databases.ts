@@ -89,7 +89,7 @@ export function clearVersionOf(versions: ClearVersions, database: number): bigin
   return higherVersion(versions[CLEAR_ALL] ?? 0n, versions[clearTarget(database)] ?? 0n);
 }
 
-/** What a database does above its quota: see `assembly/memory/quota.ts`. */
+/** The behaviour of a database above its quota: see `assembly/memory/quota.ts`. */
 export const QUOTA_MODES = ['evict', 'noeviction', 'volatile'] as const;
 export type QuotaMode = (typeof QUOTA_MODES)[number];
 

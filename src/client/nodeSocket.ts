@@ -2,6 +2,7 @@
 import type { Writable } from 'node:stream';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
+import { systemRandom } from '../base/random.js';
 import { SUBPROTOCOL } from '../protocol/wire.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
 import { maskedFrame } from './maskedFrame.js';
@@ -87,7 +88,8 @@ class NodeSocket implements Socket {
   }
 
   send(message: Uint8Array): void {
-    if (this.#stream !== undefined && this.open) this.#stream.write(maskedFrame(message));
+    if (this.#stream !== undefined && this.open)
+      this.#stream.write(maskedFrame(message, systemRandom));
     else this.#socket.send(message);
   }
 

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
+import { systemRandom } from '../../../src/base/random.js';
 import { maskedFrame } from '../../../src/client/maskedFrame.js';
 
 it.each([
@@ -12,7 +13,7 @@ it.each([
   [65_539, '82ff0000000000010003'],
 ])('frames and masks %i bytes as RFC 6455, section 5.2, says', (length, header) => {
   const payload = randomBytes(length);
-  const frame = maskedFrame(payload);
+  const frame = maskedFrame(payload, systemRandom);
   const maskAt = header.length / 2;
   expect(frame.toString('hex', 0, maskAt)).toBe(header);
   const unmask = (byte: number, n: number): number => byte ^ frame.readUInt8(maskAt + (n % 4));
@@ -20,6 +21,8 @@ it.each([
 });
 
 it('chooses a new mask for each frame', () => {
-  const masks = Array.from({ length: 5000 }, () => maskedFrame(Uint8Array.of(0)).readUInt32BE(2));
+  const masks = Array.from({ length: 5000 }, () =>
+    maskedFrame(Uint8Array.of(0), systemRandom).readUInt32BE(2),
+  );
   expect(new Set(masks).size).toBeGreaterThan(4990);
 });
