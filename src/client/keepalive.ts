@@ -44,7 +44,7 @@ export class Keepalive implements Monitor {
   readonly #frozenMs: number;
   #timer: Timer | undefined;
   /** The ping that has no response yet, and how long the connection may stay silent. */
-  #ping: { readonly patienceMs: number; readonly timer: Timer } | undefined;
+  #ping: { readonly timeoutMs: number; readonly timer: Timer } | undefined;
   /** The monotonic time of the last check; Infinity while the connection is down. */
   #checkedMs = Number.POSITIVE_INFINITY;
   #checkedUnixMs = 0;
@@ -127,28 +127,28 @@ export class Keepalive implements Monitor {
     this.ping(this.#canMove() ? Math.min(stallMs, OVERDUE_MS) : stallMs);
   }
 
-  /** Pings the node, unless a ping is pending. The connection may be silent for `patienceMs`. */
-  ping(patienceMs = this.#settings.stallMs): void {
+  /** Pings the node, unless a ping is pending. The connection may be silent for `timeoutMs`. */
+  ping(timeoutMs = this.#settings.stallMs): void {
     if (this.#timer === undefined || !this.#connection.up) return;
     if (this.#ping === undefined) {
       if (this.#inFlight.count === 0) this.recordFirstRequest(this.#clock.monotonicMs());
       this.#connection.send(requestFrame({ id: PING_ID, opcode: OP_PING }));
-    } else if (this.#ping.patienceMs <= patienceMs) return;
-    this.#awaitPing(patienceMs);
+    } else if (this.#ping.timeoutMs <= timeoutMs) return;
+    this.#awaitPing(timeoutMs);
   }
 
-  #awaitPing(patienceMs: number): void {
+  #awaitPing(timeoutMs: number): void {
     const sinceMs = this.#clock.monotonicMs();
     const expire = (): void => {
       if (this.#ping !== ping) return;
       const mayDrop = this.isThawing || this.#inFlight.count === 0 || this.#hasTimedOutRequest();
       const nowMs = this.#clock.monotonicMs();
       if (mayDrop && this.silentMs(nowMs) >= nowMs - sinceMs) this.#drop(nowMs);
-      else this.#awaitPing(patienceMs);
+      else this.#awaitPing(timeoutMs);
     };
     // After an event-loop stall, timers fire before the response that has arrived is read.
-    const timer = this.#timers.after(patienceMs, () => this.#timers.soon(expire)).unref();
-    const ping = { patienceMs, timer };
+    const timer = this.#timers.after(timeoutMs, () => this.#timers.soon(expire)).unref();
+    const ping = { timeoutMs, timer };
     this.#ping?.timer.cancel();
     this.#ping = ping;
   }

@@ -29,7 +29,7 @@ export interface TaskContext {
 export const NEEDS_TURN = Symbol('needs a turn');
 
 /** The work that is done outside a turn. */
-export class Allowance extends WorkBudget {
+export class InlineBudget extends WorkBudget {
   constructor() {
     super(DEFAULT_WORK_LIMITS);
   }
@@ -67,9 +67,9 @@ export async function runCostly<T>(context: TaskContext, task: () => T): Promise
   }
 }
 
-/** Runs a cheap task at once, and another one with `runCostly`. See `Allowance.attempt`. */
+/** Runs a cheap task at once, and another one with `runCostly`. See `InlineBudget.attempt`. */
 export function runBudgeted<T>(context: TaskContext, task: () => T): T | Promise<T> {
-  const result = new Allowance().attempt(task);
+  const result = new InlineBudget().attempt(task);
   return result === NEEDS_TURN ? runCostly(context, task) : result;
 }
 

@@ -104,7 +104,7 @@ it('the queue survives a failover and a restart of all nodes', async () => {
   expect(script.order.join('')).toBe('pqrst');
 });
 
-it('a waiter that times out, aborts or falls silent is passed over', async () => {
+it('a waiter that times out, aborts or falls silent is skipped', async () => {
   const script = new Contention(1, 'abc');
   const controller = new AbortController();
   await script.arrive('pq');

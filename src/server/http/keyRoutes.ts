@@ -13,7 +13,7 @@ import { messageOf } from '../../base/errors.js';
 import { SharedPool } from '../../base/sharedPool.js';
 import type { Timers } from '../../base/timers.js';
 import { withoutCharge } from '../../base/workBudget.js';
-import { Allowance, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
+import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
@@ -353,7 +353,9 @@ export class KeyRoutes {
 
   /** See `runBudgeted`. Returns a promise if the task waits for a turn. */
   #runBudgeted(call: Call, task: () => void): Promise<void> | undefined {
-    return new Allowance().attempt(task) === NEEDS_TURN ? this.#runInTurn(call, task) : undefined;
+    return new InlineBudget().attempt(task) === NEEDS_TURN
+      ? this.#runInTurn(call, task)
+      : undefined;
   }
 
   /** Replies if the task exceeds the budget. Skips it if the client has gone. Never rejects. */
@@ -450,7 +452,7 @@ export class KeyRoutes {
     response: ResponseReader,
     translate: (response: ResponseReader) => Reply,
   ): void {
-    const reply = new Allowance().attempt(() => translate(response));
+    const reply = new InlineBudget().attempt(() => translate(response));
     if (reply !== NEEDS_TURN) {
       this.#reply(call, reply);
       return;

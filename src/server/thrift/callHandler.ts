@@ -1,7 +1,7 @@
 /** Executes the calls of one Thrift connection, and keeps its login. */
 
 import { messageOf } from '../../base/errors.js';
-import { Allowance, isFromBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
+import { InlineBudget, isFromBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
@@ -70,7 +70,7 @@ export class CallHandler {
     this.#isAuthenticated = !(login instanceof Refusal);
     if (login instanceof Refusal) return this.#fail(request, { status: STATUS[login.status] });
     this.#session.principal = login;
-    const result = new Allowance().attempt(() => this.#decodeAndRun(request));
+    const result = new InlineBudget().attempt(() => this.#decodeAndRun(request));
     return result === NEEDS_TURN ? this.#runInTurn(request) : result;
   }
 

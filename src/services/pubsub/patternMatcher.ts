@@ -1,12 +1,12 @@
 /**
  * Matches messages against the patterns of one user on one thread. That user pays for it, and not
- * the publisher: beyond a small allowance, the user's messages wait in a backlog for fair turns. A
+ * the publisher: beyond a small budget, the user's messages wait in a backlog for fair turns. A
  * subscriber is disconnected if a message exceeds the budget of work, or if the backlog is full,
  * like one that does not read.
  */
 import type { SharedPool } from '../../base/sharedPool.js';
 import { COST, MIN_MAX_WORK, OverBudgetError, type WorkBudget } from '../../base/workBudget.js';
-import { Allowance, NEEDS_TURN } from '../../pipeline/budgetedTask.js';
+import { InlineBudget, NEEDS_TURN } from '../../pipeline/budgetedTask.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { matchesGlob } from '../../redis/datatypes/glob.js';
@@ -55,7 +55,7 @@ export class PatternMatcher {
   readonly #deps: MatcherDeps;
   readonly #user: string | null;
   readonly #onIdle: () => void;
-  readonly #allowance = new Allowance();
+  readonly #inlineBudget = new InlineBudget();
   #backlog: Deferred[] = [];
   #hasTurn = false;
   /** The pattern that has cost the most in the latest match. */
@@ -99,10 +99,10 @@ export class PatternMatcher {
   matchNow(message: Message): (() => number) | undefined {
     if (this.#backlog.length > 0) return undefined;
     // A token bucket, to which each message adds about the work that publishing it took.
-    const allowance = this.#allowance;
-    allowance.used -= FREE_WORK + FREE_COPIES * bytesOf(message) * COST.byte;
-    const matches = allowance.attempt(() => this.#match(message, allowance));
-    allowance.used = Math.min(Math.max(0, allowance.used), MIN_MAX_WORK);
+    const budget = this.#inlineBudget;
+    budget.used -= FREE_WORK + FREE_COPIES * bytesOf(message) * COST.byte;
+    const matches = budget.attempt(() => this.#match(message, budget));
+    budget.used = Math.min(Math.max(0, budget.used), MIN_MAX_WORK);
     return matches === NEEDS_TURN ? undefined : () => send(matches, message);
   }
 

@@ -43,7 +43,7 @@ export class SlotRouting {
   #failovers = 0;
   #hasUnsettledFailure = false;
   /** Another live master if there is one: some clients reconnect if MOVED names the same node. */
-  #detour: Master | undefined;
+  #redirectTarget: Master | undefined;
 
   static of({ host: { thread } }: RespClient): SlotRouting {
     const routing = SlotRouting.#byThread.get(thread) ?? new SlotRouting(thread);
@@ -86,7 +86,7 @@ export class SlotRouting {
       const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
       if ((master === map.self && !isAnnouncing) || READ_ONLY.get(client)) return undefined;
-      const { host, port } = master === map.self ? (this.#detour ?? master) : master;
+      const { host, port } = master === map.self ? (this.#redirectTarget ?? master) : master;
       return `MOVED ${slot} ${host}:${port}`;
     };
   }
@@ -98,7 +98,7 @@ export class SlotRouting {
       if (this.#latest?.masters.some(({ name, isAlive }) => isAlive && !view.isAlive(name)))
         this.#hasUnsettledFailure = true;
       this.#latest = map;
-      this.#detour = map?.masters.find((master) => master.isAlive && master !== map.self);
+      this.#redirectTarget = map?.masters.find((master) => master.isAlive && master !== map.self);
       this.#unchangedRefreshes = 0;
     } else if (++this.#unchangedRefreshes >= SETTLED_REFRESHES && this.#hasUnsettledFailure) {
       this.#hasUnsettledFailure = false;

@@ -15,7 +15,7 @@ interface Delivery {
   readonly messages: Invalidations;
 }
 
-type Letter =
+type ThreadMessage =
   | { readonly id: number; readonly lane: number; readonly delivery: Delivery }
   | { readonly id: number; readonly isFound: boolean };
 
@@ -42,7 +42,7 @@ export class Redirects {
 
   constructor(thread: ProtocolHost) {
     this.#thread = thread;
-    thread.mailbox.listen((letter) => thread.guard(() => this.#receive(letter as Letter)));
+    thread.mailbox.listen((message) => thread.guard(() => this.#receive(message as ThreadMessage)));
   }
 
   add(client: RespClient): void {
@@ -60,15 +60,15 @@ export class Redirects {
       const id = this.#nextId++;
       const timer = timers.after(TIMEOUT_MS, () => this.#finish(id, undefined)).unref();
       this.#pending.set(id, { callback, timer });
-      mailbox.send(target, { id, lane: lane.index, delivery } satisfies Letter);
+      mailbox.send(target, { id, lane: lane.index, delivery } satisfies ThreadMessage);
     }
   }
 
-  #receive(letter: Letter): void {
-    if ('isFound' in letter) this.#finish(letter.id, letter.isFound);
+  #receive(message: ThreadMessage): void {
+    if ('isFound' in message) this.#finish(message.id, message.isFound);
     else {
-      const isFound = this.#deliver(letter.delivery);
-      this.#thread.mailbox.send(letter.lane, { id: letter.id, isFound } satisfies Letter);
+      const isFound = this.#deliver(message.delivery);
+      this.#thread.mailbox.send(message.lane, { id: message.id, isFound } satisfies ThreadMessage);
     }
   }
 
