@@ -4,6 +4,7 @@
  * with the permissions of the forwarding node. The core checks the permission mask again for the
  * requests that it executes.
  */
+import { viewOf } from '../protocol/bytes.js';
 import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { countCommands, encodeLimits } from '../protocol/resp/call.js';
@@ -22,7 +23,7 @@ import {
 import { STATUS_BY_RULE } from '../security/accessControl.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
-import { type KeyScope, viewOf } from '../security/roles.js';
+import type { KeyScope } from '../security/roles.js';
 import type { Session } from './session.js';
 
 /** Rejects the requests that the session's principal may not make, and returns the others. */

@@ -53,3 +53,7 @@ export function copyToBuffer(bytes: Uint8Array, at: number, end: number): Uint8A
   copy.set(bytes.subarray(at, end));
   return copy;
 }
+
+export function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+}

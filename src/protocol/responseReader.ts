@@ -59,6 +59,14 @@ export class ResponseReader {
     this.#end = at + length;
   }
 
+  /** A reader on a copy of the current response, which outlives the message. */
+  copy(): ResponseReader {
+    const copy = new ResponseReader();
+    copy.reset(copyBytes(this.bytes, this.at, this.bodyEnd));
+    copy.next();
+    return copy;
+  }
+
   /** Drops the reference to the message so that it can be garbage collected. */
   release(): void {
     this.reset(EMPTY);

@@ -4,10 +4,12 @@
  * limits travel in the request. The permissions that a command needs for a key are not derived
  * from its arguments: the keyspace that it runs against calls `checkAccess` at each use.
  */
+
 import { asBuffer } from '../base/asBuffer.js';
+import { viewOf } from '../protocol/bytes.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { decodeLimits } from '../protocol/resp/call.js';
-import { isKeyPrefix, type KeyPrefix, KeyScope, viewOf } from './roles.js';
+import { isKeyPrefix, type KeyPrefix, KeyScope } from './roles.js';
 
 export interface CallLimitsData {
   readonly user: string;

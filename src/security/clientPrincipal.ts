@@ -123,7 +123,7 @@ export function readableKeys(principal: Principal | undefined): KeyScope {
 
 /** The user that shared resources are accounted to. Clients without a name count as one. */
 export function userOf(principal: Principal): string {
-  return (principal instanceof ClientPrincipal ? principal.userName : null) ?? DEFAULT_USER;
+  return poolUserOf(principal) ?? DEFAULT_USER;
 }
 
 /** The user of a `SharedPool`. */

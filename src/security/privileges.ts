@@ -1,5 +1,7 @@
 /** The privileges of a set of roles, under the firewall's denied commands and size limits. */
+
 import { databaseOf, isDatabase, prefixLength } from '../base/databases.js';
+import { viewOf } from '../protocol/bytes.js';
 import {
   type Category,
   COMMANDS,
@@ -39,7 +41,7 @@ import {
 import type { Rule } from './audit.js';
 import { CallLimits, NATIVE_COMMANDS } from './callLimits.js';
 import type { FirewallRules } from './firewallFile.js';
-import { type KeyScope, type Roles, scopeOf, viewOf } from './roles.js';
+import { type KeyScope, type Roles, scopeOf } from './roles.js';
 
 /** A command or an HTTP route. Without a category, any authenticated client may use it. */
 export interface Operation {

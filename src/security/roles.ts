@@ -1,4 +1,5 @@
 /** Roles: permissions by command category, database and key prefix. All else is denied. */
+
 import {
   ALL_DATABASES,
   DATABASES,
@@ -8,6 +9,7 @@ import {
   PREFIX_BYTES,
   PREFIX_MARK,
 } from '../base/databases.js';
+import { viewOf } from '../protocol/bytes.js';
 import { CATEGORIES, type Category } from '../protocol/commands.js';
 
 export interface Grant {
@@ -37,10 +39,6 @@ interface EncodedPrefix {
   readonly length: number;
   /** A mask. */
   readonly databases: number;
-}
-
-export function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** Compares four bytes at a time, because every request of a restricted client comes here. */

@@ -8,11 +8,12 @@
 import { nameOf } from '../../base/databases.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
 import type { SendRequest } from '../../pipeline/scan.js';
+import { viewOf } from '../../protocol/bytes.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { decodeRawScanPage } from '../../protocol/scanPage.js';
 import { STATUS } from '../../protocol/status.js';
-import { KeyScope, viewOf } from '../../security/roles.js';
+import { KeyScope } from '../../security/roles.js';
 import type { ClusterView } from '../../topology/view.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import { keysOfTypes, scanLocally } from './localScan.js';

@@ -1,7 +1,9 @@
 /** Turns a node's report into its part of a response, without the keys the caller may not read. */
+
 import { jsonKeyOfSample } from '../../pipeline/sampledKey.js';
+import { viewOf } from '../../protocol/bytes.js';
 import type { Diagnostics } from '../../protocol/diagnostics.js';
-import { type KeyScope, viewOf } from '../../security/roles.js';
+import type { KeyScope } from '../../security/roles.js';
 import { sampleOf } from './history.js';
 import type { NodeReports, Topic } from './nodeReports.js';
 

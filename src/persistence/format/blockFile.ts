@@ -9,10 +9,12 @@
  *   block    0 CRC32C of the rest u32, seeded with the offset | 4 total size u32
  *            8 payload | 16-byte tag, if encrypted
  */
+
 import type { Random } from '../../base/random.js';
+import { viewOf } from '../../protocol/bytes.js';
 import { type DataKeys, type FileCipher, KEY_ID_BYTES, TAG_BYTES } from '../disk/encryption.js';
 import { checksum } from './checksum.js';
-import { SALT_BYTES, viewOf } from './fileHeader.js';
+import { SALT_BYTES } from './fileHeader.js';
 
 const FORMAT = 2;
 const SALT_AT = 8;

@@ -7,6 +7,7 @@
  *   64 key id, 16 bytes, zero if the file is unencrypted
  *   80 created u64, Unix ms     88 zeros        124 crc32c u32 of the preceding bytes
  */
+import { viewOf } from '../../protocol/bytes.js';
 import { KEY_ID_BYTES } from '../disk/encryption.js';
 import { checksum } from './checksum.js';
 
@@ -45,9 +46,6 @@ export interface FileHeader {
   /** Unix milliseconds. */
   readonly createdMs: number;
 }
-
-export const viewOf = (bytes: Uint8Array): DataView =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 export function encodeFileHeader(header: FileHeader): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(FILE_HEADER_BYTES);

@@ -3,13 +3,14 @@
 import { storedKey } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
+import { viewOf } from '../../protocol/bytes.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { INVALID_CURSOR } from '../../redis/datatypes/keyScan.js';
 import type { Access, Item, KeyPage, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
-import { type KeyScope, viewOf } from '../../security/roles.js';
+import type { KeyScope } from '../../security/roles.js';
 import { type ScriptMessage, type SubscriberCounts, topicOf } from './scriptMessages.js';
 import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
 

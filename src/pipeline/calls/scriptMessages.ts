@@ -3,6 +3,7 @@
  * stored. PUBLISH returns a count that only other threads know, so the first attempt that has
  * messages is discarded, and the call is repeated once their subscribers have been counted.
  */
+import { ignore } from '../../base/ignore.js';
 import { requestFrame } from '../../protocol/request.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
@@ -43,6 +44,6 @@ export async function countSubscribers(
 export function sendMessages(publisher: Publisher, messages: readonly ScriptMessage[]): void {
   for (const { channel: key, payload: value, isSharded } of messages) {
     const flags = isSharded ? FLAG_SHARDED : 0;
-    publisher.publish(requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key, value }), () => {});
+    publisher.publish(requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key, value }), ignore);
   }
 }

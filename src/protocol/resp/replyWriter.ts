@@ -1,4 +1,5 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
+import { viewOf } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import { double, type Ranges, type Reply, type RespVersion } from './reply.js';
 
@@ -40,9 +41,6 @@ export function formatDouble(value: number): string {
     return lastDigitExponent < 8 ? digits + '0'.repeat(lastDigitExponent) : scientific;
   return lastDigitExponent > -7 || Math.abs(exponent) < 4 ? String(value) : scientific;
 }
-
-const viewOf = ({ buffer, byteOffset, length }: Uint8Array): DataView =>
-  new DataView(buffer, byteOffset, length);
 
 const isPaired = ({ shape }: Ranges): boolean => shape === 'pairs' || shape === 'nested';
 

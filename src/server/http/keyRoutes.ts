@@ -17,13 +17,12 @@ import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
-import { copyBytes } from '../../protocol/bytes.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
 import { encodeRequest, maxNameBytes, type Request } from '../../protocol/request.js';
-import { ResponseReader } from '../../protocol/responseReader.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { encodeSiblingWrite } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
@@ -457,9 +456,7 @@ export class KeyRoutes {
       this.#reply(call, reply);
       return;
     }
-    const copy = new ResponseReader();
-    copy.reset(copyBytes(response.bytes, response.at, response.bodyEnd));
-    copy.next();
+    const copy = response.copy();
     void this.#runInTurn(call, () => this.#reply(call, translate(copy)));
   }
 

@@ -18,7 +18,7 @@ import type { KillFilter } from '../../pipeline/session.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
-import { ResponseReader } from '../../protocol/responseReader.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
@@ -380,10 +380,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return new Promise((resolve, reject) => {
       this.session.addRequest(request, (response) => {
         if (response === undefined) return reject(new ReplyError('ERR the connection is closed'));
-        const copy = new ResponseReader();
-        copy.reset(new Uint8Array(response.bytes.subarray(response.at, response.bodyEnd)));
-        copy.next();
-        resolve(copy);
+        resolve(response.copy());
       });
       this.submit();
     });

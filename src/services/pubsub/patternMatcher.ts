@@ -4,12 +4,14 @@
  * subscriber is disconnected if a message exceeds the budget of work, or if the backlog is full,
  * like one that does not read.
  */
+
 import type { SharedPool } from '../../base/sharedPool.js';
 import { COST, MIN_MAX_WORK, OverBudgetError, type WorkBudget } from '../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN } from '../../pipeline/budgetedTask.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { matchesGlob } from '../../redis/datatypes/glob.js';
+import { DEFAULT_USER } from '../../security/callLimits.js';
 import { CLIENT } from '../../security/principal.js';
 import { mayRead, type Subscriber, sendToAll } from './subscriber.js';
 
@@ -129,7 +131,7 @@ export class PatternMatcher {
     this.#hasTurn = true;
     const { pipeline, onFailure } = this.#deps;
     pipeline()
-      .runInTurnOf(this.#user ?? 'default', this, () => this.#runTurn())
+      .runInTurnOf(this.#user ?? DEFAULT_USER, this, () => this.#runTurn())
       .catch(onFailure);
   }
 

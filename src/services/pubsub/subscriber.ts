@@ -1,8 +1,8 @@
 /** A connection with subscriptions, on any protocol. */
+import { viewOf } from '../../protocol/bytes.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import { viewOf } from '../../security/roles.js';
 
 export interface Subscriber {
   /** Read for every message, so that a reloaded policy applies at once. Undefined if revoked. */

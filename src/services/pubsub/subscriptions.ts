@@ -1,11 +1,13 @@
 /** The subscriptions of one thread's connections. Names are bytes, held as Latin-1 strings. */
+
 import { SharedPool } from '../../base/sharedPool.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { viewOf } from '../../protocol/bytes.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
-import { type KeyScope, viewOf } from '../../security/roles.js';
+import type { KeyScope } from '../../security/roles.js';
 import { type Deferred, type MatcherDeps, PatternMatcher } from './patternMatcher.js';
 import { type Subscriber, sendToAll } from './subscriber.js';
 

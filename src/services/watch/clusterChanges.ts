@@ -3,7 +3,7 @@
  * each peer over a link of its own. Every owner of a key reports a write. The copies are not
  * dropped, because the owner that serves the reads may be the last to apply it.
  */
-import { DATABASES, storedKey } from '../../base/databases.js';
+import { DATABASE_NUMBERS, storedKey } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { PeerCredentials } from '../../cluster/transport/peerCredentials.js';
@@ -45,7 +45,7 @@ export const CHECK_MS = 1000;
 const LOCAL = '';
 
 const WATCH_ALL = Buffer.concat([
-  ...Array.from({ length: DATABASES }, (_, database) =>
+  ...DATABASE_NUMBERS.map((database) =>
     requestFrame({ id: 0, opcode: OP_WATCH, key: storedKey(database, new Uint8Array(0)) }),
   ),
   requestFrame({ id: 0, opcode: OP_CHANGES }),

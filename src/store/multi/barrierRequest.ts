@@ -54,10 +54,6 @@ export function readBarrierCodes(arena: Arena): BarrierCodes {
   };
 }
 
-export function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
 export function isOk({ bytes }: LaneResponse): boolean {
   return bytes[RESPONSE_STATUS_AT] === 0;
 }

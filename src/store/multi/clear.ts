@@ -23,6 +23,7 @@
  * The clear is not atomic across arenas. If an arena rejects it partway (its feed is not being
  * read), only some arenas are cleared, and the response is INTERNAL: the outcome is unknown.
  */
+import { viewOf } from '../../protocol/bytes.js';
 import type { Lane } from '../lane.js';
 import {
   type BarrierCodes,
@@ -33,7 +34,6 @@ import {
   RESPONSE_FIELDS_AT,
   RESPONSE_FLAGS_AT,
   RESPONSE_STATUS_AT,
-  viewOf,
 } from './barrierRequest.js';
 import { DEADLINE_AT, FIELD_BYTES, FLAGS_AT, HEADER_BYTES, SIZE_AT } from './placement.js';
 

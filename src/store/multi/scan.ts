@@ -9,6 +9,7 @@
  *
  * A page never spans arenas, so it may be shorter than requested, as the protocol allows.
  */
+import { viewOf } from '../../protocol/bytes.js';
 import type { Lane } from '../lane.js';
 import {
   type BarrierCodes,
@@ -18,7 +19,6 @@ import {
   type LaneResponse,
   RESPONSE_FIELDS_AT,
   RESPONSE_FLAGS_AT,
-  viewOf,
 } from './barrierRequest.js';
 import { FIELD_BYTES, FLAGS_AT, HEADER_BYTES, popcount } from './placement.js';
 

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { storedKey } from '../../../src/base/databases.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { configFromFlags } from '../../../src/config/load.js';
+import { viewOf } from '../../../src/protocol/bytes.js';
 import { COMMANDS } from '../../../src/protocol/commands.js';
 import { passwordToken } from '../../../src/protocol/hello.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
@@ -18,7 +19,7 @@ import {
   LoginBackoff,
   RateLimiter,
 } from '../../../src/security/rateLimitTables.js';
-import { KeyScope, viewOf } from '../../../src/security/roles.js';
+import { KeyScope } from '../../../src/security/roles.js';
 import { TokenVerifier } from '../../../src/security/tokenVerifier.js';
 import { parseUsersFile } from '../../../src/security/usersFile.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';

@@ -5,6 +5,7 @@ import { CLEAR_ALL, clearTarget, storedKey } from '../../../base/databases.js';
 import { systemRandom } from '../../../base/random.js';
 import { sleep } from '../../../base/timers.js';
 import type { WorkBudget } from '../../../base/workBudget.js';
+import { viewOf } from '../../../protocol/bytes.js';
 import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
@@ -19,7 +20,6 @@ import {
 } from '../../../redis/datatypes/keyScan.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
 import { readableKeys } from '../../../security/clientPrincipal.js';
-import { viewOf } from '../../../security/roles.js';
 import { membersOf } from '../../../topology/topology.js';
 import { inTurn } from '../inTurn.js';
 import type { RespClient, RespHost, ServerCommand } from '../serverCommand.js';

@@ -2,17 +2,24 @@
  * The tracking of one connection. A key is tracked before its read starts, and a push follows the
  * replies to all commands that have started. So the invalidation of a value never precedes it.
  */
+
 import { coalesce, microtasks } from '../../../base/coalesce.js';
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK, storedKey } from '../../../base/databases.js';
 import { MIB } from '../../../base/sizes.js';
+import { viewOf } from '../../../protocol/bytes.js';
 import { binaryName, CHANGE_SET } from '../../../protocol/changes.js';
 import { maxNameBytes } from '../../../protocol/request.js';
 import { push } from '../../../protocol/resp/reply.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../../protocol/wire.js';
 import { keysOf } from '../../../redis/datatypes/redisCommand.js';
-import { ClientPrincipal, readableKeys, userOf } from '../../../security/clientPrincipal.js';
+import {
+  ClientPrincipal,
+  poolUserOf,
+  readableKeys,
+  userOf,
+} from '../../../security/clientPrincipal.js';
 import type { Principal } from '../../../security/principal.js';
-import { KeyScope, viewOf } from '../../../security/roles.js';
+import { KeyScope } from '../../../security/roles.js';
 import type { ConnectionState, QueuedCommand, Tracking } from '../connectionState.js';
 import { OwnWrites } from './ownWrites.js';
 import { type Invalidations, type Redirects, sendInvalidations } from './redirects.js';
@@ -116,7 +123,7 @@ export class Tracker implements Reader, Tracking {
     if (principal === this.#principal) return;
     const isDenied = this.#options.mode === 'bcast' && !mayBroadcast(principal);
     const scope = isDenied ? NO_KEYS : readableKeys(principal);
-    const user = principal instanceof ClientPrincipal ? principal.userName : null;
+    const user = poolUserOf(principal);
     const isSame = user === this.user && `${scope.prefixes}` === `${this.#scope.prefixes}`;
     if (this.#principal !== undefined && !isSame) this.flush();
     this.#principal = principal;
