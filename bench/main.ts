@@ -53,6 +53,8 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   portable: { run: benchPortable },
   values: { run: benchValues },
   resp: { run: benchResp },
+  commands: { run: async (s) => (await import('./server/commands.js')).benchCommands(s) },
+  forwarding: { run: async (s) => (await import('./cluster/forwarding.js')).benchForwarding(s) },
   client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   tls: { run: async (s) => (await import('./server/tls.js')).benchTls(s) },
   roles: { run: async (s) => (await import('./server/roles.js')).benchRoles(s) },
@@ -115,6 +117,11 @@ function commandLine(): Command {
     .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 3)
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
+      '--only <regex>',
+      'commands, forwarding, collections: run only the workloads with such names',
+      (text) => new RegExp(text),
+    )
+    .option(
       '--baseline <dir>',
       'another built Orlop checkout to compare with; repeatable',
       (directory: string, previous: string[]) => [...previous, directory],
@@ -136,6 +143,8 @@ Examples:
   npm run bench -- portable --node BIN  the portable listener on that Node, against Redis
   npm run bench -- values               4 KiB and 64 KiB values, against Redis
   npm run bench -- resp                 the Redis port, against Redis
+  npm run bench -- commands             common Redis commands and libraries, against Redis
+  npm run bench -- forwarding           one address of three nodes, against twemproxy
   npm run bench -- tls --rounds 5       the CPU cost of TLS, against its cost in Redis
   npm run bench -- load --json >rows.json`,
     );

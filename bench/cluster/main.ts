@@ -17,6 +17,7 @@ import { benchJoin } from './join.js';
 import { benchLocks } from './locks.js';
 import { benchQuorum } from './quorum.js';
 import { benchReplication } from './replication.js';
+import { benchSizes } from './sizes.js';
 import { benchSlots } from './slots.js';
 import { benchBesideEtcd, benchFailover, benchStrong } from './strong.js';
 
@@ -34,6 +35,7 @@ const BENCHMARKS = {
 /** Also has the benchmarks, and parts of the default ones, that run only when named. */
 const ALL = {
   ...BENCHMARKS,
+  sizes: benchSizes,
   slots: benchSlots,
   'quorum-get': benchQuorum('GET'),
   'quorum-set': benchQuorum('SET'),
@@ -44,7 +46,7 @@ type Name = keyof typeof ALL;
 
 /** The benchmarks with many series per round run fewer rounds. */
 function defaultRoundsOf(name: Name): number {
-  return name === 'consistency' || name === 'locks' || name.startsWith('strong') ? 5 : 9;
+  return ['consistency', 'locks', 'sizes'].includes(name) || name.startsWith('strong') ? 5 : 9;
 }
 
 async function main(): Promise<void> {

@@ -23,6 +23,12 @@ export interface Settings extends PeerFlags {
   readonly rounds: number;
   /** Measured time per round and scenario. */
   readonly measuredMs: number;
+  /** Selects the workloads of `commands`, `forwarding` and `collections` by their names. */
+  readonly only?: RegExp;
   /** Prints human-readable output. */
   readonly print: (text: string) => void;
+}
+
+export function isSelected({ only }: Settings, workload: string): boolean {
+  return only?.test(workload) ?? true;
 }

@@ -1,10 +1,10 @@
 /** Server CPU time for reading and writing one element of a collection, by its size. */
 import { Redis } from 'ioredis';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
-import { threadUsageOf } from '../lib/processCpu.js';
+import { cpuSecondsOfAll } from '../lib/cpuComparison.js';
 import { cpuRow, median, type Row, table, usText } from '../lib/report.js';
-import { freePort, Server } from '../lib/servers.js';
-import type { Settings } from '../lib/settings.js';
+import { type RespServer, startRespServer } from '../lib/respServer.js';
+import { isSelected, type Settings } from '../lib/settings.js';
 
 const SIZES = [10, 100, 1000, 10_000, 100_000];
 const ELEMENT_BYTES = 32;
@@ -86,18 +86,13 @@ const TYPES: readonly CollectionType[] = [
   },
 ];
 
-interface Target {
-  readonly binary: Binary;
-  readonly server: Server;
+interface Target extends RespServer {
   readonly client: Redis;
 }
 
-async function start(binary: Binary, { threads, node }: Settings): Promise<Target> {
-  const respPort = await freePort();
-  const flags = ['--resp-port', String(respPort), '--max-value', '8mb'];
-  const server = await Server.start(binary.system, { path: binary.path, threads, node, flags });
-  const port = binary.system === 'orlop' ? respPort : server.port;
-  return { binary, server, client: new Redis(port, '127.0.0.1', { protocol: 2 }) };
+async function start(binary: Binary, settings: Settings): Promise<Target> {
+  const started = await startRespServer(binary, { ...settings, flags: ['--max-value', '8mb'] });
+  return { ...started, client: new Redis(started.port, '127.0.0.1', { protocol: 2 }) };
 }
 
 async function fill({ client }: Target, type: CollectionType, size: number): Promise<void> {
@@ -109,13 +104,9 @@ async function fill({ client }: Target, type: CollectionType, size: number): Pro
   }
 }
 
-function cpuSeconds({ server }: Target): number {
-  return [...threadUsageOf(server.pid).values()].reduce((sum, it) => sum + it.cpuSeconds, 0);
-}
-
 /** Returns the microseconds of CPU time per command. */
 async function measure(target: Target, op: Operation, size: number, ms: number): Promise<number> {
-  const startSeconds = cpuSeconds(target);
+  const startSeconds = cpuSecondsOfAll([target.server.pid]);
   const endMs = performance.now() + ms;
   let turn = 0;
   do {
@@ -130,7 +121,7 @@ async function measure(target: Target, op: Operation, size: number, ms: number):
       }
     }
   } while (performance.now() < endMs);
-  return ((cpuSeconds(target) - startSeconds) * 1e6) / turn;
+  return ((cpuSecondsOfAll([target.server.pid]) - startSeconds) * 1e6) / turn;
 }
 
 /** The median for each target. The targets alternate, after one round of warm-up. */
@@ -150,22 +141,26 @@ async function compare(
   return results.map(({ samples }) => median(samples.slice(1)));
 }
 
+const nameOf = (op: Operation, size: number): string => `${op.name} of ${size}`;
+
 export async function benchCollections(settings: Settings): Promise<Row[]> {
   const targets: Target[] = [];
   const rows: Row[] = [];
-  const cells = new Map<string, string[]>();
+  const lines: string[][] = [];
   try {
     for (const binary of [ORLOP, ...findPeers(settings, settings.print, ['redis'])]) {
       targets.push(await start(binary, settings));
     }
     for (const type of TYPES) {
       for (const size of SIZES) {
-        for (const target of targets) await fill(target, type, size);
-        for (const op of type.operations) {
+        const operations = type.operations.filter((op) => isSelected(settings, nameOf(op, size)));
+        if (operations.length > 0) for (const target of targets) await fill(target, type, size);
+        for (const op of operations) {
           const micros = await compare(targets, op, size, settings);
-          cells.set(op.name, [...(cells.get(op.name) ?? []), micros.map(usText).join(' / ')]);
+          const [ours = 0, theirs = Number.NaN] = micros;
+          lines.push([nameOf(op, size), ...micros.map(usText), (ours / theirs).toFixed(2)]);
           for (const [n, { binary }] of targets.entries()) {
-            const row = cpuRow(binary.id, `${op.name} of ${size}`, (micros[n] as number) * 1000);
+            const row = cpuRow(binary.id, nameOf(op, size), (micros[n] as number) * 1000);
             rows.push({ ...row, server: binary.name });
           }
         }
@@ -175,9 +170,7 @@ export async function benchCollections(settings: Settings): Promise<Row[]> {
     for (const { client } of targets) client.disconnect();
     await Promise.all(targets.map(({ server }) => server.stop()));
   }
-  const names = targets.map(({ binary }) => binary.name).join(' / ');
-  settings.print(`CPU µs per command (${names}), by the number of elements`);
-  const lines = [...cells].map(([name, line]) => [name, ...line]);
-  settings.print(table(['command', ...SIZES.map(String)], lines));
+  const names = targets.map(({ binary }) => binary.name);
+  settings.print(table(['server CPU µs per command', ...names, 'ratio'], lines));
   return rows;
 }

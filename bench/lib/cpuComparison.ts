@@ -1,0 +1,62 @@
+/** Compares the server CPU time per operation of several systems, in alternating rounds. */
+import { threadUsageOf } from './processCpu.js';
+import { cpuRow, median, medianRatio, type Row, table, usText } from './report.js';
+import type { Settings } from './settings.js';
+
+/** One system under one workload. */
+export interface Side {
+  /** The `system` and `server` of its rows. */
+  readonly id: string;
+  readonly name: string;
+  /** The processes whose CPU time counts. */
+  readonly pids: readonly number[];
+  /** Generates load for about `ms`, and resolves with the number of operations. */
+  run(ms: number): Promise<number>;
+}
+
+/** V8 optimizes a path only after it has run for a while. */
+const MIN_WARM_UP_MS = 1500;
+
+/** The CPU seconds that all threads of the processes have used. */
+export function cpuSecondsOfAll(pids: readonly number[]): number {
+  const threads = pids.flatMap((pid) => [...threadUsageOf(pid).values()]);
+  return threads.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0);
+}
+
+async function measure(side: Side, ms: number): Promise<number> {
+  const before = cpuSecondsOfAll(side.pids);
+  const operations = await side.run(ms);
+  return ((cpuSecondsOfAll(side.pids) - before) * 1e6) / operations;
+}
+
+/** Collects workloads for one table. In each, the last side is the one that the others face. */
+export class CpuComparison {
+  readonly rows: Row[] = [];
+  readonly #settings: Settings;
+  readonly #lines: string[][] = [];
+  #names: readonly string[] = [];
+
+  constructor(settings: Settings) {
+    this.#settings = settings;
+  }
+
+  /** Runs a warm-up and then the measured rounds. */
+  async add(workload: string, sides: readonly Side[]): Promise<void> {
+    const { rounds, measuredMs } = this.#settings;
+    for (const side of sides) await side.run(Math.max(MIN_WARM_UP_MS, measuredMs));
+    const series = sides.map((side) => ({ side, micros: [] as number[] }));
+    for (let round = 0; round < rounds; round++)
+      for (const { side, micros } of series) micros.push(await measure(side, measuredMs));
+    for (const { side, micros } of series)
+      this.rows.push({ ...cpuRow(side.id, workload, median(micros) * 1000), server: side.name });
+    const peer = series.at(-1)?.micros ?? [];
+    const ratios = series.slice(0, -1).map(({ micros }) => medianRatio(micros, peer).toFixed(2));
+    this.#names = sides.map(({ name }) => name);
+    this.#lines.push([workload, ...series.map(({ micros }) => usText(median(micros))), ...ratios]);
+  }
+
+  toString(): string {
+    const ratios = this.#names.slice(0, -1).map((name) => `${name} ÷ ${this.#names.at(-1)}`);
+    return table(['server CPU µs per operation', ...this.#names, ...ratios], this.#lines);
+  }
+}
