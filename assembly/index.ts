@@ -117,6 +117,10 @@ export {
 } from "./exec/attach";
 export { BATCH_SIZE } from "./exec/batch";
 export {
+  readItem, runRequest, DIRECT_DONE, DIRECT_ON_DISK, READ_ITEM_LENGTH, READ_ITEM_VERSION,
+  READ_ITEM_EXPIRY, READ_ITEM_VALUE,
+} from "./exec/callAccess";
+export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,
   DIRECT_FALLBACK,
 } from "./exec/directCalls";

@@ -4,6 +4,7 @@
  * with the permissions of the forwarding node. The core checks the permission mask again for the
  * requests that it executes.
  */
+import { copyInto } from '../base/byteRanges.js';
 import { viewOf } from '../protocol/bytes.js';
 import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
@@ -70,9 +71,8 @@ function checkEach(
   principal: ClientPrincipal,
 ): Uint8Array | undefined {
   const { privileges } = principal;
-  let hasCalls = false;
+  let callCount = 0;
   const allowed = filter(session, frame, (request) => {
-    hasCalls ||= request.opcode === OP_CALL;
     const command = commandOf(request.opcode);
     // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
     const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
@@ -87,11 +87,12 @@ function checkEach(
     // Logged now, because a client that disconnects gets no response although its request runs.
     if (command?.category === 'admin')
       principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
+    if (request.opcode === OP_CALL) callCount++;
     if (request.opcode === OP_SCAN)
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
-  return allowed && hasCalls ? withLimits(allowed, principal) : allowed;
+  return allowed && callCount > 0 ? withLimits(allowed, callCount, principal) : allowed;
 }
 
 /** A transaction counts as its commands in rate limits. */
@@ -108,22 +109,23 @@ const encodedLimits = new WeakMap<ClientPrincipal, Uint8Array>();
 const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
 /** Puts the principal's limits in front of the value of each CALL. */
-function withLimits(frame: Uint8Array, principal: ClientPrincipal): Uint8Array {
+function withLimits(frame: Uint8Array, callCount: number, principal: ClientPrincipal): Uint8Array {
   const prefix =
     encodedLimits.get(principal) ??
     encodeLimits(jsonOf(principal.callLimits), jsonOf(principal.origin));
   encodedLimits.set(principal, prefix);
-  const parts: Uint8Array[] = [];
+  const result = Buffer.allocUnsafe(frame.length + callCount * prefix.length);
   let from = 0;
+  let to = 0;
   for (const reader = new RequestReader(frame); reader.next(); ) {
     const { opcode, at, valueAt, end } = reader;
     if (opcode !== OP_CALL) continue;
-    const head = Buffer.from(frame.subarray(at, valueAt));
-    head.writeUInt32LE(end - at + prefix.length, SIZE_AT);
-    parts.push(frame.subarray(from, at), head, prefix);
+    to = copyInto(result, to, frame, from, valueAt);
+    result.writeUInt32LE(end - at + prefix.length, to - (valueAt - at) + SIZE_AT);
+    to = copyInto(result, to, prefix, 0, prefix.length);
     from = valueAt;
   }
-  return Buffer.concat([...parts, frame.subarray(from)]);
+  return result.subarray(0, copyInto(result, to, frame, from, frame.length));
 }
 
 /** Responds to the requests for which `check` returns an error status, and returns the others. */

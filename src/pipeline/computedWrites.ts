@@ -12,7 +12,7 @@
 import { clearVersionOf, databaseOf } from '../base/databases.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
 import { requiredPermissions } from '../protocol/commands.js';
-import { RequestReader } from '../protocol/requestReader.js';
+import { isWellFramed, RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import * as wire from '../protocol/wire.js';
@@ -21,7 +21,7 @@ import { userOf } from '../security/clientPrincipal.js';
 import type { Store } from '../store/store.js';
 import type { CallQueue, CallRunner, CallRunnerDeps } from './calls/callRunner.js';
 import type { FairQueue, Turn } from './fairQueue.js';
-import { FrameQueue } from './frameQueue.js';
+import { FrameQueue, type QueuedFrame } from './frameQueue.js';
 import type { Session } from './session.js';
 import type { Dot } from './siblings/register.js';
 import { SiblingWriter } from './siblings/siblingWriter.js';
@@ -63,10 +63,9 @@ class Backlog {
 
   /** Removes and returns the start of the first frame. */
   take(length: number): Uint8Array {
-    const { bytes = new Uint8Array(0), arrivalMs = 0 } = this.frames.peek() ?? {};
-    this.frames.drop();
-    if (length < bytes.length) this.frames.unshift(bytes.subarray(length), arrivalMs);
-    return bytes.subarray(0, length);
+    const { bytes = new Uint8Array(0) } = this.frames.peek() ?? {};
+    this.frames.skip(length);
+    return length === bytes.length ? bytes : bytes.subarray(0, length);
   }
 }
 
@@ -179,7 +178,7 @@ export class ComputedWrites implements Stage {
     for (let at = 0; at + HEADER_BYTES <= length; ) {
       const opcode = frame[at + OPCODE_AT] as number;
       const isCandidate = opcode >= OP_CALL || frame[at + ENCODING_AT] === TYPE_SIBLINGS;
-      if (isCandidate && this.#takes(frame.subarray(at), opcode)) return at;
+      if (isCandidate && this.#takes(frame, at, opcode)) return at;
       const size = u32At(frame, at);
       if (size < HEADER_BYTES) break;
       at += size;
@@ -188,11 +187,11 @@ export class ComputedWrites implements Stage {
   }
 
   /** With primaries, a read is taken to refuse it, and a replica makes no writes of its own. */
-  #takes(request: Uint8Array, opcode: number): boolean {
+  #takes(frame: Uint8Array, at: number, opcode: number): boolean {
     const isTaken =
       (opcode >= OP_CALL && opcode <= OP_JOIN_SIBLINGS) ||
       opcode === (this.#deps.view.hasPrimaries ? OP_GET : OP_MERGE);
-    return isTaken && new RequestReader(request).next();
+    return isTaken && isWellFramed(frame, at);
   }
 
   #divert(session: Session, frame: Uint8Array): void {
@@ -246,9 +245,23 @@ export class ComputedWrites implements Stage {
     }
   }
 
-  #addCall(backlog: Backlog, request: Uint8Array, arrivalMs: number): void {
+  /** Queues the leading calls of the first frame that have one user. Returns their number. */
+  #takeCalls(backlog: Backlog, { bytes, arrivalMs }: QueuedFrame, maxCount: number): number {
     const { session } = backlog;
-    const user = session.isPeer ? forwardedUserOf(request) : userOf(session.principal);
+    const user = session.isPeer ? forwardedUserOf(bytes, 0) : userOf(session.principal);
+    let end = u32At(bytes, 0);
+    let count = 1;
+    for (; count < maxCount && isWellFramed(bytes, end); count++) {
+      if (bytes[end + OPCODE_AT] !== OP_CALL) break;
+      if (session.isPeer && forwardedUserOf(bytes, end) !== user) break;
+      end += u32At(bytes, end);
+    }
+    this.#addCalls(backlog, user, backlog.take(end), arrivalMs);
+    return count;
+  }
+
+  #addCalls(backlog: Backlog, user: string, requests: Uint8Array, arrivalMs: number): void {
+    const { session } = backlog;
     const queue: UserCalls = backlog.calls.get(user) ?? {
       session,
       user,
@@ -261,7 +274,7 @@ export class ComputedWrites implements Stage {
     };
     backlog.calls.set(user, queue);
     if (queue.calls.length === 0 && this.#calls !== undefined) this.#deps.turns.add(queue);
-    queue.calls.push(request, arrivalMs);
+    queue.calls.push(requests, arrivalMs);
   }
 
   #awaitTurn(backlog: Backlog, queue: UserCalls): void {
@@ -318,13 +331,16 @@ export class ComputedWrites implements Stage {
   /** A batch has either calls or writes of siblings, because the two run independently. */
   #startBatch(backlog: Backlog): void {
     const isCalls = backlog.frames.peek()?.bytes[OPCODE_AT] === OP_CALL;
-    for (let n = 0; n < BATCH_REQUESTS; n++) {
+    for (let left = BATCH_REQUESTS; left > 0; ) {
       const frame = backlog.frames.peek();
       if (!frame?.bytes.length || this.#plainLength(frame.bytes) > 0) return;
       if (isCalls !== (frame.bytes[OPCODE_AT] === OP_CALL)) return;
-      const request = backlog.take(u32At(frame.bytes, 0));
-      if (isCalls) this.#addCall(backlog, request, frame.arrivalMs);
-      else this.#start(backlog, new RequestReader(request), frame.arrivalMs);
+      if (isCalls) left -= this.#takeCalls(backlog, frame, left);
+      else {
+        const request = backlog.take(u32At(frame.bytes, 0));
+        this.#start(backlog, new RequestReader(request), frame.arrivalMs);
+        left--;
+      }
     }
   }
 

@@ -54,6 +54,13 @@ export class FrameQueue {
     this.#head = 0;
   }
 
+  /** Removes the first `length` bytes of the oldest frame, which may be all of it. */
+  skip(length: number): void {
+    const { bytes, arrivalMs } = this.peek() ?? EMPTY_FRAME;
+    this.drop();
+    if (length < bytes.length) this.unshift(bytes.subarray(length), arrivalMs);
+  }
+
   /**
    * Removes a request from the start of a queued frame; returns false if no frame starts with it.
    */

@@ -4,7 +4,7 @@
  * handles outside the core, such as the handshake.
  */
 import { CLEAR_TARGETS } from '../base/databases.js';
-import { copyBytes } from './bytes.js';
+import { copyBytes, u32At } from './bytes.js';
 import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
 import {
@@ -79,6 +79,20 @@ function hasMultipleBits(flags: number, mask: number): boolean {
 /** Whether a field is absent or within `[min, max]`. */
 function isInRange(field: bigint | undefined, min: bigint, max: bigint): boolean {
   return field === undefined || (field >= min && field <= max);
+}
+
+/** The offset of the value of the request at `at`, whose header must be in `frame`. */
+export function valueOffsetOf(frame: Uint8Array, at: number): number {
+  const flagsAndKeyLength = u32At(frame, at + REQUEST_FLAGS_AT);
+  const fieldBytes = FIELD_BYTES * countBits(flagsAndKeyLength & FIELD_FLAGS);
+  return at + REQUEST_HEADER_BYTES + fieldBytes + (flagsAndKeyLength >>> 16);
+}
+
+/** Whether a `RequestReader` would find a request at `at`. */
+export function isWellFramed(frame: Uint8Array, at: number): boolean {
+  if (at + REQUEST_HEADER_BYTES > frame.length) return false;
+  const end = at + u32At(frame, at);
+  return end <= frame.length && valueOffsetOf(frame, at) <= end;
 }
 
 /** A cursor over the requests of one frame; its fields describe the current request. */

@@ -6,10 +6,12 @@
  */
 
 import { asBuffer } from '../base/asBuffer.js';
-import { viewOf } from '../protocol/bytes.js';
-import { RequestReader } from '../protocol/requestReader.js';
+import { BytesMemo } from '../base/bytesMemo.js';
+import { u32At } from '../protocol/bytes.js';
+import { valueOffsetOf } from '../protocol/requestReader.js';
 import { decodeLimits } from '../protocol/resp/call.js';
 import { isKeyPrefix, type KeyPrefix, KeyScope } from './roles.js';
+import { temporaryViewOf } from './temporaryView.js';
 
 export interface CallLimitsData {
   readonly user: string;
@@ -48,7 +50,7 @@ export const NATIVE_COMMANDS: readonly string[] = [
 ];
 
 const includes = (scope: KeyScope, key: Uint8Array, database: number): boolean =>
-  scope.hasDatabase(database) || scope.includesName(database, viewOf(key), 0, key.length);
+  scope.hasDatabase(database) || scope.includesName(database, temporaryViewOf(key), 0, key.length);
 
 const NO_KEY_ACCESS: Refusal = { rule: 'role', text: 'NOPERM No permissions to access a key' };
 const NO_CHANNEL_ACCESS: Refusal = {
@@ -64,9 +66,15 @@ export const DEFAULT_USER = 'default';
 const parsedLimits = new Map<string, CallLimits>();
 const MAX_PARSED_LIMITS = 256;
 const MAX_CACHED_LIMITS_BYTES = 16 * 1024;
+const recentLimits = new BytesMemo<CallLimits | undefined>(MAX_CACHED_LIMITS_BYTES);
 
-/** Returns undefined if they are malformed. */
-export function parseLimits(bytes: Uint8Array): CallLimits | undefined {
+/** Parses `bytes[at, end)`. Returns undefined if they are malformed. */
+export function parseLimits(bytes: Uint8Array, at: number, end: number): CallLimits | undefined {
+  const recent = recentLimits.get(bytes, at, end);
+  return recent ?? recentLimits.set(bytes, at, end, parseOnce(bytes.subarray(at, end)));
+}
+
+function parseOnce(bytes: Uint8Array): CallLimits | undefined {
   const json = asBuffer(bytes).toString();
   const known = parsedLimits.get(json);
   if (known !== undefined) return known;
@@ -76,12 +84,10 @@ export function parseLimits(bytes: Uint8Array): CallLimits | undefined {
   return limits;
 }
 
-/** The user whose CALL a peer has forwarded. `bytes` is one well-framed request. */
-export function forwardedUserOf(bytes: Uint8Array): string {
-  const request = new RequestReader(bytes);
-  request.next();
-  const { limits } = decodeLimits(bytes, request.valueAt);
-  return (limits && parseLimits(limits)?.user) ?? DEFAULT_USER;
+/** The user whose CALL a peer has forwarded. The request at `at` must be well framed. */
+export function forwardedUserOf(frame: Uint8Array, at: number): string {
+  const prefix = decodeLimits(frame, valueOffsetOf(frame, at), at + u32At(frame, at));
+  return (prefix && parseLimits(frame, prefix.limitsAt, prefix.limitsEnd)?.user) ?? DEFAULT_USER;
 }
 
 export class CallLimits {
@@ -126,12 +132,9 @@ export class CallLimits {
    * checked for its category: each command that it runs is checked itself.
    */
   check(command: LimitedCommand, keys: readonly Buffer[], database: number): Refusal | undefined {
-    const { name, category, group, countsAs = [category === 'read' ? 'get' : 'set'] } = command;
-    const scope = category === 'read' ? this.readable : this.#writable;
-    if (scope.isEmpty) return this.#refuse('role', name);
-    if (group === 'scripting') return undefined;
-    if (countsAs.some((native) => this.#data.denied.includes(native)))
-      return this.#refuse('denied_command', name);
+    const refusal = this.checkCommand(command);
+    if (refusal !== undefined || command.group === 'scripting') return refusal;
+    const scope = this.#scopeOf(command.category);
     let hasKeyInScope = keys.length === 0;
     for (const key of keys) {
       if (includes(scope, key, database)) hasKeyInScope = true;
@@ -141,9 +144,34 @@ export class CallLimits {
     return hasKeyInScope ? undefined : NO_KEY_ACCESS;
   }
 
+  /** The part of `check` that does not depend on the keys. */
+  checkCommand({ name, category, group, countsAs }: LimitedCommand): Refusal | undefined {
+    if (this.#scopeOf(category).isEmpty) return this.#refuse('role', name);
+    const { denied } = this.#data;
+    if (group === 'scripting' || denied.length === 0) return undefined;
+    const natives = countsAs ?? [category === 'read' ? 'get' : 'set'];
+    const isDenied = natives.some((native) => denied.includes(native));
+    return isDenied ? this.#refuse('denied_command', name) : undefined;
+  }
+
+  /** If this holds for every key of a command, `check` refuses only what `checkCommand` does. */
+  permitsKey(
+    { category }: LimitedCommand,
+    bytes: DataView,
+    at: number,
+    end: number,
+    database: number,
+  ): boolean {
+    const isInScope = this.#scopeOf(category).includesName(database, bytes, at, end);
+    return isInScope && end - at <= this.#data.maxKeyBytes;
+  }
+
   checkAccess(key: Uint8Array, access: 'read' | 'write', database: number): Refusal | undefined {
-    const scope = access === 'read' ? this.readable : this.#writable;
-    return includes(scope, key, database) ? undefined : NO_KEY_ACCESS;
+    return includes(this.#scopeOf(access), key, database) ? undefined : NO_KEY_ACCESS;
+  }
+
+  #scopeOf(access: 'read' | 'write'): KeyScope {
+    return access === 'read' ? this.readable : this.#writable;
   }
 
   /** A channel is checked like a key of database 0. */

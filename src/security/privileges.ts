@@ -42,6 +42,7 @@ import type { Rule } from './audit.js';
 import { CallLimits, NATIVE_COMMANDS } from './callLimits.js';
 import type { FirewallRules } from './firewallFile.js';
 import { type KeyScope, type Roles, scopeOf } from './roles.js';
+import { temporaryViewOf } from './temporaryView.js';
 
 /** A command or an HTTP route. Without a category, any authenticated client may use it. */
 export interface Operation {
@@ -68,16 +69,6 @@ const OPCODE_AT = REQUEST_OPCODE_AT;
 const NAMESPACE_AT = REQUEST_NAMESPACE_AT;
 const FLAGS_AT = REQUEST_FLAGS_AT;
 const KEY_LENGTH_AT = REQUEST_KEY_LENGTH_AT;
-
-const SCRATCH = new Uint8Array(2048);
-const SCRATCH_VIEW = viewOf(SCRATCH);
-
-/** Valid until the next call. Copying a small frame takes less time than creating a view. */
-function temporaryViewOf(frame: Uint8Array): DataView {
-  if (frame.length > SCRATCH.length) return viewOf(frame);
-  SCRATCH.set(frame);
-  return SCRATCH_VIEW;
-}
 
 export class Privileges {
   /** The mask of `PERMISSION` bits, which the core checks again. */

@@ -38,6 +38,8 @@ export interface CoreFunctions {
   outboxEnd(): number;
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
+  readItem(keyLength: number, isPeek: number, maxCopyBytes: number, nowMs: number): number;
+  runRequest(permissions: number, nowMs: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;
   pendingConnection(): number;

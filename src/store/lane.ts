@@ -245,12 +245,12 @@ export class Lane implements StoreLane {
     }
   }
 
-  /** The whole inbox, for the arguments of `getDirect` and `setDirect`. */
+  /** The whole inbox, for the arguments of direct calls. */
   inbox(): Uint8Array<SharedArrayBuffer> {
     return this.memory.subarray(this.#inboxAt, this.#inboxLimit);
   }
 
-  /** The whole outbox, for the result of `getDirect`. */
+  /** The whole outbox, for the results of direct calls. */
   outbox(): Uint8Array<SharedArrayBuffer> {
     const end = this.#outboxAt + (this.#core.outboxBytes() >>> 0);
     return this.memory.subarray(this.#outboxAt, end);
@@ -274,6 +274,16 @@ export class Lane implements StoreLane {
     } catch (cause) {
       throw this.#fail(cause);
     }
+  }
+
+  /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
+  readItem(keyLength: number, isPeek: boolean, maxCopyBytes: number, nowMs: number): number {
+    return this.#guard(() => this.#core.readItem(keyLength, isPeek ? 1 : 0, maxCopyBytes, nowMs));
+  }
+
+  /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
+  runRequest(permissions: number, nowMs: number): number {
+    return this.#guard(() => this.#core.runRequest(permissions, nowMs));
   }
 
   #fail(cause: unknown): LaneTrap {

@@ -1,5 +1,6 @@
 /** One attempt at a call: reads each key from the store once, and buffers the writes. */
 
+import { equalsRange } from '../../base/byteRanges.js';
 import { storedKey } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
@@ -10,44 +11,58 @@ import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js
 import { INVALID_CURSOR } from '../../redis/datatypes/keyScan.js';
 import type { Access, Item, KeyPage, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
-import type { KeyScope } from '../../security/roles.js';
-import { type ScriptMessage, type SubscriberCounts, topicOf } from './scriptMessages.js';
-import { MUST_WAIT, type StoreAccess, type StoredItem, type Write } from './storeAccess.js';
+import type { CallLimits } from '../../security/callLimits.js';
+import type { CallGuard } from './callGuard.js';
+import {
+  type Publisher,
+  type ScriptMessage,
+  type SubscriberCounts,
+  topicOf,
+} from './scriptMessages.js';
+import {
+  type FetchedItem,
+  MUST_WAIT,
+  type StoreAccess,
+  type StoredItem,
+  type Write,
+} from './storeAccess.js';
 
 /**
- * Why an attempt has to be repeated: the core had to wait, a value is only on disk, or a second key
- * was used outside the exclusive section.
+ * Why an attempt has to be repeated: the core had to wait, a value is only on disk, a second key
+ * was used outside the exclusive section, or an item changed before its value was copied.
  */
-export type Interruption = 'wait' | 'disk' | 'exclusive';
+export type Interruption = 'wait' | 'disk' | 'exclusive' | 'conflict';
 
-export interface KeyspaceOptions {
+/** The parts that all calls of a thread share. */
+export interface KeyspaceDeps {
   readonly access: StoreAccess;
-  readonly user: string;
-  readonly database: number;
-  readonly nowMs: number;
   readonly random: Random;
   readonly maxValueBytes: number;
   /** The limit on the keys and values that it holds. */
   readonly maxBytes: number;
+  readonly publisher: Pick<Publisher, 'canPublish'> | undefined;
+}
+
+/** The call that is attempted. It does not change during an attempt. */
+export interface KeyspaceCall {
+  readonly user: string;
+  readonly database: number;
   readonly isExclusive: boolean;
   readonly isReadOnly: boolean;
-  /** Values that were read from disk for this call, by `mapKeyOf`. */
-  readonly fetched: ReadonlyMap<string, StoredItem> | undefined;
-  /** These return the error reply if the command or the key must not be used. */
-  readonly refuseCommand: (name: string, args: readonly Buffer[]) => string | undefined;
-  readonly refuseAccess: (key: Buffer, access: Access) => string | undefined;
-  readonly refuseKey: (key: Buffer) => string | undefined;
-  readonly refuseChannel: (channel: Buffer) => string | undefined;
-  /** Absent if all keys may be read. */
-  readonly readable: KeyScope | undefined;
   readonly hasPeers: boolean;
-  readonly canPublish: boolean;
+  /** These two are absent if the call has no user. */
+  readonly limits: CallLimits | undefined;
+  readonly guard: CallGuard | undefined;
+  /** Values that were read from disk for this call, by `mapKeyOf`. */
+  readonly fetched: ReadonlyMap<string, FetchedItem> | undefined;
   readonly subscribers: SubscriberCounts | undefined;
+  /** Returns the error reply if this node must not use the key for the call. */
+  refuseKey(key: Buffer): string | undefined;
 }
 
 export interface Entry extends Write {
   item: Item | undefined;
-  stored?: StoredItem | undefined;
+  stored: StoredItem | undefined;
   /** Of the stored item: 0n if there is none, undefined if the key was written without a read. */
   version: bigint | undefined;
   isWritten: boolean;
@@ -59,7 +74,29 @@ const MESSAGE_COST = 50;
 const NO_CLUSTER_SCAN =
   "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's keys";
 
-const sizeOf = (item: Item | undefined): number => item?.value.length ?? 0;
+/** A stored item whose value is copied when it is first used. */
+class LazyItem implements Item {
+  readonly kind: number;
+  readonly expiryMs: number | undefined;
+  readonly stored: StoredItem;
+  readonly #copy: () => Uint8Array;
+
+  constructor(stored: StoredItem, copy: () => Uint8Array) {
+    this.kind = stored.kind;
+    this.expiryMs = stored.expiryMs;
+    this.stored = stored;
+    this.#copy = copy;
+  }
+
+  get value(): Uint8Array {
+    this.stored.copy ??= this.#copy();
+    return this.stored.copy;
+  }
+}
+
+/** The bytes of an item that are held. */
+const sizeOf = (item: Item | undefined): number =>
+  (item instanceof LazyItem ? item.stored.copy?.length : item?.value.length) ?? 0;
 
 export class BufferedKeyspace implements Keyspace {
   readonly user: string;
@@ -73,20 +110,26 @@ export class BufferedKeyspace implements Keyspace {
   readonly keysOnDisk: Buffer[] = [];
   /** To be sent once the writes are stored. */
   readonly messages: ScriptMessage[] = [];
-  readonly #options: KeyspaceOptions;
-  /** By `mapKeyOf`. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #deps: KeyspaceDeps;
+  readonly #call: KeyspaceCall;
+  /** In the exclusive section: the entries by `mapKeyOf`. */
+  readonly #entries: Map<string, Entry> | undefined;
+  /** Otherwise there is at most one. */
+  #onlyEntry: Entry | undefined;
   /** The entries that the current command has written, as they were before. */
   #undoLog: (readonly [Entry, Item | undefined, boolean])[] = [];
   #bytes = 0;
 
-  constructor(options: KeyspaceOptions) {
-    this.#options = options;
-    this.user = options.user;
-    this.database = options.database;
-    this.nowMs = options.nowMs;
-    this.random = options.random;
-    this.maxValueBytes = options.maxValueBytes;
+  constructor(deps: KeyspaceDeps, call: KeyspaceCall, nowMs: number) {
+    const { maxValueBytes } = deps;
+    this.#deps = deps;
+    this.#call = call;
+    this.#entries = call.isExclusive ? new Map() : undefined;
+    this.user = call.user;
+    this.database = call.database;
+    this.nowMs = nowMs;
+    this.random = deps.random;
+    this.maxValueBytes = Math.min(maxValueBytes, call.limits?.maxValueBytes ?? maxValueBytes);
   }
 
   /**
@@ -94,15 +137,18 @@ export class BufferedKeyspace implements Keyspace {
    * which is cut short leaves a copy rather than nothing.
    */
   takeWrites(): Entry[] {
-    const writes: Entry[] = [];
-    for (const entry of this.#entries.values()) if (entry.isWritten) writes.push(entry);
+    const writes = this.#onlyEntry?.isWritten ? [this.#onlyEntry] : [];
+    if (this.#entries !== undefined) {
+      for (const entry of this.#entries.values()) if (entry.isWritten) writes.push(entry);
+      writes.sort((a, b) => Number(a.item === undefined) - Number(b.item === undefined));
+    }
     for (const { item } of writes) chargeWork(COST.key + 2 * sizeOf(item) * COST.byte);
-    return writes.sort((a, b) => Number(a.item === undefined) - Number(b.item === undefined));
+    return writes;
   }
 
   beginCommand(name: string, args: readonly Buffer[]): void {
     if (this.#undoLog.length > 0) this.#undoLog = [];
-    const refusal = this.#options.refuseCommand(name, args);
+    const refusal = this.#call.guard?.refuseCommand(name, args);
     if (refusal !== undefined) this.#fail(refusal);
   }
 
@@ -125,8 +171,10 @@ export class BufferedKeyspace implements Keyspace {
     if (kind === TYPE_SIBLINGS) this.#fail(WRONG_TYPE);
     const latestMs = this.nowMs + MAX_TTL_MS;
     if (expiryMs !== undefined && expiryMs <= this.nowMs) this.delete(key);
-    else if (expiryMs === undefined || expiryMs <= latestMs) this.#write(this.#entryOf(key), item);
-    else this.#write(this.#entryOf(key), { kind, value, expiryMs: latestMs });
+    else {
+      const limitedMs = expiryMs === undefined ? undefined : Math.min(expiryMs, latestMs);
+      this.#write(this.#entryOf(key), { kind, value, expiryMs: limitedMs });
+    }
   }
 
   /** An absent key is deleted too: after an eviction, the log or a peer may still have it. */
@@ -140,26 +188,27 @@ export class BufferedKeyspace implements Keyspace {
 
   /** The first page adds the keys that the call has written, which the store may not have yet. */
   scan(cursor: number, prefix: Buffer, limit: number): KeyPage {
-    const { access, hasPeers, isExclusive, readable } = this.#options;
-    if (hasPeers) this.#fail(NO_CLUSTER_SCAN);
-    if (this.interruption !== undefined || !isExclusive)
+    const entries = this.#entries;
+    const readable = this.#call.limits?.readable;
+    if (this.#call.hasPeers) this.#fail(NO_CLUSTER_SCAN);
+    if (this.interruption !== undefined || entries === undefined)
       this.#interrupt(this.interruption ?? 'exclusive');
     const storedPrefix = storedKey(this.database, prefix);
     // The cursor would reveal whether any key has the prefix.
     if (readable?.hasKeysUnder(storedPrefix) === false) return { cursor: 0, keys: [] };
-    const page = access.scan(cursor, storedPrefix, limit, this.nowMs);
+    const page = this.#deps.access.scan(cursor, storedPrefix, limit, this.nowMs);
     if (page === MUST_WAIT) this.#interrupt('wait');
     if (page === undefined) this.#fail(INVALID_CURSOR);
     const found = new Map(page.keys.map((key) => [mapKeyOf(key), key]));
     if (cursor === 0) {
-      chargeWork(this.#entries.size * COST.object);
-      for (const [name, { key, isWritten }] of this.#entries)
+      chargeWork(entries.size * COST.object);
+      for (const [name, { key, isWritten }] of entries)
         if (isWritten && key.subarray(0, prefix.length).equals(prefix)) found.set(name, key);
     }
     const keys: Buffer[] = [];
     for (const [name, key] of found) {
       chargeWork(2 * COST.object + key.length * COST.textByte);
-      const entry = this.#entries.get(name);
+      const entry = entries.get(name);
       if (entry?.isWritten && entry.item === undefined) continue;
       if (readable?.includesName(this.database, viewOf(key), 0, key.length) ?? true) keys.push(key);
     }
@@ -167,12 +216,13 @@ export class BufferedKeyspace implements Keyspace {
   }
 
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {
-    const { refuseChannel, canPublish, subscribers } = this.#options;
-    const refusal = refuseChannel(channel);
+    const { guard, subscribers } = this.#call;
+    const refusal = guard?.refuseChannel(channel);
     if (refusal !== undefined) this.#fail(refusal);
     if (channel.length > MAX_KEY_BYTES || payload.length > this.maxValueBytes)
       this.#fail('ERR the channel name or the message exceeds the size limit');
-    if (!canPublish) this.#fail('CLUSTERDOWN the node cannot reach its subscribers yet');
+    if (!this.#deps.publisher?.canPublish)
+      this.#fail('CLUSTERDOWN the node cannot reach its subscribers yet');
     const bytes = channel.length + payload.length;
     chargeWork(MESSAGE_COST + bytes * COST.textByte);
     this.#reserve(ENTRY_OVERHEAD_BYTES + bytes);
@@ -183,24 +233,21 @@ export class BufferedKeyspace implements Keyspace {
 
   /** After the interruption `disk`: adds those of `keys` that are on disk too to `keysOnDisk`. */
   findKeysOnDisk(keys: readonly Buffer[]): void {
-    const { access, fetched } = this.#options;
+    const { fetched } = this.#call;
+    const known = new Set(this.#entries?.keys() ?? this.keysOnDisk.map((key) => mapKeyOf(key)));
     for (const key of keys) {
       const name = mapKeyOf(key);
-      if (this.#entries.has(name) || fetched?.has(name) || !this.#isStorable(key)) continue;
-      this.#entries.set(name, this.#newEntry(key));
+      if (known.has(name) || fetched?.has(name) || !this.#isStorable(key)) continue;
+      known.add(name);
       chargeWork(COST.key);
-      const stored = access.read(this.database, key, true, this.nowMs);
-      if (typeof stored === 'object' && stored.value === undefined) this.keysOnDisk.push(key);
+      const stored = this.#deps.access.read(this.database, key, true, this.nowMs);
+      if (typeof stored === 'object' && stored.isOnDisk) this.keysOnDisk.push(key);
     }
   }
 
   #authorize(key: Buffer, access: Access): void {
-    const refusal = this.#options.refuseAccess(key, access);
+    const refusal = this.#call.guard?.refuseAccess(key, access);
     if (refusal !== undefined) this.#fail(refusal);
-  }
-
-  #newEntry(key: Buffer): Entry {
-    return { database: this.database, key, item: undefined, version: undefined, isWritten: false };
   }
 
   #isStorable(key: Buffer): boolean {
@@ -211,45 +258,86 @@ export class BufferedKeyspace implements Keyspace {
     if (this.interruption !== undefined) this.#interrupt(this.interruption);
     if (!this.#isStorable(key))
       this.#fail(`ERR a key must have 1 to ${maxNameBytes(this.database, key)} bytes`);
+    const entries = this.#entries;
+    if (entries === undefined) return this.#onlyEntryFor(key);
     const name = mapKeyOf(key);
-    const known = this.#entries.get(name);
-    if (known !== undefined) return known;
-    const refusal = this.#options.refuseKey(key);
-    if (refusal !== undefined) this.#fail(refusal);
-    if (this.#entries.size > 0 && !this.#options.isExclusive) this.#interrupt('exclusive');
-    this.#reserve(ENTRY_OVERHEAD_BYTES + key.length);
-    // A script's arguments may be views on memory that it reuses.
-    const entry = this.#newEntry(Buffer.from(key));
-    this.#entries.set(name, entry);
+    let entry = entries.get(name);
+    if (entry === undefined) {
+      entry = this.#newEntry(key);
+      entries.set(name, entry);
+    }
     return entry;
+  }
+
+  #onlyEntryFor(key: Buffer): Entry {
+    chargeWork(COST.lookup + key.length * COST.byte);
+    const known = this.#onlyEntry;
+    if (known !== undefined && equalsRange(known.key, key, 0, key.length)) return known;
+    const entry = this.#newEntry(key);
+    if (known !== undefined) this.#interrupt('exclusive');
+    this.#onlyEntry = entry;
+    return entry;
+  }
+
+  #newEntry(key: Buffer): Entry {
+    const refusal = this.#call.refuseKey(key);
+    if (refusal !== undefined) this.#fail(refusal);
+    this.#reserve(ENTRY_OVERHEAD_BYTES + key.length);
+    const { database } = this;
+    return {
+      database,
+      key,
+      item: undefined,
+      stored: undefined,
+      version: undefined,
+      isWritten: false,
+    };
   }
 
   #read(key: Buffer): Entry {
     const entry = this.#entryOf(key);
     if (entry.isWritten || entry.version !== undefined) return entry;
-    const { access, isReadOnly, fetched } = this.#options;
-    let stored = access.read(this.database, key, !isReadOnly, this.nowMs);
+    const stored = this.#deps.access.read(this.database, key, !this.#call.isReadOnly, this.nowMs);
     if (stored === MUST_WAIT) this.#interrupt('wait');
-    if (stored !== undefined && stored.value === undefined) {
-      // The value may have been evicted again since it was fetched.
-      const copy = fetched?.get(mapKeyOf(key));
-      if (copy?.version !== stored.version) {
-        this.keysOnDisk.push(entry.key);
-        this.#interrupt('disk');
-      }
-      stored = copy;
-    }
-    // The core copies the value, and so does this thread.
-    chargeWork(COST.key + 2 * sizeOf(stored) * COST.byte);
-    this.#reserve(sizeOf(stored));
-    entry.item = stored;
+    chargeWork(COST.key);
+    entry.item = stored && this.#itemOf(key, stored);
     entry.stored = stored;
     entry.version = stored?.version ?? 0n;
     return entry;
   }
 
+  #itemOf(key: Buffer, stored: StoredItem): Item {
+    if (stored.isOnDisk) stored.copy = this.#fetchedValue(key, stored);
+    const { kind, copy, expiryMs } = stored;
+    if (copy === undefined) return new LazyItem(stored, () => this.#copyValue(key, stored));
+    this.#chargeCopy(stored);
+    return { kind, value: copy, expiryMs };
+  }
+
+  #fetchedValue(key: Buffer, { version }: StoredItem): Uint8Array {
+    // The value may have been evicted again since it was fetched.
+    const fetched = this.#call.fetched?.get(mapKeyOf(key));
+    if (fetched?.version === version) return fetched.value;
+    this.keysOnDisk.push(key);
+    return this.#interrupt('disk');
+  }
+
+  #copyValue(key: Buffer, stored: StoredItem): Buffer {
+    if (this.interruption !== undefined) this.#interrupt(this.interruption);
+    this.#chargeCopy(stored);
+    const value = this.#deps.access.readValue(this.database, key, stored, this.nowMs);
+    if (value === MUST_WAIT) this.#interrupt('wait');
+    return value ?? this.#interrupt('conflict');
+  }
+
+  /** The core copies the value, and so does this thread. */
+  #chargeCopy({ length }: StoredItem): void {
+    chargeWork(2 * length * COST.byte);
+    this.#reserve(length);
+  }
+
   #write(entry: Entry, item: Item | undefined): void {
-    if (this.#options.isReadOnly) this.#fail('ERR a read-only command must not write');
+    if (this.#call.isReadOnly) this.#fail('ERR a read-only command must not write');
     this.#reserve(sizeOf(item) - sizeOf(entry.item));
     this.#undoLog.push([entry, entry.item, entry.isWritten]);
     entry.item = item;
@@ -257,7 +345,7 @@ export class BufferedKeyspace implements Keyspace {
   }
 
   #reserve(bytes: number): void {
-    const { maxBytes } = this.#options;
+    const { maxBytes } = this.#deps;
     if (this.#bytes + bytes > maxBytes)
       this.#fail(`ERR the keys and values of one call exceed ${maxBytes} bytes`);
     this.#bytes += bytes;

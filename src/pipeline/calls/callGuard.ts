@@ -12,7 +12,7 @@ import type { CallLimits, Refusal } from '../../security/callLimits.js';
 /** Counts and audits a refusal. `action` is the name of the command. */
 export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
 
-function parseOrigin(json: Buffer | undefined): Origin | undefined {
+function parseOrigin(json: Buffer): Origin | undefined {
   try {
     const { user, address } = JSON.parse(String(json)) as Origin;
     return { user: String(user), address: String(address) };
@@ -24,7 +24,7 @@ function parseOrigin(json: Buffer | undefined): Origin | undefined {
 export class CallGuard {
   readonly #limits: CallLimits;
   readonly #database: number;
-  readonly #origin: Buffer | undefined;
+  readonly #origin: () => Buffer;
   /** Those of the latest attempt, so that a repeated call does not count them twice. */
   #refusals: { readonly rule: Rule; readonly name: string }[] = [];
   /** The command that is running, which may be a script's. */
@@ -32,7 +32,7 @@ export class CallGuard {
   #args: Arguments | undefined;
   #refusedArgs: Arguments | undefined;
 
-  constructor(limits: CallLimits, origin: Buffer | undefined, database: number) {
+  constructor(limits: CallLimits, origin: () => Buffer, database: number) {
     this.#database = database;
     this.#limits = limits;
     this.#origin = origin;
@@ -83,7 +83,7 @@ export class CallGuard {
 
   /** Call it once, when the call has finished. */
   report(record: RecordRefusal): void {
-    const origin = this.#refusals.length > 0 ? parseOrigin(this.#origin) : undefined;
+    const origin = this.#refusals.length > 0 ? parseOrigin(this.#origin()) : undefined;
     if (origin !== undefined)
       for (const { rule, name } of this.#refusals) record(rule, origin, name);
   }

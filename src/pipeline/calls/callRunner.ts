@@ -9,7 +9,6 @@
  *   several keys   close the gate ─▶ run ─▶ check for room ─▶ write ─▶ open the gate ◀──┘
  */
 
-import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import { seededRandom, systemRandom } from '../../base/random.js';
@@ -20,9 +19,9 @@ import {
   chargeWork,
   OverBudgetError,
   type WorkLimits,
+  withoutCharge,
   withTemporaryObjects,
 } from '../../base/workBudget.js';
-import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
@@ -43,9 +42,9 @@ import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
-import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
+import { BufferedKeyspace, type Entry, type KeyspaceDeps } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
-import { type CallView, headerOf, PreparedCall } from './preparedCall.js';
+import { CallFrame, type CallView, PreparedCall } from './preparedCall.js';
 import {
   countSubscribers,
   type Publisher,
@@ -54,10 +53,10 @@ import {
 } from './scriptMessages.js';
 import {
   type AccessedStore,
+  type FetchedItem,
   itemOf,
   MUST_WAIT,
   StoreAccess,
-  type StoredItem,
 } from './storeAccess.js';
 
 export interface CallRunnerDeps {
@@ -79,7 +78,7 @@ export interface CallRunnerDeps {
 /** The CALLs of one session that have not finished. */
 export interface CallQueue {
   readonly session: Session;
-  /** One request per frame. */
+  /** Its frames hold only well-framed CALLs. */
   readonly calls: FrameQueue;
   /** The state of the first call while it waits. */
   first: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
@@ -122,7 +121,7 @@ export class CallRunner {
   readonly #access: StoreAccess;
   readonly #section: ExclusiveSection;
   readonly #maxCallBytes: number;
-  readonly #random = seededRandom(systemRandom.below(2 ** 32));
+  readonly #keyspaceDeps: KeyspaceDeps;
   readonly #output = new ReplyWriter(2);
   readonly #fetcher = new UnlimitedClient(LOCAL_WRITER);
   #keysOnDisk: readonly Buffer[] = [];
@@ -141,6 +140,13 @@ export class CallRunner {
     const severalValues = 4 * deps.store.geometry.maxValueBytes;
     const usual = Math.min(CALL_BYTES, deps.work.maxHeapBytes);
     this.#maxCallBytes = Math.min(Math.max(usual, severalValues), MAX_CALL_BYTES);
+    this.#keyspaceDeps = {
+      access: this.#access,
+      random: seededRandom(systemRandom.below(2 ** 32)),
+      maxValueBytes: deps.store.geometry.maxValueBytes,
+      maxBytes: this.#maxCallBytes,
+      publisher: deps.publisher,
+    };
   }
 
   /**
@@ -150,44 +156,58 @@ export class CallRunner {
   run(queue: CallQueue): Uint8Array {
     this.#output.clear(KEEP_BYTES);
     const hasRun = this.#deps.executor.lendLane(() => {
-      const { clock } = this.#deps;
-      this.#endMs = clock.monotonicMs() + SLICE_MS;
-      while (this.#runFirst(queue) && queue.calls.length > 0)
-        if (this.#output.at >= SLICE_BYTES || clock.monotonicMs() >= this.#endMs) break;
+      this.#endMs = this.#deps.clock.monotonicMs() + SLICE_MS;
+      while (this.#runFrame(queue) && queue.calls.length > 0);
       return true;
     });
     if (hasRun === undefined) this.#deps.timers.soon(beginWait(queue));
     return this.#output.frame();
   }
 
+  /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */
+  #runFrame(queue: CallQueue): boolean {
+    const { view, work, clock } = this.#deps;
+    const queued = queue.calls.peek() as QueuedFrame;
+    const frame = new CallFrame(queued.bytes);
+    const { request } = frame;
+    let resumed = queue.first?.frame === queued ? queue.first.prepared : undefined;
+    queue.first = undefined;
+    let hasTime = true;
+    while (hasTime && request.next()) {
+      const prepared = resumed ?? new PreparedCall(frame, view, work);
+      resumed = undefined;
+      if (!this.#runCall(queue, prepared)) {
+        prepared.guard?.endAttempt();
+        queue.calls.skip(request.at);
+        queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
+        return false;
+      }
+      hasTime = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
+    }
+    queue.calls.skip(request.end);
+    return hasTime;
+  }
+
   /** Returns false if the call has to wait. */
-  #runFirst(queue: CallQueue): boolean {
-    const frame = queue.calls.peek() as QueuedFrame;
-    const prepared = queue.first?.frame === frame ? queue.first.prepared : this.#prepare(queue);
+  #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
     const output = this.#output;
     const start = output.at;
-    const id = u32At(frame.bytes, wire.ID_AT);
-    const flags = typeof prepared !== 'number' && prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
+    const { id } = prepared;
+    const flags = prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
-    const listsWrites = u32At(frame.bytes, wire.REQUEST_FLAGS_AT) & wire.FLAG_WITH_META;
-    const changes = listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
+    const changes = prepared.listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
     this.#access.changes = changes;
-    const status = typeof prepared === 'number' ? prepared : this.#advance(queue, prepared);
+    const status = this.#advance(queue, prepared);
     if (changes !== undefined) {
       output.data(changes.frame());
+      output.reserve(wire.FIELD_BYTES);
       output.u64(changes.at);
     }
     if (status === STATUS.OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
     else output.at = start;
-    if (status === undefined) {
-      queue.first = { frame, prepared: prepared as PreparedCall };
-      queue.first.prepared.release();
-      return false;
-    }
+    if (status === undefined) return false;
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
-    if (typeof prepared !== 'number') this.#report(prepared);
-    queue.first = undefined;
-    queue.calls.drop();
+    this.#report(prepared);
     return true;
   }
 
@@ -199,13 +219,6 @@ export class CallRunner {
     } else if (isOverBudget) increment(counters, COUNTER.refused_work);
   }
 
-  #prepare({ calls }: CallQueue): PreparedCall | number {
-    const { bytes } = calls.peek() as QueuedFrame;
-    const header = headerOf(asBuffer(bytes));
-    const { view, work } = this.#deps;
-    return typeof header === 'number' ? header : new PreparedCall(header, view, work);
-  }
-
   /** Returns the status, with the replies in the output, or undefined if the call now waits. */
   #advance(queue: CallQueue, prepared: PreparedCall): number | undefined {
     const { deadlineMs, failure } = prepared;
@@ -213,7 +226,7 @@ export class CallRunner {
     const { arrivalMs } = queue.calls.peek() as QueuedFrame;
     if (deadlineMs !== 0 && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
       return STATUS.TIMEOUT;
-    for (const command of prepared.commands) {
+    for (const command of prepared.loadable) {
       const loading = command.load?.();
       if (loading !== undefined) return waitFor(queue, prepared, loading);
     }
@@ -290,30 +303,8 @@ export class CallRunner {
   }
 
   #attempt(prepared: PreparedCall): Outcome {
-    const { store, clock } = this.#deps;
-    const { maxValueBytes } = store.geometry;
-    const keyspace = new BufferedKeyspace({
-      access: this.#access,
-      user: prepared.user,
-      database: prepared.database,
-      nowMs: clock.nowMs(),
-      random: this.#random,
-      maxValueBytes: Math.min(maxValueBytes, prepared.limits?.maxValueBytes ?? maxValueBytes),
-      maxBytes: this.#maxCallBytes,
-      isExclusive: prepared.isExclusive,
-      isReadOnly: prepared.isReadOnly,
-      fetched: prepared.fetched,
-      refuseCommand: prepared.refuseCommand,
-      refuseAccess: prepared.refuseAccess,
-      refuseKey: prepared.refuseKey,
-      refuseChannel: prepared.refuseChannel,
-      readable: prepared.limits?.readable,
-      hasPeers: prepared.hasPeers,
-      canPublish: this.#deps.publisher?.canPublish ?? false,
-      subscribers: prepared.subscribers,
-    });
+    const keyspace = new BufferedKeyspace(this.#keyspaceDeps, prepared, this.#deps.clock.nowMs());
     const start = this.#output.at;
-    this.#output.version = prepared.call.version;
     const { refusal } = prepared;
     if (refusal !== undefined) return this.#refuse(prepared, refusal);
     let result: Outcome | Entry[];
@@ -349,18 +340,22 @@ export class CallRunner {
     return room === MUST_WAIT ? 'stalled' : room;
   }
 
-  #refuse({ call }: PreparedCall, text: string): number {
-    for (let n = 0; n < call.commands.length; n++) this.#output.write(error(text));
+  #refuse({ commandCount }: PreparedCall, text: string): number {
+    for (let n = 0; n < commandCount; n++) this.#output.write(error(text));
     return STATUS.OK;
   }
 
-  #runCommands({ call, guard }: PreparedCall, keyspace: BufferedKeyspace): number {
+  #runCommands(prepared: PreparedCall, keyspace: BufferedKeyspace): number {
+    const { guard } = prepared;
+    const call = prepared.read();
     if (guard?.beginAttempt(call.watched) === false) return STATUS.FORBIDDEN;
     for (const { key, version } of call.watched)
       if (keyspace.versionOf(key) !== version) return STATUS.VERSION_MISMATCH;
     const output = this.#output;
+    output.version = call.version;
     const limit = output.at + this.#maxCallBytes;
-    for (const args of call.commands) {
+    while (call.next()) {
+      const args = prepared.argumentsOf(call);
       const start = output.at;
       withTemporaryObjects(() => output.write(runCommand(keyspace, args, callCommandOf(args))));
       // A reply is copied twice more on its way to the socket.
@@ -375,11 +370,12 @@ export class CallRunner {
 
   #onInterrupted(prepared: PreparedCall, keyspace: BufferedKeyspace): Outcome {
     if (keyspace.interruption === 'wait') return 'stalled';
+    if (keyspace.interruption === 'conflict') return onConflict(prepared);
     if (keyspace.interruption === 'exclusive') {
       prepared.isExclusive = true;
       return 'again';
     }
-    keyspace.findKeysOnDisk(prepared.call.keys);
+    keyspace.findKeysOnDisk(withoutCharge(() => prepared.namedKeys()));
     this.#keysOnDisk = keyspace.keysOnDisk;
     return 'disk';
   }
@@ -390,8 +386,7 @@ export class CallRunner {
     if (prepared.isExclusive) return 'again';
     const status = this.#access.write(write, write.version, nowMs);
     if (status !== STATUS.VERSION_MISMATCH) return status === MUST_WAIT ? 'stalled' : status;
-    prepared.isExclusive = ++prepared.conflicts >= MAX_CONFLICTS;
-    return 'again';
+    return onConflict(prepared);
   }
 
   /** A write can still fail if the disk fails or memory runs out while the others are stored. */
@@ -411,7 +406,7 @@ export class CallRunner {
     const keys = this.#keysOnDisk;
     // The lane is still lent.
     await Promise.resolve();
-    const fetched = prepared.fetched ?? new Map<string, StoredItem>();
+    const fetched = prepared.fetched ?? new Map<string, FetchedItem>();
     prepared.fetched = fetched;
     let bytes = 0;
     for (const { value } of fetched.values()) bytes += value.length;
@@ -429,7 +424,7 @@ export class CallRunner {
     prepared.stalledSinceMs = undefined;
   }
 
-  #fetchOne(database: number, key: Buffer): Promise<StoredItem | number> {
+  #fetchOne(database: number, key: Buffer): Promise<FetchedItem | number> {
     const { executor } = this.#deps;
     const fetcher = this.#fetcher;
     if (fetcher.slot < 0) executor.open(fetcher);
@@ -448,6 +443,11 @@ export class CallRunner {
       executor.submit(fetcher, frame);
     });
   }
+}
+
+function onConflict(prepared: PreparedCall): Outcome {
+  if (++prepared.conflicts >= MAX_CONFLICTS) prepared.isExclusive = true;
+  return 'again';
 }
 
 /** Any other exception than these is a bug or a damaged collection. */

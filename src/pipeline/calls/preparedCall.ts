@@ -1,20 +1,28 @@
-/** A decoded and validated CALL request, and what its attempts have learned so far. */
-import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
+/**
+ * A validated CALL request, and what its attempts have learned so far. It keeps only the request's
+ * bytes: the arguments of a command get their views when that command runs.
+ */
+import { bufferAt, equalsRange } from '../../base/byteRanges.js';
+import { databaseOf, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { type DecodedCall, decodeCall, decodeLimits } from '../../protocol/resp/call.js';
+import { CallReader, decodeLimits } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
-import { LEVEL_ONE } from '../../protocol/wire.js';
-import type { Access } from '../../redis/datatypes/keyspace.js';
-import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { FLAG_WITH_META, LEVEL_ONE } from '../../protocol/wire.js';
+import {
+  fitsArity,
+  type KeyspaceCommand,
+  keyPositionsIn,
+} from '../../redis/datatypes/redisCommand.js';
 import { RESTORE_COLLECTION_COMMAND } from '../../redis/datatypes/restoreCollection.js';
-import { callCommandOf } from '../../redis/scripting/evalCommands.js';
+import { callCommandIn } from '../../redis/scripting/evalCommands.js';
 import { type CallLimits, DEFAULT_USER, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
+import type { KeyspaceCall } from './bufferedKeyspace.js';
 import { CallGuard } from './callGuard.js';
 import type { SubscriberCounts } from './scriptMessages.js';
-import type { StoredItem } from './storeAccess.js';
+import type { FetchedItem } from './storeAccess.js';
 
 export type CallView = Pick<
   ClusterView,
@@ -25,44 +33,40 @@ const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster n
 const ONE_KEY_ONLY =
   "ERR above consistency level 'one', a call can use only the key of its request";
 
-/** While a call with more arguments waits, it keeps only its bytes: objects would add up. */
-const MAX_KEPT_OBJECTS = 256;
-
-interface Decoded extends DecodedCall<Buffer> {
-  /** The keys that the valid commands and the watches name. An empty one cannot be used. */
-  readonly keys: readonly Buffer[];
-}
-
-/** The parts of a call that are known before its commands are decoded. */
-export interface CallHeader {
+/** A frame of well-framed CALL requests. */
+export class CallFrame {
   readonly bytes: Buffer;
   readonly request: RequestReader;
-  readonly limits: CallLimits | undefined;
-  readonly origin: Buffer | undefined;
+  /** These two are kept because their getters are slow. */
+  readonly #memory: ArrayBufferLike;
+  readonly #offset: number;
+
+  constructor(bytes: Uint8Array) {
+    this.#memory = bytes.buffer;
+    this.#offset = bytes.byteOffset;
+    this.bytes = this.viewOf(0, bytes.length);
+    this.request = new RequestReader(bytes);
+  }
+
+  viewOf(at: number, end: number): Buffer {
+    return bufferAt(this.#memory, this.#offset + at, end - at);
+  }
 }
 
-/** `bytes` is one well-framed request. Returns the status if it is invalid. */
-export function headerOf(bytes: Buffer): CallHeader | number {
-  const request = new RequestReader(bytes);
-  request.next();
-  const status = request.validate();
-  if (status !== STATUS.OK) return status;
-  const prefix = decodeLimits(bytes, request.valueAt);
-  const limits = prefix.limits && parseLimits(prefix.limits);
-  if (prefix.limits && limits === undefined) return STATUS.BAD_REQUEST;
-  return { bytes, request, limits, origin: prefix.origin };
-}
-
-export class PreparedCall {
-  readonly user: string;
-  readonly limits: CallLimits | undefined;
-  readonly guard: CallGuard | undefined;
+export class PreparedCall implements KeyspaceCall {
+  readonly id: number;
   readonly deadlineMs: number;
+  /** Whether the response lists the writes. */
+  readonly listsWrites: boolean;
   /** That of the request's key. The commands and watches have names in it. */
   readonly database: number;
-  /** The valid commands. */
-  readonly commands = new Set<KeyspaceCommand>();
   readonly hasPeers: boolean;
+  user = DEFAULT_USER;
+  limits: CallLimits | undefined;
+  guard: CallGuard | undefined;
+  commandCount = 0;
+  /** The commands that have to be loaded before they run. */
+  readonly loadable: KeyspaceCommand[] = [];
   isReadOnly = true;
   isExclusive = false;
   isOverBudget = false;
@@ -70,122 +74,157 @@ export class PreparedCall {
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
   stalledSinceMs: number | undefined;
   takenSinceMs: number | undefined;
-  fetched: Map<string, StoredItem> | undefined;
+  fetched: Map<string, FetchedItem> | undefined;
   /** Set once the channels of a script's messages have been looked up. */
   subscribers: SubscriberCounts | undefined;
   /** The status of a call that is refused, or for which something that it waited for has failed. */
   failure: number | undefined;
-  readonly #header: CallHeader;
+  /** The error reply of every command, if the call as a whole cannot run. */
+  refusal: string | undefined;
+  readonly #frame: CallFrame;
+  readonly #valueAt: number;
+  readonly #end: number;
   readonly #key: Buffer;
   readonly #view: CallView;
   readonly #work: WorkLimits;
-  /** Holds the charges for decoding, with which each attempt starts. */
-  readonly #decoding: WorkBudget;
   /** The coordinator checks versions and retries replication only for the request's key. */
   readonly #isOneKeyOnly: boolean;
-  #decoded: Decoded | undefined;
+  #hasRestore = false;
 
-  constructor(header: CallHeader, view: CallView, work: WorkLimits) {
-    const { bytes, request, limits, origin } = header;
-    const key = bytes.subarray(request.keyAt, request.valueAt);
-    this.database = databaseOf(key);
-    this.user = limits?.user ?? DEFAULT_USER;
-    this.limits = limits;
-    this.guard = limits && new CallGuard(limits, origin, this.database);
+  /** For the current request of `frame`. */
+  constructor(frame: CallFrame, view: CallView, work: WorkLimits) {
+    const { bytes, request } = frame;
+    const { keyAt, valueAt } = request;
+    this.id = request.id;
     this.deadlineMs = request.deadlineMs;
-    this.#header = header;
-    this.#key = nameOf(key);
+    this.listsWrites = (request.flags & FLAG_WITH_META) !== 0;
+    this.database = databaseOf(bytes, keyAt, valueAt);
+    this.hasPeers = (view.placement?.members.length ?? 0) > 1 || !!view.previousPlacement;
+    this.#frame = frame;
+    this.#valueAt = valueAt;
+    this.#end = request.end;
+    this.#key = frame.viewOf(keyAt + prefixLength(bytes, keyAt, valueAt), valueAt);
     this.#view = view;
     this.#work = work;
-    this.#decoding = new WorkBudget(work, limits?.maxWork);
-    this.hasPeers = (view.placement?.members.length ?? 0) > 1 || !!view.previousPlacement;
     this.#isOneKeyOnly = this.hasPeers && !view.hasPrimaries && request.level !== LEVEL_ONE;
+    const status = request.validate();
+    this.failure = status === STATUS.OK ? (this.#readLimits() ?? this.#validateInBudget()) : status;
+  }
+
+  /** Like the next two, returns the status of an invalid call. */
+  #readLimits(): number | undefined {
+    const frame = this.#frame;
+    const prefix = decodeLimits(frame.bytes, this.#valueAt, this.#end);
+    if (prefix === undefined) return undefined;
+    const limits = parseLimits(frame.bytes, prefix.limitsAt, prefix.limitsEnd);
+    if (limits === undefined) return STATUS.BAD_REQUEST;
+    const origin = (): Buffer => frame.viewOf(prefix.originAt, prefix.end);
+    this.user = limits.user;
+    this.limits = limits;
+    this.guard = new CallGuard(limits, origin, this.database);
+    return undefined;
+  }
+
+  #validateInBudget(): number | undefined {
     try {
-      this.failure = this.#decoding.run(() => this.#validate());
+      return new WorkBudget(this.#work, this.limits?.maxWork).run(() => this.#validate());
     } catch (thrown) {
       if (!(thrown instanceof OverBudgetError)) throw thrown;
       this.isOverBudget = true;
-      this.failure = STATUS.TOO_LARGE;
+      return STATUS.TOO_LARGE;
     }
   }
 
   #validate(): number | undefined {
-    this.#decoded = this.#decode();
-    if (this.#decoded === undefined) return STATUS.BAD_REQUEST;
-    const { keys } = this.#decoded;
-    this.isExclusive = keys.length > 1 && keys.some((key) => !key.equals(keys[0] as Buffer));
-    return keys.every((key) => this.#isLocal(key)) ? undefined : STATUS.CROSS_SLOT;
-  }
-
-  #decode(): Decoded | undefined {
-    const call = decodeCall(this.#header.bytes, this.#header.request.valueAt);
-    if (call === undefined) return undefined;
-    const { version, commands, watched } = call;
-    const keys = watched.map(({ key }): Buffer => key);
-    for (const args of commands) {
-      const command = callCommandOf(args);
-      if (command === undefined || !hasValidArity(command, args)) continue;
-      this.commands.add(command);
+    const reader = this.read();
+    let first: Buffer | undefined;
+    let isLocal = true;
+    const onKey = (bytes: Buffer, at: number, end: number): void => {
+      if (first !== undefined && equalsRange(first, bytes, at, end)) return;
+      const isOwn = equalsRange(this.#key, bytes, at, end);
+      this.isExclusive = first !== undefined;
+      first ??= isOwn ? this.#key : bytes.subarray(at, end);
+      isLocal &&= isOwn || this.#isLocal(bytes, at, end);
+      if (this.#isOneKeyOnly && !isOwn) this.refusal = ONE_KEY_ONLY;
+    };
+    for (const { key } of reader.watched) onKey(key, 0, key.length);
+    for (; reader.next(); this.commandCount++) {
+      const command = validCommandIn(reader);
+      if (command === undefined) continue;
       this.isReadOnly &&= command.category === 'read';
-      for (const key of keysOf(command.keys, args)) if (key.length > 0) keys.push(key);
+      this.#hasRestore ||= command === RESTORE_COLLECTION_COMMAND;
+      if (command.load && !this.loadable.includes(command)) this.loadable.push(command);
+      visitKeys(command, reader, onKey);
     }
-    return { version, commands, watched, keys };
+    if (reader.isMalformed) return STATUS.BAD_REQUEST;
+    return isLocal ? undefined : STATUS.CROSS_SLOT;
   }
 
-  /** Only for a call without a `failure`. */
-  get call(): Decoded {
-    this.#decoded ??= this.#decode();
-    return this.#decoded as Decoded;
+  /** A reader before the first command. It charges the running budget. */
+  read(): CallReader<Buffer> {
+    return new CallReader(this.#frame.bytes, this.#valueAt, this.#end);
   }
 
-  /** Call it when the call has to wait. */
-  release(): void {
-    if (this.#decoding.objects > MAX_KEPT_OBJECTS) this.#decoded = undefined;
-    this.guard?.endAttempt();
+  /** Views on the arguments of the reader's current command. */
+  argumentsOf({ bounds, count }: CallReader<Buffer>): Buffer[] {
+    const args = new Array<Buffer>(count);
+    for (let n = 0; n < count; n++)
+      args[n] = this.#frame.viewOf(bounds[2 * n] as number, bounds[2 * n + 1] as number);
+    return args;
+  }
+
+  /** The keys that the valid commands and the watches name. */
+  namedKeys(): Buffer[] {
+    const reader = this.read();
+    const keys: Buffer[] = reader.watched.map(({ key }) => key);
+    while (reader.next()) {
+      const command = validCommandIn(reader);
+      if (command)
+        visitKeys(command, reader, (_, at, end) => keys.push(this.#frame.viewOf(at, end)));
+    }
+    return keys;
   }
 
   /** Each attempt has a whole budget, so that conflicts cannot fail a sound call. */
   newBudget(): WorkBudget {
-    const work = this.#isRestore ? { ...this.#work, maxWork: Infinity } : this.#work;
-    const budget = new WorkBudget(work, this.limits?.maxWork);
-    budget.used = this.#decoding.used;
-    budget.objects = this.#decoding.objects;
-    return budget;
-  }
-
-  /** A restore has no role, and must accept every collection that a backup can have. */
-  get #isRestore(): boolean {
-    if (this.limits !== undefined || !this.commands.has(RESTORE_COLLECTION_COMMAND)) return false;
-    return this.call.commands.length === 1;
-  }
-
-  /** The error reply of every command, if the call as a whole cannot run. */
-  get refusal(): string | undefined {
-    if (!this.#isOneKeyOnly) return undefined;
-    return this.call.keys.every((key) => key.equals(this.#key)) ? undefined : ONE_KEY_ONLY;
+    // A restore has no role, and must accept every collection that a backup can have.
+    const isRestore = this.#hasRestore && this.commandCount === 1 && this.limits === undefined;
+    const work = isRestore ? { ...this.#work, maxWork: Infinity } : this.#work;
+    return new WorkBudget(work, this.limits?.maxWork);
   }
 
   /** Under range partitioning, keys of one slot can have different owners. */
-  #isLocal(key: Buffer): boolean {
+  #isLocal(bytes: Buffer, at: number, end: number): boolean {
     if (!this.hasPeers) return true;
     const view = this.#view;
-    if (slotOfName(key) !== slotOfName(this.#key)) return false;
+    if (slotOfName(bytes, at, end) !== slotOfName(this.#key)) return false;
     if (view.topology?.partitioner !== 'range') return true;
     const partitionOf = (name: Buffer) => view.partitionOf(storedKey(this.database, name));
-    return partitionOf(key) === partitionOf(this.#key);
+    return partitionOf(bytes.subarray(at, end)) === partitionOf(this.#key);
   }
 
-  readonly refuseKey = (key: Buffer): string | undefined => {
-    if (!this.#isLocal(key)) return NOT_LOCAL;
-    return this.#isOneKeyOnly && !key.equals(this.#key) ? ONE_KEY_ONLY : undefined;
-  };
+  refuseKey(key: Buffer): string | undefined {
+    if (!this.hasPeers || equalsRange(this.#key, key, 0, key.length)) return undefined;
+    if (!this.#isLocal(key, 0, key.length)) return NOT_LOCAL;
+    return this.#isOneKeyOnly ? ONE_KEY_ONLY : undefined;
+  }
+}
 
-  readonly refuseCommand = (name: string, args: readonly Buffer[]): string | undefined =>
-    this.guard?.refuseCommand(name, args);
+function validCommandIn(reader: CallReader<Buffer>): KeyspaceCommand | undefined {
+  const command = callCommandIn(reader);
+  return command !== undefined && fitsArity(command, reader.count) ? command : undefined;
+}
 
-  readonly refuseChannel = (channel: Buffer): string | undefined =>
-    this.guard?.refuseChannel(channel);
-
-  readonly refuseAccess = (key: Buffer, access: Access): string | undefined =>
-    this.guard?.refuseAccess(key, access);
+/** Leaves out empty keys, which cannot be used. */
+function visitKeys(
+  command: KeyspaceCommand,
+  reader: CallReader<Buffer>,
+  visit: (bytes: Buffer, at: number, end: number) => void,
+): void {
+  const { bytes, bounds } = reader;
+  for (const n of keyPositionsIn(command.keys, reader)) {
+    const at = bounds[2 * n] as number;
+    const end = bounds[2 * n + 1] as number;
+    if (end > at) visit(bytes, at, end);
+  }
 }

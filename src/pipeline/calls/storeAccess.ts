@@ -8,29 +8,34 @@ import {
 } from '../../base/numericCursor.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeRequest, type Request } from '../../protocol/request.js';
-import { ResponseReader } from '../../protocol/responseReader.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { requestFrame } from '../../protocol/request.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
 import type { Item, KeyPage } from '../../redis/datatypes/keyspace.js';
-import { LOCAL_WRITER } from '../../security/principal.js';
-import { DONE, type Lane, type StoreLane, WAIT } from '../../store/lane.js';
-import { takePendingReads } from '../../store/pendingReads.js';
+import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Store } from '../../store/store.js';
+import { DirectLane, READ, type WriteRequest } from './directLane.js';
 
 export type AccessedStore = Pick<
   Store,
   'arenaOf' | 'geometry' | 'isPublishing' | 'quotas' | 'constant'
 >;
 
-export interface StoredItem extends Item {
+/** An item whose value was read from disk. */
+export interface FetchedItem extends Item {
   readonly version: bigint;
 }
 
-/** An item whose value is only on disk. */
-export type Stub = Omit<StoredItem, 'value'> & { readonly value: undefined };
+/** An item in the store, as one read saw it. */
+export interface StoredItem extends Omit<FetchedItem, 'value'> {
+  readonly length: number;
+  readonly isOnDisk: boolean;
+  /** The value, once it has been copied. */
+  copy: Uint8Array | undefined;
+}
 
 export interface Write {
   readonly database: number;
@@ -45,10 +50,9 @@ export interface Write {
 /** The core had to wait for memory, the feed or the gate, and did nothing. */
 export const MUST_WAIT = -1;
 
-const READ_FLAGS = wire.FLAG_WITH_META | wire.FLAG_WITH_EXPIRY;
-/** No session has this slot. */
-const CONNECTION = 0xffff_ffff;
-const KEEP_BYTES = 64 * 1024;
+/** Copying a value of this size takes less time than looking its key up again. */
+const EAGER_COPY_BYTES = 1024;
+const NO_VALUE = Buffer.alloc(0);
 /** The header of a feed record, and the most padding. */
 const RECORD_OVERHEAD_BYTES = 32 + 7;
 
@@ -57,7 +61,7 @@ const BUCKET_COST = 0.1;
 const PAGE_BUCKETS = 8192;
 
 /** Copies the item out of the response to a GET with metadata. */
-export function itemOf(response: ResponseReader): StoredItem {
+export function itemOf(response: ResponseReader): FetchedItem {
   const { bytes, bodyAt, bodyEnd, encoding } = response;
   const value = Buffer.allocUnsafe(bodyEnd - bodyAt);
   copyShared(value, 0, bytes.subarray(bodyAt, bodyEnd));
@@ -68,67 +72,58 @@ export function itemOf(response: ResponseReader): StoredItem {
 export class StoreAccess {
   /** If set, each successful write is appended to it. A delete has the version 0. */
   changes: FrameWriter | undefined;
-  readonly #lanes: readonly Lane[];
+  readonly #lanes: readonly DirectLane[];
   readonly #store: AccessedStore;
   /** The mask of the databases whose quota can refuse a write. */
   readonly #limited: number;
   readonly #itemCharge: number;
-  readonly #frame = new FrameWriter();
-  readonly #response = new ResponseReader();
 
   constructor({ arenaLanes }: StoreLane, store: AccessedStore) {
-    this.#lanes = arenaLanes;
+    this.#lanes = arenaLanes.map((lane) => new DirectLane(lane));
     this.#store = store;
     this.#limited = maskOfModes(store.quotas, 'noeviction', 'volatile');
     this.#itemCharge = store.constant('ITEM_CHARGE');
   }
 
   /** A name has the same slot, and so the same arena, in every database. */
-  #laneOf(key: Uint8Array): Lane {
+  #laneOf(key: Uint8Array): DirectLane {
     const arena = this.#lanes.length === 1 ? 0 : this.#store.arenaOf(storedKey(0, key));
-    return this.#lanes[arena] as Lane;
+    return this.#lanes[arena] as DirectLane;
   }
 
-  /** Leaves the response in the outbox, unless it returns false. */
-  #execute(lane: Lane, request: Request, nowMs: number): boolean {
-    encodeRequest(this.#frame, request);
-    const isPushed = lane.push(CONNECTION, LOCAL_WRITER.permissions, nowMs, this.#frame.frame());
-    this.#frame.clear(KEEP_BYTES);
-    if (!isPushed) throw new Error('a request does not fit in the empty inbox');
-    // With one request, MORE means that it has not run.
-    for (let result = lane.execute(nowMs); result !== DONE; result = lane.execute(nowMs)) {
-      if (result !== WAIT) continue;
-      lane.takeUnexecuted(nowMs);
-      return false;
-    }
-    return true;
-  }
-
-  #readResponse(lane: Lane): ResponseReader {
-    this.#response.reset(lane.memory, lane.messageAt, lane.messageLength);
-    this.#response.next();
-    return this.#response;
-  }
-
-  /** A peek counts neither as a hit nor as an access. Returns undefined for an absent key. */
+  /**
+   * Returns undefined for an absent key, and copies only a short value. A peek counts neither as a
+   * hit nor as an access.
+   */
   read(
     database: number,
     key: Buffer,
     isPeek: boolean,
     nowMs: number,
-  ): StoredItem | Stub | undefined | typeof MUST_WAIT {
+  ): StoredItem | undefined | typeof MUST_WAIT {
     const lane = this.#laneOf(key);
-    const flags = isPeek ? READ_FLAGS | wire.FLAG_PEEK : READ_FLAGS;
-    const request = { id: 0, opcode: wire.OP_GET, flags, encoding: wire.TYPE_ANY, database, key };
-    if (!this.#execute(lane, request, nowMs)) return MUST_WAIT;
-    if (lane.next()) {
-      const response = this.#readResponse(lane);
-      return response.status === STATUS.OK ? itemOf(response) : undefined;
-    }
-    const [pending] = takePendingReads(lane);
-    if (pending === undefined) throw new Error('the core produced no response');
-    const { kind, expiryMs, version } = pending;
-    return { kind, value: undefined, expiryMs: expiryMs || undefined, version };
+    const result = lane.read(database, key, isPeek, EAGER_COPY_BYTES, nowMs);
+    if (result === READ.absent) return undefined;
+    if (result === READ.mustWait) return MUST_WAIT;
+    const { kind, expiryMs, version, length } = lane;
+    const isOnDisk = result === READ.onDisk;
+    const copy = isOnDisk || length > EAGER_COPY_BYTES ? undefined : lane.copyValue();
+    return { kind, expiryMs, version, length, isOnDisk, copy };
+  }
+
+  /** Copies the value of an item that `read` has returned. Undefined if it is no longer there. */
+  readValue(
+    database: number,
+    key: Buffer,
+    { version, kind, length }: StoredItem,
+    nowMs: number,
+  ): Buffer | undefined | typeof MUST_WAIT {
+    const lane = this.#laneOf(key);
+    const result = lane.read(database, key, true, length, nowMs);
+    if (result !== READ.found) return result === READ.mustWait ? MUST_WAIT : undefined;
+    // Two nodes can give different values the same version.
+    const isSame = lane.version === version && lane.kind === kind && lane.length === length;
+    return isSame ? lane.copyValue() : undefined;
   }
 
   /**
@@ -137,12 +132,16 @@ export class StoreAccess {
    */
   write(write: Write, version: bigint | undefined, nowMs: number): number {
     const { database, key, item, stored } = write;
-    const request: Request = {
-      id: 0,
+    const request: WriteRequest = {
       opcode: wire.OP_DELETE,
+      flags: 0,
+      encoding: 0,
+      version: version ?? 0n,
+      cursor: 0n,
+      expiryMs: 0,
       database,
       key,
-      version: version ?? 0n,
+      value: NO_VALUE,
     };
     let flags = version === undefined ? 0 : wire.FLAG_VERSION;
     if (item !== undefined) {
@@ -154,7 +153,7 @@ export class StoreAccess {
       request.expiryMs = item.expiryMs ?? 0;
       // A write builds a new value, so this one changes only the expiry. It gets the version of a
       // TOUCH (`assembly/memory/version.ts`). That command would wait for a value that is on disk.
-      const isTouch = item.value === stored?.value && item.kind === stored.kind;
+      const isTouch = item.value === stored?.copy && item.kind === stored.kind;
       if (isTouch && this.#store.isPublishing('peers')) {
         // The core lets a merge exceed the quota. Without a version, `checkRoom` has checked it.
         const room = version === undefined ? STATUS.OK : this.#checkQuota([write], nowMs);
@@ -168,19 +167,12 @@ export class StoreAccess {
     }
     const { changes } = this;
     request.flags = changes && request.opcode === wire.OP_SET ? flags | wire.FLAG_WITH_META : flags;
-    const lane = this.#laneOf(key);
-    if (!this.#execute(lane, request, nowMs)) return MUST_WAIT;
-    lane.next();
-    const response = this.#readResponse(lane);
+    const response = this.#laneOf(key).write(request, nowMs);
+    if (response === undefined) return MUST_WAIT;
     const { status } = response;
     if (changes && (status === STATUS.OK || (status === STATUS.NOT_FOUND && !version && !item))) {
       const written = item ? (response.version() ?? request.version) : 0n;
-      writeChange(
-        changes,
-        item ? CHANGE_SET : CHANGE_DELETE,
-        written ?? 0n,
-        storedKey(database, key),
-      );
+      writeChange(changes, item ? CHANGE_SET : CHANGE_DELETE, written, storedKey(database, key));
     }
     if (status === STATUS.NOT_FOUND) return version ? STATUS.VERSION_MISMATCH : STATUS.OK;
     return status === STATUS.EXISTS ? STATUS.VERSION_MISMATCH : status;
@@ -198,13 +190,12 @@ export class StoreAccess {
   ): KeyPage | undefined | typeof MUST_WAIT {
     const end = this.#lanes.length * ARENA_CURSORS;
     const [start, offset] = cursor < end ? [cursor, cursor % ARENA_CURSORS] : [0, 0];
-    const lane = this.#lanes[(start - offset) / ARENA_CURSORS] as Lane;
+    const lane = this.#lanes[(start - offset) / ARENA_CURSORS] as DirectLane;
     const flags = wire.FLAG_CURSOR | wire.FLAG_LIMIT;
     const request = { id: 0, opcode: wire.OP_SCAN, flags, key: prefix, limit };
-    if (!this.#execute(lane, { ...request, cursor: toStoreCursor(offset) }, nowMs))
-      return MUST_WAIT;
-    lane.next();
-    const response = this.#readResponse(lane);
+    const frame = requestFrame({ ...request, cursor: toStoreCursor(offset) });
+    const response = lane.execute(frame, nowMs);
+    if (response === undefined) return MUST_WAIT;
     if (response.status !== STATUS.OK) return undefined;
     const next = fromStoreCursor(response.cursor() ?? 0n) || ARENA_CURSORS;
     const body = Buffer.from(response.bytes.subarray(response.bodyAt, response.bodyEnd));
@@ -226,7 +217,7 @@ export class StoreAccess {
     const { feedBytes, keysOnlyFeeds } = this.#store.geometry;
     const records = new Map<Lane, { total: number; largest: number }>();
     for (const { database, key, item } of writes) {
-      const lane = this.#laneOf(key);
+      const { lane } = this.#laneOf(key);
       const valueBytes = item?.value.length ?? 0;
       const keyBytes = key.length + (needsPrefix(database, key) ? PREFIX_BYTES : 0);
       const status = item === undefined ? STATUS.OK : lane.checkFits(keyBytes, valueBytes);
@@ -251,22 +242,21 @@ export class StoreAccess {
     if (((this.#limited >> database) & 1) === 0) return STATUS.OK;
     const changes = new Map<Lane, { bytes: number; persistentBytes: number }>();
     for (const { key, item, stored } of writes) {
-      const lane = this.#laneOf(key);
+      const { lane } = this.#laneOf(key);
       const change = changes.get(lane) ?? { bytes: 0, persistentBytes: 0 };
       changes.set(lane, change);
       // A blind write has not read the item that it replaces.
       const old = stored ?? this.read(database, key, true, nowMs);
       if (old === MUST_WAIT) return MUST_WAIT;
-      if (stored === undefined) chargeWork(COST.key + 2 * (old?.value?.length ?? 0) * COST.byte);
-      for (const [counted, sign] of [
-        [item, 1],
-        [old, -1],
-      ] as const) {
-        if (counted?.value === undefined) continue;
-        const bytes = sign * (this.#itemCharge + key.length + counted.value.length);
+      if (stored === undefined) chargeWork(COST.key);
+      const add = (sign: number, length: number, expiryMs: number | undefined): void => {
+        const bytes = sign * (this.#itemCharge + key.length + length);
         change.bytes += bytes;
-        if (counted.expiryMs === undefined) change.persistentBytes += bytes;
-      }
+        if (expiryMs === undefined) change.persistentBytes += bytes;
+      };
+      if (item !== undefined) add(1, item.value.length, item.expiryMs);
+      // A value that was fetched for the call is back in memory.
+      if (old && (!old.isOnDisk || old.copy !== undefined)) add(-1, old.length, old.expiryMs);
     }
     for (const [lane, { bytes, persistentBytes }] of changes) {
       const result = lane.checkQuota(database, bytes, persistentBytes, nowMs);

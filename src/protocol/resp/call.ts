@@ -12,6 +12,7 @@ import { chargeObjects } from '../../base/workBudget.js';
 import { u32At, u64Of } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import type { RespVersion } from './reply.js';
+import { copyRange } from './replyWriter.js';
 
 export interface WatchedKey {
   readonly key: Uint8Array;
@@ -37,12 +38,28 @@ export interface DecodedCall<Bytes extends Uint8Array> extends Call {
   readonly watched: readonly (WatchedKey & { readonly key: Bytes })[];
 }
 
-export interface CallPrefix<Bytes extends Uint8Array> {
-  /** See `security/callLimits.ts`. */
-  readonly limits?: Bytes;
-  /** Apart from the limits, so that the clients of one user share the parsed limits. */
-  readonly origin?: Bytes;
+/** A call whose commands are written separately, and take `commandBytes`. */
+export interface CallHead extends Omit<Call, 'commands'> {
+  readonly commandBytes: number;
 }
+
+/** A command in a buffer: argument `n` is `bytes[bounds[2n], bounds[2n + 1])`, the name first. */
+export interface CommandBytes {
+  readonly bytes: Uint8Array;
+  readonly bounds: ArrayLike<number>;
+  readonly count: number;
+}
+
+/** The offsets of the limits (`security/callLimits.ts`) and of the origin in a CALL's value. */
+export interface CallPrefix {
+  readonly limitsAt: number;
+  readonly limitsEnd: number;
+  /** Apart from the limits, so that the clients of one user share the parsed limits. */
+  readonly originAt: number;
+  readonly end: number;
+}
+
+export const NOT_WATCHING = [] as const;
 
 /** Ends the error that every command of a call gets when the call exceeds a limit. */
 export const NOTHING_STORED = '; nothing was stored';
@@ -67,8 +84,28 @@ function writeByte(writer: FrameWriter, byte: number): void {
   writer.bytes[writer.at++] = byte;
 }
 
-/** Appends the value of a CALL. After `encodeRequest`, the caller must correct its size. */
-export function writeCall(writer: FrameWriter, { version, commands, watched }: Call): void {
+/** The size of the value of a CALL without limits. */
+export function valueSizeOf({ watched, commandBytes }: Omit<CallHead, 'version'>): number {
+  let bytes = 1 + LENGTH_BYTES + commandBytes;
+  for (const { key } of watched) bytes += VERSION_BYTES + LENGTH_BYTES + key.length;
+  return bytes;
+}
+
+/** The bytes that `writeCommands` appends. */
+export function commandsSizeOf(commands: Call['commands']): number {
+  let bytes = 0;
+  for (const args of commands) {
+    bytes += LENGTH_BYTES;
+    for (const { length } of args) bytes += LENGTH_BYTES + length;
+  }
+  return bytes;
+}
+
+/** Appends the part of a CALL's value that precedes its commands. */
+export function writeCallHead(
+  writer: FrameWriter,
+  { version, watched }: Omit<Call, 'commands'>,
+): void {
   writeByte(writer, version);
   writeLength(writer, watched.length);
   for (const { key, version } of watched) {
@@ -76,16 +113,62 @@ export function writeCall(writer: FrameWriter, { version, commands, watched }: C
     writer.bigU64(version);
     writeBytes(writer, key);
   }
+}
+
+export function writeCommands(writer: FrameWriter, commands: Call['commands']): void {
   for (const args of commands) {
     writeLength(writer, args.length);
     for (const argument of args) writeBytes(writer, argument);
   }
 }
 
-/** Returns the value of a CALL in a new buffer. `writeCall` saves that allocation. */
+/** The bytes that `writeCommand` appends, up to the end of the first `count` arguments. */
+export function encodedSizeOf(
+  command: CommandBytes,
+  leading: readonly Uint8Array[],
+  count = command.count,
+): number {
+  const { bounds } = command;
+  let bytes = LENGTH_BYTES * (1 + count);
+  for (const { length } of leading) bytes += length;
+  for (let n = leading.length; n < count; n++)
+    bytes += (bounds[2 * n + 1] as number) - (bounds[2 * n] as number);
+  return bytes;
+}
+
+/** Appends a command, with `leading` in place of as many of its first arguments. */
+export function writeCommand(
+  writer: FrameWriter,
+  { view, bounds, count }: CommandBytes & { readonly view: DataView },
+  leading: readonly Uint8Array[],
+): void {
+  writeLength(writer, count);
+  for (const argument of leading) writeBytes(writer, argument);
+  for (let n = leading.length; n < count; n++) {
+    const at = bounds[2 * n] as number;
+    const end = bounds[2 * n + 1] as number;
+    writeLength(writer, end - at);
+    writer.reserve(end - at);
+    copyRange(view, at, end, writer);
+  }
+}
+
+/** The arguments of a command that `writeCommand` has encoded, as views. */
+export function decodeCommand<Bytes extends Uint8Array>(bytes: Bytes): Bytes[] {
+  const args: Bytes[] = [];
+  for (let at = LENGTH_BYTES; at < bytes.length; ) {
+    const end = endOfField(bytes, at, bytes.length);
+    args.push(bytes.subarray(at + LENGTH_BYTES, end) as Bytes);
+    at = end;
+  }
+  return args;
+}
+
+/** Returns the value of a CALL in a new buffer. */
 export function encodeCall(call: Call): Uint8Array<ArrayBuffer> {
   const writer = new FrameWriter(64);
-  writeCall(writer, call);
+  writeCallHead(writer, call);
+  writeCommands(writer, call.commands);
   return writer.frame();
 }
 
@@ -117,77 +200,100 @@ export function countCommands(value: Uint8Array): number {
   return count;
 }
 
-/** The limits in front of the value that starts at `at`, without decoding its commands. */
-export function decodeLimits<Bytes extends Uint8Array>(
-  bytes: Bytes,
-  at: number,
-): CallPrefix<Bytes> {
-  return new Cursor(bytes, at).prefix();
+/** The end of the length and bytes at `at`. It is beyond `end` if they are truncated. */
+function endOfField(bytes: Uint8Array, at: number, end: number): number {
+  const start = at + LENGTH_BYTES;
+  return start > end ? start : start + u32At(bytes, at);
 }
 
-/** Reading beyond the end sets `isTruncated` and yields zeros. */
-class Cursor<Bytes extends Uint8Array> {
-  at: number;
-  isTruncated = false;
-  readonly #bytes: Bytes;
-
-  constructor(bytes: Bytes, at: number) {
-    this.#bytes = bytes;
-    this.at = at;
-  }
-
-  #skip(length: number): number {
-    const { at } = this;
-    this.isTruncated ||= length > this.#bytes.length - at;
-    this.at = this.isTruncated ? this.#bytes.length : at + length;
-    return at;
-  }
-
-  u8(): number {
-    return this.#bytes[this.#skip(1)] ?? 0;
-  }
-
-  u32(): number {
-    const at = this.#skip(LENGTH_BYTES);
-    return this.isTruncated ? 0 : u32At(this.#bytes, at);
-  }
-
-  bytes(): Bytes {
-    chargeObjects(1);
-    const at = this.#skip(this.u32());
-    return this.#bytes.subarray(at, this.at) as Bytes;
-  }
-
-  prefix(): CallPrefix<Bytes> {
-    if (!hasLimits(this.#bytes, this.at)) return {};
-    this.u8();
-    return { limits: this.bytes(), origin: this.bytes() };
-  }
+/** The limits in front of the value `bytes[at, end)`, if any. Truncated ones are empty. */
+export function decodeLimits(bytes: Uint8Array, at: number, end: number): CallPrefix | undefined {
+  if (at === end || !hasLimits(bytes, at)) return undefined;
+  const limitsEnd = endOfField(bytes, at + 1, end);
+  const originEnd = endOfField(bytes, limitsEnd, end);
+  if (originEnd > end) return { limitsAt: end, limitsEnd: end, originAt: end, end };
+  const limitsAt = at + 1 + LENGTH_BYTES;
+  return { limitsAt, limitsEnd, originAt: limitsEnd + LENGTH_BYTES, end: originEnd };
 }
 
 /**
- * Decodes `bytes` from `at` to their end. Returns undefined if they are malformed, and throws
- * `OverBudgetError` if they hold more arguments than the running budget allows.
+ * A cursor over the commands of the value `bytes[at, end)`. It creates no object for an argument,
+ * but charges the running budget for one, and so may throw `OverBudgetError`.
  */
-export function decodeCall<Bytes extends Uint8Array>(
-  bytes: Bytes,
-  at = 0,
-): DecodedCall<Bytes> | undefined {
-  const cursor = new Cursor(bytes, at);
-  cursor.prefix();
-  const version = cursor.u8();
-  if (version !== 2 && version !== 3) return undefined;
-  const watched: (WatchedKey & { key: Bytes })[] = [];
-  for (let left = cursor.u32(); left > 0 && !cursor.isTruncated; left--)
-    watched.push({ version: u64Of(cursor.u32(), cursor.u32()), key: cursor.bytes() });
-  const commands: Bytes[][] = [];
-  while (cursor.at < bytes.length) {
-    chargeObjects(1);
-    const args: Bytes[] = [];
-    for (let left = cursor.u32(); left > 0 && !cursor.isTruncated; left--)
-      args.push(cursor.bytes());
-    if (args.length === 0) return undefined;
-    commands.push(args);
+export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
+  readonly bytes: Bytes;
+  readonly bounds: number[] = [];
+  count = 0;
+  readonly version: RespVersion;
+  readonly watched: DecodedCall<Bytes>['watched'];
+  /** Known once `next` has returned false. */
+  isMalformed: boolean;
+  #at: number;
+  readonly #end: number;
+
+  constructor(bytes: Bytes, at: number, end: number) {
+    const versionAt = decodeLimits(bytes, at, end)?.end ?? at;
+    const version = bytes[versionAt];
+    this.bytes = bytes;
+    this.version = version === 3 ? 3 : 2;
+    this.isMalformed = version !== this.version;
+    this.#at = versionAt + 1;
+    this.#end = end;
+    const count = this.#readCount(VERSION_BYTES + LENGTH_BYTES);
+    this.watched = count === 0 ? NOT_WATCHING : this.#readWatched(count);
   }
-  return cursor.isTruncated ? undefined : { version, commands, watched };
+
+  /** The number of entries of a list, each of at least `minBytes`; 0 if they cannot be there. */
+  #readCount(minBytes: number): number {
+    const at = this.#at;
+    this.#at += LENGTH_BYTES;
+    const count = this.#at > this.#end ? 0 : u32At(this.bytes, at);
+    this.isMalformed ||= count * minBytes > this.#end - this.#at;
+    if (this.isMalformed) return 0;
+    chargeObjects(count);
+    return count;
+  }
+
+  #readWatched(count: number): DecodedCall<Bytes>['watched'] {
+    const { bytes } = this;
+    const watched: (WatchedKey & { key: Bytes })[] = [];
+    while (watched.length < count) {
+      const at = this.#at;
+      this.#at = endOfField(bytes, at + VERSION_BYTES, this.#end);
+      this.isMalformed = this.#at > this.#end;
+      if (this.isMalformed) break;
+      const key = bytes.subarray(at + VERSION_BYTES + LENGTH_BYTES, this.#at) as Bytes;
+      watched.push({ version: u64Of(u32At(bytes, at), u32At(bytes, at + 4)), key });
+    }
+    return watched;
+  }
+
+  /** Advances to the next command; false after the last one, or at a malformed one. */
+  next(): boolean {
+    const end = this.#end;
+    if (this.isMalformed || this.#at === end) return false;
+    chargeObjects(1);
+    const { bytes, bounds } = this;
+    const count = this.#readCount(LENGTH_BYTES);
+    let at = this.#at;
+    for (let n = 0; n < count && at <= end; n++) {
+      bounds[2 * n] = at + LENGTH_BYTES;
+      at = endOfField(bytes, at, end);
+      bounds[2 * n + 1] = at;
+    }
+    this.#at = at;
+    this.count = count;
+    this.isMalformed = count === 0 || at > end;
+    return !this.isMalformed;
+  }
+}
+
+/** Returns undefined if the value is malformed. Charges like `CallReader`. */
+export function decodeCall<Bytes extends Uint8Array>(bytes: Bytes): DecodedCall<Bytes> | undefined {
+  const reader = new CallReader(bytes, 0, bytes.length);
+  const { version, watched, bounds } = reader;
+  const argumentAt = (_: unknown, n: number) => bytes.subarray(bounds[2 * n], bounds[2 * n + 1]);
+  const commands: Bytes[][] = [];
+  while (reader.next()) commands.push(Array.from({ length: reader.count }, argumentAt) as Bytes[]);
+  return reader.isMalformed ? undefined : { version, commands, watched };
 }

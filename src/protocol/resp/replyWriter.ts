@@ -42,6 +42,16 @@ export function formatDouble(value: number): string {
   return lastDigitExponent > -7 || Math.abs(exponent) < 4 ? String(value) : scientific;
 }
 
+/** Whether text is printable ASCII, and short enough that a loop encodes it faster than a call. */
+export function isShortAscii(text: string): boolean {
+  if (text.length > SHORT_BYTES) return false;
+  for (let n = 0; n < text.length; n++) {
+    const code = text.charCodeAt(n);
+    if (code < 0x20 || code > 0x7e) return false;
+  }
+  return true;
+}
+
 const isPaired = ({ shape }: Ranges): boolean => shape === 'pairs' || shape === 'nested';
 
 /** The score of the string that starts at `start`. */
@@ -76,7 +86,7 @@ export class ReplyWriter extends FrameWriter {
   write(reply: Reply): void {
     if (reply === null) this.null();
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.integer(reply);
-    else if (typeof reply === 'string') this.bulk(utf8.encode(reply));
+    else if (typeof reply === 'string') this.#text(reply);
     else if (reply instanceof Uint8Array) this.bulk(reply);
     else if ('type' in reply) this.#writeTagged(reply);
     else this.#writeItems(ARRAY, reply.length, reply);
@@ -148,7 +158,15 @@ export class ReplyWriter extends FrameWriter {
 
   /** A line break in the text would end the reply early, so it becomes a space. */
   #line(type: string, text: string): void {
-    this.data(utf8.encode(`${type}${text.replace(/[\r\n]/g, ' ')}\r\n`));
+    this.ascii(type);
+    if (isShortAscii(text)) this.ascii(text);
+    else this.data(utf8.encode(text.replace(/[\r\n]/g, ' ')));
+    this.ascii('\r\n');
+  }
+
+  #text(text: string): void {
+    if (isShortAscii(text)) this.#asciiBulk(text);
+    else this.bulk(utf8.encode(text));
   }
 
   /** Starts an array; `count` replies must follow. */
@@ -161,7 +179,8 @@ export class ReplyWriter extends FrameWriter {
   }
 
   integer(value: number | bigint): void {
-    if (typeof value === 'number' && value >= 0 && value < 2 ** 31) this.#header(INTEGER, value);
+    const rounded = Number(value);
+    if (rounded >= 0 && rounded < 2 ** 31) this.#header(INTEGER, rounded);
     else this.ascii(`:${BigInt(value)}\r\n`);
   }
 

@@ -31,14 +31,34 @@ export function argument(args: Arguments, at: number): Buffer {
 export function keyword(bytes: Buffer | undefined): string {
   if (bytes === undefined || bytes.length > MAX_KEYWORD_BYTES) return '';
   let text = '';
-  for (const byte of bytes) {
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at] as number;
     text += String.fromCharCode(byte >= 0x61 && byte <= 0x7a ? byte - 0x20 : byte);
   }
   return text;
 }
 
+/** The common case of an integer: not negative, and exact as a double. Otherwise NaN. */
+function toShortInteger(bytes: Buffer): number {
+  if (
+    bytes.length === 0 ||
+    bytes.length > MAX_SAFE_DIGITS ||
+    (bytes[0] === ZERO && bytes.length > 1)
+  )
+    return Number.NaN;
+  let value = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const digit = (bytes[at] as number) - ZERO;
+    if (digit < 0 || digit > 9) return Number.NaN;
+    value = value * 10 + digit;
+  }
+  return value;
+}
+
 /** A signed 64-bit integer in its shortest form: no `+`, spaces, leading zeros or `-0`. */
 export function toInt64(bytes: Buffer): bigint | undefined {
+  const short = toShortInteger(bytes);
+  if (!Number.isNaN(short)) return BigInt(short);
   if (bytes.length > MAX_INTEGER_BYTES) return undefined;
   const text = bytes.toString('latin1');
   if (!INTEGER.test(text)) return undefined;
@@ -54,15 +74,8 @@ export function parseInt64(bytes: Buffer, message = NOT_AN_INTEGER): bigint {
 
 /** Like `parseInt64`, but rounded beyond 2^53, which is harmless for an index or a count. */
 export function parseInteger(bytes: Buffer, message = NOT_AN_INTEGER): number {
-  if (bytes.length > 0 && bytes.length <= MAX_SAFE_DIGITS && bytes[0] !== ZERO) {
-    let value = 0;
-    for (let at = 0; at < bytes.length; at++) {
-      const digit = (bytes[at] as number) - ZERO;
-      value = digit >= 0 && digit <= 9 ? value * 10 + digit : Number.NaN;
-    }
-    if (!Number.isNaN(value)) return value;
-  }
-  return Number(parseInt64(bytes, message));
+  const short = toShortInteger(bytes);
+  return Number.isNaN(short) ? Number(parseInt64(bytes, message)) : short;
 }
 
 /** An integer of at least `min`. As in Redis, `message` also reports text that is no integer. */

@@ -1,4 +1,5 @@
 /** All Redis commands on keys. */
+
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { BITMAP_COMMANDS } from './bitmaps.js';
@@ -8,6 +9,7 @@ import { HASH_COMMANDS } from './hashes.js';
 import { KEY_COMMANDS } from './keys.js';
 import type { Keyspace } from './keyspace.js';
 import { LIST_COMMANDS } from './lists.js';
+import { NameTable } from './nameTable.js';
 import { type Arguments, arityError, hasValidArity, type KeyspaceCommand } from './redisCommand.js';
 import { RESTORE_COLLECTION_COMMAND } from './restoreCollection.js';
 import { SET_ALGEBRA_COMMANDS } from './setAlgebra.js';
@@ -30,9 +32,11 @@ export const KEYSPACE_COMMANDS: readonly KeyspaceCommand[] = [
   ...SET_ALGEBRA_COMMANDS,
 ];
 
-const BY_NAME = new Map(
-  [...KEYSPACE_COMMANDS, RESTORE_COLLECTION_COMMAND].map((command) => [command.name, command]),
-);
+/** With the command that clients cannot send. */
+export const CALLABLE_COMMANDS = [...KEYSPACE_COMMANDS, RESTORE_COLLECTION_COMMAND];
+
+const BY_NAME = new Map(CALLABLE_COMMANDS.map((command) => [command.name, command]));
+const BY_BYTES = new NameTable(CALLABLE_COMMANDS);
 /** Redis quotes at most this much of a name, and of the arguments, in an error. */
 export const QUOTED_BYTES = 128;
 
@@ -48,11 +52,11 @@ export function findKeyspaceCommand(name: string): KeyspaceCommand | undefined {
 
 /** The command or subcommand that `args` name. */
 export function keyspaceCommandOf(args: Arguments): KeyspaceCommand | undefined {
-  const name = args[0]?.toString('latin1', 0, QUOTED_BYTES);
-  if (name === undefined || name.includes('|')) return undefined;
+  const name = args[0];
+  if (name === undefined) return undefined;
   return (
-    findKeyspaceCommand(name) ??
-    findKeyspaceCommand(`${name}|${args[1]?.toString('latin1', 0, QUOTED_BYTES)}`)
+    BY_BYTES.find(name, 0, name.length) ??
+    BY_NAME.get(`${commandNameOf(name)}|${commandNameOf(args[1])}`)
   );
 }
 

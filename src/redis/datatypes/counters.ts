@@ -1,6 +1,7 @@
 /** The commands on strings that hold a number. */
 
 import { asBuffer } from '../../base/asBuffer.js';
+import { latin1Bytes } from '../../base/byteRanges.js';
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { ENCODING_UTF8 } from '../../protocol/wire.js';
 import {
@@ -58,7 +59,7 @@ const floatOf = (item: Item | undefined): LongDouble => parseLongDouble(textOf(i
 
 /** The encoding is that of the native INCR, so that it does not matter which of them ran. */
 function writeCounter(keyspace: Keyspace, key: Buffer, text: string, expiryMs?: number): void {
-  keyspace.set(key, { kind: ENCODING_UTF8, value: Buffer.from(text, 'latin1'), expiryMs });
+  keyspace.set(key, { kind: ENCODING_UTF8, value: latin1Bytes(text), expiryMs });
 }
 
 function increment(keyspace: Keyspace, args: Arguments, delta: bigint): Reply {

@@ -18,6 +18,7 @@ export interface TimeArgument {
 }
 
 const CONDITIONS = new Set(['NX', 'XX', 'GT', 'LT']);
+const NO_CONDITIONS = new Set<string>();
 const MISSING_KEY = -2;
 const NO_EXPIRY = -1;
 
@@ -46,7 +47,8 @@ export function parseExpiry(keyspace: Keyspace, expiry: TimeArgument, command: s
   return toUnixMs(time, expiry.option, keyspace.nowMs, command);
 }
 
-function parseConditions(args: Arguments): Set<string> {
+function parseConditions(args: Arguments): ReadonlySet<string> {
+  if (args.length === 3) return NO_CONDITIONS;
   const conditions = new Set<string>();
   for (const option of args.slice(3)) {
     const name = keyword(option);

@@ -12,7 +12,10 @@ export type Access = 'read' | 'write';
 export interface Item {
   /** The encoding byte: an `ENCODING_…` for a string, or a `TYPE_…` of `wire.ts`. */
   readonly kind: number;
-  /** Must not be modified: a write builds a new value. Storing the same one again is a touch. */
+  /**
+   * Must not be modified: a write builds a new value. Storing the same one again is a touch. A long
+   * value is copied from the store at its first use, which may throw like a method of `Keyspace`.
+   */
   readonly value: Uint8Array;
   /** Unix milliseconds; undefined if the item does not expire. */
   readonly expiryMs: number | undefined;
@@ -27,7 +30,7 @@ export interface KeyPage {
 /**
  * Writes are buffered, visible to later reads, and stored when the whole call has run. A call may
  * run again after a conflict, so a command must have no other effects. Any method may throw
- * `ReplyError`, for example for a value that is too large.
+ * `ReplyError`, for example for a value that is too large. It may keep the keys that it is given.
  */
 export interface Keyspace {
   /** Each user's scripts run in a Lua state of their own. */

@@ -1,5 +1,6 @@
 /** The rows of the Redis command table. */
 import type { Category } from '../../protocol/commands.js';
+import type { CommandBytes } from '../../protocol/resp/call.js';
 import type { Reply } from '../../protocol/resp/reply.js';
 import type { Keyspace } from './keyspace.js';
 
@@ -48,6 +49,10 @@ export type KeySpec =
   | { readonly first: number; readonly last: number; readonly step: number }
   | { readonly countAt: number; readonly hasDestination?: boolean; readonly step?: number };
 
+const ZERO = 0x30;
+/** More than the number of arguments can have. */
+const MAX_COUNT_DIGITS = 9;
+
 export const ONE_KEY: KeySpec = { first: 1, last: 1, step: 1 };
 export const TWO_KEYS: KeySpec = { first: 1, last: 2, step: 1 };
 export const ALL_KEYS: KeySpec = { first: 1, last: -1, step: 1 };
@@ -84,26 +89,58 @@ export function countedAs(countsAs: readonly string[], row: KeyspaceCommand): Ke
   return { ...row, countsAs };
 }
 
-export function hasValidArity({ arity }: CommandInfo, args: Arguments): boolean {
-  return arity < 0 ? args.length >= -arity : args.length === arity;
+/** `count` includes the name. */
+export function fitsArity({ arity }: CommandInfo, count: number): boolean {
+  return arity < 0 ? count >= -arity : count === arity;
+}
+
+export function hasValidArity(command: CommandInfo, args: Arguments): boolean {
+  return fitsArity(command, args.length);
 }
 
 export function arityError({ name }: Pick<CommandInfo, 'name'>): string {
   return `ERR wrong number of arguments for '${name}' command`;
 }
 
-/** An invalid `numkeys` names no keys; the command reports it when it runs. */
-export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
-  if ('countAt' in spec) {
-    const { countAt, hasDestination, step = 1 } = spec;
-    const count = Number(args[countAt]?.toString('latin1'));
-    const isValid = Number.isInteger(count) && count > 0 && countAt + count * step < args.length;
-    const last = countAt + count * step;
-    const keys = isValid ? keysOf({ first: countAt + 1, last, step }, args) : [];
-    return hasDestination ? [args[1] as Buffer, ...keys] : keys;
+/** The value of `numkeys`, or 0 if it is not a number. */
+function keyCountOf(bytes: Uint8Array, at: number, end: number): number {
+  if (end - at > MAX_COUNT_DIGITS) return 0;
+  let count = 0;
+  for (let n = at; n < end; n++) {
+    const digit = (bytes[n] as number) - ZERO;
+    if (digit < 0 || digit > 9) return 0;
+    count = 10 * count + digit;
   }
-  const last = spec.last < 0 ? args.length + spec.last : spec.last;
-  const keys: Buffer[] = [];
-  for (let at = spec.first; at <= last; at += spec.step) keys.push(args[at] as Buffer);
-  return keys;
+  return count;
+}
+
+/** An invalid `numkeys` names no keys; the command reports it when it runs. */
+function keyPositions(spec: KeySpec, argumentCount: number, keyCount: number): number[] {
+  if (!('countAt' in spec))
+    return sequence(spec.first, spec.last < 0 ? argumentCount + spec.last : spec.last, spec.step);
+  const { countAt, hasDestination, step = 1 } = spec;
+  const last = countAt + keyCount * step;
+  const positions = last < argumentCount ? sequence(countAt + 1, last, step) : [];
+  return hasDestination ? [1, ...positions] : positions;
+}
+
+function sequence(first: number, last: number, step: number): number[] {
+  if (first === last) return [first];
+  const numbers: number[] = [];
+  for (let n = first; n <= last; n += step) numbers.push(n);
+  return numbers;
+}
+
+/** The positions of the keys of a command with a valid arity. */
+export function keyPositionsIn(spec: KeySpec, { bytes, bounds, count }: CommandBytes): number[] {
+  if (!('countAt' in spec)) return keyPositions(spec, count, 0);
+  const at = 2 * spec.countAt;
+  const keyCount = keyCountOf(bytes, bounds[at] as number, bounds[at + 1] as number);
+  return keyPositions(spec, count, keyCount);
+}
+
+export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {
+  const text = 'countAt' in spec ? args[spec.countAt] : undefined;
+  const keyCount = text === undefined ? 0 : keyCountOf(text, 0, text.length);
+  return keyPositions(spec, args.length, keyCount).map((at) => args[at] as Buffer);
 }

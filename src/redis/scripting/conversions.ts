@@ -13,7 +13,7 @@ import {
   status,
   verbatim,
 } from '../../protocol/resp/reply.js';
-import { expandRanges, formatDouble } from '../../protocol/resp/replyWriter.js';
+import { expandRanges, formatDouble, isShortAscii } from '../../protocol/resp/replyWriter.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
   BOOLEAN,
@@ -29,6 +29,7 @@ import {
 export const MAX_DEPTH = 1000;
 /** The memory of a converted value besides its bytes. */
 const VALUE_OVERHEAD_BYTES = 32;
+const SHORT_ARRAY_LENGTH = 8;
 
 /** Bounds one conversion: a small Lua table can refer to the same large value many times. */
 export class ConversionSize {
@@ -42,10 +43,16 @@ export class ConversionSize {
   }
 }
 
+/** Pushes text as UTF-8. */
+function pushText(vm: LuaVm, text: string): void {
+  vm.pushString(isShortAscii(text) ? text : Buffer.from(text));
+}
+
 /** Pushes `{[field] = text}`. */
 export function pushTagged(vm: LuaVm, field: 'ok' | 'err', text: Uint8Array | string): void {
   vm.pushTable();
-  vm.pushString(typeof text === 'string' ? Buffer.from(text) : text);
+  if (typeof text === 'string') pushText(vm, text);
+  else vm.pushString(text);
   vm.setField(field);
 }
 
@@ -65,7 +72,7 @@ export function pushReply(vm: LuaVm, reply: Reply, version: RespVersion): void {
     if (version === 3) vm.pushNil();
     else vm.pushBoolean(false);
   } else if (typeof reply === 'number' || typeof reply === 'bigint') vm.pushNumber(Number(reply));
-  else if (typeof reply === 'string') vm.pushString(Buffer.from(reply));
+  else if (typeof reply === 'string') pushText(vm, reply);
   else if (reply instanceof Uint8Array) vm.pushString(reply);
   else if (!('type' in reply)) pushArray(vm, reply, version);
   else if (reply.type === 'ranges') {
@@ -147,6 +154,19 @@ export class ReplyReader {
     return bytes;
   }
 
+  /** Looking at the keys of a short array takes less time than looking each tag up. */
+  #mayHaveFields(): boolean {
+    const vm = this.#vm;
+    chargeWork(2 * COST.object);
+    vm.pushNil();
+    for (let seen = 0; vm.c.lua_next(vm.state, -2) !== 0; seen++) {
+      const stops = seen === SHORT_ARRAY_LENGTH || vm.typeAt(-2) === STRING;
+      vm.pop(stops ? 2 : 1);
+      if (stops) return true;
+    }
+    return false;
+  }
+
   #field(name: string, type: number, read: () => Reply | undefined): Reply | undefined {
     const reply = this.#vm.getField(name) === type ? read() : undefined;
     this.#vm.pop();
@@ -154,6 +174,7 @@ export class ReplyReader {
   }
 
   #tagged(depth: number): Reply | undefined {
+    if (!this.#mayHaveFields()) return undefined;
     const vm = this.#vm;
     const text = (): string => this.#bytes().toString();
     return (

@@ -5,8 +5,10 @@
  * the running budget of work.
  */
 
+import { pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
+import { u32At } from '../../protocol/bytes.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { CallAborted } from '../datatypes/keyspace.js';
@@ -52,6 +54,8 @@ export class LuaVm {
   state: number;
   #heap: Buffer;
   readonly #scratch: number;
+  /** By pointer. Asking the table takes a call into the runtime. */
+  readonly #functions = new Map<number, (...args: number[]) => number>();
 
   constructor(module: WasmModule) {
     const c = new webAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
@@ -121,7 +125,12 @@ export class LuaVm {
   }
 
   functionAt(pointer: number): (...args: number[]) => number {
-    return this.c.__indirect_function_table.get(pointer);
+    let found = this.#functions.get(pointer);
+    if (found === undefined) {
+      found = this.c.__indirect_function_table.get(pointer);
+      this.#functions.set(pointer, found);
+    }
+    return found;
   }
 
   get top(): number {
@@ -152,7 +161,7 @@ export class LuaVm {
   /** A copy of a string. A number is first converted in place, and any other value is empty. */
   bytesAt(index: number): Buffer {
     const at = this.c.lua_tolstring(this.state, index, this.#scratch);
-    return Buffer.from(this.#heap.subarray(at, at + this.#lengthToCopy(COST.byte)));
+    return pooledCopy(this.#heap, at, at + this.#lengthToCopy(COST.byte));
   }
 
   textAt(index: number): string {
@@ -162,7 +171,7 @@ export class LuaVm {
 
   /** The length that `lua_tolstring` has reported. */
   #lengthToCopy(costPerByte: number): number {
-    const length = this.#heap.readUInt32LE(this.#scratch);
+    const length = u32At(this.#heap, this.#scratch);
     chargeWork(COST.object + length * costPerByte);
     return length;
   }
@@ -194,7 +203,7 @@ export class LuaVm {
     if (length > MAX_MEMORY_BYTES) throw outOfMemory();
     chargeWork(COST.object + length * COST.byte);
     const at = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
-    if (typeof value === 'string') this.#heap.write(value, at, 'latin1');
+    if (typeof value === 'string') writeLatin1(this.#heap, at, value);
     else this.#heap.set(value, at);
     this.c.lua_pushlstring(this.state, at, length);
     if (at !== this.#scratch) this.c.free(at);

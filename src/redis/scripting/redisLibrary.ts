@@ -1,4 +1,5 @@
 /** The `redis` table of scripts. */
+import { latin1Bytes } from '../../base/byteRanges.js';
 import {
   error,
   OK,
@@ -76,7 +77,7 @@ function callCommand(vm: LuaVm, { keyspace, isReadOnly }: Run): Reply {
       return error('ERR Lua redis lib command arguments must be strings or integers');
     // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
     const bytes =
-      type === STRING ? vm.bytesAt(index) : Buffer.from(formatDouble(vm.numberAt(index) + 0));
+      type === STRING ? vm.bytesAt(index) : latin1Bytes(formatDouble(vm.numberAt(index) + 0));
     size.add(bytes.length);
     args.push(bytes);
   }

@@ -17,8 +17,8 @@ interface Share {
  * Any user may run any script, but each is accounted to every user who added it. When the cache is
  * full, the user with the largest share loses their oldest script, so none can evict a smaller one.
  */
-class BoundedScripts {
-  readonly #scripts = new Map<string, { readonly source: string; users: number }>();
+class BoundedScripts<Source extends string | Buffer> {
+  readonly #scripts = new Map<string, { readonly source: Source; users: number }>();
   readonly #shares = new Map<string, Share>();
   readonly #maxBytes: number;
   #bytes = 0;
@@ -27,11 +27,11 @@ class BoundedScripts {
     this.#maxBytes = maxBytes;
   }
 
-  get(sha: string): string | undefined {
+  get(sha: string): Source | undefined {
     return this.#scripts.get(sha)?.source;
   }
 
-  add({ user, sha, source }: AddedScript): void {
+  add(user: string, sha: string, source: Source): void {
     const share = this.#shares.get(user) ?? { shas: new Set(), bytes: 0 };
     if (share.shas.has(sha)) return;
     this.#shares.set(user, share);
@@ -80,8 +80,8 @@ export type ScriptRequest =
 
 /** As in Redis, a client that generates scripts for EVAL does not evict those of SCRIPT LOAD. */
 export class NodeScripts {
-  readonly #loaded = new BoundedScripts(16 * MIB);
-  readonly #remembered = new BoundedScripts(4 * MIB);
+  readonly #loaded = new BoundedScripts<string>(16 * MIB);
+  readonly #remembered = new BoundedScripts<string>(4 * MIB);
 
   #get(sha: string): string | undefined {
     return this.#loaded.get(sha) ?? this.#remembered.get(sha);
@@ -97,7 +97,7 @@ export class NodeScripts {
       this.#remembered.clear();
     } else {
       const scripts = request.action === 'load' ? this.#loaded : this.#remembered;
-      scripts.add(request);
+      scripts.add(request.user, request.sha, request.source);
     }
     return undefined;
   }
@@ -112,7 +112,7 @@ export interface ThreadScriptsDeps {
 
 export class ThreadScripts {
   readonly #deps: ThreadScriptsDeps;
-  readonly #copies = new BoundedScripts(4 * MIB);
+  readonly #copies = new BoundedScripts<Buffer>(4 * MIB);
   #flushes = 0;
 
   constructor(deps: ThreadScriptsDeps) {
@@ -120,7 +120,7 @@ export class ThreadScripts {
   }
 
   /** Looks only at this thread's copies. */
-  peek(sha: string): string | undefined {
+  peek(sha: string): Buffer | undefined {
     return this.#currentCopies().get(sha);
   }
 
@@ -148,12 +148,14 @@ export class ThreadScripts {
   }
 
   /** A response that a flush has overtaken is not kept. */
-  #keep(script: AddedScript, flushesAtRequest: number): void {
+  #keep({ user, sha, source }: AddedScript, flushesAtRequest: number): void {
     const copies = this.#currentCopies();
-    if (this.#flushes === flushesAtRequest) copies.add(script);
+    // Node's pool would keep more memory alive than is counted.
+    if (this.#flushes === flushesAtRequest)
+      copies.add(user, sha, Buffer.alloc(source.length, source, 'latin1'));
   }
 
-  #currentCopies(): BoundedScripts {
+  #currentCopies(): BoundedScripts<Buffer> {
     const flushes = this.#deps.flushes.scriptFlushes;
     if (flushes !== this.#flushes) this.#copies.clear();
     this.#flushes = flushes;

@@ -1,5 +1,6 @@
 /** Compiles and runs scripts on one thread, within the budget of work and the limit on memory. */
 
+import { BytesMemo } from '../../base/bytesMemo.js';
 import type { Random } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
@@ -17,7 +18,7 @@ import { BOOLEAN, LuaVm, NUMBER, REGISTRY, STRING, TABLE, TYPE_NAMES } from './l
 import { openMessagePackLibrary } from './messagePackLibrary.js';
 import { openRedisLibrary, type Run } from './redisLibrary.js';
 import { BYTECODE_MARK, openSandbox } from './sandbox.js';
-import { parseScript, sha1Of } from './scriptSource.js';
+import { MAX_SCRIPT_BYTES, parseScript, sha1Of } from './scriptSource.js';
 
 /** Beyond any, the instance is replaced, and scripts are compiled again when they next run. */
 const MAX_COMPILED_SCRIPTS = 2000;
@@ -51,6 +52,7 @@ class Interpreter {
   readonly #errorHandler: number;
   /** By source. */
   readonly #scripts = new Map<string, CompiledScript>();
+  readonly #recentScripts = new BytesMemo<CompiledScript>(MAX_SCRIPT_BYTES);
   #scriptBytes = 0;
   #run: Run | undefined;
   /** Such as `user_script:1`. */
@@ -81,6 +83,15 @@ class Interpreter {
 
   /** Throws `ReplyError`. */
   compile(script: Buffer): CompiledScript {
+    const recent = this.#recentScripts;
+    const { length } = script;
+    chargeWork(length * COST.byte);
+    return (
+      recent.get(script, 0, length) ?? recent.set(script, 0, length, this.#compileOnce(script))
+    );
+  }
+
+  #compileOnce(script: Buffer): CompiledScript {
     const source = mapKeyOf(script);
     const known = this.#scripts.get(source);
     if (known !== undefined) return known;
@@ -159,6 +170,7 @@ export class ScriptEngine {
   readonly #random: Random;
   /** By user, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
+  #lastUser: string | undefined;
 
   private constructor(module: WasmModule, random: Random) {
     this.#module = module;
@@ -188,7 +200,6 @@ export class ScriptEngine {
     const interpreter =
       known ?? withoutCharge(() => new Interpreter(new LuaVm(this.#module), this.#random));
     const knownBytes = known?.memoryBytes;
-    this.#interpreters.delete(user);
     let isUsable = true;
     try {
       return task(interpreter);
@@ -199,11 +210,15 @@ export class ScriptEngine {
       throw thrown;
     } finally {
       if (isUsable) this.#keep(user, interpreter, interpreter.memoryBytes !== knownBytes);
+      else this.#interpreters.delete(user);
     }
   }
 
   #keep(user: string, interpreter: Interpreter, hasGrown: boolean): void {
     const interpreters = this.#interpreters;
+    if (user === this.#lastUser && !hasGrown && !interpreter.isTooLarge) return;
+    this.#lastUser = user;
+    interpreters.delete(user);
     if (interpreter.isTooLarge) chargeWork(INSTANCE_COST);
     else interpreters.set(user, interpreter);
     if (!hasGrown) return;

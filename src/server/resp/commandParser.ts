@@ -3,6 +3,7 @@
  * and allocates nothing; only input that is left over is copied. A partial command is resumed at
  * its last whole argument, so the time is linear however the input is split.
  */
+import { pooledCopy } from '../../base/byteRanges.js';
 import { splitInlineCommand } from '../../protocol/resp/inlineCommand.js';
 
 /** The client gets the message as an error reply, and is then disconnected. */
@@ -163,7 +164,8 @@ export class CommandParser {
 
   /** Copies of the current command's arguments. */
   arguments(): Buffer[] {
-    return splitArguments(this.#copyCommand(), this.bounds, this.count);
+    const copy = this.#copyCommand();
+    return this.count === 1 ? [copy] : splitArguments(copy, this.bounds, this.count);
   }
 
   /** Copies the current command, and leaves creating an object for each argument until later. */
@@ -176,7 +178,11 @@ export class CommandParser {
   }
 
   #copyCommand(): Buffer {
-    return Buffer.from(this.bytes.subarray(this.bounds[0], this.bounds[2 * this.count - 1]));
+    return pooledCopy(
+      this.bytes,
+      this.bounds[0] as number,
+      this.bounds[2 * this.count - 1] as number,
+    );
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Starts a command that has no native form. The checks come in Redis' order. */
+
 import { COST, chargeObjects, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import {
@@ -7,6 +8,7 @@ import {
   QUOTED_BYTES,
   unknownCommandError,
 } from '../../redis/datatypes/commandTable.js';
+import { NameTable } from '../../redis/datatypes/nameTable.js';
 import {
   type Arguments,
   arityError,
@@ -15,9 +17,10 @@ import {
   keysOf,
 } from '../../redis/datatypes/redisCommand.js';
 import { authorize, checkRate, runAuthorized } from './authorization.js';
-import type { DeferredArguments } from './commandParser.js';
+import type { CommandParser, DeferredArguments } from './commandParser.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
+import { execInPlace, startInPlace } from './inPlaceCalls.js';
 import { inTurn } from './inTurn.js';
 import { startKeyedCommand } from './keyedCommands.js';
 import { EncodedReplies, type Outcome, type RewrittenCommand } from './serverCommand.js';
@@ -30,6 +33,7 @@ type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;
 const COMMANDS = new Map<string, Command>(
   [...KEYSPACE_COMMANDS, ...SERVER_COMMANDS].map((command) => [command.name, command]),
 );
+const BY_BYTES = new NameTable([...COMMANDS.values()]);
 const PARENTS = new Set(
   [...COMMANDS.keys()].filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
 );
@@ -138,8 +142,22 @@ function start(client: ConnectionState, command: Command, args: Arguments): void
   }
 }
 
-export function dispatch(client: ConnectionState, args: Arguments): void {
-  const name = commandNameOf(args[0]);
+/** Starts the parser's current command, which has at most `MAX_UNCHARGED_ARGUMENTS`. */
+export function dispatch(client: ConnectionState, parser: CommandParser): void {
+  const { bytes, bounds, count } = parser;
+  const command = BY_BYTES.find(bytes, bounds[0] as number, bounds[1] as number);
+  if (command?.name === 'exec' && count === 1 && execInPlace(client)) return;
+  try {
+    if (command !== undefined && 'keys' in command && startInPlace(client, command, parser)) return;
+  } catch (thrown) {
+    refuse(client, command?.name ?? '', thrown);
+    return;
+  }
+  const args = parser.arguments();
+  dispatchArguments(client, command?.name ?? commandNameOf(args[0]), args);
+}
+
+function dispatchArguments(client: ConnectionState, name: string, args: Arguments): void {
   // A web page can make a browser send an HTTP request whose body lines would be commands.
   if (name === 'post' || name === 'host:') {
     client.host.thread.count('closedMalformed');
@@ -176,7 +194,7 @@ export async function dispatchLong(
     chargeWork(requests * COST.key);
     chargeObjects(2 * requests);
     // It may run the requests of other clients.
-    withoutCharge(() => dispatch(client, args));
+    withoutCharge(() => dispatchArguments(client, name, args));
   };
   await inTurn(client, 'call', task).catch((thrown) => {
     // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded.

@@ -3,6 +3,7 @@
 import { slotOfName } from '../../base/slot.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { maxNameBytes } from '../../protocol/request.js';
+import { NOT_WATCHING } from '../../protocol/resp/call.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
@@ -12,8 +13,7 @@ import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT, statusErrorText } from './errorReplies.js';
 
 /** Routes a CALL whose commands name no key. */
-const NO_KEY = Buffer.from('{}');
-const NOT_WATCHING = [] as const;
+export const NO_KEY = Buffer.from('{}');
 
 const DELETE = { opcode: OP_DELETE, flags: 0 };
 const EXISTS = { opcode: OP_GET, flags: FLAG_NO_VALUE };

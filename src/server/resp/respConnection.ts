@@ -271,7 +271,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       this.#commands++;
       if (this.#startNative()) continue;
       if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
-      else dispatch(this, this.#parser.arguments());
+      else dispatch(this, this.#parser);
     }
   }
 

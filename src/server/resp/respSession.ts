@@ -1,15 +1,34 @@
 /** The pipeline session of a RESP connection: batches requests and turns responses into replies. */
+
+import { copyInto } from '../../base/byteRanges.js';
+import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { type KillFilter, Session } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
-import { type Call, writeCall } from '../../protocol/resp/call.js';
+import {
+  type Call,
+  type CallHead,
+  commandsSizeOf,
+  valueSizeOf,
+  writeCallHead,
+  writeCommands,
+} from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUSES } from '../../protocol/status.js';
-import { FLAG_WITH_META, OP_CALL, SIZE_AT } from '../../protocol/wire.js';
+import {
+  FLAG_WITH_META,
+  ID_AT,
+  OP_CALL,
+  REQUEST_DEADLINE_AT,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import type { CommandParser } from './commandParser.js';
@@ -57,15 +76,9 @@ for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_re
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
 
-function sizeOf({ commands, watched }: Omit<Call, 'version'>): number {
-  let bytes = 0;
-  for (const { key } of watched) bytes += 12 + key.length;
-  for (const args of commands) {
-    bytes += 4;
-    for (const { length } of args) bytes += 4 + length;
-  }
-  return bytes;
-}
+/** An upper bound on the size of a CALL's request. */
+const requestSizeOf = (keyBytes: number, head: Omit<CallHead, 'version'>): number =>
+  CALL_MARGIN_BYTES + keyBytes + valueSizeOf(head);
 
 export class RespSession extends Session {
   /** The database of the requests that are added. */
@@ -124,24 +137,59 @@ export class RespSession extends Session {
   }
 
   /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
-  addCall(key: Uint8Array, call: Call, callback?: ResponseCallback): void {
-    this.#makeRoom(this.checkCallSize(key.length, call));
+  addCall(
+    key: Uint8Array,
+    { version, watched, commands }: Call,
+    callback?: ResponseCallback,
+  ): void {
+    const head = { version, watched, commandBytes: commandsSizeOf(commands) };
+    this.checkCallSize(key.length, head);
+    writeCommands(this.beginCall(key, 0, key.length, head, callback), commands);
+  }
+
+  /**
+   * Like `addCall`, for a call that fits and has the valid key `bytes[at, end)`. The caller must
+   * append the commands to the returned frame.
+   */
+  beginCall(
+    bytes: Uint8Array,
+    at: number,
+    end: number,
+    head: CallHead,
+    callback?: ResponseCallback,
+  ): FrameWriter {
+    const { database, callObserver } = this;
+    const prefixBytes = needsPrefix(database, bytes, at, end) ? PREFIX_BYTES : 0;
+    const keyBytes = prefixBytes + end - at;
+    const size = REQUEST_HEADER_BYTES + keyBytes + valueSizeOf(head);
+    this.#makeRoom(size);
     const id = callback
       ? this.#register(callback)
       : (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.encoded;
-    const start = frame.at;
-    this.callObserver?.onCall(id);
-    const flags = this.callObserver === undefined ? 0 : FLAG_WITH_META;
-    encodeRequest(frame, { id, opcode: OP_CALL, flags, key }, this.database);
-    writeCall(frame, call);
-    frame.view.setUint32(start + SIZE_AT, frame.at - start, true);
+    callObserver?.onCall(id);
+    const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
+    frame.reserve(size);
+    const { view, at: start } = frame;
+    view.setInt32(start + SIZE_AT, size, true);
+    view.setInt32(start + ID_AT, id, true);
+    view.setInt32(start + REQUEST_OPCODE_AT, OP_CALL, true);
+    view.setInt32(start + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
+    view.setInt32(start + REQUEST_DEADLINE_AT, 0, true);
+    const keyAt = start + REQUEST_HEADER_BYTES;
+    if (prefixBytes !== 0) view.setUint16(keyAt, PREFIX_MARK | (database << 8), true);
+    frame.at = copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
+    writeCallHead(frame, head);
+    return frame;
+  }
+
+  fitsCall(keyBytes: number, head: Omit<CallHead, 'version'>): boolean {
+    return requestSizeOf(keyBytes, head) <= this.#thread.limits.maxFrameBytes;
   }
 
   /** Returns the size of its request. Throws `ReplyError` if that is too large. */
-  checkCallSize(keyBytes: number, call: Omit<Call, 'version'>): number {
-    const bytes = CALL_MARGIN_BYTES + keyBytes + sizeOf(call);
-    if (bytes > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
-    return bytes;
+  checkCallSize(keyBytes: number, head: Omit<CallHead, 'version'>): number {
+    if (!this.fitsCall(keyBytes, head)) throw new ReplyError(COMMAND_TOO_LARGE);
+    return requestSizeOf(keyBytes, head);
   }
 
   /** Like `addNative`, for a valid request that fits in a frame. */

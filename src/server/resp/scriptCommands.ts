@@ -2,6 +2,10 @@
  * EVAL, EVALSHA and SCRIPT. The cache is that of the client's node: EVALSHA travels as EVAL, so the
  * node that runs the script need not know it.
  */
+
+import { asBuffer } from '../../base/asBuffer.js';
+import { BytesMemo } from '../../base/bytesMemo.js';
+import type { CommandBytes } from '../../protocol/resp/call.js';
 import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { argument, keyword } from '../../redis/datatypes/arguments.js';
 import { CallAborted } from '../../redis/datatypes/keyspace.js';
@@ -15,6 +19,7 @@ import type { RespClient, RespHost, RewrittenCommand, ServerCommand } from './se
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const SHA_DIGITS = 40;
+const MAX_MEMOIZED_SOURCE_BYTES = 16 * 1024;
 const HELP = [
   'SCRIPT <subcommand> [<arg> ...]. Subcommands are:',
   'EXISTS <sha1> [<sha1> ...]',
@@ -36,7 +41,28 @@ function scriptsOf({ host }: RespClient): ThreadScripts {
   return scripts;
 }
 
+/** Reads a SHA-1 from, or computes it for, `bytes[at, end)`. */
+type ShaOf = (bytes: Uint8Array, at: number, end: number) => string;
+
+function memoized(maxBytes: number, compute: (argument: Buffer) => string): ShaOf {
+  const memo = new BytesMemo<string>(maxBytes);
+  return (bytes, at, end) =>
+    memo.get(bytes, at, end) ??
+    memo.set(bytes, at, end, compute(asBuffer(bytes.subarray(at, end))));
+}
+
 const shaIn = (bytes: Buffer): string => bytes.toString('latin1', 0, SHA_DIGITS + 1).toLowerCase();
+const shaOfDigits = memoized(SHA_DIGITS, shaIn);
+const shaOfSource = memoized(MAX_MEMOIZED_SOURCE_BYTES, sha1Of);
+
+/** This thread's copy of the script that the first argument names. */
+function copyOf(
+  client: RespClient,
+  { bytes, bounds }: CommandBytes,
+  shaOf: ShaOf,
+): Buffer | undefined {
+  return scriptsOf(client).peek(shaOf(bytes, bounds[2] as number, bounds[3] as number));
+}
 
 /** Only a script that compiles is cached. Resolves to its SHA-1. */
 async function add(
@@ -58,17 +84,22 @@ async function add(
 
 function evalCommands({ run: _run, load: _load, ...info }: KeyspaceCommand): RewrittenCommand[] {
   const name = Buffer.from(info.name);
-  const withSource = (args: Arguments, source: string | undefined): Arguments => {
+  const withSource = (args: Arguments, source: Buffer | string | undefined): Arguments => {
     if (source === undefined) throw new ReplyError(NO_SCRIPT);
-    return [name, Buffer.from(source, 'latin1'), ...args.slice(2)];
+    return [
+      name,
+      typeof source === 'string' ? Buffer.from(source, 'latin1') : source,
+      ...args.slice(2),
+    ];
   };
   const bySource: RewrittenCommand = {
     ...info,
     rewrite(client, args) {
       const script = argument(args, 1);
-      if (scriptsOf(client).peek(sha1Of(script)) !== undefined) return args;
+      if (scriptsOf(client).peek(shaOfSource(script, 0, script.length)) !== undefined) return args;
       return add(client, 'remember', script).then(() => args);
     },
+    rewriteInPlace: (client, command) => copyOf(client, command, shaOfSource) && [],
   };
   const bySha: RewrittenCommand = {
     ...info,
@@ -82,6 +113,10 @@ function evalCommands({ run: _run, load: _load, ...info }: KeyspaceCommand): Rew
       return scripts
         .fetch(userOf(client.principal), sha)
         .then((source) => withSource(args, source));
+    },
+    rewriteInPlace(client, command) {
+      const source = copyOf(client, command, shaOfDigits);
+      return source && [name, source];
     },
   };
   return [bySource, bySha];

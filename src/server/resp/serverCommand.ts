@@ -1,6 +1,8 @@
 /** The Redis commands that run on the thread of the client's connection, and their context. */
+
 import type { Socket } from 'node:net';
 import type { Request } from '../../protocol/request.js';
+import type { CommandBytes } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redisCommand.js';
@@ -112,4 +114,6 @@ export interface RewrittenCommand extends CommandInfo {
   readonly keys: KeySpec;
   /** Throws `ReplyError`. */
   rewrite(client: RespClient, args: Arguments): Arguments | Promise<Arguments>;
+  /** The replacements of the first arguments, or undefined if only `rewrite` can tell. */
+  rewriteInPlace(client: RespClient, command: CommandBytes): Arguments | undefined;
 }

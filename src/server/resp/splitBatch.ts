@@ -8,12 +8,14 @@
  * sees its commands in order. Everything that can be refused in advance is checked before the first
  * CALL is sent.
  */
+
 import { asBuffer } from '../../base/asBuffer.js';
 import { storedKey } from '../../base/databases.js';
 import { SLOTS, slotOfName } from '../../base/slot.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { StatusError } from '../../protocol/errors.js';
+import { commandsSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { error, OK } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -59,7 +61,6 @@ type Join = (writer: ReplyWriter, pieces: readonly Piece[]) => void;
 const WINDOW_CALLS = 128;
 const NO_REPLY = Buffer.alloc(0);
 const ERROR_MARK = '-'.charCodeAt(0);
-const NOT_WATCHING = [] as const;
 
 const joinOk: Join = (writer) => writer.write(OK);
 
@@ -142,8 +143,8 @@ class SplitBatch {
     // No CALL is larger than the whole batch with the longest key.
     let keyBytes = 0;
     for (const { key } of this.#calls.values()) keyBytes = Math.max(keyBytes, key.length);
-    const commands = batch.map(({ args }) => args);
-    this.#hold(client.session.checkCallSize(keyBytes, { commands, watched: NOT_WATCHING }));
+    const commandBytes = commandsSizeOf(batch.map(({ args }) => args));
+    this.#hold(client.session.checkCallSize(keyBytes, { commandBytes, watched: NOT_WATCHING }));
   }
 
   #addWhole(key: Uint8Array, args: Arguments): void {

@@ -48,15 +48,18 @@ export function execAbortError(reason: string): ReplyError {
   );
 }
 
-function charge(client: ConnectionState, args: Arguments): void {
-  const bytes = args.reduce((sum, { length }) => sum + length + ARGUMENT_OVERHEAD_BYTES, 0);
+const sizeOf = (args: Arguments): number => args.reduce((sum, { length }) => sum + length, 0);
+
+/** Accounts for `count` arguments that are kept. An encoded command may be split into them later. */
+function charge(client: ConnectionState, count: number, argumentBytes: number): void {
+  const bytes = argumentBytes + count * ARGUMENT_OVERHEAD_BYTES;
   const { transaction, session, host } = client;
   if (transaction.memoryBytes + bytes > host.thread.limits.maxPipelinedBytes)
     throw new ReplyError(COMMAND_TOO_LARGE);
   const { pipeline } = host.thread;
   transaction.budget ??= pipeline.budgetFor(client.principal);
   try {
-    transaction.budget.chargeObjects(1 + args.length);
+    transaction.budget.chargeObjects(1 + count);
   } catch (thrown) {
     if (!(thrown instanceof OverBudgetError)) throw thrown;
     if (!transaction.hasErrors) pipeline.recordOverBudget(client.principal, 'exec');
@@ -68,14 +71,25 @@ function charge(client: ConnectionState, args: Arguments): void {
 
 /** Adds a command to the open transaction. Throws `ReplyError`. */
 export function queueCommand(client: ConnectionState, entry: QueuedCommand): Reply {
+  return queueEncoded(client, entry, entry.args.length, sizeOf(entry.args));
+}
+
+/** Like `queueCommand`, without a look at the `count` arguments, which take `bytes`. */
+export function queueEncoded(
+  client: ConnectionState,
+  entry: QueuedCommand,
+  count: number,
+  bytes: number,
+): Reply {
   const { transaction } = client;
-  const { command, args } = entry;
+  const { command } = entry;
   if ('keys' in command && transaction.keyspaceCommand !== undefined) {
     const name = transaction.keyspaceCommand;
     throw new ReplyError(`ERR '${name}' must follow all commands on keys in a transaction`);
   }
-  charge(client, args);
-  if (USES_KEYSPACE.test(command.name)) transaction.keyspaceCommand = command.name;
+  charge(client, count, bytes);
+  if (!('keys' in command) && USES_KEYSPACE.test(command.name))
+    transaction.keyspaceCommand = command.name;
   transaction.queued?.push(entry);
   return QUEUED;
 }
@@ -119,7 +133,7 @@ async function rewritten(client: ConnectionState, entry: QueuedCommand): Promise
   try {
     return { command, args: await command.rewrite(client, args) };
   } catch (thrown) {
-    const { keys: _keys, rewrite: _rewrite, ...info } = command;
+    const { keys: _keys, rewrite: _rewrite, rewriteInPlace: _inPlace, ...info } = command;
     return { command: { ...info, run: () => errorReplyOf(thrown) }, args };
   }
 }
@@ -199,7 +213,7 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
   for (const key of named) checkKey(client, key);
   routingKeyOf(client, named);
   const keys = named.filter((key) => !watched.has(key.toString('latin1')));
-  if (keys.length > 0) charge(client, keys);
+  if (keys.length > 0) charge(client, keys.length, sizeOf(keys));
   const responses = await Promise.all(
     keys.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
   );

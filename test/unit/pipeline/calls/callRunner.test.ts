@@ -2,6 +2,8 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
+import { ITEM_AT, READ } from '../../../../src/pipeline/calls/directLane.js';
+import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
 import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
@@ -197,14 +199,44 @@ test('a forwarded call has the budget of its user, and stores nothing beyond it'
   expect(f.runFor(0, [forwarded('ann', 1000, ...writes)], peer)[0]).toMatch(/^\+OK/);
 });
 
-test('a call pays for the values that its quota has to read', async () => {
+test('a call pays for the values that it uses, which the quota does not need', async () => {
   const f = await Fixture.start(undefined, [{ database: 0, bytes: 8 * MIB, mode: 'noeviction' }]);
-  const peer = f.session(PEER);
-  const overwrite = forwarded('ann', 200, 'mset a 1 b 2');
-  expect(f.runFor(0, [overwrite], peer)).toEqual(['+OK']);
-  f.run(set(0, 'a', 'x'.repeat(MIB / 2)));
-  expect(f.runFor(0, [overwrite], peer)[0]).toMatch(/^-ERR .*max-work 200/);
+  const run = (command: string) => f.runFor(0, [forwarded('ann', 200, command)], f.session(PEER));
+  f.run(...['a', 'b'].map((key) => set(0, key, 'x'.repeat(MIB / 2))));
+  expect(run('append a x')[0]).toMatch(/^-ERR .*max-work 200/);
   expect(f.run(call('strlen a'))).toEqual([`:${MIB / 2}`]);
+  expect(['type a', 'ttl a', 'del b', 'mset a 1 b 2'].flatMap(run)).toEqual([
+    '+string',
+    ':-1',
+    ':1',
+    '+OK',
+  ]);
+});
+
+test('a call reads and writes without frames, in the layout that the core exports', async () => {
+  const f = await Fixture.start();
+  const pushes = f.lane.arenaLanes.map((lane) => vi.spyOn(lane, 'push'));
+  expect(f.run(call('incr a', 'expire a 9', 'rename a b', 'ttl b'))).toEqual([':1 :1 +OK :9']);
+  for (const push of pushes) expect(push).not.toHaveBeenCalled();
+  const valuesOf = (prefix: string, names: string): number[] =>
+    names.split(' ').map((name) => f.store.constant(prefix + name));
+  expect(Object.values(READ)).toEqual(valuesOf('DIRECT_', 'DONE ON_DISK MISS FALLBACK'));
+  expect(Object.values(ITEM_AT)).toEqual(valuesOf('READ_ITEM_', 'LENGTH VERSION EXPIRY VALUE'));
+});
+
+test('a call is repeated if a long value changes before it is copied', async () => {
+  const f = await Fixture.start();
+  f.run(set(0, 'k', 'a'.repeat(5000)));
+  const { readValue } = StoreAccess.prototype;
+  const spy = vi.spyOn(StoreAccess.prototype, 'readValue');
+  spy.mockImplementationOnce(function (this: StoreAccess, database, key, stored, nowMs) {
+    const item = { kind: 0, value: Buffer.alloc(5000, 'b'), expiryMs: nowMs + 7000 };
+    this.write({ database, key, item }, undefined, nowMs);
+    return readValue.call(this, database, key, stored, nowMs);
+  });
+  const outcomes = f.run(call('ttl k', 'getrange k 0 1'));
+  spy.mockRestore();
+  expect(outcomes).toEqual([':7 $2 bb']);
 });
 
 test('PERSIST cannot exceed a volatile quota on a node with peers', async () => {

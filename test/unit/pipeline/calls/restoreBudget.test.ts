@@ -8,9 +8,8 @@ import {
   WorkBudget,
 } from '../../../../src/base/workBudget.js';
 import {
-  type CallHeader,
+  CallFrame,
   type CallView,
-  headerOf,
   PreparedCall,
 } from '../../../../src/pipeline/calls/preparedCall.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
@@ -42,9 +41,10 @@ it.each([TYPE_SET, TYPE_HASH, TYPE_SORTED_SET] as const)(
 
 it('exempts a restore from max-work, but not a call that has other commands too', () => {
   const charge = (...commands: string[]): void => {
-    const header = headerOf(Buffer.from(requestFrame(callRequest(0, commands)))) as CallHeader;
+    const frame = new CallFrame(requestFrame(callRequest(0, commands)));
+    frame.request.next();
     const work = { maxWork: MIN_MAX_WORK, maxHeapBytes: MIB };
-    new PreparedCall(header, {} as CallView, work).newBudget().charge(2 * MIN_MAX_WORK);
+    new PreparedCall(frame, {} as CallView, work).newBudget().charge(2 * MIN_MAX_WORK);
   };
   const restore = 'orlop.restore k 48 0 x';
   expect(() => charge(restore)).not.toThrow();

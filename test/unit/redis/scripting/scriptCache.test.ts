@@ -24,7 +24,7 @@ it('shares a script, also an empty one, until any thread flushes', async () => {
   await a.add('load', { user: 'ann', sha: 'sha', source: '' });
   expect(await b.exist(['other', 'sha'])).toEqual([false, true]);
   expect(await b.fetch('bob', 'sha')).toBe('');
-  expect(b.peek('sha')).toBe('');
+  expect(b.peek('sha')).toEqual(Buffer.alloc(0));
   await a.flush();
   expect(b.peek('sha')).toBeUndefined();
   expect(await b.fetch('bob', 'sha')).toBeUndefined();

@@ -1,0 +1,82 @@
+/** A Redis connection in this process, on a single node's pipeline that can fail requests. */
+
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { expect, onTestFinished } from 'vitest';
+import { MIB } from '../../../../../src/base/sizes.js';
+import type { Limits } from '../../../../../src/pipeline/limits.js';
+import { RequestReader } from '../../../../../src/protocol/requestReader.js';
+import { responseMessage } from '../../../../../src/protocol/response.js';
+import { STATUS } from '../../../../../src/protocol/status.js';
+import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/scripting/scriptCache.js';
+import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
+import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
+import { NativeRequest } from '../../../../../src/server/resp/nativeCommands.js';
+import { RespConnection } from '../../../../../src/server/resp/respConnection.js';
+import { PipelineHarness } from '../../../../support/pipelineHarness.js';
+import { RespClient } from '../../../../support/respClient.js';
+
+interface Options {
+  readonly principal?: Principal;
+  readonly hasPeers?: boolean;
+  readonly limits?: Partial<Limits>;
+  readonly onConnection?: (connection: RespConnection) => void;
+}
+
+/** A request for a key that is the name of a status gets that status. */
+export function newNode(): PipelineHarness {
+  const harness = new PipelineHarness(1, MIB, 1024);
+  const { pipeline, timers } = harness;
+  const submit = pipeline.submit.bind(pipeline);
+  pipeline.submit = (session, frame) => {
+    for (const reader = new RequestReader(frame); reader.next(); ) {
+      const { id, opcode, at, end, keyAt, valueAt } = reader;
+      const key = Buffer.from(frame.subarray(keyAt, valueAt)).toString();
+      const status = (STATUS as Record<string, number>)[key];
+      if (status === undefined) submit(session, frame.subarray(at, end));
+      else session.send(responseMessage({ id, opcode, status }));
+    }
+  };
+  const ticks = setInterval(() => {
+    timers.runUntilIdle();
+    timers.advance(1);
+  }, 1);
+  onTestFinished(() => {
+    clearInterval(ticks);
+    expect(harness.failures).toEqual([]);
+  });
+  return harness;
+}
+
+/** Resolves to a function that pipelines commands, and resolves to their replies as text. */
+export async function connect(node: PipelineHarness, options: Options = {}) {
+  const { principal = CLIENT, hasPeers = true } = options;
+  const { pipeline, timers, counters, view } = node;
+  const sizes = { maxFrameBytes: MIB, maxPipelinedBytes: MIB, maxBackpressureBytes: MIB };
+  const limits = { ...sizes, maxValueBytes: 1024, ...options.limits } as Limits;
+  const fail = (thrown: unknown) => node.failures.push(thrown);
+  const scripts = new NodeScripts();
+  const handleAdmin = async (_: string, request: ScriptRequest) => scripts.handle(request);
+  const admin = { handleAdmin, sharedState: { scriptFlushes: 0 } };
+  const services = { pipeline, timers, clock: timers, counters, view, limits, fail, ...admin };
+  const thread = services as unknown as ProtocolHost;
+  const host = { thread, hasPeers, nativeRequest: new NativeRequest(limits, () => timers.nowMs()) };
+  const login = () => principal;
+  let connection: RespConnection | undefined;
+  const server = createServer((socket) => {
+    socket.on('error', () => {});
+    connection = new RespConnection(host, { socket, label: '', login, currentLogin: login }, 1);
+    options.onConnection?.(connection);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = await RespClient.connect((server.address() as AddressInfo).port);
+  onTestFinished(async () => {
+    await client.close();
+    server.close();
+  });
+  return async (...commands: string[]): Promise<string[]> => {
+    const frames = await client.pipeline(commands.map((text) => text.split(' ')));
+    expect(connection?.collectedBytes).toBe(0);
+    return frames.map(({ raw }) => raw.replaceAll('\r\n', ' ').trim());
+  };
+}
