@@ -43,7 +43,8 @@ export function pooledCopy(source: Uint8Array, at: number, end: number): Buffer 
 export function equalsRange(other: Buffer, bytes: Uint8Array, at: number, end: number): boolean {
   const { length } = other;
   if (end - at !== length) return false;
-  if (length > SHORT_BYTES) return other.compare(bytes, at, end) === 0;
+  if (length > SHORT_BYTES)
+    return length === bytes.length ? other.equals(bytes) : other.compare(bytes, at, end) === 0;
   for (let n = 0; n < length; n++) if (other[n] !== bytes[at + n]) return false;
   return true;
 }

@@ -114,7 +114,8 @@ export class DirectLane {
       at += wire.FIELD_BYTES;
     }
     const valueAt = this.#writeKey(at, request.database, request.key);
-    copyShared(this.#inbox, valueAt, value);
+    if (value.length < SHORT_VALUE_BYTES) copyInto(this.#inbox, valueAt, value, 0, value.length);
+    else copyShared(this.#inbox, valueAt, value);
     view.setInt32(wire.SIZE_AT, valueAt + value.length, true);
     view.setInt32(wire.REQUEST_OPCODE_AT, request.opcode, true);
     view.setInt32(wire.REQUEST_FLAGS_AT, flags | ((valueAt - at) << 16), true);

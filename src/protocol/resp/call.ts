@@ -222,7 +222,7 @@ export function decodeLimits(bytes: Uint8Array, at: number, end: number): CallPr
  */
 export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
   readonly bytes: Bytes;
-  readonly bounds: number[] = [];
+  bounds: number[] = [];
   count = 0;
   readonly version: RespVersion;
   readonly watched: DecodedCall<Bytes>['watched'];
@@ -273,8 +273,9 @@ export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
     const end = this.#end;
     if (this.isMalformed || this.#at === end) return false;
     chargeObjects(1);
-    const { bytes, bounds } = this;
     const count = this.#readCount(LENGTH_BYTES);
+    if (this.bounds.length < 2 * count) this.bounds = new Array<number>(2 * count);
+    const { bytes, bounds } = this;
     let at = this.#at;
     for (let n = 0; n < count && at <= end; n++) {
       bounds[2 * n] = at + LENGTH_BYTES;
@@ -291,8 +292,9 @@ export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
 /** Returns undefined if the value is malformed. Charges like `CallReader`. */
 export function decodeCall<Bytes extends Uint8Array>(bytes: Bytes): DecodedCall<Bytes> | undefined {
   const reader = new CallReader(bytes, 0, bytes.length);
-  const { version, watched, bounds } = reader;
-  const argumentAt = (_: unknown, n: number) => bytes.subarray(bounds[2 * n], bounds[2 * n + 1]);
+  const { version, watched } = reader;
+  const argumentAt = (_: unknown, n: number) =>
+    bytes.subarray(reader.bounds[2 * n], reader.bounds[2 * n + 1]);
   const commands: Bytes[][] = [];
   while (reader.next()) commands.push(Array.from({ length: reader.count }, argumentAt) as Bytes[]);
   return reader.isMalformed ? undefined : { version, commands, watched };

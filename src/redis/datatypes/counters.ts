@@ -66,8 +66,11 @@ function increment(keyspace: Keyspace, args: Arguments, delta: bigint): Reply {
   const key = argument(args, 1);
   const item = readString(keyspace, key);
   const sum = addIntegers(integerOf(item), delta);
-  writeCounter(keyspace, key, String(sum), item?.expiryMs);
-  return sum;
+  // A number is printed several times faster than a bigint.
+  const rounded = Number(sum);
+  const result = Number.isSafeInteger(rounded) ? rounded : sum;
+  writeCounter(keyspace, key, `${result}`, item?.expiryMs);
+  return result;
 }
 
 function incrBy(keyspace: Keyspace, args: Arguments): Reply {

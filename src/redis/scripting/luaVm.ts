@@ -5,7 +5,7 @@
  * the running budget of work.
  */
 
-import { pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
+import { copyInto, pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
 import { u32At } from '../../protocol/bytes.js';
@@ -204,7 +204,7 @@ export class LuaVm {
     chargeWork(COST.object + length * COST.byte);
     const at = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
     if (typeof value === 'string') writeLatin1(this.#heap, at, value);
-    else this.#heap.set(value, at);
+    else copyInto(this.#heap, at, value, 0, length);
     this.c.lua_pushlstring(this.state, at, length);
     if (at !== this.#scratch) this.c.free(at);
   }

@@ -11,7 +11,7 @@ import { CallAborted, type Keyspace } from '../datatypes/keyspace.js';
 import { mapKeyOf } from '../datatypes/mapKey.js';
 import type { Arguments } from '../datatypes/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
-import { pushArray, ReplyReader } from './conversions.js';
+import { ReplyReader } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
 import { compileLua } from './luaModule.js';
 import { BOOLEAN, LuaVm, NUMBER, REGISTRY, STRING, TABLE, TYPE_NAMES } from './luaVm.js';
@@ -50,6 +50,8 @@ class Interpreter {
   /** References are those of Lua's registry. */
   readonly #globals: number;
   readonly #errorHandler: number;
+  readonly #keysName: number;
+  readonly #valuesName: number;
   /** By source. */
   readonly #scripts = new Map<string, CompiledScript>();
   readonly #recentScripts = new BytesMemo<CompiledScript>(MAX_SCRIPT_BYTES);
@@ -69,6 +71,10 @@ class Interpreter {
     this.#globals = openSandbox(vm, libraries, random.below(2 ** 31));
     vm.pushFunction(() => this.#recordErrorPosition());
     this.#errorHandler = vm.c.luaL_ref(vm.state, REGISTRY);
+    vm.pushString('KEYS');
+    this.#keysName = vm.c.luaL_ref(vm.state, REGISTRY);
+    vm.pushString('ARGV');
+    this.#valuesName = vm.c.luaL_ref(vm.state, REGISTRY);
   }
 
   get isTooLarge(): boolean {
@@ -125,10 +131,8 @@ class Interpreter {
     this.#run = run;
     this.#errorPosition = '';
     c.lua_rawgeti(state, REGISTRY, this.#globals);
-    pushArray(vm, keys, 2);
-    vm.setField('KEYS');
-    pushArray(vm, values, 2);
-    vm.setField('ARGV');
+    this.#setArray(this.#keysName, keys);
+    this.#setArray(this.#valuesName, values);
     c.lua_rawgeti(state, REGISTRY, this.#errorHandler);
     c.lua_rawgeti(state, REGISTRY, reference);
     const hasFailed = c.lua_pcall(state, 0, 1, -2) !== 0;
@@ -136,6 +140,18 @@ class Interpreter {
     c.lua_settop(state, 0);
     this.#run = undefined;
     return reply;
+  }
+
+  /** Sets a field of the table on top. A new stack has room for the few values that this takes. */
+  #setArray(name: number, items: Arguments): void {
+    const vm = this.#vm;
+    vm.c.lua_rawgeti(vm.state, REGISTRY, name);
+    vm.pushTable(items.length);
+    for (let at = 0; at < items.length; at++) {
+      vm.pushString(items[at] as Buffer);
+      vm.setElement(at + 1);
+    }
+    vm.c.lua_rawset(vm.state, -3);
   }
 
   #recordErrorPosition(): number {
