@@ -3,9 +3,7 @@
  * number. A reply is encoded straight into the output if it is the next one, and is otherwise kept
  * until the replies before it have been written.
  */
-
 import type { Socket } from 'node:net';
-import { pooledCopy } from '../../base/byteRanges.js';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
@@ -131,7 +129,7 @@ export class ReplyQueue {
   }
 
   #keepEarly(sequence: number): void {
-    const bytes = pooledCopy(earlyWriter.bytes, 0, earlyWriter.at);
+    const bytes = Buffer.from(earlyWriter.frame());
     earlyWriter.clear(FLUSH_BYTES);
     this.#early.set(sequence, bytes);
     this.earlyBytes += bytes.length + EARLY_OVERHEAD_BYTES;
