@@ -38,8 +38,8 @@ const ISOLATED = filesIn(
   'persistence/disk/encryption',
   'persistence/tier/recordReader',
   'protocol/text',
-  'server/listeners/node/frameFastPath',
   'server/listeners/uwsExchange',
+  'sockets/frameFastPath',
   'store/hugePages',
 );
 

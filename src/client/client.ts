@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * The client API. Calls made in the same event-loop tick are pipelined into one frame, so manual
+ * The client API. Calls made in the same event-loop tick share frames, so manual
  * batching is unnecessary. Every call settles by its deadline, whatever happens to the node. There
  * are no events that must be handled, and none can crash the process.
  */

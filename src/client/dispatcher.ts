@@ -65,6 +65,12 @@ export interface ConnectionObserver {
 /** Ids from here up are reserved for control requests, which may get many responses. */
 const FIRST_CONTROL_ID = 0xffff_ff00;
 
+/**
+ * A node with nothing to do gets this many requests before the tick ends, so that it works on them
+ * while the application makes its next calls. For fewer, the extra frame costs more than it saves.
+ */
+const EARLY_FRAME_REQUESTS = 32;
+
 /** The connection to one node, with its queued and in-flight calls. */
 export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #settings: Settings;
@@ -316,7 +322,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     if (!this.#awaitsResponse(this.#nowMs)) this.#keepalive.recordFirstRequest(this.#nowMs);
     this.#held.onRequest(request, this.#nowMs);
     this.#inFlight.add(call, index, size);
-    if (this.#frames.full) this.#frames.flush();
+    const { count, unsentCount } = this.#inFlight;
+    const isEarlyFrame = count === EARLY_FRAME_REQUESTS && unsentCount === count;
+    if (isEarlyFrame || this.#frames.full) this.#frames.flush();
   }
 
   #flushSoon(): void {

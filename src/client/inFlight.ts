@@ -45,6 +45,11 @@ export class InFlightTable {
     return this.#bytes;
   }
 
+  /** The number of requests that have not been handed to the socket. */
+  get unsentCount(): number {
+    return this.#sequence - this.#sentSequence;
+  }
+
   /** The id that the next `add` will use. */
   nextId(): number {
     return this.#free.at(-1) ?? this.#calls.length;
@@ -111,6 +116,7 @@ export class InFlightTable {
         index: this.indexOf(slot),
         sent: sequenceOf(slot) <= this.#sentSequence,
       }));
+    this.markSent();
     this.#calls = [];
     this.#free = [];
     this.#count = 0;

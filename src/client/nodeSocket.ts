@@ -1,9 +1,12 @@
 /** Adapts the `ws` package to the client's `Socket` interface. */
+import type { connect, TcpNetConnectOpts } from 'node:net';
 import type { Writable } from 'node:stream';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { SUBPROTOCOL } from '../protocol/wire.js';
+import { DirectSocket } from '../sockets/directSocket.js';
+import { FrameFastPath } from '../sockets/frameFastPath.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
 import { maskedFrame } from './maskedFrame.js';
 import { toConnectionOptions } from './nodeTls.js';
@@ -13,6 +16,8 @@ import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 /** A node's message is at most 1 MiB or one response; this guards against other servers. */
 const MAX_MESSAGE_BYTES = 2 ** 30;
 const { OPEN } = WebSocket;
+/** Other runtimes replace `ws`, or the sockets that it uses. */
+const IS_NODE = !('bun' in process.versions || 'deno' in process.versions);
 
 /** Opens sockets with `ws`. Throws `InvalidArgumentError` if `tls` is invalid. */
 export function nodeSockets(tls: TlsOptions | TlsProvider | undefined): SocketFactory {
@@ -49,14 +54,34 @@ function openWithProvider(url: string, events: SocketEvents, provide: TlsProvide
   };
 }
 
+/** From now on, `ws` gets only the frames that are not whole binary messages. */
+function readDirectly(stream: DirectSocket, { onMessage }: SocketEvents): void {
+  // `ws` parses these before `emit` returns, so all messages stay in order.
+  const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
+  const frames = new FrameFastPath({ onMessage, onOtherBytes }, MAX_MESSAGE_BYTES, 'server');
+  stream.reader = (bytes) => frames.read(bytes);
+}
+
 function openSocket(url: string, events: SocketEvents, tls: object): Socket {
   let cause: unknown;
+  let stream: DirectSocket | undefined;
+  // The options of the HTTP request have a `path`, which would name a Unix socket.
+  const createConnection = ({ host, port }: TcpNetConnectOpts): DirectSocket => {
+    stream = new DirectSocket();
+    return stream.connect({ host, port });
+  };
   const socket = new WebSocket(url, [SUBPROTOCOL], {
     ...tls,
+    ...(IS_NODE &&
+      url.startsWith('ws:') && { createConnection: createConnection as typeof connect }),
     perMessageDeflate: false,
     maxPayload: MAX_MESSAGE_BYTES,
   });
-  socket.on('open', () => events.onOpen());
+  socket.on('open', () => {
+    // Bytes that came with the handshake's response are already on their way to `ws`.
+    if (stream?.readableLength === 0) readDirectly(stream, events);
+    events.onOpen();
+  });
   socket.on('message', (data, isBinary) => {
     if (!isBinary || !(data instanceof Uint8Array)) return events.onProtocolError('a text message');
     events.onMessage(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
@@ -76,8 +101,7 @@ class NodeSocket implements Socket {
 
   constructor(socket: WebSocket) {
     this.#socket = socket;
-    // Other runtimes replace `ws`, or the sockets that it uses.
-    if ('bun' in process.versions || 'deno' in process.versions) return;
+    if (!IS_NODE) return;
     socket.once('upgrade', (response) => {
       this.#stream = response.socket;
     });

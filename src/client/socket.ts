@@ -16,7 +16,7 @@ export interface Socket {
 export interface SocketEvents {
   /** The connection is open and the subprotocol is negotiated. */
   onOpen(): void;
-  /** A binary message arrived; the callee owns the bytes. */
+  /** A binary message arrived. Its bytes are valid only during the call. */
   onMessage(message: Uint8Array): void;
   /** The peer violated the protocol, for example by sending a text message. */
   onProtocolError(description: string): void;

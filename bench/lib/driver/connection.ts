@@ -10,7 +10,7 @@ import { writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { codeOf } from '../../../src/base/errors.js';
-import { descriptorOf } from '../../../src/server/listeners/directSocket.js';
+import { descriptorOf } from '../../../src/sockets/directSocket.js';
 import { checkValue } from '../workload.js';
 import type { Protocol } from './protocol.js';
 

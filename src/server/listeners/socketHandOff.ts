@@ -13,7 +13,7 @@ import { closeSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { loadNativeFunction } from '../../base/ffi.js';
-import { DirectSocket, descriptorOf } from './directSocket.js';
+import { DirectSocket, descriptorOf } from '../../sockets/directSocket.js';
 import { listenOn } from './listenOn.js';
 
 /** The command of fcntl(2). Unlike dup(2), it keeps child processes from inheriting the socket. */

@@ -8,7 +8,7 @@ import { coalesce, microtasks } from '../../base/coalesce.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import { descriptorOf, writeDirectly } from '../listeners/directSocket.js';
+import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
 /**

@@ -22,7 +22,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
-import { DirectSocket } from '../listeners/directSocket.js';
+import { DirectSocket } from '../../sockets/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';

@@ -19,7 +19,8 @@ const FS_ALLOWED = new RegExp(
     'persistence/disk/(device|asyncDevice|appendFile|\\w*[lL]ock)',
     'server/http/consoleFiles',
     'redis/scripting/luaModule',
-    'server/listeners/(directSocket|socketHandOff|uws/sslApp)',
+    'server/listeners/(socketHandOff|uws/sslApp)',
+    'sockets/directSocket',
     '(store|metrics|cli|cli/commands)/\\w+',
     'cli/backup/readBackup',
   ].join('|')})\\.ts$`,
@@ -27,7 +28,7 @@ const FS_ALLOWED = new RegExp(
 
 const SOCKETS_ALLOWED = new RegExp(
   [
-    '^src/(server|client|cluster/(transport|discovery))/',
+    '^src/(sockets|server|client|cluster/(transport|discovery))/',
     '^src/(cli/nodeHttp|security/tlsFiles)\\.ts$',
     '^src/node/logging/\\w+Sink\\.ts$',
     '^workers/',

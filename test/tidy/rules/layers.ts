@@ -22,7 +22,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['assembly'],
   ['src/base'],
   ['src/config'],
-  ['src/protocol'],
+  ['src/protocol', 'src/sockets'],
   ['src/security'],
   ['src/store'],
   ['src/embedded', 'src/persistence/disk', 'src/topology'],
@@ -62,7 +62,7 @@ const LAYERS: readonly (readonly string[])[] = [
 /** Applications load these without the server, so they may use only the listed folders. */
 const LIBRARY_IMPORTS: Readonly<Record<string, RegExp>> = {
   'src/adapters': /^src\/(base|protocol|client)$/,
-  'src/client': /^src\/(base|config|protocol|topology)$/,
+  'src/client': /^src\/(base|config|protocol|sockets|topology)$/,
   'src/console': /^src\/(base|protocol)$/,
   'src/embedded': /^src\/(base|config|protocol|store)$/,
 };

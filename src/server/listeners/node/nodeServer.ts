@@ -12,15 +12,15 @@ import { maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
+import { DirectSocket } from '../../../sockets/directSocket.js';
+import { FrameFastPath } from '../../../sockets/frameFastPath.js';
 import { errorReply } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
-import { DirectSocket } from '../directSocket.js';
 import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
-import { FrameFastPath } from './frameFastPath.js';
 import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
 

@@ -1,9 +1,9 @@
 import type { Socket as TcpSocket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Timers } from '../../../base/timers.js';
+import { descriptorOf, writeDirectly } from '../../../sockets/directSocket.js';
+import { FINAL_BINARY, LENGTH_16, LENGTH_64 } from '../../../sockets/frameFastPath.js';
 import type { Socket } from '../../websocket/socket.js';
-import { descriptorOf, writeDirectly } from '../directSocket.js';
-import { FINAL_BINARY, LENGTH_16, LENGTH_64 } from './frameFastPath.js';
 
 const SENT = 1;
 const BUFFERED = 0;

@@ -78,6 +78,8 @@ export class FakeSocket implements Socket {
     const writer = new FrameWriter();
     for (const response of responses) encodeResponse(writer, response);
     this.events.onMessage(writer.frame());
+    // The next read of any socket overwrites the message.
+    writer.bytes.fill(0xee);
   }
 
   /** Responds to each request with a string, by default its key. */

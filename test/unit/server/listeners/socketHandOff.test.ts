@@ -5,14 +5,14 @@ import { buffer, text } from 'node:stream/consumers';
 import { MessageChannel } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
 import {
-  type DirectSocket,
-  descriptorOf,
-  writeDirectly,
-} from '../../../../src/server/listeners/directSocket.js';
-import {
   receiveSockets,
   SocketDistributor,
 } from '../../../../src/server/listeners/socketHandOff.js';
+import {
+  type DirectSocket,
+  descriptorOf,
+  writeDirectly,
+} from '../../../../src/sockets/directSocket.js';
 
 const HOST = '127.0.0.1';
 

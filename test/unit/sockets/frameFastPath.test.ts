@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as ws from 'ws';
-import { FrameFastPath } from '../../../../../src/server/listeners/node/frameFastPath.js';
-import { checkProperty } from '../../../../support/seed.js';
+import { FrameFastPath } from '../../../src/sockets/frameFastPath.js';
+import { checkProperty } from '../../support/seed.js';
 
-const FILE = 'test/unit/server/listeners/node/frameFastPath.test.ts';
+const FILE = 'test/unit/sockets/frameFastPath.test.ts';
 const MAX_PAYLOAD_BYTES = 66_000;
 const [CONTINUATION, TEXT, BINARY, PING, PONG] = [0, 1, 2, 9, 10];
 const { Sender } = ws as unknown as { Sender: { frame(data: Buffer, options: object): Buffer[] } };
@@ -17,7 +17,7 @@ const mostly = <T>(common: T[], rare: T[]): fc.Arbitrary<T> =>
 const frames = fc.record({
   opcode: mostly([BINARY, BINARY, BINARY, BINARY, PING, PONG], [CONTINUATION, TEXT]),
   fin: mostly([true], [false]),
-  mask: mostly([true], [false]),
+  hasValidMask: mostly([true], [false]),
   rsv1: mostly([false], [true]),
   key: fc.oneof(fc.constant(0), fc.nat(2 ** 32 - 1)),
   length: fc.oneof(
@@ -45,17 +45,18 @@ class Transcript {
   }
 }
 
-function encode(list: readonly Frame[]): { wire: Buffer; expected: Transcript } {
+function encode(list: readonly Frame[], isMasked: boolean): { wire: Buffer; expected: Transcript } {
   const expected = new Transcript();
   let isFastPath = true;
   const encoded = list.map((frame, n) => {
     const payload = Buffer.alloc(frame.length, `payload number ${n}`);
     const generateMask = (mask: Buffer): number => mask.writeUInt32LE(frame.key);
-    const options = { ...frame, readOnly: true, generateMask, maskBuffer: Buffer.alloc(4) };
+    const mask = frame.hasValidMask === isMasked;
+    const options = { ...frame, mask, readOnly: true, generateMask, maskBuffer: Buffer.alloc(4) };
     const bytes = Buffer.concat(Sender.frame(payload, options));
     const isMessage = frame.opcode === BINARY && frame.length <= MAX_PAYLOAD_BYTES;
     const isPingOrPong = frame.opcode >= PING && frame.length <= 125;
-    isFastPath &&= frame.fin && frame.mask && !frame.rsv1 && (isMessage || isPingOrPong);
+    isFastPath &&= frame.fin && frame.hasValidMask && !frame.rsv1 && (isMessage || isPingOrPong);
     if (isFastPath && isMessage) expected.onMessage(new Uint8Array(payload));
     else expected.onOtherBytes(bytes);
     return bytes;
@@ -63,24 +64,29 @@ function encode(list: readonly Frame[]): { wire: Buffer; expected: Transcript } 
   return { wire: Buffer.concat(encoded), expected };
 }
 
-test('whole binary messages are unmasked until an uncommon frame, at any read size', () => {
-  const readSizes = fc.array(fc.oneof(fc.nat(15), fc.nat(400), fc.nat(100_000)), { maxLength: 30 });
-  const property = fc.property(fc.array(frames, { maxLength: 10 }), readSizes, (list, sizes) => {
-    const { wire, expected } = encode(list);
-    const actual = new Transcript();
-    const reader = new FrameFastPath(actual, MAX_PAYLOAD_BYTES);
-    let at = 0;
-    for (const size of [...sizes, wire.length]) {
-      const bytes = new Uint8Array(wire.subarray(at, at + size));
-      at += size;
-      reader.read(bytes);
-      // The next read of any socket overwrites the buffer.
-      bytes.fill(0xee);
-    }
-    expect(actual.entries).toEqual(expected.entries);
-  });
-  checkProperty(FILE, 1000, property);
-});
+test.each(['client', 'server'] as const)(
+  'the whole binary messages of a %s are read until an uncommon frame, at any read size',
+  (sender) => {
+    const readSizes = fc.array(fc.oneof(fc.nat(15), fc.nat(400), fc.nat(100_000)), {
+      maxLength: 30,
+    });
+    const property = fc.property(fc.array(frames, { maxLength: 10 }), readSizes, (list, sizes) => {
+      const { wire, expected } = encode(list, sender === 'client');
+      const actual = new Transcript();
+      const reader = new FrameFastPath(actual, MAX_PAYLOAD_BYTES, sender);
+      let at = 0;
+      for (const size of [...sizes, wire.length]) {
+        const bytes = new Uint8Array(wire.subarray(at, at + size));
+        at += size;
+        reader.read(bytes);
+        // The next read of any socket overwrites the buffer.
+        bytes.fill(0xee);
+      }
+      expect(actual.entries).toEqual(expected.entries);
+    });
+    checkProperty(FILE, 600, property);
+  },
+);
 
 test('a header alone does not reserve the memory that it announces', () => {
   const readers = Array.from({ length: 64 }, () => new FrameFastPath(new Transcript(), 2 ** 30));

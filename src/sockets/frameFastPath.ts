@@ -6,7 +6,7 @@
  * `ws` reports a protocol error only on the next tick, and nothing after an error may be executed.
  * So after any such frame except a valid ping or pong, the rest of the connection is passed on too.
  *
- *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 4 | payload |
+ *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 0 or 4 | payload |
  */
 
 /** The first byte of a frame that is a whole binary message. */
@@ -47,10 +47,9 @@ function payloadBytesAt(bytes: Uint8Array, at: number): number {
   return length;
 }
 
-function isValidPingOrPong(bytes: Uint8Array, at: number): boolean {
-  const second = bytes[at + 1] ?? 0;
-  const isMaskedAndShort = (second & MASKED) !== 0 && (second & ~MASKED) < LENGTH_16;
-  return isMaskedAndShort && (bytes[at] === FINAL_PING || bytes[at] === FINAL_PONG);
+function isPingOrPong(bytes: Uint8Array, at: number): boolean {
+  const isShort = ((bytes[at + 1] ?? 0) & ~MASKED) < LENGTH_16;
+  return isShort && (bytes[at] === FINAL_PING || bytes[at] === FINAL_PONG);
 }
 
 const maskBytes = new Uint8Array(8);
@@ -86,10 +85,12 @@ function xorWords(words: BigInt64Array): void {
   }
 }
 
-/** Splits the bytes that one client sends into messages and other frames, keeping their order. */
+/** Splits the bytes that one peer sends into messages and other frames, keeping their order. */
 export class FrameFastPath {
   readonly #sink: FrameSink;
   readonly #maxPayloadBytes: number;
+  /** A client must mask its frames, and a server must not. */
+  readonly #maskBit: number;
   /** The start of a header or message that is split across reads. */
   #partial: Uint8Array = EMPTY;
   #partialBytes = 0;
@@ -98,7 +99,8 @@ export class FrameFastPath {
   /** Bytes that are still to be passed on: those of a ping or pong, or infinitely many. */
   #otherBytes = 0;
 
-  constructor(sink: FrameSink, maxPayloadBytes: number) {
+  constructor(sink: FrameSink, maxPayloadBytes: number, sender: 'client' | 'server' = 'client') {
+    this.#maskBit = sender === 'client' ? MASKED : 0;
     this.#sink = sink;
     this.#maxPayloadBytes = maxPayloadBytes;
   }
@@ -149,20 +151,18 @@ export class FrameFastPath {
     this.#neededBytes = headerBytes;
     if (to - at < headerBytes) return at;
     const payloadBytes = payloadBytesAt(bytes, at);
-    const isCommon =
-      bytes[at] === FINAL_BINARY &&
-      ((bytes[at + 1] ?? 0) & MASKED) !== 0 &&
-      payloadBytes <= this.#maxPayloadBytes;
-    if (!isCommon) {
-      this.#otherBytes = isValidPingOrPong(bytes, at)
-        ? headerBytes + payloadBytes
-        : Number.POSITIVE_INFINITY;
+    const hasValidMask = ((bytes[at + 1] ?? 0) & MASKED) === this.#maskBit;
+    if (!hasValidMask || bytes[at] !== FINAL_BINARY || payloadBytes > this.#maxPayloadBytes) {
+      this.#otherBytes =
+        hasValidMask && isPingOrPong(bytes, at)
+          ? headerBytes + payloadBytes
+          : Number.POSITIVE_INFINITY;
       return this.#passOn(bytes, at, to);
     }
     this.#neededBytes += payloadBytes;
     const end = at + this.#neededBytes;
     if (end > to) return at;
-    unmask(bytes, at + headerBytes, end);
+    if (this.#maskBit !== 0) unmask(bytes, at + headerBytes, end);
     this.#sink.onMessage(bytes.subarray(at + headerBytes, end));
     return end;
   }

@@ -17,7 +17,7 @@ export function descriptorOf(socket: Socket): number {
   return _handle?.fd ?? -1;
 }
 
-/** A socket over an open descriptor. It is an ordinary stream until `reader` is set. */
+/** An ordinary stream until `reader` is set. Without an open descriptor, it has to `connect`. */
 export class DirectSocket extends Socket {
   /**
    * Gets the received bytes in place of `data` events. It may modify them, and must copy those
@@ -25,7 +25,7 @@ export class DirectSocket extends Socket {
    */
   reader: ((bytes: Uint8Array) => void) | undefined;
 
-  constructor(descriptor: number) {
+  constructor(descriptor?: number) {
     const onread = { buffer: READ_VIEW, callback: (length: number) => this.#onRead(length) };
     super({ fd: descriptor, allowHalfOpen: true, onread } as SocketConstructorOpts);
   }
