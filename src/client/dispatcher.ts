@@ -262,25 +262,27 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
     this.#keepalive.checkThaw(nowMs);
-    const error = this.#admissionError(call);
-    if (error === undefined) this.#accept(call);
+    const isUp = this.#connection.up;
+    const error = this.#admissionError(call, isUp);
+    if (error === undefined) this.#accept(call, isUp);
     else call.fail(error);
   }
 
-  #admissionError(call: Call): OrlopError | undefined {
+  #admissionError(call: Call, isUp: boolean): OrlopError | undefined {
     if (this.#fatalError !== undefined) return this.#fatalError;
+    if (isUp && !this.#timedOut) return undefined;
     if (this.#isCircuitOpen && call.failFast) {
       return this.#lastError ?? new DisconnectedError('the node is not responding');
     }
-    if (this.#connection.up) return undefined;
+    if (isUp) return undefined;
     if (this.#standalone ? this.#settings.offlineQueue : this.#connection.connecting)
       return undefined;
     return this.#lastError ?? new DisconnectedError('the connection is not up yet');
   }
 
-  #accept(call: Call): void {
+  #accept(call: Call, isUp: boolean): void {
     this.#deadlines.schedule(call.deadlineMs, this.#nowMs);
-    const direct = this.#connection.up && this.#queue.length === 0;
+    const direct = isUp && this.#queue.length === 0;
     if (!direct || !this.#write(call)) this.#enqueue(call);
     if (direct) this.#flushSoon();
   }

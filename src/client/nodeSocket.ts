@@ -1,5 +1,5 @@
 /** Adapts the `ws` package to the client's `Socket` interface. */
-import type { connect, TcpNetConnectOpts } from 'node:net';
+import type { TcpNetConnectOpts } from 'node:net';
 import type { Writable } from 'node:stream';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
@@ -66,14 +66,14 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
   let cause: unknown;
   let stream: DirectSocket | undefined;
   // The options of the HTTP request have a `path`, which would name a Unix socket.
-  const createConnection = ({ host, port }: TcpNetConnectOpts): DirectSocket => {
+  const createConnection = (options: unknown): DirectSocket => {
+    const { host, port } = options as TcpNetConnectOpts;
     stream = new DirectSocket();
     return stream.connect({ host, port });
   };
   const socket = new WebSocket(url, [SUBPROTOCOL], {
     ...tls,
-    ...(IS_NODE &&
-      url.startsWith('ws:') && { createConnection: createConnection as typeof connect }),
+    ...(IS_NODE && url.startsWith('ws:') && { createConnection }),
     perMessageDeflate: false,
     maxPayload: MAX_MESSAGE_BYTES,
   });

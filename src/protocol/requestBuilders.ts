@@ -134,8 +134,10 @@ function newRequest(opcode: number, key: Key | undefined): Request & { flags: nu
   return { id: 0, opcode, flags: 0, key, level: LEVEL_ONE, deadlineMs: 0, encoding: 0 };
 }
 
-function checkExclusive(names: string, ...given: readonly unknown[]): void {
-  if (given.filter((option) => option !== undefined && option !== false).length > 1) {
+const countOf = (option: unknown): number => (option === undefined || option === false ? 0 : 1);
+
+function checkExclusive(names: string, first: unknown, second: unknown, third?: unknown): void {
+  if (countOf(first) + countOf(second) + countOf(third) > 1) {
     throw new InvalidArgumentError(`only one of ${names} may be given`);
   }
 }
@@ -205,9 +207,18 @@ export function setRequest(
   withMeta: boolean,
 ): Request {
   checkOptions(options, SET_OPTIONS);
-  const request = newRequest(OP_SET, checkKey(key));
-  request.encoding = encodingOf(value);
-  request.value = encodeValue(value, request.encoding);
+  const encoding = encodingOf(value);
+  // One literal, because adding the value later allocates.
+  const request = {
+    id: 0,
+    opcode: OP_SET,
+    flags: 0,
+    key: checkKey(key),
+    level: LEVEL_ONE,
+    deadlineMs: 0,
+    encoding,
+    value: encodeValue(value, encoding),
+  };
   if (options !== undefined) addConditions(request, options);
   if (withMeta) request.flags |= FLAG_WITH_META;
   return request;

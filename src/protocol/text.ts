@@ -25,7 +25,7 @@ function bufferMethods(): BufferClass['prototype'] | undefined {
 
 const node = bufferMethods();
 /** Measured lengths up to which a loop is faster than the native call. */
-const SHORT_WRITE = 32;
+const SHORT_WRITE = node === undefined ? 32 : 22;
 const SHORT_READ = node === undefined ? 64 : 12;
 
 const encoder = new TextEncoder();

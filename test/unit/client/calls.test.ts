@@ -45,9 +45,20 @@ describe('calls in one tick', () => {
 
   test('are sent as soon as a frame fills, before the tick ends', () => {
     const env = new FakeEnvironment();
-    const client = env.connectAndHandshake({ maxFrameBytes: 2100 });
-    for (let i = 0; i < 100; i++) track(client.get('k'));
-    expect(env.socket.requests().length).toBe(100);
+    const client = env.connectAndHandshake({ maxFrameBytes: 420 });
+    for (let i = 0; i < 20; i++) track(client.get('k'));
+    expect(env.socket.requests().length).toBe(20);
+  });
+
+  test('begin with an early frame, but only if the node has nothing to do', async () => {
+    const env = new FakeEnvironment();
+    const client = env.connectAndHandshake();
+    for (let tick = 0; tick < 2; tick++) {
+      for (let i = 0; i < 100; i++) track(client.get('k'));
+      await env.tick();
+    }
+    const counts = env.socket.frames.slice(1).map((frame) => requestsIn(frame).length);
+    expect(counts).toEqual([32, 68, 100]);
   });
 });
 
