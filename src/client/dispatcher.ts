@@ -65,6 +65,12 @@ export interface ConnectionObserver {
 /** Ids from here up are reserved for control requests, which may get many responses. */
 const FIRST_CONTROL_ID = 0xffff_ff00;
 
+/**
+ * A node with nothing to do gets this many requests before the tick ends, so that it works on them
+ * while the application makes its next calls. For fewer, the extra frame costs more than it saves.
+ */
+const EARLY_FRAME_REQUESTS = 32;
+
 /** The connection to one node, with its queued and in-flight calls. */
 export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #settings: Settings;
@@ -256,25 +262,27 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   submit(call: Call, nowMs: number): void {
     this.#nowMs = nowMs;
     this.#keepalive.checkThaw(nowMs);
-    const error = this.#admissionError(call);
-    if (error === undefined) this.#accept(call);
+    const isUp = this.#connection.up;
+    const error = this.#admissionError(call, isUp);
+    if (error === undefined) this.#accept(call, isUp);
     else call.fail(error);
   }
 
-  #admissionError(call: Call): OrlopError | undefined {
+  #admissionError(call: Call, isUp: boolean): OrlopError | undefined {
     if (this.#fatalError !== undefined) return this.#fatalError;
+    if (isUp && !this.#timedOut) return undefined;
     if (this.#isCircuitOpen && call.failFast) {
       return this.#lastError ?? new DisconnectedError('the node is not responding');
     }
-    if (this.#connection.up) return undefined;
+    if (isUp) return undefined;
     if (this.#standalone ? this.#settings.offlineQueue : this.#connection.connecting)
       return undefined;
     return this.#lastError ?? new DisconnectedError('the connection is not up yet');
   }
 
-  #accept(call: Call): void {
+  #accept(call: Call, isUp: boolean): void {
     this.#deadlines.schedule(call.deadlineMs, this.#nowMs);
-    const direct = this.#connection.up && this.#queue.length === 0;
+    const direct = isUp && this.#queue.length === 0;
     if (!direct || !this.#write(call)) this.#enqueue(call);
     if (direct) this.#flushSoon();
   }
@@ -316,7 +324,9 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     if (!this.#awaitsResponse(this.#nowMs)) this.#keepalive.recordFirstRequest(this.#nowMs);
     this.#held.onRequest(request, this.#nowMs);
     this.#inFlight.add(call, index, size);
-    if (this.#frames.full) this.#frames.flush();
+    const { count, unsentCount } = this.#inFlight;
+    const isEarlyFrame = count === EARLY_FRAME_REQUESTS && unsentCount === count;
+    if (isEarlyFrame || this.#frames.full) this.#frames.flush();
   }
 
   #flushSoon(): void {
