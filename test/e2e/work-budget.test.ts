@@ -11,6 +11,8 @@ const OVER_BUDGET = /^-ERR the request exceeds its budget of work \(max-work 100
 const GROUPS = ['string', 'hash', 'list', 'set', 'sorted-set'];
 /** Reading a value of this many elements exceeds the budget. */
 const ELEMENTS = 90_000;
+/** They need only the type or the expiry of a key that exists, and has no expiry. */
+const METADATA_ONLY = 'setnx msetnx touch type ttl pttl expiretime pexpiretime persist'.split(' ');
 const LOOP = 'for i = 1, 1e6 do end';
 
 /** The server commands whose work depends on stored data, with arguments that exceed the budget. */
@@ -73,10 +75,13 @@ it('refuses every command that reads the data, and changes nothing', async () =>
   const unread = /^(get|set|setex|psetex|mset|msetex|del|unlink|exists|incr|decr|incrby|decrby)$/;
   const sizes = () => root.pipeline(GROUPS.map((key) => ['MEMORY', 'USAGE', key]));
   const before = await sizes();
-  for (const { name, group } of KEYSPACE_COMMANDS.filter((row) => !unread.test(row.name))) {
-    const key = GROUPS.includes(group) ? group : 'list';
+  for (const { name, group } of KEYSPACE_COMMANDS) {
+    if (unread.test(name) || METADATA_ONLY.includes(name)) continue;
+    const key = GROUPS.includes(group) ? group : 'string';
     let reply = '';
-    for (const words of argumentListsOf(name, key)) {
+    // Without a condition, DELEX is DEL.
+    const lists = name === 'delex' ? [[name, key, 'IFEQ', 'v']] : argumentListsOf(name, key);
+    for (const words of lists) {
       // A transaction keeps the command from being translated, and its first write shows an effect.
       const replies = await limited.pipeline([['MULTI'], ['SET', 'mark', 1], words, ['EXEC']]);
       reply = replies.at(-1)?.raw.replace(/^\*2\r\n/, '') ?? '';
@@ -87,6 +92,14 @@ it('refuses every command that reads the data, and changes nothing', async () =>
     expect(await root.call('EXISTS', 'mark', 'other'), name).toBe(0);
   }
   expect(await sizes()).toEqual(before);
+});
+
+it('does not charge a command for a value that it does not use', async () => {
+  for (const name of METADATA_ONLY) {
+    const words = name.endsWith('setnx') ? [name, 'list', 'v'] : [name, 'list'];
+    const replies = await limited.pipeline([['MULTI'], words, ['EXEC']]);
+    expect(replies.at(-1)?.raw, name).toMatch(/^\*1\r\n[+:]/);
+  }
 });
 
 it('refuses every command with more arguments than the budget pays for', async () => {

@@ -16,7 +16,7 @@ import { RespConnection } from '../../../../../src/server/resp/respConnection.js
 import { PipelineHarness } from '../../../../support/pipelineHarness.js';
 import { RespClient } from '../../../../support/respClient.js';
 
-interface Options {
+export interface Options {
   readonly principal?: Principal;
   readonly hasPeers?: boolean;
   readonly limits?: Partial<Limits>;
