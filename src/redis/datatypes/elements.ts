@@ -19,6 +19,8 @@ export const REPLY_TOO_LARGE = 'ERR the reply would exceed the maximum value siz
 
 /** The least that an element adds to a reply: `$0\r\n\r\n`. */
 const FRAMING_BYTES = 6;
+/** Comparing each element with this many members takes less time than building a set of them. */
+const FEW_MEMBERS = 4;
 const ENDING_BYTES = 8;
 const MAX_CURSOR = 2n ** 64n - 1n;
 
@@ -41,6 +43,7 @@ export function lookUp<C extends Cursor, T>(
   read: (cursor: C) => T,
 ): (T | undefined)[] {
   if (members.length === 1) return [cursor.find(members[0] as Buffer) ? read(cursor) : undefined];
+  if (members.length <= FEW_MEMBERS) return lookUpFew(cursor, members, read);
   // Each has a name, a place in a set and a map, and a result that callers make an edit of.
   chargeObjects(3 * members.length);
   const names = members.map((member) => mapKeyOf(member));
@@ -53,6 +56,26 @@ export function lookUp<C extends Cursor, T>(
     if (wanted.has(name)) found.set(name, read(cursor));
   }
   return names.map((name) => found.get(name));
+}
+
+function lookUpFew<C extends Cursor, T>(
+  cursor: C,
+  members: readonly Buffer[],
+  read: (cursor: C) => T,
+): (T | undefined)[] {
+  const results = new Array<T | undefined>(members.length).fill(undefined);
+  // Both masks have a bit for each member.
+  let missing = (1 << members.length) - 1;
+  while (missing !== 0 && cursor.next()) {
+    let matches = 0;
+    for (let n = 0; n < members.length; n++)
+      if (cursor.equals(members[n] as Buffer)) matches |= 1 << n;
+    if (matches === 0) continue;
+    const result = read(cursor);
+    for (let n = 0; n < members.length; n++) if ((matches >> n) & 1) results[n] = result;
+    missing &= ~matches;
+  }
+  return results;
 }
 
 /**

@@ -50,7 +50,7 @@ export function execAbortError(reason: string): ReplyError {
 
 const sizeOf = (args: Arguments): number => args.reduce((sum, { length }) => sum + length, 0);
 
-/** Accounts for `count` arguments that are kept. An encoded command may be split into them later. */
+/** Accounts for `count` arguments that are kept. An encoded command may be split later. */
 function charge(client: ConnectionState, count: number, argumentBytes: number): void {
   const bytes = argumentBytes + count * ARGUMENT_OVERHEAD_BYTES;
   const { transaction, session, host } = client;
