@@ -82,6 +82,8 @@ it('refuses every command that reads the data, and changes nothing', async () =>
     // Without a condition, DELEX is DEL.
     const lists = name === 'delex' ? [[name, key, 'IFEQ', 'v']] : argumentListsOf(name, key);
     for (const words of lists) {
+      // A destination is replaced without being read.
+      if (name.endsWith('store') && words[1] === key) continue;
       // A transaction keeps the command from being translated, and its first write shows an effect.
       const replies = await limited.pipeline([['MULTI'], ['SET', 'mark', 1], words, ['EXEC']]);
       reply = replies.at(-1)?.raw.replace(/^\*2\r\n/, '') ?? '';
