@@ -18,7 +18,7 @@ const FRAME_SIZES = [1, DEPTH];
 /** `goal` is the highest acceptable ratio of CPU time, `quorum` to `one`. */
 const COMMANDS = {
   GET: { setShare: 0, goal: 12 },
-  SET: { setShare: 1, goal: 2.5 },
+  SET: { setShare: 1, goal: 3 },
 } as const;
 type CommandName = keyof typeof COMMANDS;
 

@@ -186,7 +186,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'acknowledged-early': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/writeAcks.js',
-    find: 'unmet.push(ids[n]);',
+    find: 'unmet.push(expectation.write.id);',
     replace: ';',
     description: 'a quorum write is acknowledged before the replicas have it',
   },
@@ -284,10 +284,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'rejected-write-applied': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/dispatcher.js',
-    find: 'if (!this.#isWritable(owners, level))',
+    find: 'if (!this.#conditions.isWritable(owners, level))',
     replace:
-      'if (!this.#isWritable(owners, level)) this.#deps.submit(request.session, request.bytes);' +
-      'if (!this.#isWritable(owners, level))',
+      'if (!this.#conditions.isWritable(owners, level))' +
+      'this.#deps.submit(request.session, request.bytes);' +
+      'if (!this.#conditions.isWritable(owners, level))',
     description: 'a write is reported as rejected but still applied',
   },
   'future-write-accepted': {

@@ -14,17 +14,16 @@
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
-import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
-import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
-import { writeDirectly } from './directWrite.js';
+import { isLevelMet } from '../replication/consistencyLevel.js';
+import { AckConditions } from './ackConditions.js';
 import { Forwarding } from './forwarding.js';
 import { KeyOrder } from './keyOrder.js';
 import type { KeyRequest } from './keyRequest.js';
-import { type OwnerSet, OwnerSets } from './ownerSets.js';
+import { OwnerSets } from './ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
 import {
   canReach,
@@ -43,7 +42,7 @@ import {
   routePrimary,
 } from './routing.js';
 import { VersionCheck } from './versionCheck.js';
-import type { DirectRetry, WriteAcks } from './writeAcks.js';
+import type { AckCondition, WriteAcks } from './writeAcks.js';
 
 export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'callLocalFrame'> {
   /** The limit on one session's waiting request bytes. */
@@ -60,13 +59,6 @@ export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'ca
 }
 
 type ReadTargets = Pick<QuorumReadRequest, 'groups' | 'required'>;
-
-/** The state of the replication streams, sampled once for all writes of a tick. */
-interface StreamSample {
-  readonly generations: ReadonlyMap<string, number>;
-  /** Whether enough owners are connected, by level. */
-  readonly isWritable: Map<OwnerSet, Partial<Record<ConsistencyLevel, boolean>>>;
-}
 
 /** Any other flag makes a read invalid or a peek, which a batch does not handle. */
 const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
@@ -101,7 +93,7 @@ export class Dispatcher {
   readonly #forwarding: Forwarding;
   /** Only of sessions that hold a key. A peer has none: its coordinator orders the requests. */
   readonly #orders = new Map<Session, KeyOrder<KeyRequest>>();
-  #streamSample: StreamSample | undefined;
+  readonly #conditions: AckConditions;
   #unfinished = 0;
   readonly #reachable = (members: readonly Member[]): Member[] =>
     members.filter((member) => canReach(this.#deps, member));
@@ -123,10 +115,12 @@ export class Dispatcher {
         this.#resume(request);
       },
     });
-    const onChecked = (request: KeyRequest): void => {
-      if (request.state === 'waiting') this.#resume(request);
-    };
-    this.#versionCheck = new VersionCheck({ ...deps, ownerSets, onChecked });
+    this.#conditions = new AckConditions(deps);
+    this.#versionCheck = new VersionCheck({
+      ...deps,
+      ownerSets,
+      onChecked: (requests, outcome) => this.#resumeChecked(requests, outcome),
+    });
     this.#forwarding = new Forwarding({
       ...deps,
       respond: (request, response) => this.#respond(request, response),
@@ -200,15 +194,47 @@ export class Dispatcher {
   }
 
   #resume(request: KeyRequest): void {
-    if (request.session.slot < 0) this.#finish(request);
-    else if (request.versionCheck === 'failed') this.#reject(request, STATUS.UNAVAILABLE);
-    else if (this.#deps.clock.monotonicMs() >= request.deadlineMs)
-      this.#reject(request, STATUS.TIMEOUT);
-    else if (this.#dispatch(request)) this.#execute(request);
+    if (this.#proceed(request, this.#deps.clock.monotonicMs())) this.#execute(request);
+  }
+
+  /** Continues after a wait. Returns true if the request is to be executed locally now. */
+  #proceed(request: KeyRequest, nowMs: number): boolean {
+    if (request.session.slot < 0) {
+      this.#finish(request);
+      return false;
+    }
+    if (request.versionCheck === 'failed') return this.#reject(request, STATUS.UNAVAILABLE);
+    if (nowMs >= request.deadlineMs) return this.#reject(request, STATUS.TIMEOUT);
+    return this.#dispatch(request);
+  }
+
+  /** Writes that were adjacent in their frame are submitted as one frame again. */
+  #resumeChecked(requests: readonly KeyRequest[], outcome: 'passed' | 'failed'): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    const run: KeyRequest[] = [];
+    for (const request of requests) {
+      const last = run.at(-1);
+      if (last !== undefined && !request.isRightAfter(last)) this.#executeRun(run.splice(0));
+      // Not earlier: the run may hand a key to this request, and would then resume it as well.
+      request.versionCheck = outcome;
+      if (request.state === 'waiting' && this.#proceed(request, nowMs)) run.push(request);
+    }
+    this.#executeRun(run);
+  }
+
+  #executeRun(run: readonly KeyRequest[]): void {
+    const [first, last] = [run[0], run.at(-1)];
+    if (first === undefined || last === undefined) return;
+    this.#deps.submit(first.session, first.bytesThrough(last));
+    for (const request of run) this.#onSubmitted(request);
   }
 
   #execute(request: KeyRequest): void {
     this.#deps.submit(request.session, request.bytes);
+    this.#onSubmitted(request);
+  }
+
+  #onSubmitted(request: KeyRequest): void {
     if (request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
       this.#reserveUntilAcknowledged(request);
     this.#finish(request);
@@ -284,7 +310,8 @@ export class Dispatcher {
     const route = this.#routeOf(request);
     if (route.kind === 'local') return true;
     if (route.kind === 'localWithLevel') return this.#applyLevel(request);
-    if (route.kind === 'chain') return this.#awaitAcks(request, 'all', route.owners);
+    if (route.kind === 'chain')
+      return this.#awaitAcks(request, this.#conditions.following(route.owners, 'all'));
     const targets = route.kind === 'forward' ? this.#reachable(route.targets) : [];
     if (targets.length === 0) return this.#reject(request, STATUS.UNAVAILABLE);
     const hasLocalCopy = this.#deps.view.holds(request.key);
@@ -389,27 +416,17 @@ export class Dispatcher {
   }
 
   #write(request: KeyRequest): boolean {
-    const { view } = this.#deps;
     const { level } = request;
     if (level === 'one') return !this.#awaitClock(request);
     const owners = this.#ownerSets.ofRequest(request);
-    if (!this.#isWritable(owners, level)) return this.#reject(request, STATUS.UNAVAILABLE);
+    if (!this.#conditions.isWritable(owners, level))
+      return this.#reject(request, STATUS.UNAVAILABLE);
     if (request.versionCheck === 'due') {
       if (this.#beginWait(request)) this.#versionCheck.start(request);
       return false;
     }
     if (this.#awaitClock(request)) return false;
-    if (view.hasPrimaries) {
-      const current = (): OwnerGroups =>
-        view.topology === owners.topology
-          ? owners.groups
-          : countedOwners(view, view.groupsOf(request.key));
-      return this.#awaitAcks(request, level, current);
-    }
-    return this.#awaitAcks(request, level, () => owners.groups, {
-      topologyVersion: owners.topology?.version ?? 0,
-      start: (done) => writeDirectly(this.#deps, request, done),
-    });
+    return this.#awaitAcks(request, this.#conditions.ofWrite(request, owners));
   }
 
   /**
@@ -417,54 +434,24 @@ export class Dispatcher {
    * this node does not have. Returns true if the request now waits, or was rejected.
    */
   #awaitClock(request: KeyRequest): boolean {
-    const { view, progress, clock, timers } = this.#deps;
+    const { view, progress, clock } = this.#deps;
     const { tokenState } = request.session;
     const tokenMs = tokenState && !view.hasPrimaries ? latestTimeMs(tokenState.unmet) : 0;
     const timeMs = Math.max(request.notBeforeMs, tokenMs);
     const delayMs = timeMs === 0 ? 0 : skewDelayMs(progress, timeMs, clock.nowMs());
     if (delayMs === 0) return false;
     const untilDeadlineMs = Math.ceil(request.deadlineMs - clock.monotonicMs());
-    if (this.#beginWait(request))
-      timers.after(Math.min(delayMs, untilDeadlineMs), () => this.#resume(request));
+    if (this.#beginWait(request)) this.#resumeAfter(request, Math.min(delayMs, untilDeadlineMs));
     return true;
   }
 
-  /** An earlier sample is safe: a generation that has changed since only causes a direct retry. */
-  get #streams(): StreamSample {
-    if (this.#streamSample === undefined) {
-      this.#streamSample = {
-        generations: this.#deps.progress.generations(),
-        isWritable: new Map(),
-      };
-      this.#deps.timers.soon(() => {
-        this.#streamSample = undefined;
-      });
-    }
-    return this.#streamSample;
-  }
-
-  /** Whether enough owners are reachable, and can acknowledge replicated writes. */
-  #isWritable(owners: OwnerSet, level: ConsistencyLevel): boolean {
-    const { isWritable } = this.#streams;
-    const known = isWritable.get(owners);
-    if (known?.[level] !== undefined) return known[level];
-    const { view, progress } = this.#deps;
-    const connected = this.#reachable(owners.peers).filter(({ id }) => progress.canAcknowledge(id));
-    const has = (id: string): boolean => id === view.self || connected.some((m) => m.id === id);
-    const isMet = isLevelMet(owners.groups, level, has);
-    isWritable.set(owners, { ...known, [level]: isMet });
-    return isMet;
+  #resumeAfter(request: KeyRequest, delayMs: number): void {
+    this.#deps.timers.after(delayMs, () => this.#resume(request));
   }
 
   /** Makes the response to a write that is executed now wait until enough owners have it. */
-  #awaitAcks(
-    { session, id, deadlineMs, keyHash }: KeyRequest,
-    level: ConsistencyLevel,
-    owners: () => OwnerGroups,
-    retry?: DirectRetry,
-  ): true {
-    const { generations } = this.#streams;
-    this.#deps.acks.expect(session, id, { owners, level, deadlineMs, generations, retry, keyHash });
+  #awaitAcks(request: KeyRequest, condition: AckCondition): true {
+    this.#deps.acks.expect(request.session, request, condition);
     return true;
   }
 }

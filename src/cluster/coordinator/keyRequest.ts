@@ -52,9 +52,9 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly isRead: boolean;
   /** The size of the request in bytes. */
   readonly length: number;
-  /** A copy of the request among others, and the position of the key in it. */
+  /** A copy of the request among others, and the positions of the request and its key in it. */
   readonly buffer: Uint8Array;
-  readonly #at: number;
+  readonly at: number;
   readonly keyAt: number;
   readonly keyEnd: number;
   readonly keyHash: number;
@@ -95,7 +95,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     this.level = level;
     this.isRead = isRead(reader.opcode);
     this.buffer = copier.copy(at, end);
-    this.#at = at - copier.offset;
+    this.at = at - copier.offset;
     this.length = end - at;
     this.keyAt = reader.keyAt - copier.offset;
     this.keyEnd = reader.valueAt - copier.offset;
@@ -110,8 +110,19 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
 
   /** A view of the whole request. */
   get bytes(): Uint8Array {
-    const { buffer, length } = this;
-    return length === buffer.length ? buffer : buffer.subarray(this.#at, this.#at + length);
+    return this.bytesThrough(this);
+  }
+
+  /** Whether the request starts in its buffer where `other` ends. */
+  isRightAfter(other: KeyRequest): boolean {
+    return this.buffer === other.buffer && this.at === other.at + other.length;
+  }
+
+  /** A view from this request to the end of `last`, which must be in the same buffer. */
+  bytesThrough(last: KeyRequest): Uint8Array {
+    const { buffer, at } = this;
+    const end = last.at + last.length;
+    return end - at === buffer.length ? buffer : buffer.subarray(at, end);
   }
 
   get key(): Uint8Array {

@@ -37,8 +37,8 @@ import type { ReplicaAccess } from './quorumRead.js';
 export interface VersionCheckDeps
   extends ReplicaAccess,
     Pick<PeekBatcherDeps, 'ownerSets' | 'callLocalFrame'> {
-  /** Called once per check, asynchronously, after `request.versionCheck` has been set. */
-  readonly onChecked: (request: KeyRequest) => void;
+  /** Called asynchronously, once for each request. It must set their `versionCheck`. */
+  readonly onChecked: (requests: readonly KeyRequest[], outcome: 'passed' | 'failed') => void;
 }
 
 /** A version without the value, which does not count as an access for eviction. */
@@ -50,7 +50,7 @@ export class VersionCheck {
 
   constructor(deps: VersionCheckDeps) {
     this.#deps = deps;
-    const pass = (request: KeyRequest): void => this.#end(request, 'passed');
+    const pass = (requests: readonly KeyRequest[]): void => deps.onChecked(requests, 'passed');
     this.#batcher = new PeekBatcher({
       ...deps,
       peerFlags: VERSION_ONLY,
@@ -85,8 +85,7 @@ export class VersionCheck {
   }
 
   #end(request: KeyRequest, outcome: 'passed' | 'failed'): void {
-    request.versionCheck = outcome;
-    this.#deps.onChecked(request);
+    this.#deps.onChecked([request], outcome);
   }
 }
 
@@ -111,14 +110,14 @@ function timeAt(bytes: Uint8Array, at: number): number {
 class WriteComparison implements Comparison {
   readonly #requests: BatchRequests;
   readonly #clock: ReplicaAccess['clock'];
-  readonly #pass: (request: KeyRequest) => void;
+  readonly #pass: (requests: readonly KeyRequest[]) => void;
   /** Per key, the time and the counter of the peers' highest version; 0 if they have none. */
   readonly #newest: Float64Array;
 
   constructor(
     requests: BatchRequests,
     clock: ReplicaAccess['clock'],
-    pass: (request: KeyRequest) => void,
+    pass: (requests: readonly KeyRequest[]) => void,
   ) {
     this.#requests = requests;
     this.#clock = clock;
@@ -153,13 +152,14 @@ class WriteComparison implements Comparison {
   /** A blind write needs no local peek if this node's clock alone puts it above the peers. */
   onPeersDone(): boolean {
     const nowMs = this.#clock.nowMs();
-    let needsLocalFrame = false;
+    const passed: number[] = [];
     for (let index = 0; index < this.#requests.length; index++) {
       const request = this.#requests[index] as KeyRequest;
       const timeMs = this.#newest[2 * index] as number;
-      if (timeMs === 0 || (timeMs < nowMs && isBlind(request))) this.#resolve(index);
-      else needsLocalFrame = true;
+      if (timeMs === 0 || (timeMs < nowMs && isBlind(request))) passed.push(index);
     }
+    const needsLocalFrame = passed.length < this.#requests.length;
+    this.#resolve(passed);
     return needsLocalFrame;
   }
 
@@ -180,13 +180,17 @@ class WriteComparison implements Comparison {
         (bodyEnd - bodyAt === FIELD_BYTES && this.#reachesNewest(id, bytes, bodyAt));
       if (isCurrent) current.push(id);
     }
-    for (const index of current) this.#resolve(index);
+    this.#resolve(current);
     return count;
   }
 
-  #resolve(index: number): void {
-    const request = this.#requests[index];
-    this.#requests[index] = undefined;
-    if (request !== undefined) this.#pass(request);
+  #resolve(indexes: readonly number[]): void {
+    const passed: KeyRequest[] = [];
+    for (const index of indexes) {
+      const request = this.#requests[index];
+      this.#requests[index] = undefined;
+      if (request !== undefined) passed.push(request);
+    }
+    this.#pass(passed);
   }
 }

@@ -34,21 +34,25 @@ import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { ProgressPoller } from './progressPoller.js';
 
-/** The condition that a write's response waits for. */
+/** A write whose response is to be held. */
 export interface PendingWrite {
+  readonly id: number;
+  readonly key: Uint8Array;
+  /** See `keyOrder.ts`. */
+  readonly keyHash: number;
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
+}
+
+/** The condition that a write's response waits for. Many writes can share one. */
+export interface AckCondition {
   /** Re-evaluated on every check, so it can follow topology changes. */
   readonly owners: () => OwnerGroups;
   readonly level: ConsistencyLevel;
-  /** On the monotonic clock. */
-  readonly deadlineMs: number;
   /** Each peer's stream generation before the write was executed. */
   readonly generations: ReadonlyMap<string, number>;
-  /** See `keyOrder.ts`. */
-  readonly keyHash?: number;
   /** Multi-master only. */
   readonly retry?: DirectRetry | undefined;
-  /** Set by `WriteAcks` when the write falls back to `retry`. */
-  retryState?: 'begun' | 'done';
 }
 
 /** The fallback for when feed positions can no longer show that the owners have a write. */
@@ -56,7 +60,7 @@ export interface DirectRetry {
   /** The topology under which the write was routed. */
   readonly topologyVersion: number;
   /** Sends the write directly. Calls `done` only if enough owners confirm it. */
-  readonly start: (done: () => void) => void;
+  readonly start: (write: PendingWrite, done: () => void) => void;
 }
 
 export interface WriteAcksDeps {
@@ -71,10 +75,16 @@ export interface WriteAcksDeps {
   readonly deliver: Deliver;
 }
 
+interface Expectation {
+  readonly write: PendingWrite;
+  readonly condition: AckCondition;
+  /** Set when the write falls back to its direct retry. */
+  retryState: 'begun' | 'done' | undefined;
+}
+
 interface HeldForAcks extends Held {
-  /** The writes among the responses, and their request ids. */
-  readonly writes: readonly PendingWrite[];
-  readonly ids: readonly number[];
+  /** The writes among the responses. */
+  readonly writes: readonly Expectation[];
   readonly heads: readonly number[];
   readonly deadlineMs: number;
   /** All its writes had the same condition when they were executed, so one stands for all. */
@@ -90,7 +100,7 @@ export class WriteAcks implements Stage {
   readonly #deps: WriteAcksDeps;
   readonly #held: HoldQueue<HeldForAcks>;
   /** Writes that have not been executed yet, by session and request id. */
-  readonly #expected = new WeakMap<Session, Map<number, PendingWrite>>();
+  readonly #expected = new WeakMap<Session, Map<number, Expectation>>();
   readonly #poller: ProgressPoller;
   #hasWokenReplicator = false;
 
@@ -108,11 +118,12 @@ export class WriteAcks implements Stage {
     return this.#held.idle;
   }
 
-  /** Makes the response to the request `id` wait for acknowledgements. */
-  expect(session: Session, id: number, write: PendingWrite): void {
-    const writes = this.#expected.get(session);
-    if (writes === undefined) this.#expected.set(session, new Map([[id, write]]));
-    else writes.set(id, write);
+  /** Makes the response to a write wait for acknowledgements. */
+  expect(session: Session, write: PendingWrite, condition: AckCondition): void {
+    const expectation = { write, condition, retryState: undefined };
+    const expected = this.#expected.get(session);
+    if (expected === undefined) this.#expected.set(session, new Map([[write.id, expectation]]));
+    else expected.set(write.id, expectation);
   }
 
   cancel(session: Session, id: number): void {
@@ -125,7 +136,7 @@ export class WriteAcks implements Stage {
    */
   whenAcknowledged(session: Session, keyHash: number, callback: () => void): boolean {
     const entry = this.#held.findLast(session, ({ writes }) =>
-      writes.some((write) => write.keyHash === keyHash),
+      writes.some(({ write }) => write.keyHash === keyHash),
     );
     if (entry === undefined) return false;
     entry.waiters ??= [];
@@ -141,13 +152,14 @@ export class WriteAcks implements Stage {
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
     const expected = this.#expected.get(session);
     if (expected === undefined) return this.#deps.deliver(session, responses, closeCode);
-    const { writes, ids, hasOthers } = takeWrites(expected, responses);
+    const { writes, hasOthers } = takeWrites(expected, responses);
     // A long-lived Map retains its deleted entries (docs/internals/performance.md).
     if (writes.length > 0 && expected.size === 0) this.#expected.set(session, new Map());
     // A message that closes the connection waits behind all held responses.
     const isLast = closeCode !== 0 && this.#held.holds(session);
     if (writes.length === 0 && !isLast) return this.#deps.deliver(session, responses, closeCode);
-    const heldIds = hasOthers && closeCode === 0 ? new Set(ids) : undefined;
+    const heldIds =
+      hasOthers && closeCode === 0 ? new Set(writes.map(({ write }) => write.id)) : undefined;
     const [held, immediate] = heldIds
       ? partitionResponses(responses, (id) => heldIds.has(id))
       : [Buffer.from(responses)];
@@ -156,10 +168,9 @@ export class WriteAcks implements Stage {
       responses: held,
       closeCode,
       writes,
-      ids,
       isUniform: writes.every((write) => hasSameCondition(write, writes[0] ?? write)),
       heads: this.#deps.heads(),
-      deadlineMs: writes.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0),
+      deadlineMs: writes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), 0),
     });
     if (!this.#hasWokenReplicator) this.#deps.progress.wakeReplicator();
     this.#hasWokenReplicator = true;
@@ -186,22 +197,21 @@ export class WriteAcks implements Stage {
   }
 
   /** The request ids of the writes that too few owners have. */
-  #unmetOf({ writes, ids, heads }: HeldForAcks): number[] {
+  #unmetOf({ writes, heads }: HeldForAcks): number[] {
     const unmet: number[] = [];
-    let previous: PendingWrite | undefined;
+    let previous: Expectation | undefined;
     let verdict: StreamVerdict = 'pending';
-    for (let n = 0; n < writes.length; n++) {
-      const write = writes[n] as PendingWrite;
-      if (previous === undefined || !hasSameCondition(write, previous))
-        verdict = this.#verdictOf(write, heads);
-      previous = write;
-      if (!isConfirmed(write, verdict)) unmet.push(ids[n] as number);
+    for (const expectation of writes) {
+      if (previous === undefined || !hasSameCondition(expectation, previous))
+        verdict = this.#verdictOf(expectation, heads);
+      previous = expectation;
+      if (!isConfirmed(expectation, verdict)) unmet.push(expectation.write.id);
     }
     return unmet;
   }
 
-  #verdictOf(write: PendingWrite, heads: readonly number[]): StreamVerdict {
-    const { owners, level, generations, retry } = write;
+  #verdictOf({ condition }: Expectation, heads: readonly number[]): StreamVerdict {
+    const { owners, level, generations, retry } = condition;
     if (retry !== undefined && this.#deps.view.topology?.version !== retry.topologyVersion)
       return 'lost';
     const groups = owners();
@@ -234,20 +244,25 @@ export class WriteAcks implements Stage {
 }
 
 /** True for most writes of one message: they share their owners and their sample of generations. */
-function hasSameCondition(a: PendingWrite, b: PendingWrite): boolean {
+function hasSameCondition({ condition: a }: Expectation, { condition: b }: Expectation): boolean {
+  if (a === b) return true;
   return a.generations === b.generations && a.level === b.level && a.owners() === b.owners();
 }
 
 /** Whether enough owners have a write. Starts its direct retry if the stream cannot show that. */
-function isConfirmed(write: PendingWrite, verdict: StreamVerdict): boolean {
-  if (write.retryState !== undefined) return write.retryState === 'done';
-  if (verdict === 'lost' && write.retry !== undefined) {
-    write.retryState = 'begun';
-    write.retry.start(() => {
-      write.retryState = 'done';
-    });
-  }
+function isConfirmed(expectation: Expectation, verdict: StreamVerdict): boolean {
+  if (expectation.retryState !== undefined) return expectation.retryState === 'done';
+  if (verdict === 'lost') startRetry(expectation);
   return verdict === 'met';
+}
+
+function startRetry(expectation: Expectation): void {
+  const { retry } = expectation.condition;
+  if (retry === undefined) return;
+  expectation.retryState = 'begun';
+  retry.start(expectation.write, () => {
+    expectation.retryState = 'done';
+  });
 }
 
 /**
@@ -255,10 +270,10 @@ function isConfirmed(write: PendingWrite, verdict: StreamVerdict): boolean {
  * tells whether the message has any further responses.
  */
 function takeWrites(
-  expected: Map<number, PendingWrite>,
+  expected: Map<number, Expectation>,
   responses: Uint8Array,
-): { writes: PendingWrite[]; ids: number[]; hasOthers: boolean } {
-  const found = { writes: [] as PendingWrite[], ids: [] as number[], hasOthers: false };
+): { writes: Expectation[]; hasOthers: boolean } {
+  const found = { writes: [] as Expectation[], hasOthers: false };
   if (expected.size === 0) return found;
   for (let at = 0; at < responses.length; at += u32At(responses, at + SIZE_AT)) {
     const id = u32At(responses, at + ID_AT);
@@ -266,10 +281,7 @@ function takeWrites(
     expected.delete(id);
     if (write === undefined || (responses[at + RESPONSE_STATUS_AT] ?? 0) >= FIRST_ERROR)
       found.hasOthers = true;
-    else {
-      found.writes.push(write);
-      found.ids.push(id);
-    }
+    else found.writes.push(write);
   }
   return found;
 }

@@ -92,13 +92,8 @@ test('a stopped thread no longer polls for replica acknowledgements', () => {
   const acks = thread.pipeline.use(
     (deliver) => new WriteAcks({ ...deps, maxHeldBytes: 1000, deliver }),
   );
-  if (client)
-    acks.expect(client, 1, {
-      owners: () => [['b']],
-      level: 'one',
-      deadlineMs: untilMs,
-      generations,
-    });
+  const write = { id: 1, key: Buffer.from('k'), keyHash: 0, deadlineMs: untilMs };
+  if (client) acks.expect(client, write, { owners: () => [['b']], level: 'one', generations });
   client?.receive(frameOf(set(1, 'k', 'v')));
   timers.runUntilIdle();
   expect(client?.heldBytes).toBeGreaterThan(0);

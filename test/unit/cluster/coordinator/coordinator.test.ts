@@ -82,7 +82,7 @@ class Owner implements Link {
 class ExpectedWrites {
   readonly ids = new Set<number>();
 
-  expect(_session: Session, id: number, _write: PendingWrite): void {
+  expect(_session: Session, { id }: PendingWrite): void {
     this.ids.add(id);
   }
 
@@ -161,13 +161,7 @@ function rig(strategy: Strategy = 'multi-master') {
   const rerouteWrite = (): RecordingSession => {
     const writer = new RecordingSession(CLIENT);
     writer.slot = 2;
-    const write = {
-      owners: () => [],
-      level: 'quorum',
-      deadlineMs: 0,
-      generations: new Map(),
-    } as const;
-    acks.expect(writer, 7, write);
+    acks.expect(writer, { id: 7, key: Buffer.from(key), keyHash: 0, deadlineMs: 0 });
     coordinator.request(writer, encodeRequest({ op: OP.SET, key, value: 'v', id: 7 }));
     timers.runUntilIdle();
     return writer;

@@ -1,5 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { type DirectRetry, WriteAcks } from '../../../../src/cluster/coordinator/writeAcks.js';
+import {
+  type DirectRetry,
+  type PendingWrite,
+  WriteAcks,
+} from '../../../../src/cluster/coordinator/writeAcks.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { CLIENT } from '../../../../src/security/principal.js';
@@ -14,6 +18,10 @@ const DEADLINE_MS = 1_000;
 
 function topologyOf(...ids: string[]): Topology {
   return firstTopology(ids.map((id) => member(id)));
+}
+
+function pendingWrite(id: number, deadlineMs: number): PendingWrite {
+  return { id, key: Buffer.from('k'), keyHash: 0, deadlineMs };
 }
 
 /** The core's responses to the requests, as one message. */
@@ -48,9 +56,8 @@ function open() {
   ): void => {
     const deadlineMs = timers.monotonicMs() + DEADLINE_MS;
     const generations = progress.generations();
-    const base = { owners: () => owners, level: 'quorum', deadlineMs, generations } as const;
-    const pending = { ...base, ...(retry && { retry }) };
-    acks.expect(session, 7, pending);
+    const condition = { owners: () => owners, level: 'quorum', generations, retry } as const;
+    acks.expect(session, pendingWrite(7, deadlineMs), condition);
     meanwhile();
     acks.response(session, responses, 0);
     timers.advance(100);
@@ -79,10 +86,9 @@ test('responses that need no acknowledgement overtake held writes', () => {
   write([['a', 'b', 'c']]);
   acks.response(session, responsesTo({ op: OP.PING, id: 8 }), 0);
   expect(received()).toEqual([8]);
-  acks.expect(session, 9, {
+  acks.expect(session, pendingWrite(9, timers.monotonicMs() + 1_000), {
     owners: () => [['a', 'b', 'c']],
     level: 'quorum',
-    deadlineMs: timers.monotonicMs() + 1_000,
     generations: progress.generations(),
   });
   const set = { op: OP.SET, key: 'k', value: 'v', id: 9 };
@@ -116,7 +122,10 @@ describe('the direct retry', () => {
     const rig = open();
     const { timers, progress, write, received, b, c } = rig;
     const callbacks: (() => void)[] = [];
-    const retry = { topologyVersion: 1, start: (done: () => void) => void callbacks.push(done) };
+    const retry: DirectRetry = {
+      topologyVersion: 1,
+      start: (_, done) => void callbacks.push(done),
+    };
     write([['a', 'b', 'c']], () => disrupt(rig), retry);
     expect(callbacks.length).toBe(starts);
     for (const row of starts === 0 ? [c] : [b, c]) progress.advance(row, 0, 100);
@@ -140,6 +149,25 @@ describe('the direct retry', () => {
     expectRetries(({ view }) => {
       view.topology = { ...view.topology, version: 2 };
     }, 1);
+  });
+
+  test('confirms each of the writes that share a condition on its own', () => {
+    const { timers, progress, session, acks } = open();
+    const start: DirectRetry['start'] = ({ id }, done) => (id === 2 ? undefined : done());
+    const owners = [['a', 'b', 'c']];
+    const condition = {
+      owners: () => owners,
+      level: 'quorum',
+      generations: progress.generations(),
+      retry: { topologyVersion: 0, start },
+    } as const;
+    const sets = [1, 2, 3].map((id) => ({ op: OP.SET, key: 'k', value: 'v', id }));
+    const deadlineMs = timers.monotonicMs() + DEADLINE_MS;
+    for (const { id } of sets) acks.expect(session, pendingWrite(id, deadlineMs), condition);
+    acks.response(session, responsesTo(...sets), 0);
+    timers.advance(2 * DEADLINE_MS);
+    const { OK, OUTCOME_UNKNOWN } = STATUS;
+    expect(session.responses.map(({ status }) => status)).toEqual([OK, OUTCOME_UNKNOWN, OK]);
   });
 
   test('does not start while a quorum is still possible', () => {

@@ -26,6 +26,8 @@ export interface NodeOptions {
   readonly arenas?: number;
   readonly maxPipelinedBytes?: number;
   readonly budget?: SessionMemoryLimits;
+  /** Makes writes advance the feed's position. Nothing reads the feed. */
+  readonly feedBytes?: number;
   /** Enables the disk tier. */
   readonly reader?: TierLink['reader'];
 }
@@ -43,12 +45,13 @@ export class LinkedNode {
   readonly disconnects: (() => void)[] = [];
 
   constructor(cluster: LinkedPipelines, id: string, options: NodeOptions) {
-    const { arenas = 1, maxPipelinedBytes = 64 * MIB, budget, reader } = options;
+    const { arenas = 1, maxPipelinedBytes = 64 * MIB, budget, reader, feedBytes = 0 } = options;
     const { timers } = cluster;
     const { view, progress } = this;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
     const sizes = { memoryBytes: arenas * 8 * MIB, maxValueBytes: 64 * 1024 };
-    const store = Store.create({ ...sizes, arenas, lanes: 1, tier });
+    const store = Store.create({ ...sizes, arenas, lanes: 1, tier, feedBytes });
+    if (feedBytes > 0) store.publish(true, 'peers');
     const lane = store.openLane(0);
     const counters = SharedState.create(1).counters(0);
     const shared = { clock: timers, timers };

@@ -1,0 +1,115 @@
+/** Writes at `quorum` that pass their version check together, and are executed as one frame. */
+import fc from 'fast-check';
+import { expect, test, vi } from 'vitest';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
+import { encodeFrame, OP, type Request, STATUS } from '../../../support/wire.js';
+import { firstTopology, member } from '../support/clusters.js';
+import { LinkedPipelines } from '../support/linkedPipelines.js';
+
+/** No test fills the feed, so a peer at this position has all writes. */
+const FEED_BYTES = 1024 * 1024;
+
+/** Three nodes, and a client of node a. */
+class Rig extends LinkedPipelines {
+  readonly #a = this.node('a');
+  readonly client = this.#a.openClient();
+  /** The request ids of each frame that the coordinator has submitted for the client. */
+  readonly submitted: number[][] = [];
+
+  constructor() {
+    super(firstTopology([...'abc'].map((id) => member(id, { host: id }))), {
+      feedBytes: FEED_BYTES,
+    });
+    const { pipeline, progress } = this.#a;
+    for (const id of 'bc') progress.setConnected(progress.allocateRow(id) ?? -1, true);
+    const submit = pipeline.submitLocal.bind(pipeline);
+    vi.spyOn(pipeline, 'submitLocal').mockImplementation((session, frame) => {
+      const ids: number[] = [];
+      for (const reader = new RequestReader(frame); reader.next(); ) ids.push(reader.id);
+      if (session === this.client) this.submitted.push(ids);
+      submit(session, frame);
+    });
+  }
+
+  /** Submits one frame. The id of a request is its position. */
+  send(requests: readonly Omit<Request, 'id'>[]): void {
+    const frame = encodeFrame(requests.map((request, id) => ({ ...request, id })));
+    this.#a.pipeline.submit(this.client, frame);
+  }
+
+  acknowledge(ids: string): void {
+    const { progress } = this.#a;
+    for (const id of ids) progress.advance(progress.rowOf(id) ?? -1, 0, FEED_BYTES);
+    this.run(50);
+  }
+
+  /** The value or the status of each response so far, in the order of the request ids. */
+  takeResults(): (string | number)[] {
+    const sorted = this.client.responses.splice(0).sort((a, b) => a.id - b.id);
+    return sorted.map(({ status, hasValue, body }) => (hasValue ? `${Buffer.from(body)}` : status));
+  }
+}
+
+const set = (key: string, level = LEVEL_QUORUM) => ({ op: OP.SET, key, value: 'v', level });
+const { OK, NOT_FOUND, TIMEOUT } = STATUS;
+
+test('adjacent writes are executed as one frame, and wait for their acknowledgements', () => {
+  const rig = new Rig();
+  rig.send([set('k0'), set('k1'), set('k2'), set('k3', LEVEL_ALL), set('k4'), set('k5')]);
+  rig.run(50);
+  expect(rig.submitted.sort()).toEqual([[0, 1, 2], [3], [4, 5]]);
+  expect(rig.takeResults()).toEqual([]);
+  rig.acknowledge('bc');
+  expect(rig.takeResults()).toEqual([OK, OK, OK, OK, OK, OK]);
+  expect([rig.client.forwardedBytes, rig.node('a').pipeline.done]).toEqual([0, true]);
+});
+
+test('a write at level all does not share the condition of one at quorum', () => {
+  const rig = new Rig();
+  rig.send([set('k0'), set('k1', LEVEL_ALL)].map((write) => ({ ...write, deadlineMs: 200 })));
+  rig.acknowledge('b');
+  rig.run(250);
+  expect(rig.takeResults()).toEqual([OK, STATUS.OUTCOME_UNKNOWN]);
+});
+
+test('a write that has timed out is not executed with its neighbors', () => {
+  const rig = new Rig();
+  // These timeouts share a batch. The clock passes the shorter one while no timer runs.
+  const deadlines = [9000, 4000, 9000];
+  rig.send(deadlines.map((deadlineMs, n) => ({ ...set(`k${n}`), deadlineMs })));
+  const monotonicMs = rig.timers.monotonicMs.bind(rig.timers);
+  vi.spyOn(rig.timers, 'monotonicMs').mockImplementation(() => monotonicMs() + 4000);
+  rig.acknowledge('b');
+  expect([rig.submitted, rig.takeResults()]).toEqual([
+    [[0], [2]],
+    [OK, TIMEOUT, OK],
+  ]);
+  rig.send([{ op: OP.GET, key: 'k1' }]);
+  rig.run();
+  expect(rig.takeResults()).toEqual([NOT_FOUND]);
+});
+
+test('a frame with repeated keys gives the results of level one', () => {
+  const step = fc.record({
+    op: fc.constantFrom(OP.SET, OP.SET, OP.SET, OP.GET, OP.DELETE),
+    key: fc.constantFrom(...'uvwxyz'),
+    level: fc.constantFrom(LEVEL_QUORUM, LEVEL_QUORUM, LEVEL_ALL, LEVEL_ONE),
+  });
+  const [batched, plain] = [new Rig(), new Rig()];
+  batched.acknowledge('bc');
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
+      const requests = steps.map(({ op, key, level }, n) =>
+        op === OP.GET ? { op, key } : { op, key, level, ...(op === OP.SET && { value: `${n}` }) },
+      );
+      const reads = [...'uvwxyz'].map((key) => ({ op: OP.GET, key }));
+      batched.send([...requests, ...reads]);
+      plain.send([...requests, ...reads].map((request) => ({ ...request, level: LEVEL_ONE })));
+      for (const rig of [batched, plain]) rig.run(50);
+      expect(batched.takeResults()).toEqual(plain.takeResults());
+      expect(batched.client.forwardedBytes).toBe(0);
+    }),
+    { numRuns: 50 },
+  );
+});
