@@ -59,12 +59,13 @@ export interface ReplicatorDeps
 }
 
 /**
- * Delay after a tick that replicated writes. It lets frames fill, since a frame costs both sides as
- * much as dozens of writes. A request waiting for acknowledgements has its writes sent sooner.
+ * Delay between ticks. It lets frames fill, since a frame costs both sides as much as dozens of
+ * writes. A request waiting for acknowledgements has its writes sent sooner.
  */
+const TICK_MS = 10;
+/** Delay after a tick that found `BUSY_BYTES` of records, so that the feeds do not fill up. */
 const BUSY_MS = 5;
-/** Delay after a tick that found no writes, while other work is in progress. */
-const WAITING_MS = 10;
+const BUSY_BYTES = 64 * 1024;
 /**
  * Delay while asleep. Ticks drive the heartbeat, so it must be far below `MAX_PAUSE_MS`. It also
  * bounds the delay of a write whose thread died before it could wake the replicator.
@@ -308,13 +309,13 @@ export class Replicator {
   #scheduleNextTick(): void {
     const { sleepFlag } = this.#deps.progress;
     const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
-    const isBusy = position !== this.#tickPosition;
+    const readBytes = (position - this.#tickPosition) >>> 0;
     this.#tickPosition = position;
-    this.#isAsleep = !isBusy && !this.#isWaiting() && sleepFlag.trySleep(this.#hasUnread);
+    this.#isAsleep = readBytes === 0 && !this.#isWaiting() && sleepFlag.trySleep(this.#hasUnread);
     if (this.#isAsleep) this.#schedule(ASLEEP_MS);
     else {
       sleepFlag.clear();
-      this.#schedule(isBusy ? BUSY_MS : WAITING_MS);
+      this.#schedule(readBytes >= BUSY_BYTES ? BUSY_MS : TICK_MS);
     }
   }
 
@@ -376,7 +377,7 @@ export class Replicator {
     while (clock.monotonicMs() < endMs) {
       this.#tick();
       if (!busy()) return;
-      await sleep(timers, WAITING_MS);
+      await sleep(timers, TICK_MS);
     }
   }
 

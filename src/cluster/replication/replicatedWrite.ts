@@ -18,6 +18,7 @@ import {
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import type { FeedReader } from '../../store/feedReader.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 
 /** Tombstone grace period in milliseconds. Must exceed the maximum age of a hint. */
 export const TOMBSTONE_GRACE_MS = 24 * 3600 * 1000;
@@ -72,7 +73,7 @@ export function encodeReplicatedWrite(
     view.setUint32(keyAt - 4, Math.floor(expiryMs / TWO_32), true);
   }
   // Key and value are contiguous in both the record and the request.
-  bytes.set(record.memory.subarray(record.keyAt, record.keyAt + dataBytes), keyAt);
+  copyShared(bytes, keyAt, record.memory.subarray(record.keyAt, record.keyAt + dataBytes));
   writer.at = at + size;
 }
 

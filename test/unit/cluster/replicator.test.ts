@@ -250,7 +250,18 @@ describe('an idle replicator', () => {
     const { wakeCount } = progress;
     for (let n = 0; n < 100; n++) write(`key ${n}`, 1);
     expect(progress.wakeCount - wakeCount).toBe(1);
-    expect(sent).toHaveLength(2 * (1 + 100 / 5));
+    expect(sent).toHaveLength(2 * (1 + 100 / 10));
+  });
+
+  test('ticks twice as often under heavy writes', () => {
+    const { timers, replicator, rig, write } = openIdle();
+    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    write('first', 0);
+    for (let n = 0; n < 100; n++) {
+      rig.set('key', 'v'.repeat(16 * 1024));
+      timers.advance(1);
+    }
+    expect(housekeeping).toHaveBeenCalledTimes(100 / 5);
   });
 
   test('does not sleep on a write that was published during its last tick', () => {
@@ -259,7 +270,7 @@ describe('an idle replicator', () => {
     sent.length = 0;
     // This runs after the pump and before the sleep flag is set, so the writer sends no wake-up.
     vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => void rig.set('late', 'v'));
-    timers.advance(5 + 10);
+    timers.advance(10 + 10);
     expect(sent).toHaveLength(2);
   });
 
