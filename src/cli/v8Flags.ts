@@ -16,8 +16,16 @@ const SWEEPING = '--no-concurrent-array-buffer-sweeping';
  */
 const GROWTH = '--heap-growing-percent=200';
 
+/**
+ * Once many objects of an allocation site have survived, V8 allocates all later ones in the old
+ * generation. If one of those refers to a connection, every connection is promoted with it, however
+ * short its life.
+ */
+const PRETENURING = '--no-allocation-site-pretenuring';
+
 /** Applies to all threads; call it before starting any. */
 export function setV8Flags(isMemoryShort = false): void {
   setFlagsFromString(SWEEPING);
+  setFlagsFromString(PRETENURING);
   if (!isMemoryShort) setFlagsFromString(GROWTH);
 }

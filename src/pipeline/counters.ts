@@ -132,6 +132,7 @@ export class SharedState {
   readonly lanes: number;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #lastDot: BigUint64Array<SharedArrayBuffer>;
+  readonly #counters: (ThreadCounters | undefined)[] = [];
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
@@ -234,6 +235,8 @@ export class SharedState {
   }
 
   counters(lane: number): ThreadCounters {
-    return new Float64Array(this.buffer, HEADER_BYTES + lane * COUNTERS_BYTES, COUNTERS_WORDS);
+    const at = HEADER_BYTES + lane * COUNTERS_BYTES;
+    this.#counters[lane] ??= new Float64Array(this.buffer, at, COUNTERS_WORDS);
+    return this.#counters[lane];
   }
 }

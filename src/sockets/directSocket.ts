@@ -27,7 +27,22 @@ export class DirectSocket extends Socket {
 
   constructor(descriptor?: number) {
     const onread = { buffer: READ_VIEW, callback: (length: number) => this.#onRead(length) };
-    super({ fd: descriptor, allowHalfOpen: true, onread } as SocketConstructorOpts);
+    // Node sets the last three itself, on a copy of this object. If it has to add them, V8 makes
+    // new hidden classes for every socket.
+    super({
+      fd: descriptor,
+      allowHalfOpen: true,
+      onread,
+      emitClose: false,
+      autoDestroy: true,
+      decodeStrings: false,
+    } as SocketConstructorOpts);
+  }
+
+  /** Once the other side has ended too, the socket is about to be closed, and needs no shutdown. */
+  override _final(callback: (error?: Error | null) => void): void {
+    if (this.readableEnded) callback();
+    else super._final(callback);
   }
 
   #onRead(length: number): boolean {

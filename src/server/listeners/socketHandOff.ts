@@ -6,13 +6,14 @@
  * macOS. What works everywhere is to duplicate the file descriptor before anything is read, close
  * the original, and post the number. Node has no binding for that, so it needs koffi.
  *
- *   main thread   accept ─ duplicate ─ post ─▶
- *   worker                                   ◀─ acknowledge ─ serve
+ * The worker counts the descriptors that it has taken in shared memory, so that the main thread can
+ * close the others when the worker ends, and is not woken for each one.
  */
 import { closeSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { loadNativeFunction } from '../../base/ffi.js';
+import { ignore } from '../../base/ignore.js';
 import { DirectSocket, descriptorOf } from '../../sockets/directSocket.js';
 import { listenOn } from './listenOn.js';
 
@@ -36,8 +37,24 @@ export function canHandOffSockets(): boolean {
 
 interface Receiver {
   readonly port: MessagePort;
-  /** Descriptors posted but not yet acknowledged, oldest first. */
+  /** One word of shared memory: how many of `inTransit` the worker has taken since it was read. */
+  readonly taken: Int32Array;
+  /** The descriptors that were posted, oldest first. */
   readonly inTransit: number[];
+}
+
+/** Node's native side of an accepted socket, and of a server. */
+interface SocketHandle {
+  readonly fd: number;
+  setNoDelay(isOn: boolean): void;
+  close(): void;
+}
+interface ServerHandle {
+  onconnection?: (status: number, socket: SocketHandle) => void;
+}
+
+function forgetTaken({ taken, inTransit }: Receiver): void {
+  inTransit.splice(0, Atomics.exchange(taken, 0, 0));
 }
 
 /** The main thread's side. Sockets allow half-open connections and have Nagle's algorithm off. */
@@ -60,8 +77,25 @@ export class SocketDistributor {
   }
 
   /** Resolves with the bound port. Rejects with `InputError`. */
-  listen(host: string, port: number): Promise<number> {
-    return listenOn(this.#server, { host, port, inUseMessage: 'the port is in use' });
+  async listen(host: string, port: number): Promise<number> {
+    const bound = await listenOn(this.#server, { host, port, inUseMessage: 'the port is in use' });
+    this.#bypassSockets();
+    return bound;
+  }
+
+  /**
+   * Hands a connection off before Node makes a `Socket` for it, which costs more than the rest of
+   * this thread's work on it. This uses a private part of Node, and only saves time.
+   */
+  #bypassSockets(): void {
+    const { _handle: server } = this.#server as Server & { readonly _handle?: ServerHandle | null };
+    const makeSocket = server?.onconnection?.bind(server);
+    if (!server || makeSocket === undefined) return;
+    server.onconnection = (status, socket) => {
+      if (status !== 0 || this.#receivers.length === 0) return makeSocket(status, socket);
+      socket.setNoDelay(true);
+      this.#handOff(socket.fd, () => socket.close());
+    };
   }
 
   /** Starts handing sockets to the `target` of a `receiveSockets`. Needs `canHandOffSockets`. */
@@ -72,14 +106,17 @@ export class SocketDistributor {
   }
 
   #addReceiver(port: MessagePort): Receiver {
-    const inTransit: number[] = [];
-    const receiver = { port, inTransit };
+    const taken = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    const receiver: Receiver = { port, taken, inTransit: [] };
     this.#known.set(port, receiver);
-    port.on('message', () => inTransit.shift());
+    port.postMessage(taken);
+    // A port reports that it has closed only while it is listened to.
+    port.on('message', ignore);
     port.once('close', () => {
       this.detach(port);
+      forgetTaken(receiver);
       // The worker never saw these, so their clients would wait forever.
-      for (const descriptor of inTransit) closeSync(descriptor);
+      for (const descriptor of receiver.inTransit) closeSync(descriptor);
     });
     return receiver;
   }
@@ -95,16 +132,21 @@ export class SocketDistributor {
   }
 
   #distribute(socket: Socket): void {
-    if (this.#next >= this.#receivers.length) this.#next = 0;
-    const receiver = this.#receivers[this.#next++];
-    if (receiver === undefined) {
+    if (this.#receivers.length > 0) this.#handOff(descriptorOf(socket), () => socket.destroy());
+    else {
       this.#serveLocally(socket);
       socket.resume();
-      return;
     }
-    const descriptor = this.#duplicate?.(descriptorOf(socket)) ?? -1;
-    socket.destroy();
+  }
+
+  /** Needs a receiver. */
+  #handOff(original: number, closeOriginal: () => void): void {
+    if (this.#next >= this.#receivers.length) this.#next = 0;
+    const receiver = this.#receivers[this.#next++] as Receiver;
+    const descriptor = this.#duplicate?.(original) ?? -1;
+    closeOriginal();
     if (descriptor < 0) return;
+    forgetTaken(receiver);
     receiver.inTransit.push(descriptor);
     receiver.port.postMessage(descriptor);
   }
@@ -122,13 +164,15 @@ export interface SocketReceiver {
 export function receiveSockets(serve: (socket: DirectSocket) => void): SocketReceiver {
   const { port1: port, port2: target } = new MessageChannel();
   let isClosed = false;
-  port.on('message', (descriptor: number) => {
-    // Queued messages still arrive after `close`, when they can no longer be acknowledged.
-    if (isClosed) return;
-    // Acknowledge first: if both threads closed the descriptor, one might close another file.
-    port.postMessage(undefined);
-    serve(new DirectSocket(descriptor));
-  });
+  port.once('message', (taken: Int32Array) =>
+    port.on('message', (descriptor: number) => {
+      // Queued messages still arrive after `close`, when the main thread may have closed them.
+      if (isClosed) return;
+      // Count it first: if both threads closed the descriptor, one might close another file.
+      Atomics.add(taken, 0, 1);
+      serve(new DirectSocket(descriptor));
+    }),
+  );
   const close = (): void => {
     isClosed = true;
     port.close();

@@ -1,6 +1,7 @@
 /** The open connections of one protocol on one thread, which its server extends. */
 import type { Socket } from 'node:net';
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
+import { SlotTable } from '../../base/slotTable.js';
 import type { ProtocolHost } from './protocolServer.js';
 
 export interface ProtocolConnection {
@@ -13,7 +14,7 @@ export interface ProtocolConnection {
 }
 
 export class ConnectionSet {
-  readonly #connections = new Set<ProtocolConnection>();
+  readonly #connections = new SlotTable<ProtocolConnection>();
   readonly #timer: ConditionalTimer;
 
   constructor(host: ProtocolHost, checkPeriodMs: number) {
@@ -32,8 +33,8 @@ export class ConnectionSet {
 
   /** Keeps the connection until its socket has closed. */
   protected add(connection: ProtocolConnection, socket: Socket): void {
-    this.#connections.add(connection);
-    socket.once('close', () => this.#connections.delete(connection));
+    const slot = this.#connections.add(connection);
+    socket.once('close', () => this.#connections.delete(slot));
     this.#timer.start();
   }
 

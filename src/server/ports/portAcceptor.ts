@@ -7,6 +7,7 @@
  * denied client costs no public key operation and takes none of the node's connections.
  */
 import type { Socket } from 'node:net';
+import { SlotTable } from '../../base/slotTable.js';
 import { Refusal } from '../../security/accessControl.js';
 import { CLIENT } from '../../security/principal.js';
 import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
@@ -40,7 +41,7 @@ function addressesOf({ remoteAddress, remotePort, localAddress }: Socket): strin
 export class PortAcceptor {
   readonly #thread: ServerThread;
   readonly #options: PortOptions;
-  readonly #sockets = new Set<Socket>();
+  readonly #sockets = new SlotTable<Socket>();
   /** Cancels the deadline of each unfinished handshake. */
   readonly #handshakes = new Map<string, () => void>();
   #tls: TlsAcceptor | undefined;
@@ -54,6 +55,7 @@ export class PortAcceptor {
   /** Uses `tls` for new connections. */
   replaceTls(tls: TlsCredentials): void {
     const serve = (socket: Socket): void => {
+      socket.on('error', () => socket.destroy());
       this.#handshakes.get(addressesOf(socket))?.();
       this.#thread.guard(() => this.#serve(socket));
     };
@@ -67,13 +69,12 @@ export class PortAcceptor {
       socket.destroy();
       return;
     }
-    this.#sockets.add(socket);
+    const slot = this.#sockets.add(socket);
     socket.once('close', () => {
-      this.#sockets.delete(socket);
+      this.#sockets.delete(slot);
       release();
     });
     socket.allowHalfOpen = false;
-    socket.setKeepAlive(true, KEEPALIVE_MS);
     if (this.#tls === undefined) this.#serve(socket);
     else this.#startHandshake(socket, this.#tls);
   }
@@ -115,7 +116,6 @@ export class PortAcceptor {
 
   #serve(socket: Socket): void {
     const { access, clock, timers, limits } = this.#thread;
-    socket.on('error', () => socket.destroy());
     const endpoint = endpointOf(socket);
     if (socket.destroyed || access?.admit(endpoint, false) instanceof Refusal) {
       socket.destroy();
@@ -123,6 +123,8 @@ export class PortAcceptor {
     }
     const login = access && new ConnectionLogin(access, endpoint, clock);
     const check = timers.every(limits.frameTimeoutMs, () => {
+      // It takes several system calls, which a short connection need not pay for.
+      socket.setKeepAlive(true, KEEPALIVE_MS);
       if (access?.requiresCredentials ? !login?.checkAccess() : socket.bytesRead === 0)
         this.#timeOut(socket);
       else if (!access?.requiresCredentials) check.cancel();

@@ -7,6 +7,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
+import { SlotTable } from '../../../base/slotTable.js';
 import { AUTH_TAG_BYTES } from '../../../cluster/transport/handshakeCodec.js';
 import { maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
@@ -43,7 +44,7 @@ export class NodeServer {
   readonly #sockets: WebSocketServer;
   readonly #guard: (work: () => void) => void;
   readonly #maxPayloadBytes: number;
-  readonly #open = new Set<Socket>();
+  readonly #open = new SlotTable<Socket>();
   /** Per connection, the responses that are not yet fully sent, in request order. */
   readonly #pending = new WeakMap<Socket, ServerResponse[]>();
   #tls: TlsAcceptor | undefined;
@@ -88,9 +89,9 @@ export class NodeServer {
       socket.destroy();
       return;
     }
-    this.#open.add(socket);
+    const slot = this.#open.add(socket);
     socket.once('close', () => {
-      this.#open.delete(socket);
+      this.#open.delete(slot);
       reserve.removeSocket();
     });
     if (this.#tls === undefined) this.#server.emit('connection', socket);

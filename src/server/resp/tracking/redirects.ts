@@ -1,4 +1,5 @@
 /** Delivers invalidations to a connection of the node, on whichever thread it is. */
+import { SlotTable } from '../../../base/slotTable.js';
 import type { Timer } from '../../../base/timers.js';
 import { push, type Reply } from '../../../protocol/resp/reply.js';
 import { userOf } from '../../../security/clientPrincipal.js';
@@ -36,7 +37,8 @@ export function sendInvalidations(client: RespClient, messages: Invalidations): 
 
 export class Redirects {
   readonly #thread: ProtocolHost;
-  readonly #clients = new Map<number, RespClient>();
+  readonly #clients = new SlotTable<RespClient>();
+  readonly #slotsById = new Map<number, number>();
   readonly #pending = new Map<number, { readonly callback: Callback; readonly timer: Timer }>();
   #nextId = 0;
 
@@ -46,8 +48,12 @@ export class Redirects {
   }
 
   add(client: RespClient): void {
-    this.#clients.set(client.id, client);
-    client.socket.once('close', () => this.#clients.delete(client.id));
+    const slot = this.#clients.add(client);
+    this.#slotsById.set(client.id, slot);
+    client.socket.once('close', () => {
+      this.#slotsById.delete(client.id);
+      this.#clients.delete(slot);
+    });
   }
 
   /** A connection of another user counts as not found. */
@@ -80,7 +86,7 @@ export class Redirects {
   }
 
   #deliver({ clientId, user, messages }: Delivery): boolean {
-    const client = this.#clients.get(clientId);
+    const client = this.#clients.get(this.#slotsById.get(clientId) ?? -1);
     if (client === undefined || client.isClosed) return false;
     const { principal } = client;
     if (principal === UNAUTHENTICATED || userOf(principal) !== user) return false;

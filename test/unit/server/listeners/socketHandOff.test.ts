@@ -1,9 +1,10 @@
 /** Uses real sockets. The receivers run on this thread; `test/e2e` covers worker threads. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { buffer, text } from 'node:stream/consumers';
 import { MessageChannel } from 'node:worker_threads';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import {
   receiveSockets,
   SocketDistributor,
@@ -47,20 +48,32 @@ test('sockets go round-robin to the attached receivers, or stay if there is none
   b.close();
   await once(b.target, 'close');
   replies.push(await request('7'));
-  expect(replies).toEqual(['main 0', 'b 1', 'a 2', 'b 3', 'a 4', 'b 5', 'b 6', 'main 7']);
+  expect(replies).toEqual(['main 0', 'a 1', 'b 2', 'a 3', 'b 4', 'b 5', 'b 6', 'main 7']);
+});
+
+test('the main thread makes no Socket for a connection that it hands off', async () => {
+  const { attach, request } = await listen();
+  const onSocket = vi.fn();
+  subscribe('net.server.socket', onSocket);
+  onTestFinished(() => void unsubscribe('net.server.socket', onSocket));
+  expect([await request('0'), onSocket.mock.calls.length]).toEqual(['main 0', 1]);
+  attach(echoAs('a'));
+  expect([await request('1'), onSocket.mock.calls.length]).toEqual(['a 1', 1]);
 });
 
 test('a socket in transit to a receiver that ends is closed', async () => {
   const { distributor, port } = await listen();
   const { port1: unresponsive, port2: target } = new MessageChannel();
   distributor.attach(target);
+  // The first message is the shared counter.
+  await once(unresponsive, 'message');
   const client = connect(port, HOST);
   await once(unresponsive, 'message');
   unresponsive.close();
   expect(await text(client)).toBe('');
 });
 
-test('a receiver can be attached again, and acknowledges each socket once', async () => {
+test('a receiver can be attached again, and is registered once', async () => {
   const { distributor, attach, request } = await listen();
   const { target } = attach(echoAs('a'));
   distributor.detach(target);

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { DRAINING, SharedState } from '../../../../src/pipeline/counters.js';
 import { Refusal } from '../../../../src/security/accessControl.js';
@@ -112,7 +112,9 @@ describe('a port closes a connection', () => {
     const [silent, idle] = [await open(), await open()];
     idle.client.write('x');
     await once(idle.socket, 'data');
+    const setKeepAlive = vi.spyOn(idle.socket, 'setKeepAlive');
     timers.advance(3 * TIMEOUT_MS);
+    expect(setKeepAlive).toHaveBeenCalledWith(true, expect.any(Number));
     expect([silent.socket.destroyed, idle.socket.destroyed]).toEqual([true, false]);
   });
 
