@@ -27,6 +27,7 @@ import type { ThreadListener } from '../server/listeners/listener.js';
 import { type DrainScope, ServerThread } from '../server/serverThread.js';
 import { CLOSE_OUTCOME_UNKNOWN } from '../server/websocket/closeCodes.js';
 import type { BrokerMessage } from '../services/pubsub/broker.js';
+import { InterestTable } from '../services/pubsub/interestTable.js';
 import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
@@ -80,7 +81,7 @@ export class IoThread {
       connectBroker: (deliver) => {
         this.#deliverPubSub = deliver;
         const send = (message: BrokerMessage): void => this.#post({ kind: 'pubsub', message });
-        return { subscriptions: data.subscriptions, send };
+        return { interest: new InterestTable(data.interest), lane: data.lane, send };
       },
       cluster: this.#cluster,
       clusterState: data.clusterState && deserializeClusterState(data.clusterState),

@@ -184,7 +184,7 @@ class RunningNode implements Node {
   readonly #sharedState: SharedState;
   readonly #lane: StoreLane;
   readonly #view = new ClusterView();
-  readonly #broker = new Broker();
+  readonly #broker: Broker;
   readonly #changeRing = ChangeRing.create();
   readonly #changeRecorder: ChangeRecorder;
   readonly #thread: ServerThread;
@@ -231,6 +231,7 @@ class RunningNode implements Node {
     this.#dataLog = dataLog;
     this.#loadingServer = loadingServer;
     this.#sharedState = SharedState.create(this.threads + 1);
+    this.#broker = new Broker(this.threads + 1);
     this.#lane = this.#store.openLane(0);
     this.#security = security;
     this.#clusterState = createClusterState(config, store);

@@ -167,8 +167,9 @@ export class Supervisor {
       secrets: dataLog.secrets,
       tier: dataLog.tier,
     };
-    const broker = this.#deps.broker.connect((message) =>
-      this.#post(thread, { kind: 'pubsub', message }),
+    const broker = this.#deps.broker.connect(
+      (message) => this.#post(thread, { kind: 'pubsub', message }),
+      lane,
     );
     const heapLimitHandler = createHeapLimitHandler((bytes) => this.#onHeapLimit(thread, bytes));
     const workerData: IoThreadData = {
@@ -178,7 +179,7 @@ export class Supervisor {
       protocols: this.#deps.ports?.threadProtocols ?? [],
       tls: this.#deps.tls?.current,
       sharedState: sharedState.buffer,
-      subscriptions: broker.subscriptions,
+      interest: broker.interest.buffer,
       changeRing: this.#deps.changeRing,
       heapLimitHandler: heapLimitHandler?.address,
       limits,

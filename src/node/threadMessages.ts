@@ -32,8 +32,8 @@ export interface IoThreadData {
   readonly protocols: readonly PortProtocol[];
   readonly tls: TlsCredentials | undefined;
   readonly sharedState: SharedArrayBuffer;
-  /** See `BrokerLink`. */
-  readonly subscriptions: Int32Array;
+  /** The memory of the node's `InterestTable`. */
+  readonly interest: SharedArrayBuffer;
   readonly changeRing: SharedArrayBuffer;
   /** From `createHeapLimitHandler`. */
   readonly heapLimitHandler: bigint | undefined;

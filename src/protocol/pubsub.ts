@@ -12,7 +12,14 @@ import type { FrameWriter } from './frameWriter.js';
 import { encodeResponse } from './response.js';
 import type { ResponseReader } from './responseReader.js';
 import { STATUS } from './status.js';
-import { FLAG_PATTERN, FLAG_SHARDED, OP_SUBSCRIBE, RESPONSE_HAS_VALUE, SIZE_AT } from './wire.js';
+import {
+  FLAG_PATTERN,
+  FLAG_SHARDED,
+  OP_PUBLISH,
+  OP_SUBSCRIBE,
+  RESPONSE_HAS_VALUE,
+  SIZE_AT,
+} from './wire.js';
 
 /** The id of every response that carries a message. */
 export const MESSAGE_ID = 0xffff_fffd;
@@ -57,6 +64,15 @@ export function readMessage(response: ResponseReader): Message & { pattern?: Uin
     encoding: response.encoding,
     ...(u16(0) & FLAG_PATTERN && { pattern: body.subarray(FIXED_BYTES, channelAt) }),
   };
+}
+
+/** Appends the response to a PUBLISH that was sent to `count` subscriptions. */
+export function encodeReceivers(writer: FrameWriter, id: number, count: number): void {
+  const start = writer.at;
+  encodeResponse(writer, { id, opcode: OP_PUBLISH, status: STATUS.OK });
+  writer.u16(count & 0xffff);
+  writer.u16(count >>> 16);
+  writer.view.setUint32(start + SIZE_AT, writer.at - start, true);
 }
 
 /** The number of subscriptions in the response to a PUBLISH. Throws the error for its status. */

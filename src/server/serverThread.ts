@@ -494,6 +494,7 @@ export class ServerThread implements ExchangeHost {
   async drain(drainMs: number, scope: DrainScope): Promise<void> {
     const { clock, timers } = this.#deps;
     const deadlineMs = clock.monotonicMs() + drainMs;
+    this.pubSub.stopLeasing();
     while (!this.#isDrained() && clock.monotonicMs() < deadlineMs)
       await sleep(timers, DRAIN_POLL_MS);
     // Clients take GOING_AWAY as a guarantee that requests without a response were not executed.

@@ -159,6 +159,18 @@ it('serves Redis clients on three nodes, and counts their subscribers', async ()
     expect(await clientOf(cluster.at(n)).call('RPUSH', 'l', n)).toBe(n + 1);
 });
 
+it('reaches a new subscriber on a node whose filter has ruled out its channel', async () => {
+  const publisher = await respClientOf(cluster.at(0), 'PING');
+  const subscriber = await respClientOf(cluster.at(1), 'PING');
+  for (const channel of ['late:1', 'late:2']) {
+    for (let n = 0; n < 5; n++) expect(await publisher.call('PUBLISH', channel, 'early')).toBe(0);
+    expect(await subscriber.call('SUBSCRIBE', channel)).toContain(channel);
+    await publisher.call('PUBLISH', channel, 'late');
+    // An early one arrives if this node has stopped waiting for the other.
+    await expect.poll(async () => (await subscriber.read()).items?.[2]?.text).toBe('late');
+  }
+});
+
 it('runs Redis commands from the client and the command line, without a Redis port', async () => {
   const node = cluster.at(2);
   const client = clientOf(node);

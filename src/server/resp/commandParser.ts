@@ -77,6 +77,8 @@ export class CommandParser {
   #start = 0;
   #at = 0;
   #end = 0;
+  /** The offset of the current command. */
+  #currentAt = 0;
   /** The number of arguments of a partial command, of which `count` are parsed; otherwise 0. */
   #expected = 0;
   /** Set by `#readLength`. */
@@ -148,6 +150,7 @@ export class CommandParser {
 
   /** Advances to the next command; false if it is incomplete. Throws `RespProtocolError`. */
   next(): boolean {
+    this.#currentAt = this.#start;
     while (this.#at < this.#end) {
       if (this.#expected === 0) {
         if (this.#readShortCommand()) return true;
@@ -160,6 +163,12 @@ export class CommandParser {
       return this.#readArguments();
     }
     return false;
+  }
+
+  /** Undoes the `next` that has just returned true. */
+  unread(): void {
+    this.#start = this.#currentAt;
+    this.#at = this.#currentAt;
   }
 
   /** Copies of the current command's arguments. */

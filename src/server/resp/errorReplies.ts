@@ -8,6 +8,7 @@ import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
+export const NO_CHANNEL_PERMISSION = 'NOPERM No permissions to access a channel';
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";
 
 /** The statuses that have an equivalent in Redis. */

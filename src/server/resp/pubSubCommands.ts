@@ -1,16 +1,20 @@
-/** Redis' pub/sub commands. PUBLISH is a native request; subscriptions use the thread's table. */
+/**
+ * Redis' pub/sub commands. Subscriptions use the thread's table. PUBLISH is a native request, and
+ * comes here only if it cannot take the path of `directPublish.ts`.
+ */
 
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
 import { type Message, readReceivers } from '../../protocol/pubsub.js';
 import { error, push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
-import { encodeReply } from '../../protocol/resp/replyWriter.js';
+import { encodeReply, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_SHARDED, MAX_KEY_BYTES, OP_PUBLISH } from '../../protocol/wire.js';
 import type { Arguments } from '../../redis/datatypes/redisCommand.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { mayRead, type Subscriber } from '../../services/pubsub/subscriber.js';
 import { type Kind, MAX_NAME_BYTES, nameOf } from '../../services/pubsub/subscriptions.js';
+import { NO_CHANNEL_PERMISSION } from './errorReplies.js';
 import {
   EncodedReplies,
   INVALIDATION_CHANNEL,
@@ -20,7 +24,6 @@ import {
 } from './serverCommand.js';
 
 const PREFIXES = { channel: '', pattern: 'p', sharded: 's' } as const;
-const NO_PERMISSION = 'NOPERM No permissions to access a channel';
 const CONCURRENT_COUNTS = 64;
 /**
  * A cluster client adds up the PUBSUB NUMSUB of all nodes, and a plain client asks one node. So the
@@ -36,6 +39,12 @@ const SHARED_PAYLOAD_BYTES = 1024;
 /** The subscribers of a channel or pattern are served in a row, and share the encoded message. */
 let last: { message: Message; pattern: unknown; byVersion: EncodedReplies[] } | undefined;
 const encodedPayloads = new WeakMap<Message, EncodedReplies>();
+/** These hold the bytes of `last`. A push is copied at once. */
+const writers = { 2: new ReplyWriter(2), 3: new ReplyWriter(3) };
+const KEEP_BYTES = 16 * 1024;
+const MESSAGE = Buffer.from('message');
+const PATTERN_MESSAGE = Buffer.from('pmessage');
+const SHARDED_MESSAGE = Buffer.from('smessage');
 const NO_PAYLOAD = new Uint8Array(0);
 const NO_PAYLOAD_BYTES = encodeReply(NO_PAYLOAD, 2).length;
 
@@ -46,10 +55,12 @@ function send(client: RespClient, message: Message, pattern?: Uint8Array): void 
   const isSplit = pattern !== undefined && payload.length >= SHARED_PAYLOAD_BYTES;
   let encoded = last.byVersion[client.version];
   if (encoded === undefined) {
-    const head = pattern ? ['pmessage', pattern] : [isSharded ? 'smessage' : 'message'];
-    const items = [...head, channel, isSplit ? NO_PAYLOAD : payload];
-    const bytes = encodeReply(push(items), client.version);
-    encoded = new EncodedReplies(isSplit ? bytes.subarray(0, -NO_PAYLOAD_BYTES) : bytes);
+    const head = pattern ? [PATTERN_MESSAGE, pattern] : [isSharded ? SHARDED_MESSAGE : MESSAGE];
+    const writer = writers[client.version];
+    writer.clear(KEEP_BYTES);
+    writer.write(push([...head, channel, isSplit ? NO_PAYLOAD : payload]));
+    if (isSplit) writer.at -= NO_PAYLOAD_BYTES;
+    encoded = new EncodedReplies(writer.frame());
     last.byVersion[client.version] = encoded;
   }
   client.push(encoded);
@@ -116,7 +127,7 @@ function checkReadable({ principal }: RespClient, command: string, channels: Arg
     command === 'subscribe' && nameOf(channel) === INVALIDATION_CHANNEL;
   if (channels.every((channel) => mayRead(principal, channel) || isOpen(channel))) return;
   if (principal instanceof ClientPrincipal) principal.recordRefusal('role', command);
-  throw new ReplyError(NO_PERMISSION);
+  throw new ReplyError(NO_CHANNEL_PERMISSION);
 }
 
 function subscribeCommand(kind: Kind, summary: string): ServerCommand {
@@ -136,8 +147,15 @@ function subscribeCommand(kind: Kind, summary: string): ServerCommand {
     });
     return new SeveralReplies(replies);
   };
-  const run: ServerCommand['run'] = (client, args) =>
-    runForNames(client, command, args, () => subscribe(client, args));
+  const run: ServerCommand['run'] = (client, args) => {
+    const { pubSub } = client.host.thread;
+    const confirm = (replies: SeveralReplies): SeveralReplies | Promise<SeveralReplies> =>
+      pubSub.mustAnnounce
+        ? new Promise((resolve) => pubSub.announce(() => resolve(replies)))
+        : replies;
+    const replies = runForNames(client, command, args, () => subscribe(client, args));
+    return replies instanceof Promise ? replies.then(confirm) : confirm(replies);
+  };
   return { name: command, arity: -2, ...READING, isAllowedWhenSubscribed: true, summary, run };
 }
 
@@ -166,7 +184,7 @@ function publishCommand(name: string, flags: number, summary: string): ServerCom
     const [, key, value] = args as [Buffer, Buffer, Buffer];
     checkLengths([key], MAX_KEY_BYTES);
     const response = await client.request({ opcode: OP_PUBLISH, flags, key, value });
-    if (response.status === STATUS.FORBIDDEN) throw new ReplyError(NO_PERMISSION);
+    if (response.status === STATUS.FORBIDDEN) throw new ReplyError(NO_CHANNEL_PERMISSION);
     return readReceivers(response);
   };
   const traits = { group: 'pubsub', category: 'write', isAuthorizedByPipeline: true } as const;

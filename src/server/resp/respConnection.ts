@@ -11,6 +11,7 @@
 
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
+import { ignore } from '../../base/ignore.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
@@ -28,6 +29,7 @@ import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
+import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
 import type { NativeRequest } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
@@ -73,6 +75,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** Starts the command that waits for the replies to earlier ones. */
   #waiting: (() => void) | undefined;
   #holds = 0;
+  /** The latest command was a PUBLISH on the fast path. */
+  #isPublishing = false;
   /** The memory of a long command that has not finished. */
   #argumentBytes = 0;
   #commands = 0;
@@ -105,6 +109,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.replies = new ReplyQueue(socket, thread.counters, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
+    // Without a login, the first command could not take the fast path.
+    if (!thread.access?.requiresCredentials) this.isAuthenticated();
     if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
       this.#onData(new Uint8Array(buffer, byteOffset, length)),
@@ -268,11 +274,33 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
         if (this.#parser.unreadBytes === 0) this.batch++;
         return;
       }
+      if (this.#takePublish()) continue;
       this.#commands++;
       if (this.#startNative()) continue;
       if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
       else dispatch(this, this.#parser);
     }
+  }
+
+  /**
+   * Messages take another way than other requests. To keep their order, a run of them waits for the
+   * replies before it, and the next command for its replies. Returns false if the current command
+   * is another one, and may start.
+   */
+  #takePublish(): boolean {
+    const isPublish = isDirectPublish(this, this.#parser);
+    if (!isPublish && !this.#isPublishing) return false;
+    const continuesRun = isPublish && this.#isPublishing && hasRoomForPublish(this);
+    if (!continuesRun && this.replies.length > 0) {
+      this.#parser.unread();
+      this.#waiting = ignore;
+      return true;
+    }
+    this.#isPublishing = isPublish;
+    if (!isPublish) return false;
+    this.#commands++;
+    this.session.addPublish(this.#parser);
+    return true;
   }
 
   async #startLong(): Promise<void> {

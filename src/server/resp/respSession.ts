@@ -23,6 +23,7 @@ import {
   FLAG_WITH_META,
   ID_AT,
   OP_CALL,
+  OP_PUBLISH,
   REQUEST_DEADLINE_AT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
@@ -32,6 +33,7 @@ import {
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import type { CommandParser } from './commandParser.js';
+import { encodePublish, writePublishReply } from './directPublish.js';
 import {
   type NativeCommand,
   type NativeRequest,
@@ -136,6 +138,12 @@ export class RespSession extends Session {
     request.encode(frame, parser, command, id, this.database);
   }
 
+  /** Like `addNative`, for a command that `isDirectPublish` has accepted. */
+  addPublish(parser: CommandParser): void {
+    this.#makeRoom((parser.bounds[5] as number) - (parser.bounds[0] as number));
+    encodePublish(frame, parser, (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.integer);
+  }
+
   /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
   addCall(
     key: Uint8Array,
@@ -237,7 +245,8 @@ export class RespSession extends Session {
         continue;
       }
       const writer = replies.begin(sequence);
-      writeNativeReply(writer, kind, reader);
+      if (reader.opcode === OP_PUBLISH) writePublishReply(writer, reader);
+      else writeNativeReply(writer, kind, reader);
       replies.commit(sequence, writer);
     }
     if (!isShared(responses)) reader.release();

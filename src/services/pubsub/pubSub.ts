@@ -1,58 +1,60 @@
 /**
- * One thread's part of pub/sub. A PUBLISH, or a query about subscriptions, goes to the subscribers'
- * threads through the broker, and to every other node over this thread's peer links. Each of these
- * paths keeps its order and never resends, so delivery is at most once and in order per publisher.
+ * One thread's part of pub/sub. Messages go in batches to the threads and nodes that may have
+ * subscribers for them: to threads through the broker, and to nodes over this thread's peer links.
+ * Each of these paths keeps its order and never resends, so delivery is at most once and in order
+ * per publisher.
  *
- *   publisher's thread ─┬─▶ broker ─▶ threads with subscriptions
- *                       └─▶ each peer ─▶ its broker ─▶ its threads with subscriptions
+ *   publisher's thread ─┬─▶ broker ─▶ threads with subscribers
+ *                       └─▶ peers with subscribers ─▶ their brokers ─▶ threads with subscribers
  *
- * The results come back the same way. Nodes do not exchange their subscriptions, so a new
- * subscription needs no round trip to take effect.
+ * The results come back the same way. Queries about subscriptions take these paths to all nodes.
  */
 
-import type { Clock } from '../../base/clock.js';
+import { coalesce } from '../../base/coalesce.js';
+import { ignore } from '../../base/ignore.js';
 import { tryParseJson } from '../../base/json.js';
-import type { Timer, Timers } from '../../base/timers.js';
 import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { Limits } from '../../pipeline/limits.js';
+import { u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_SHARDED, OP_CHANNELS, OP_PUBLISH, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
+import { FLAG_SHARDED, OP_CHANNELS, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { type KeyPrefix, KeyScope } from '../../security/roles.js';
 import { type Member, membersOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
+import type { BrokerLink, BrokerMessage, ConnectBroker } from './broker.js';
+import { DeliveryQueue, type DeliveryQueueDeps } from './deliveryQueue.js';
+import { FilterLeases, LEASE_MS } from './filterLeases.js';
+import type { ThreadInterest } from './interestTable.js';
+import { PeerPublisher } from './peerPublisher.js';
 import {
-  type BrokerLink,
-  type BrokerMessage,
-  type ConnectBroker,
+  decodeCount,
+  decodeListing,
+  FLAG_FROM_PEER,
+  FLAG_LIST,
+  FLAG_REVOKE,
   mergeResults,
+  type Names,
   OVER_BUDGET,
   type Result,
-} from './broker.js';
-import type { MatcherDeps } from './patternMatcher.js';
-import { KIND_FLAGS, type Kind, kindOf, nameOf, Subscriptions } from './subscriptions.js';
+  type Results,
+  selectRequests,
+} from './requests.js';
+import { KIND_FLAGS, type Kind, kindOf, Subscriptions } from './subscriptions.js';
 
-export interface PubSubDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
+export interface PubSubDeps extends DeliveryQueueDeps {
   readonly limits: Pick<Limits, 'work' | 'maxBackpressureBytes'>;
   readonly connect: ConnectBroker;
   readonly view: ClusterView;
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
-  readonly clock: Clock;
-  readonly timers: Timers;
 }
-
-/** In a CHANNELS request: list the names that match the key, which is a glob. Without it, count. */
-export const FLAG_LIST = 1 << 10;
-/** In a CHANNELS request: it comes from another node. */
-export const FLAG_FROM_PEER = 1 << 11;
 
 /** The value of a CHANNELS request with `FLAG_LIST`, as JSON: whose turn, budget and keys apply. */
 interface Requester {
@@ -61,40 +63,57 @@ interface Requester {
   readonly readable: readonly KeyPrefix[];
 }
 
-/** After this time a publisher gets its response without the count of deferred messages. */
-const DEFERRED_WAIT_MS = 100;
-/** After this time a publisher gets its response without the count of a silent node. */
-const PUBLISH_WAIT_MS = 250;
+/** Consecutive requests of a batch, and the callback for their results. */
+interface Part {
+  readonly count: number;
+  readonly callback: (results: Results) => void;
+}
+
 const QUERY_WAIT_MS = 2000;
-const KEEP_BYTES = 16 * 1024;
-const COUNT_BYTES = 4;
-const LENGTH_BYTES = 2;
-
-type Names = readonly string[];
-
-/** The result is undefined if no thread has a subscription. */
-type Callback = (result: Result | undefined) => void;
+const KEEP_BYTES = 64 * 1024;
 
 export class PubSub {
   readonly subscriptions: Subscriptions;
+  readonly leases: FilterLeases;
   readonly #deps: PubSubDeps;
   readonly #broker: BrokerLink;
+  readonly #ownInterest: ThreadInterest;
+  readonly #deliveries: DeliveryQueue;
+  /** The requests of this tick for this node. */
   readonly #batch = new FrameWriter(0);
-  #batchCallbacks: Callback[] = [];
-  readonly #sent = new Map<number, readonly Callback[]>();
+  #parts: Part[] = [];
+  readonly #flushSoon: () => void;
+  /** The batches that the broker has not answered. */
+  readonly #sent = new Map<number, (results: Results) => void>();
   #nextId = 0;
-  #peers: readonly Member[] | undefined;
+  #peers: readonly PeerPublisher[] = [];
 
   constructor(deps: PubSubDeps) {
     this.#deps = deps;
     this.#broker = deps.connect((message) => this.#receive(message));
+    const { interest, lane } = this.#broker;
+    this.#ownInterest = interest.of(lane);
     this.subscriptions = new Subscriptions({
       ...deps,
-      sharedCount: this.#broker.subscriptions,
+      interest: this.#ownInterest,
       maxBacklogBytes: deps.limits.maxBackpressureBytes,
     });
-    deps.view.onTopology(() => {
-      this.#peers = undefined;
+    this.leases = new FilterLeases(interest, this.#ownInterest, deps.timers);
+    this.#deliveries = new DeliveryQueue(this.subscriptions, deps);
+    this.#flushSoon = coalesce(deps.timers, () => this.#flush());
+    deps.view.onTopology(() => this.#updatePeers());
+    this.#updatePeers();
+  }
+
+  #updatePeers(): void {
+    const { view, forwarder, clock } = this.#deps;
+    if (forwarder === undefined) return;
+    const known = new Map(this.#peers.map((peer) => [peer.member.id, peer]));
+    const others = membersOf(view.topology).filter(({ id }) => id !== view.self);
+    this.#peers = others.map((member) => {
+      const peer = known.get(member.id) ?? new PeerPublisher(member, forwarder, clock);
+      peer.member = member;
+      return peer;
     });
   }
 
@@ -103,20 +122,84 @@ export class PubSub {
     return this.#deps.forwarder === undefined || this.#deps.view.topology !== undefined;
   }
 
-  /** Runs a PUBLISH or CHANNELS request on this node. Copies it, and calls back later. */
-  runOnNode(request: Uint8Array, callback: Callback): void {
-    // A listing waits for a turn, and must not delay a batch.
-    if (isListing(request)) {
-      this.#send(Uint8Array.from(request), [callback]);
-      return;
-    }
-    if (this.#batchCallbacks.push(callback) === 1) this.#deps.timers.soon(this.#flush);
-    this.#batch.data(request);
+  /** If true after a subscription was added, it may be confirmed only after `announce`. */
+  get mustAnnounce(): boolean {
+    return this.#broker.interest.hasLeases;
   }
 
-  /** Like `runOnNode`, on all nodes. Those that fail or respond late add nothing to the result. */
-  publish(request: Uint8Array, callback: Callback): void {
-    this.#runEverywhere(request, request, false, PUBLISH_WAIT_MS, callback);
+  /** Calls back once all other nodes send the messages for this node's current subscriptions. */
+  announce(callback: () => void): void {
+    let pending = callback;
+    const finish = (): void => {
+      const call = pending;
+      pending = ignore;
+      expiry.cancel();
+      call();
+    };
+    // A thread that is stuck revokes nothing, but its leases expire too.
+    const expiry = this.#deps.timers.after(LEASE_MS, finish);
+    this.#send(requestFrame({ id: 0, opcode: OP_CHANNELS, flags: FLAG_REVOKE }), finish);
+  }
+
+  /** For a drain, which would wait for the unanswered requests of this thread's leases. */
+  stopLeasing(): void {
+    for (const peer of this.#peers) peer.stopLeasing();
+  }
+
+  /** False only if the reader's PUBLISH has no subscriber, on this node if it is from a peer. */
+  mayHaveSubscribers(frame: Uint8Array, request: RequestReader, isFromPeer: boolean): boolean {
+    if (this.#broker.interest.accepts(frame, request)) return true;
+    if (isFromPeer || this.#peers.length === 0) return false;
+    const nowMs = this.#deps.clock.monotonicMs();
+    return this.#peers.some((peer) => peer.accepts(frame, request, nowMs));
+  }
+
+  /**
+   * Sends a frame of PUBLISH requests, which is copied; one from a peer stays on this node. Calls
+   * back with the count of each, possibly at once. A node that fails or is late adds nothing.
+   */
+  publish(frame: Uint8Array, callback: (counts: number[]) => void, isFromPeer = false): void {
+    const counts: number[] = [];
+    for (let at = 0; at < frame.length; at += u32At(frame, at + SIZE_AT)) counts.push(0);
+    let remaining = 1;
+    const done = (): void => {
+      if (--remaining === 0) callback(counts);
+    };
+    if (this.#publishOnNode(frame, counts, done)) remaining++;
+    for (const peer of isFromPeer ? [] : this.#peers) {
+      const isAwaited = this.#isAwaited(peer.member);
+      if (peer.publish(frame, counts, isAwaited ? done : ignore) && isAwaited) remaining++;
+    }
+    done();
+  }
+
+  /** Like `PeerPublisher.publish`. */
+  #publishOnNode(frame: Uint8Array, counts: number[], done: () => void): boolean {
+    const { interest } = this.#broker;
+    const selection = selectRequests(frame, (request) => interest.accepts(frame, request));
+    if (selection === undefined) return false;
+    const { requests, positions } = selection;
+    this.#addToBatch(requests, positions.length, (results) => {
+      positions.forEach((position, n) => {
+        counts[position] = (counts[position] as number) + Number(results[n] ?? 0);
+      });
+      done();
+    });
+    return true;
+  }
+
+  /** A node that seems down may be back, so it still gets requests, but they are not waited for. */
+  #isAwaited(member: Member): boolean {
+    const { view, forwarder } = this.#deps;
+    return view.isAlive(member.id) && forwarder?.canReach(member) === true;
+  }
+
+  /** Runs a query on this node, and copies it. Without subscriptions there may be no result. */
+  queryNode(request: Uint8Array, callback: (result: Result | undefined) => void): void {
+    const onResults = (results: Results): void => callback(results[0]);
+    // A listing waits for a turn, and must not delay a batch.
+    if (queryFlagsOf(request) & FLAG_LIST) this.#send(Uint8Array.from(request), onResults);
+    else this.#addToBatch(request, 1, onResults);
   }
 
   /** The number of subscribers of a channel on this node. */
@@ -124,7 +207,7 @@ export class PubSub {
     const flags = isSharded ? FLAG_SHARDED : 0;
     const request = requestFrame({ id: 0, opcode: OP_CHANNELS, flags, key });
     return new Promise((resolve) =>
-      this.runOnNode(request, (count) => resolve(Number(count ?? 0))),
+      this.queryNode(request, (count) => resolve(Number(count ?? 0))),
     );
   }
 
@@ -150,103 +233,76 @@ export class PubSub {
   }
 
   #query(flags: number, key: Uint8Array | string, value = ''): Promise<Result | undefined> {
+    const { forwarder, clock } = this.#deps;
     const request = { id: 0, opcode: OP_CHANNELS, flags, key, value };
     const forPeers = requestFrame({ ...request, flags: flags | FLAG_FROM_PEER });
-    const isList = (flags & FLAG_LIST) !== 0;
+    const decode = flags & FLAG_LIST ? decodeListing : decodeCount;
     return new Promise((resolve) => {
-      this.#runEverywhere(requestFrame(request), forPeers, isList, QUERY_WAIT_MS, resolve);
+      let merged: Result | undefined;
+      let remaining = 1;
+      const add = (result: Result | undefined): void => {
+        if (result !== undefined) merged = mergeResults(merged, result);
+        if (--remaining === 0) resolve(merged);
+      };
+      for (const { member } of this.#peers) {
+        const isAwaited = this.#isAwaited(member);
+        if (isAwaited) remaining++;
+        forwarder?.request(member, forPeers, clock.monotonicMs() + QUERY_WAIT_MS, (response) => {
+          if (isAwaited) add(decode(response));
+        });
+      }
+      this.queryNode(requestFrame(request), add);
     });
   }
 
-  #runEverywhere(
-    request: Uint8Array,
-    forPeers: Uint8Array,
-    isList: boolean,
-    waitMs: number,
-    callback: Callback,
-  ): void {
-    const { view, forwarder, clock } = this.#deps;
-    let merged: Result | undefined;
-    let remaining = 1;
-    const add: Callback = (result) => {
-      if (result !== undefined) merged = mergeResults(merged, result);
-      if (--remaining === 0) callback(merged);
-    };
-    this.runOnNode(request, add);
-    if (forwarder === undefined) return;
-    this.#peers ??= membersOf(view.topology).filter(({ id }) => id !== view.self);
-    for (const peer of this.#peers) {
-      // A node that seems down may be back, so the request waits for the link's next attempt.
-      const isAwaited = view.isAlive(peer.id) && forwarder.canReach(peer);
-      if (isAwaited) remaining++;
-      forwarder.request(peer, forPeers, clock.monotonicMs() + waitMs, (response) => {
-        if (isAwaited) add(decodeResult(response, isList));
-      });
-    }
+  #addToBatch(requests: Uint8Array, count: number, callback: Part['callback']): void {
+    this.#batch.data(requests);
+    this.#parts.push({ count, callback });
+    this.#flushSoon();
   }
 
-  readonly #flush = (): void => {
-    const [requests, callbacks] = [this.#batch.frame().slice(), this.#batchCallbacks];
-    this.#batchCallbacks = [];
+  #flush(): void {
+    const [frame, parts] = [this.#batch.frame().slice(), this.#parts];
+    this.#parts = [];
     this.#batch.clear(KEEP_BYTES);
-    this.#send(requests, callbacks);
-  };
+    const onResults = (results: Results): void => {
+      let at = 0;
+      for (const { count, callback } of parts) {
+        callback(results.slice(at, at + count));
+        at += count;
+      }
+    };
+    // Without the broker, it would overtake a batch that is still on its way back to this thread.
+    if (this.#sent.size > 0 || this.#isForOtherThreads(frame)) this.#send(frame, onResults);
+    else this.#deliveries.add(frame, onResults);
+  }
 
-  #send(requests: Uint8Array, callbacks: readonly Callback[]): void {
+  #isForOtherThreads(frame: Uint8Array): boolean {
+    for (const reader = new RequestReader(frame); reader.next(); )
+      if (this.#broker.interest.accepts(frame, reader, this.#ownInterest)) return true;
+    return false;
+  }
+
+  #send(requests: Uint8Array, callback: (results: Results) => void): void {
     const id = this.#nextId++;
-    this.#sent.set(id, callbacks);
+    this.#sent.set(id, callback);
     this.#broker.send({ id, requests });
   }
 
   #receive(message: BrokerMessage): void {
     const { id } = message;
-    if ('requests' in message) {
-      const respond = (results: Result[]): void => this.#broker.send({ id, results });
-      if (!isListing(message.requests)) this.#execute(message.requests, respond);
-      else this.#list(message.requests).then((names) => respond([names]), this.#deps.onFailure);
+    if ('results' in message) {
+      const callback = this.#sent.get(id);
+      this.#sent.delete(id);
+      callback?.(message.results);
       return;
     }
-    const callbacks = this.#sent.get(id) ?? [];
-    this.#sent.delete(id);
-    for (const [n, callback] of callbacks.entries()) callback(message.results[n]);
-  }
-
-  /** Waiting briefly for deferred messages keeps counts exact, and slows a fast publisher. */
-  #execute(frame: Uint8Array, respond: (counts: number[]) => void): void {
-    const { subscriptions } = this;
-    const counts: number[] = [];
-    let deferred = 0;
-    let timer: Timer | undefined;
-    const finish = (): void => {
-      timer?.cancel();
-      timer = undefined;
-      respond(counts);
-    };
-    const onDeferred = (): ((count: number) => void) => {
-      const n = counts.length;
-      deferred++;
-      return (count) => {
-        counts[n] = (counts[n] as number) + count;
-        if (--deferred === 0 && timer !== undefined) finish();
-      };
-    };
-    for (const reader = new RequestReader(frame); reader.next(); ) {
-      const { opcode, flags, encoding, keyAt, valueAt, end } = reader;
-      const key = frame.subarray(keyAt, valueAt);
-      const isForPeer = (flags & FLAG_FROM_PEER) !== 0;
-      if (opcode === OP_PUBLISH) {
-        const isSharded = (flags & FLAG_SHARDED) !== 0;
-        const message = {
-          channel: key,
-          isSharded,
-          payload: frame.subarray(valueAt, end),
-          encoding,
-        };
-        counts.push(subscriptions.deliver(message, onDeferred));
-      } else counts.push(subscriptions.count(kindOf(flags), nameOf(key), isForPeer));
-    }
-    if (deferred === 0) finish();
-    else timer = this.#deps.timers.after(DEFERRED_WAIT_MS, finish);
+    const respond = (results: Results): void => this.#broker.send({ id, results });
+    const flags = queryFlagsOf(message.requests);
+    if (flags & FLAG_REVOKE) this.leases.revokeStale(() => respond([]));
+    else if (flags & FLAG_LIST)
+      this.#list(message.requests).then((names) => respond([names]), this.#deps.onFailure);
+    else this.#deliveries.add(message.requests, respond);
   }
 
   async #list(request: Uint8Array): Promise<Result> {
@@ -268,39 +324,9 @@ export class PubSub {
   }
 }
 
-/** Whether the first request of a frame lists names. */
-function isListing(frame: Uint8Array): boolean {
-  if (frame[REQUEST_OPCODE_AT] !== OP_CHANNELS) return false;
+/** The flags of the first request of a frame if that is a CHANNELS request, and otherwise 0. */
+function queryFlagsOf(frame: Uint8Array): number {
+  if (frame[REQUEST_OPCODE_AT] !== OP_CHANNELS) return 0;
   const reader = new RequestReader(frame);
-  return reader.next() && (reader.flags & FLAG_LIST) !== 0;
-}
-
-/** A count is a u32. A list is each name after its length, a u16. */
-export function encodeResult(result: number | Names): Uint8Array {
-  if (typeof result === 'number') {
-    const body = Buffer.allocUnsafe(COUNT_BYTES);
-    body.writeUInt32LE(result);
-    return body;
-  }
-  const writer = new FrameWriter();
-  for (const name of result) {
-    writer.u16(name.length);
-    writer.data(Buffer.from(name, 'latin1'));
-  }
-  return writer.frame();
-}
-
-function decodeResult(response: ResponseReader | undefined, isList: boolean): Result | undefined {
-  if (isList && response?.status === STATUS.TOO_LARGE) return OVER_BUDGET;
-  if (response?.status !== STATUS.OK) return undefined;
-  const { bytes, bodyAt, bodyEnd } = response;
-  const body = Buffer.from(bytes.buffer, bytes.byteOffset + bodyAt, bodyEnd - bodyAt);
-  if (!isList) return body.length === COUNT_BYTES ? body.readUInt32LE() : undefined;
-  const names: string[] = [];
-  for (let at = 0; at + LENGTH_BYTES <= body.length; ) {
-    const end = at + LENGTH_BYTES + body.readUInt16LE(at);
-    names.push(body.toString('latin1', at + LENGTH_BYTES, end));
-    at = end;
-  }
-  return names;
+  return reader.next() ? reader.flags : 0;
 }

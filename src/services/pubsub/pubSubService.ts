@@ -6,7 +6,7 @@ import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
 import { commandOf } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { encodeMessage } from '../../protocol/pubsub.js';
+import { encodeMessage, encodeReceivers } from '../../protocol/pubsub.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -18,13 +18,22 @@ import {
   OP_SUBSCRIBE,
   OP_UNSUBSCRIBE,
 } from '../../protocol/wire.js';
-import { OVER_BUDGET, type Result } from './broker.js';
-import { encodeResult, FLAG_FROM_PEER, FLAG_LIST, type PubSub } from './pubSub.js';
+import type { PubSub } from './pubSub.js';
+import {
+  encodeResult,
+  FLAG_FILTER,
+  FLAG_FROM_PEER,
+  FLAG_LEASE,
+  FLAG_LIST,
+  FLAG_RELEASE,
+  OVER_BUDGET,
+} from './requests.js';
 import type { Subscriber } from './subscriber.js';
 import { kindOf, MAX_NAME_BYTES, nameOf } from './subscriptions.js';
 
+const LEASE_FLAGS = FLAG_LEASE | FLAG_FILTER | FLAG_RELEASE;
 const CHANNELS_SYNTAX = {
-  flags: FLAG_PATTERN | FLAG_SHARDED | FLAG_LIST | FLAG_FROM_PEER,
+  flags: FLAG_PATTERN | FLAG_SHARDED | FLAG_LIST | FLAG_FROM_PEER | LEASE_FLAGS,
   key: 'optional',
   value: true,
 } as const;
@@ -32,6 +41,10 @@ const CHANNELS_SYNTAX = {
 /** A session's output is sent at this size, or else at the end of the event loop iteration. */
 const MESSAGE_BYTES = 256 * 1024;
 const INITIAL_BYTES = 256;
+const MAX_SPARE_BYTES = 16 * 1024;
+const MAX_SPARE_WRITERS = 64;
+/** Consecutive messages of a frame travel together, up to this size. */
+const RUN_BYTES = 64 * 1024;
 
 export class PubSubService implements Service {
   readonly opcodes = [OP_PUBLISH, OP_SUBSCRIBE, OP_UNSUBSCRIBE, OP_CHANNELS];
@@ -40,6 +53,9 @@ export class PubSubService implements Service {
   readonly #timers: Timers;
   readonly #subscribers = new Map<Session, Subscriber>();
   readonly #output = new Map<Session, FrameWriter>();
+  readonly #spareWriters: FrameWriter[] = [];
+  /** The responses that wait for `PubSub.announce`, by session. */
+  readonly #unconfirmed = new Map<Session, Response[]>();
   #pendingCount = 0;
 
   constructor(pubSub: PubSub, limits: Limits, timers: Timers) {
@@ -49,22 +65,35 @@ export class PubSubService implements Service {
   }
 
   get idle(): boolean {
-    return this.#pendingCount === 0 && this.#output.size === 0;
+    return this.#pendingCount === 0 && this.#unconfirmed.size === 0 && this.#output.size === 0;
   }
 
   handle(session: Session, request: RequestReader, frame: Uint8Array): void {
     // Sending an earlier response may have closed it, and it must not subscribe afterwards.
     if (session.slot < 0) return;
     const { id, opcode } = request;
-    let status: number | undefined = request.validate(commandOf(opcode) ?? CHANNELS_SYNTAX);
-    if (status === STATUS.OK) {
-      const isChange = opcode === OP_SUBSCRIBE || opcode === OP_UNSUBSCRIBE;
-      status = isChange ? this.#change(session, request) : this.#start(session, request, frame);
-    }
-    if (status !== undefined) this.#respond(session, { id, opcode, status });
+    const status = this.#check(session, request);
+    if (opcode === OP_SUBSCRIBE || opcode === OP_UNSUBSCRIBE)
+      this.#confirm(session, { id, opcode, status: status || this.#change(session, request) });
+    else if (status !== STATUS.OK) this.#respond(session, { id, opcode, status });
+    else if (opcode === OP_PUBLISH) this.#publish(session, request, frame);
+    else if (request.flags & LEASE_FLAGS) this.#handleLease(session, request);
+    else this.#query(session, request, frame);
+  }
+
+  #check(session: Session, request: RequestReader): number {
+    const { opcode, valueAt, end } = request;
+    const validity = request.validate(commandOf(opcode) ?? CHANNELS_SYNTAX);
+    if (validity !== STATUS.OK) return validity;
+    if (opcode === OP_CHANNELS && !session.isPeer) return STATUS.UNSUPPORTED;
+    if (end - valueAt > this.#limits.maxValueBytes) return STATUS.TOO_LARGE;
+    const isTooEarly = opcode === OP_PUBLISH && !this.#pubSub.canPublish && !session.isPeer;
+    return isTooEarly ? STATUS.UNAVAILABLE : STATUS.OK;
   }
 
   close(session: Session): void {
+    // The messages that the peer sends over this link are lost, with or without its filter.
+    if (session.isPeer) this.#pubSub.leases.release(session);
     const subscriber = this.#subscribers.get(session);
     if (subscriber === undefined) return;
     this.#subscribers.delete(session);
@@ -82,6 +111,26 @@ export class PubSubService implements Service {
     return STATUS.OK;
   }
 
+  /** A session's responses to SUBSCRIBE and UNSUBSCRIBE keep the order of its requests. */
+  #confirm(session: Session, response: Response): void {
+    const waiting = this.#unconfirmed.get(session);
+    if (waiting !== undefined) waiting.push(response);
+    else if (response.opcode === OP_SUBSCRIBE && this.#pubSub.mustAnnounce) {
+      const responses = [response];
+      this.#unconfirmed.set(session, responses);
+      this.#timers.soon(() => this.#announce(session, responses));
+    } else this.#respond(session, response);
+  }
+
+  #announce(session: Session, waiting: Response[]): void {
+    const responses = waiting.splice(0);
+    this.#pubSub.announce(() => {
+      for (const response of responses) this.#respond(session, response);
+      if (waiting.length > 0) this.#announce(session, waiting);
+      else this.#unconfirmed.delete(session);
+    });
+  }
+
   #addSubscriber(session: Session): Subscriber {
     const subscriber: Subscriber = {
       principal: () => (session.isRevoked ? undefined : session.principal),
@@ -96,26 +145,76 @@ export class PubSubService implements Service {
     return subscriber;
   }
 
-  /** Starts a PUBLISH or CHANNELS, or returns the status that refuses it. */
-  #start(session: Session, request: RequestReader, frame: Uint8Array): number | undefined {
-    const { id, opcode, flags, at, valueAt, end } = request;
-    const { maxValueBytes, maxPipelinedBytes } = this.#limits;
-    if (opcode === OP_CHANNELS && !session.isPeer) return STATUS.UNSUPPORTED;
-    if (end - valueAt > maxValueBytes) return STATUS.TOO_LARGE;
-    if (!session.isPeer && !this.#pubSub.canPublish) return STATUS.UNAVAILABLE;
+  /** Also takes the valid messages that follow, and leaves the reader before the next request. */
+  #publish(session: Session, request: RequestReader, frame: Uint8Array): void {
+    if (!this.#pubSub.mayHaveSubscribers(frame, request, session.isPeer)) {
+      this.#respondCount(session, request.id, 0);
+      return;
+    }
+    const start = request.at;
+    const ids = [request.id];
+    let { end } = request;
+    while (request.next() && request.opcode === OP_PUBLISH && request.end - start <= RUN_BYTES) {
+      if (this.#check(session, request) !== STATUS.OK) break;
+      ids.push(request.id);
+      end = request.end;
+    }
+    request.reset(end, frame.length);
+    const run = frame.subarray(start, end);
+    const finish = this.#begin(session, run);
+    if (finish === undefined) {
+      for (const id of ids) this.#respond(session, { id, opcode: OP_PUBLISH, status: STATUS.BUSY });
+      return;
+    }
+    const respond = (counts: readonly number[]): void => {
+      finish();
+      for (const [n, id] of ids.entries()) this.#respondCount(session, id, counts[n] as number);
+    };
+    this.#pubSub.publish(run, respond, session.isPeer);
+  }
+
+  #query(session: Session, request: RequestReader, frame: Uint8Array): void {
+    const { id, opcode, flags, at, end } = request;
     const bytes = frame.subarray(at, end);
-    const reservation = MemoryReservation.open(session, bytes, maxPipelinedBytes);
-    if (reservation === undefined) return STATUS.BUSY;
-    this.#pendingCount++;
-    const finish = (result: Result = flags & FLAG_LIST ? [] : 0): void => {
-      this.#pendingCount--;
-      reservation.close();
+    const finish = this.#begin(session, bytes);
+    if (finish === undefined) {
+      this.#respond(session, { id, opcode, status: STATUS.BUSY });
+      return;
+    }
+    this.#pubSub.queryNode(bytes, (result = flags & FLAG_LIST ? [] : 0) => {
+      finish();
       if (result === OVER_BUDGET) this.#respond(session, { id, opcode, status: STATUS.TOO_LARGE });
       else this.#respond(session, { id, opcode, status: STATUS.OK, body: encodeResult(result) });
+    });
+  }
+
+  /** Charges requests to the session until the result is called. Undefined if it has no room. */
+  #begin(session: Session, requests: Uint8Array): (() => void) | undefined {
+    const reservation = MemoryReservation.open(session, requests, this.#limits.maxPipelinedBytes);
+    if (reservation === undefined) return undefined;
+    this.#pendingCount++;
+    return () => {
+      this.#pendingCount--;
+      reservation.close();
     };
-    if (session.isPeer) this.#pubSub.runOnNode(bytes, finish);
-    else this.#pubSub.publish(bytes, finish);
-    return undefined;
+  }
+
+  #handleLease(session: Session, { id, opcode, flags }: RequestReader): void {
+    const { leases } = this.#pubSub;
+    const respond = (isOk: boolean, body: Uint8Array | string = ''): void =>
+      this.#respond(session, { id, opcode, status: isOk ? STATUS.OK : STATUS.NOT_FOUND, body });
+    if (flags & FLAG_LEASE) leases.grant(session, respond);
+    else if (flags & FLAG_FILTER) {
+      const filter = leases.filterFor(session);
+      respond(filter !== undefined, filter);
+    } else {
+      leases.release(session);
+      respond(true);
+    }
+  }
+
+  #respondCount(session: Session, id: number, count: number): void {
+    encodeReceivers(this.#writerOf(session), id, count);
   }
 
   #respond(session: Session, response: Response): void {
@@ -126,7 +225,7 @@ export class PubSubService implements Service {
     let writer = this.#output.get(session);
     if (writer === undefined) {
       if (this.#output.size === 0) this.#timers.soon(this.#flushAll);
-      writer = new FrameWriter(INITIAL_BYTES);
+      writer = this.#spareWriters.pop() ?? new FrameWriter(INITIAL_BYTES);
       this.#output.set(session, writer);
     } else if (writer.at >= MESSAGE_BYTES) this.#flush(session, writer);
     return writer;
@@ -136,6 +235,9 @@ export class PubSubService implements Service {
     for (const [session, writer] of this.#output) {
       this.#output.delete(session);
       this.#flush(session, writer);
+      if (this.#spareWriters.length === MAX_SPARE_WRITERS) continue;
+      writer.clear(MAX_SPARE_BYTES);
+      this.#spareWriters.push(writer);
     }
   };
 

@@ -8,6 +8,8 @@ import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.j
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { KeyScope } from '../../security/roles.js';
+import { bitOf } from './channelFilter.js';
+import type { ThreadInterest } from './interestTable.js';
 import { type Deferred, type MatcherDeps, PatternMatcher } from './patternMatcher.js';
 import { type Subscriber, sendToAll } from './subscriber.js';
 
@@ -35,8 +37,8 @@ const MAX_CONNECTION_BYTES = MAX_THREAD_BYTES / 2;
 const OVERHEAD_BYTES = 256;
 
 export interface SubscriptionsDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
-  /** Tells the broker whether this thread needs messages. */
-  readonly sharedCount: Int32Array;
+  /** Tells all threads which messages this thread needs. */
+  readonly interest: ThreadInterest;
   /** The limit on the messages that wait for the patterns of all users. */
   readonly maxBacklogBytes: number;
 }
@@ -61,11 +63,11 @@ export class Subscriptions {
   readonly #matchers = new Map<string | null, PatternMatcher>();
   readonly #owned = new Map<Subscriber, Owned>();
   readonly #pool = new SharedPool(MAX_THREAD_BYTES);
-  readonly #sharedCount: Int32Array;
+  readonly #interest: ThreadInterest;
   readonly #matcherDeps: MatcherDeps;
 
   constructor(deps: SubscriptionsDeps) {
-    this.#sharedCount = deps.sharedCount;
+    this.#interest = deps.interest;
     this.#matcherDeps = {
       ...deps,
       backlogs: new SharedPool(deps.maxBacklogBytes),
@@ -91,7 +93,7 @@ export class Subscriptions {
     );
   }
 
-  /** Takes effect at once, for publishers on all threads. Idempotent. */
+  /** Takes effect at once, for publishers on this node: see `PubSub.announce`. Idempotent. */
   add(subscriber: Subscriber, kind: Kind, name: string): void {
     const owned = this.#owned.get(subscriber) ?? {
       user: poolUserOf(subscriber.principal()),
@@ -108,7 +110,7 @@ export class Subscriptions {
       const channels = this.#channels[kind];
       channels.set(name, (channels.get(name) ?? new Set<Subscriber>()).add(subscriber));
     }
-    this.#account(owned, name, 1);
+    this.#account(owned, kind, name, 1);
   }
 
   #matcherOf(user: string | null): PatternMatcher {
@@ -128,7 +130,7 @@ export class Subscriptions {
       subscribers.delete(subscriber);
       if (subscribers.size === 0) this.#channels[kind].delete(name);
     }
-    this.#account(owned, name, -1);
+    this.#account(owned, kind, name, -1);
     if (owned.bytes === 0) this.#owned.delete(subscriber);
   }
 
@@ -138,11 +140,11 @@ export class Subscriptions {
     }
   }
 
-  #account(owned: Owned, name: string, change: 1 | -1): void {
+  #account(owned: Owned, kind: Kind, name: string, change: 1 | -1): void {
     const bytes = change * (name.length + OVERHEAD_BYTES);
     owned.bytes += bytes;
     this.#pool.add(owned.user, bytes);
-    Atomics.add(this.#sharedCount, 0, change);
+    this.#interest.count(bitOf(KIND_FLAGS[kind], name), change);
   }
 
   /**

@@ -5,7 +5,7 @@ import { COUNTER } from '../../../../src/pipeline/counters.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { OP_PUBLISH } from '../../../../src/protocol/wire.js';
 import { CLIENT, type Principal } from '../../../../src/security/principal.js';
-import { Broker, type Result } from '../../../../src/services/pubsub/broker.js';
+import { Broker } from '../../../../src/services/pubsub/broker.js';
 import { PubSub } from '../../../../src/services/pubsub/pubSub.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { principalOf } from '../../../support/principals.js';
@@ -42,11 +42,11 @@ function setUp(maxBackpressureBytes = 2 ** 20) {
       pubSub.subscriptions.add(subscriber, name.includes('*') ? 'pattern' : 'channel', name);
     return subscriber;
   };
-  const publish = (key: string, ...values: string[]): (Result | undefined)[] => {
-    const counts: (Result | undefined)[] = [];
+  const publish = (key: string, ...values: string[]): number[] => {
+    const counts: number[] = [];
     for (const value of values)
       pubSub.publish(requestFrame({ id: 0, opcode: OP_PUBLISH, key, value }), (n) =>
-        counts.push(n),
+        counts.push(...n),
       );
     return counts;
   };
@@ -90,6 +90,18 @@ test('cheap patterns never wait, however many messages come at once', () => {
   publish('abc', ...Array<string>(5000).fill('x'));
   timers.runUntilIdle();
   expect([ann.payloads.length, budgetFor.mock.calls]).toEqual([5000, []]);
+});
+
+test('a batch that is slow to deliver lets the thread do other work, and keeps its order', () => {
+  const { timers, subscribe, publish } = setUp();
+  const ann = subscribe(CLIENT, 'a');
+  subscribe(CLIENT, 'a').send = () => timers.advance(1);
+  const counts = publish('a', ...'12345');
+  timers.tick();
+  expect([ann.payloads.join(''), counts]).toEqual(['12', []]);
+  publish('a', '6');
+  timers.runUntilIdle();
+  expect([ann.payloads.join(''), counts]).toEqual(['123456', [2, 2, 2, 2, 2]]);
 });
 
 test('patterns are not compared with a channel that their user may not read', async () => {

@@ -1,0 +1,89 @@
+/**
+ * The fast path of PUBLISH and SPUBLISH: from the parser's bytes to a native request, without
+ * allocating. A command that the pipeline would not refuse in the same words is left to `dispatch`.
+ */
+import type { Session } from '../../pipeline/session.js';
+import { errorOfStatus } from '../../protocol/errors.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { error } from '../../protocol/resp/reply.js';
+import { copyRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  FLAG_SHARDED,
+  MAX_KEY_BYTES,
+  OP_PUBLISH,
+  REQUEST_HEADER_BYTES,
+} from '../../protocol/wire.js';
+import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import type { CommandParser } from './commandParser.js';
+import { errorReplyOf, NO_CHANNEL_PERMISSION } from './errorReplies.js';
+
+/** The state of a connection that decides how it publishes. */
+interface Publisher {
+  readonly session: Session;
+  readonly replies: { readonly length: number };
+  readonly subscriptionCount: number;
+  readonly transaction: { readonly queued: unknown };
+  readonly tracking: unknown;
+}
+
+const SHARDED_NAME = Buffer.from('spublish');
+const LOWER_CASE = 0x20;
+const COUNTS_AS = ['publish'];
+/** Messages on their way count against their thread's memory, so a connection has few. */
+const MAX_UNANSWERED_MESSAGES = 256;
+const MAX_UNANSWERED_BYTES = 32 * 1024;
+
+const lengthOf = ({ bounds }: CommandParser, n: number): number =>
+  (bounds[2 * n + 1] as number) - (bounds[2 * n] as number);
+
+function hasPublishName(parser: CommandParser): boolean {
+  const skipped = SHARDED_NAME.length - lengthOf(parser, 0);
+  if (skipped !== 0 && skipped !== 1) return false;
+  const at = (parser.bounds[0] as number) - skipped;
+  for (let n = skipped; n < SHARDED_NAME.length; n++)
+    if (((parser.bytes[at + n] as number) | LOWER_CASE) !== SHARDED_NAME[n]) return false;
+  return true;
+}
+
+/** Whether the parser's current command takes this path. */
+export function isDirectPublish(client: Publisher, parser: CommandParser): boolean {
+  if (parser.count !== 3 || !hasPublishName(parser)) return false;
+  if (lengthOf(parser, 1) > MAX_KEY_BYTES || client.subscriptionCount > 0) return false;
+  if (client.transaction.queued !== undefined || client.tracking !== undefined) return false;
+  const { principal } = client.session;
+  if (!(principal instanceof ClientPrincipal)) return principal !== UNAUTHENTICATED;
+  return principal.privileges.checkCommand('write', COUNTS_AS) === undefined;
+}
+
+/** Whether another message may follow those that have no reply yet. */
+export function hasRoomForPublish({ replies, session }: Publisher): boolean {
+  return replies.length < MAX_UNANSWERED_MESSAGES && session.forwardedBytes < MAX_UNANSWERED_BYTES;
+}
+
+/** Appends the request for a command that `isDirectPublish` has accepted. */
+export function encodePublish(frame: FrameWriter, parser: CommandParser, id: number): void {
+  const { view: source, bounds } = parser;
+  const channelBytes = lengthOf(parser, 1);
+  const size = REQUEST_HEADER_BYTES + channelBytes + lengthOf(parser, 2);
+  const flags = lengthOf(parser, 0) === SHARDED_NAME.length ? FLAG_SHARDED : 0;
+  frame.reserve(size);
+  const { view, at } = frame;
+  view.setInt32(at, size, true);
+  view.setInt32(at + 4, id, true);
+  view.setInt32(at + 8, OP_PUBLISH, true);
+  view.setInt32(at + 12, flags | (channelBytes << 16), true);
+  view.setInt32(at + 16, 0, true);
+  frame.at = at + REQUEST_HEADER_BYTES;
+  copyRange(source, bounds[2] as number, bounds[3] as number, frame);
+  copyRange(source, bounds[4] as number, bounds[5] as number, frame);
+}
+
+export function writePublishReply(writer: ReplyWriter, response: ResponseReader): void {
+  const { status, view, bodyAt } = response;
+  if (status === STATUS.OK) writer.integer(view.getUint32(bodyAt, true));
+  else if (status === STATUS.FORBIDDEN) writer.write(error(NO_CHANNEL_PERMISSION));
+  else writer.write(errorReplyOf(errorOfStatus(status)));
+}

@@ -1,0 +1,68 @@
+/**
+ * A Bloom filter with one hash function, over the subscriptions of a thread or a node. It may
+ * accept a message that has no subscriber, but never rejects one that has.
+ *
+ * A channel sets the bit of its name. A pattern that starts with four literal bytes sets the bit of
+ * those, and any other pattern a bit that accepts all plain channels.
+ */
+import { crc16 } from '../../base/slot.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { FLAG_PATTERN, FLAG_SHARDED } from '../../protocol/wire.js';
+
+/** It follows the bits of the 16-bit hashes. */
+const ALL_CHANNELS_BIT = 2 ** 16;
+/** A whole number of 32-bit words. */
+export const FILTER_BYTES = ALL_CHANNELS_BIT / 8 + 4;
+
+const PREFIX_BYTES = 4;
+const GLOB_SYNTAX = /[*?[\\]/;
+/** These separate the namespaces: each is XORed with the hash. */
+const SHARDED_SALT = 1;
+const PREFIX_SALT = 2;
+
+/** The bit of a subscription with the flags of a SUBSCRIBE. `name` is Latin-1. */
+export function bitOf(flags: number, name: string): number {
+  if ((flags & FLAG_PATTERN) === 0)
+    return crc16(Buffer.from(name, 'latin1')) ^ (flags & FLAG_SHARDED ? SHARDED_SALT : 0);
+  const prefix = name.slice(0, PREFIX_BYTES);
+  if (prefix.length < PREFIX_BYTES || GLOB_SYNTAX.test(prefix)) return ALL_CHANNELS_BIT;
+  return crc16(Buffer.from(prefix, 'latin1')) ^ PREFIX_SALT;
+}
+
+export function setBit(filter: Uint8Array, bit: number, isSet: boolean): void {
+  const [byte, mask] = [filter[bit >> 3] as number, 1 << (bit & 7)];
+  filter[bit >> 3] = isSet ? byte | mask : byte & ~mask;
+}
+
+function hasBit(filter: Uint8Array, bit: number): boolean {
+  return ((filter[bit >> 3] as number) & (1 << (bit & 7))) !== 0;
+}
+
+/** Whether the reader's PUBLISH may have a subscriber. */
+export function mayMatch(filter: Uint8Array, frame: Uint8Array, request: RequestReader): boolean {
+  const { flags, keyAt, valueAt } = request;
+  const hash = crc16(frame, keyAt, valueAt);
+  if (flags & FLAG_SHARDED) return hasBit(filter, hash ^ SHARDED_SALT);
+  if (hasBit(filter, hash) || hasBit(filter, ALL_CHANNELS_BIT)) return true;
+  const prefixEnd = keyAt + PREFIX_BYTES;
+  return prefixEnd <= valueAt && hasBit(filter, crc16(frame, keyAt, prefixEnd) ^ PREFIX_SALT);
+}
+
+function wordsOf(filter: Uint8Array): Int32Array {
+  return new Int32Array(filter.buffer, filter.byteOffset, FILTER_BYTES / 4);
+}
+
+export function unionOf(filters: readonly Uint8Array[]): Uint8Array {
+  const union = new Uint8Array(FILTER_BYTES);
+  const target = wordsOf(union);
+  for (const words of filters.map(wordsOf)) {
+    for (let n = 0; n < words.length; n++) target[n] = (target[n] as number) | (words[n] as number);
+  }
+  return union;
+}
+
+/** Whether `filter` has every bit of `other`. */
+export function covers(filter: Uint8Array, other: Uint8Array): boolean {
+  const words = wordsOf(filter);
+  return wordsOf(other).every((word, n) => (word & ~(words[n] as number)) === 0);
+}
