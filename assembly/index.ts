@@ -44,6 +44,7 @@ export {
   L_PENDING_READS, H_TIER_MIN_BYTES, H_WATERMARKS_AT, VERSION_COUNTER_BITS,
   H_LOCAL_CLEAR_VERSION, H_OBSERVED_VERSION, H_CLEAR_VERSIONS, H_QUOTA_BYTES, H_QUOTAS,
   H_QUOTAS_NOEVICTION, H_QUOTAS_VOLATILE, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
+  H_CLEAR_COUNT, H_SHRINK_CHAINS,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -132,6 +133,7 @@ export {
   GAUGE_SEGMENTS_STUBS, GAUGES,
 } from "./exec/gauges";
 export { recoverLane } from "./exec/laneRecovery";
+export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
 export {
   split, splitFormat, splitPrepare, splitPartsAt, splitStop, slotOf, SPLIT_ARENAS_MAX,

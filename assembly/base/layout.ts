@@ -50,11 +50,10 @@ export const SEGMENT_BYTES_AUTO_MAX: u32 = 4 << 20;
 export const SEGMENTS_MIN: u32 = 32;
 /** `format` sizes segments for at most this many, since cleaners scan all their headers. */
 export const SEGMENTS_TARGET: u32 = 1024;
-/** The base table has one bucket of 15 entries per 14 items of this size. */
-export const ITEM_BYTES_TARGET: u32 = 208;
+/** The base table has one bucket of 15 entries per 14 items of the expected size. */
 export const ITEMS_PER_BUCKET_TARGET: u32 = 14;
-/** The ghost is initially sized for an arena full of items of this size. */
-export const GHOST_ITEM_BYTES_TARGET: u32 = 252;
+/** The ghost is initially sized for an arena full of items of this percentage of that size. */
+export const GHOST_ITEM_PERCENT: u32 = 121;
 /** With smaller items, the ghost grows by up to this many segments. */
 export const GHOST_SEGMENTS_MAX: u32 = 128;
 
@@ -99,7 +98,15 @@ export const H_LOCAL_CLEAR_VERSION: u32 = 328;
 /** The highest version known from the data log or from peers. Written by the host. */
 export const H_OBSERVED_VERSION: u32 = 336;
 export const H_OVERFLOW_BUMP: u32 = 384;
+/** `shrink.ts`: the obsolete overflow buckets, the entry being moved, the chains left to do. */
+export const H_OBSOLETE_OVERFLOWS: u32 = 392;
+export const H_MOVING: u32 = 400;
+export const H_SHRINK_CHAINS: u32 = 408;
+/** A futex that counts clears, on which the host's sweeper waits. */
+export const H_CLEAR_COUNT: u32 = 412;
 export const H_SEGMENT_SEQUENCE: u32 = 448;
+/** The newest segments, in which S3-FIFO ignores first hits: see `s3fifo.ts`. */
+export const H_CORRELATED_SEGMENTS: u32 = 456;
 export const H_FREE_HINT: u32 = 512;
 /** Extra segments to keep free, because threads recently had to wait for memory. */
 export const H_FREE_EXTRA: u32 = 516;

@@ -8,6 +8,7 @@
  */
 import { COUNTER_CLEAR_MISS, COUNTER_CLEAR_OK, count } from "../base/counters";
 import { CLEAR_ALL } from "../base/database";
+import { H_CLEAR_COUNT } from "../base/layout";
 import { FLAG_VERSION, RESPONSE_VERSION, STATUS_EXISTS, STATUS_OK } from "../base/wire";
 import { clearUpTo, latestBesides, targetVersion, versionOfClear } from "../memory/version";
 import { dropRecord, prepareClear, publishRecord, writeClear } from "../table/feed";
@@ -23,8 +24,7 @@ export function clear(): u32 {
     writeClear(kind(), version);
     if (clearUpTo(kind(), version)) break;
   }
-  publishRecord();
-  count(COUNTER_CLEAR_OK);
+  finishClear();
   respondStatus(STATUS_OK);
   return DONE;
 }
@@ -37,9 +37,16 @@ function mergeClear(version: u64): u32 {
   }
   writeClear(kind(), version);
   clearUpTo(kind(), version);
+  finishClear();
+  return respondClock(STATUS_OK);
+}
+
+/** Also wakes the host's sweeper, so that the memory is free before the store fills again. */
+function finishClear(): void {
   publishRecord();
   count(COUNTER_CLEAR_OK);
-  return respondClock(STATUS_OK);
+  atomic.add<u32>(H_CLEAR_COUNT, 1);
+  atomic.notify(H_CLEAR_COUNT, -1);
 }
 
 function respondClock(status: u32): u32 {

@@ -1,14 +1,10 @@
 /**
- * SCAN: lists keys in table order, with bounded work per request.
+ * SCAN: lists keys in the order of their hashes, with bounded work per request.
  *
- *   cursor   63               16 15        0
- *            +------------------+----------+
- *            | bucket           | position |    position: entries of its chain already visited
- *            +------------------+----------+
- *
- * A key that exists throughout the scan is always returned, because entries never move and chains
- * grow at the front, which only pushes unvisited entries further back. A key that is deleted and
- * set again may be returned twice or not at all.
+ * A key's position is the upper half of its hash, so each chain holds one range of positions. The
+ * cursor is the first position that has not been listed. It does not depend on where an entry is in
+ * its chain, so a key that exists throughout the scan is returned even if the table grows or
+ * shrinks.
  *
  * It lists the database of its prefix. With PEEK, used by peers, it lists all databases, tombstones
  * are included, and each key is followed by its version and its value fingerprint
@@ -24,12 +20,12 @@ import {
   RESPONSE_HEADER_BYTES, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
+import { hashOfItem } from "../memory/hash";
 import { STATE_LIVE, itemDatabase, itemKeyAt, itemKeyLength, itemState } from "../memory/item";
 import { isAlive, isVisibleToPeers, replicatedVersion, valueLength } from "../memory/itemStatus";
 import { isStub, stubLength } from "../memory/stub";
 import {
-  BUCKET_LINK, ENTRY_BYTES, belongsToOtherChain, entryItem, isTentative, loadEntry, overflowOf,
-  peekItem,
+  BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
@@ -37,20 +33,20 @@ import { field, has, keyAt, keyLength } from "./request";
 import { respond, respondStatus, responseBytes } from "./response";
 
 const FINGERPRINT_BYTES: u32 = 4;
-const POSITION_BITS: u64 = 16;
-const POSITION_MASK: u64 = 0xffff;
+const POSITION_BITS: u64 = 32;
+const POSITIONS: u64 = 1 << POSITION_BITS;
 /** The most buckets visited per request. */
 const BUCKETS_MAX: u32 = 8192;
 /** The buckets whose items are prefetched together. */
 const PREFETCH_BUCKETS: u32 = 8;
 /** The work budget charged per bucket; a keyed request costs 1. */
 const BUCKET_COST: u32 = 2;
-/** A request stops at this body size, so that one more key still fits a nearly full outbox. */
-const BODY_BYTES_TARGET: u32 = 176 << 10;
+/** The largest body: it holds three of the longest keys, and fits a nearly full outbox. */
+const BODY_BYTES_MAX: u32 = 193 << 10;
 
 /** The state of the current scan. */
 let bucket: u32 = 0;
-let chainPosition: u32 = 0;
+let position: u64 = 0;
 let bodyAt: u32 = 0;
 let bodyBytes: u32 = 0;
 let keysLeft: u32 = 0;
@@ -61,29 +57,29 @@ let sink: u64 = 0;
 export function scan(): u32 {
   const cursor: u64 = has(FLAG_CURSOR) ? field(FLAG_CURSOR) : 0;
   const limit: u64 = has(FLAG_LIMIT) ? field(FLAG_LIMIT) : u64(SCAN_LIMIT_DEFAULT);
-  if ((cursor >> POSITION_BITS) >= u64(tableBuckets) || limit == 0 || limit > u64(SCAN_LIMIT_MAX)) {
+  if (cursor >= POSITIONS || limit == 0 || limit > u64(SCAN_LIMIT_MAX)) {
     count(COUNTER_SCAN_ERROR);
     respondStatus(STATUS_BAD_REQUEST);
     return DONE;
   }
-  bucket = u32(cursor >> POSITION_BITS);
-  chainPosition = u32(cursor & POSITION_MASK);
+  position = cursor;
+  bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
   keysLeft = u32(limit);
   bodyBytes = 0;
   // Keys are collected in scratch space and moved behind the header once their size is known.
   bodyAt = bodyScratchAt();
   const first = bucket;
   const bucketEnd = min<u32>(bucket + BUCKETS_MAX, tableBuckets);
-  for (; bucket < bucketEnd; bucket++, chainPosition = 0) {
+  let start = firstPositionOf(bucket);
+  for (; bucket < bucketEnd; bucket++) {
     if ((bucket - first) % PREFETCH_BUCKETS == 0) prefetchItems(bucketEnd);
-    if (!scanChain()) break;
+    if (!scanChain(start)) break;
+    start = position;
   }
   chargeBudget((bucket - first) * BUCKET_COST);
-  const next: u64 =
-    bucket == tableBuckets ? 0 : (u64(bucket) << POSITION_BITS) | u64(chainPosition);
   const fieldsAt = respond(STATUS_OK, RESPONSE_CURSOR, 0, bodyBytes);
   assert(fieldsAt + FIELD_BYTES <= bodyAt);
-  store<u64>(fieldsAt, next);
+  store<u64>(fieldsAt, position % POSITIONS);
   memory.copy(fieldsAt + FIELD_BYTES, bodyAt, bodyBytes);
   count(COUNTER_SCAN_OK);
   return DONE;
@@ -116,47 +112,99 @@ function storedLength(item: u32): u32 {
   return isStub(item) ? stubLength(item) : valueLength(item);
 }
 
-/** Appends the chain's keys from `chainPosition` on; returns false when a limit is reached. */
-function scanChain(): bool {
-  const home = tableAt + bucket * BUCKET_BYTES;
-  let from = home;
-  let position: u32 = 0;
+@inline
+function firstPositionOf(n: u32): u64 {
+  return ((u64(n) << POSITION_BITS) + tableBuckets - 1) / tableBuckets;
+}
+
+/**
+ * Appends the keys from `position` on of the chain that begins at position `start`. If they do not
+ * all fit, it finds the end of the page by bisection, and returns false.
+ */
+function scanChain(start: u64): bool {
+  const end = firstPositionOf(bucket + 1);
+  let limit = end;
+  for (let to = end; position < limit && keysLeft != 0; to = (position + limit + 1) >> 1) {
+    const keysBefore = keysLeft;
+    const bytesBefore = bodyBytes;
+    if (appendRange(to, position == start && to == end)) {
+      position = to;
+      continue;
+    }
+    keysLeft = keysBefore;
+    bodyBytes = bytesBefore;
+    chargeBudget(BUCKET_COST);
+    if (to == position + 1) {
+      if (bodyBytes == 0) appendTie();
+      return false;
+    }
+    limit = to;
+  }
+  return position == end;
+}
+
+/**
+ * No cursor lies between keys with the same position, so they share a page whatever its limit. The
+ * body is too small only for four of the longest keys, whose keyed hashes do not collide.
+ */
+function appendTie(): void {
+  keysLeft = SCAN_LIMIT_MAX;
+  appendRange(position + 1, false);
+  position++;
+}
+
+/**
+ * Appends the chain's keys from `position` up to `to`; returns false if one does not fit. This also
+ * skips the keys of other chains in a shared overflow bucket.
+ */
+function appendRange(to: u64, isWholeChain: bool): bool {
+  let from = tableAt + bucket * BUCKET_BYTES;
+  let checksPosition = !isWholeChain;
   do {
-    const end = from + BUCKET_LINK;
-    for (let at = from; at < end; at += ENTRY_BYTES, position++) {
-      if (position < chainPosition) continue;
-      if (keysLeft == 0 || bodyBytes >= BODY_BYTES_TARGET) {
-        chainPosition = position;
-        return false;
-      }
-      append(loadEntry(at), home, from);
+    for (let at = from; at < from + BUCKET_LINK; at += ENTRY_BYTES) {
+      const entry = loadEntry(at);
+      if (entry == 0 || !isListed(entry)) continue;
+      const item = entryItem(entry);
+      if (checksPosition && !isInRange(hashOfItem(item) >> POSITION_BITS, to)) continue;
+      if (keysLeft == 0 || bodyBytes + listedBytes(item) > BODY_BYTES_MAX) return false;
+      append(item);
     }
     from = overflowOf(from);
+    checksPosition = true;
   } while (from);
   return true;
 }
 
-/**
- * Appends an entry's key if it is visible and has the request's prefix. Keys of other chains in a
- * shared overflow bucket are skipped.
- */
-function append(entry: u64, home: u32, from: u32): void {
-  if (entry == 0) return;
+@inline
+function isInRange(keyPosition: u64, to: u64): bool {
+  return keyPosition >= position && keyPosition < to;
+}
+
+/** Whether an entry's key is visible and has the request's prefix. */
+@inline
+function isListed(entry: u64): bool {
   const item = entryItem(entry);
-  if (belongsToOtherChain(item, from, home)) return;
-  if (isTentative(entry) && itemState(item) != STATE_LIVE) return;
+  if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
+  if (itemKeyLength(item) < keyLength) return false;
+  if (!sameBytes(itemKeyAt(item), keyAt, keyLength)) return false;
+  if (!has(FLAG_PEEK) && itemDatabase(item) != databaseOf(keyAt, keyLength)) return false;
+  return has(FLAG_PEEK) && !has(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
+}
+
+@inline
+function listedBytes(item: u32): u32 {
+  return 2 + itemKeyLength(item) + (has(FLAG_PEEK) ? FIELD_BYTES + FINGERPRINT_BYTES : 0);
+}
+
+function append(item: u32): void {
   const length = itemKeyLength(item);
-  if (length < keyLength || !sameBytes(itemKeyAt(item), keyAt, keyLength)) return;
-  if (!has(FLAG_PEEK) && itemDatabase(item) != databaseOf(keyAt, keyLength)) return;
-  if (has(FLAG_PEEK) && !has(FLAG_WITH_META) ? !isVisibleToPeers(item) : !isAlive(item)) return;
   const to = bodyAt + bodyBytes;
   store<u16>(to, u16(length));
   copyBytes(to + 2, itemKeyAt(item), length);
-  bodyBytes += 2 + length;
+  bodyBytes += listedBytes(item);
   keysLeft--;
   if (!has(FLAG_PEEK)) return;
   store<u64>(to + 2 + length, replicatedVersion(item));
   const last = has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
   store<u32>(to + 2 + length + FIELD_BYTES, last);
-  bodyBytes += FIELD_BYTES + FINGERPRINT_BYTES;
 }

@@ -1,8 +1,8 @@
 /**
  * Handles a full bucket chain. Without memory pressure the chain gets another overflow bucket. In a
- * full arena that growth would never stop: every chain is long at some point and buckets are never
- * freed, so the table would end up half empty, take memory from items and double the buckets
- * searched per key.
+ * full arena that growth would never stop: every chain is long at some point and keeps its buckets,
+ * so the table would end up half empty, take memory from items and double the buckets searched per
+ * key.
  *
  * Under pressure a chain therefore grows only while the table's overall load is high. Otherwise it
  * evicts its own next victim. A chain holds items of all ages, so its oldest item is close to the

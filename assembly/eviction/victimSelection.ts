@@ -29,7 +29,7 @@ import {
 } from "../memory/segment";
 import { STUB_SHARE_PERCENT, tierIsFull } from "../memory/stub";
 import { nowMs } from "../memory/version";
-import { SMALL_SHARE_PERCENT } from "../policy/s3fifo";
+import { SMALL_SHARE_PERCENT, setCorrelatedPeriod } from "../policy/s3fifo";
 import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
 
 export const MODE_POLICY: u32 = 0;
@@ -201,6 +201,7 @@ function choose(evicting: bool): bool {
   }
   if (!evicting) setPressure(false);
   if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
+  setCorrelatedPeriod(smallSegments, mainSegments);
   const percent = u64(segments) * segmentBytes / 100;
   const limit = percent * (usesSampling() ? DEAD_PERCENT_SAMPLING : DEAD_PERCENT_MAX);
   const liveBytesMax = segmentBytes - segmentBytes / 100 * SEGMENT_DEAD_PERCENT_MIN;

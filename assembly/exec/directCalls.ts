@@ -20,6 +20,7 @@ import { STATUS_OK } from "../base/wire";
 import { resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
+import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
 import { ITEM_LOCATED, ITEM_SHORT_KEY_MAX, itemExpiryMs, itemKind } from "../memory/item";
 import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
@@ -46,11 +47,20 @@ export const DIRECT_FALLBACK: i32 = -3;
 /** The writes that may still run before the clock is read and the cleaner runs. */
 let writesLeft: u32 = 0;
 
+/** Pins the epoch, unless another lane is in the exclusive section. */
+@inline
+function enter(): bool {
+  pin();
+  if (!isGateClosed()) return true;
+  unpin();
+  return false;
+}
+
 /** Copies a value to the outbox and returns its length, or a code above. `now` is Unix ms or 0. */
 export function getDirect(keyLength: u32, now: f64): i32 {
   if (now != 0) setClock(u64(now));
   const hash = hashKey(inboxAt_, keyLength);
-  pin();
+  if (!enter()) return DIRECT_FALLBACK;
   readClearVersion();
   beginBatch();
   const result = readValue(hash, keyLength, now != 0);
@@ -94,7 +104,7 @@ export function setDirect(keyLength: u32, length: u32, kind: u32, ttlMs: f64, no
   const hash = hashKey(inboxAt_, keyLength);
   const expiryMs: u64 = ttlMs == 0 ? 0 : nowMs + u64(ttlMs);
   resetBudget();
-  pin();
+  if (!enter()) return DIRECT_FALLBACK;
   readClearVersion();
   readFeedConsumers();
   beginBatch();

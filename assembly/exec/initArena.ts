@@ -1,15 +1,16 @@
 /** Lays out a new arena: sizes its parts (see `layout.ts`) and writes the header. */
 import {
-  BUCKET_BYTES, BUFFER_ALIGN, FLOORS, GHOST_ITEM_BYTES_TARGET, HEADER_BYTES, H_BUFFERS_AT,
+  BUCKET_BYTES, BUFFER_ALIGN, FLOORS, GHOST_ITEM_PERCENT, HEADER_BYTES, H_BUFFERS_AT,
   H_DEAD_AT, H_EPOCH, H_FEED_BYTES, H_FLOORS_AT, H_FREE_HINT, H_GHOST_AT, H_GHOST_BUCKETS,
   H_GHOST_SHAPE, H_INBOX_BYTES, H_ITEMS_MAX, H_KEY0, H_KEY1, H_LANES, H_LANES_AT, H_MAGIC,
   H_MIN_STORE_BYTES, H_OUTBOX_BYTES, H_PAGES_AT, H_POLICY, H_PROMOTION, H_RECENCY_QUANTUM,
   H_SEGMENTS, H_SEGMENTS_AT, H_SEGMENT_SEQUENCE, H_SEGMENT_SHIFT, H_STORE_AT, H_STORE_BYTES,
   H_TABLE_AT, H_TABLE_BUCKETS, H_TIER_MIB, H_TIER_MIN_BYTES, H_VALUE_BYTES_MAX,
-  ITEMS_PER_BUCKET_TARGET, ITEM_BYTES_TARGET, LANES_MAX, LANE_BYTES, MAGIC, PAGES_PER_SEGMENT,
+  ITEMS_PER_BUCKET_TARGET, LANES_MAX, LANE_BYTES, MAGIC, PAGES_PER_SEGMENT,
   SEGMENTS_MIN, SEGMENTS_TARGET, SEGMENT_BYTES_AUTO_MAX, SEGMENT_BYTES_AUTO_MIN, SEGMENT_BYTES_MIN,
   SEGMENT_HEADER_BYTES, alignUp,
 } from "../base/layout";
+import { firstGhostShape } from "../policy/ghost";
 
 /** The log2 of the segment size that gives an arena of `storeBytes` 512 to 1024 segments. */
 function segmentShiftFor(storeBytes: u32): u32 {
@@ -34,40 +35,41 @@ function segmentsNeeded(lanes: u32): u32 {
 }
 
 @inline
-function baseBuckets(storeBytes: u32, stubs: u32): u32 {
-  return storeBytes / (ITEM_BYTES_TARGET * ITEMS_PER_BUCKET_TARGET)
+function baseBuckets(storeBytes: u32, itemBytes: u32, stubs: u32): u32 {
+  return storeBytes / (itemBytes * ITEMS_PER_BUCKET_TARGET)
     + stubs / ITEMS_PER_BUCKET_TARGET + 1;
 }
 
 @inline
-function ghostBucketsFor(storeBytes: u32): u32 {
+function ghostBucketsFor(storeBytes: u32, itemBytes: u32): u32 {
+  const items = storeBytes / ((itemBytes * GHOST_ITEM_PERCENT + 50) / 100);
   // An even number, because buckets are swept in pairs.
-  return (storeBytes / GHOST_ITEM_BYTES_TARGET * 9 / 10 / 3 & ~1) + 2;
+  return (items * 9 / 10 / 3 & ~1) + 2;
 }
 
 @inline
-function fixedBytes(storeBytes: u32, lanes: u32, shift: u32, stubs: u32): u32 {
-  return HEADER_BYTES + lanes * LANE_BYTES + FLOORS * 8 + ghostBucketsFor(storeBytes) * 8
-    + baseBuckets(storeBytes, stubs) * BUCKET_BYTES + (1 << shift) + 256;
+function fixedBytes(storeBytes: u32, lanes: u32, shift: u32, itemBytes: u32, stubs: u32): u32 {
+  return HEADER_BYTES + lanes * LANE_BYTES + FLOORS * 8 + ghostBucketsFor(storeBytes, itemBytes) * 8
+    + baseBuckets(storeBytes, itemBytes, stubs) * BUCKET_BYTES + (1 << shift) + 256;
 }
 
 /** The smallest `storeBytes` that leaves space for items with these lanes and segments. */
-function minStoreBytes(lanes: u32, shift: u32, stubs: u32): u32 {
+function minStoreBytes(lanes: u32, shift: u32, itemBytes: u32, stubs: u32): u32 {
   const wanted = u64(segmentsNeeded(lanes)) * segmentCost(shift, lanes);
   let bytes = wanted;
-  while (bytes < wanted + fixedBytes(u32(bytes), lanes, shift, stubs)) bytes += 1 << 16;
+  while (bytes < wanted + fixedBytes(u32(bytes), lanes, shift, itemBytes, stubs)) bytes += 1 << 16;
   return u32(bytes);
 }
 
 /**
- * Formats a zeroed memory of at least `storeBytes + lanes * (inbox + outbox + feed)` bytes. With a
- * disk tier (`tierMinBytes` not 0), the table is sized for `stubs` additional entries. Returns 0,
- * or the minimum `storeBytes` if the given one is too small.
+ * Formats a zeroed memory of at least `storeBytes + lanes * (inbox + outbox + feed)` bytes. The
+ * table is sized for items of `itemBytes`, and with a disk tier (`tierMinBytes` not 0) for `stubs`
+ * additional entries. Returns 0, or the minimum `storeBytes` if the given one is too small.
  */
 export function format(
   storeBytes: u32, lanes: u32, inboxBytes: u32, outboxBytes: u32, feedBytes: u32,
   segmentBytes: u32, valueBytesMax: u32, policy: u32, promotion: u32,
-  itemsMax: u32, tierMinBytes: u32, tierMib: u32, stubs: u32,
+  itemsMax: u32, itemBytes: u32, tierMinBytes: u32, tierMib: u32, stubs: u32,
   key0: u32, key1: u32, key2: u32, key3: u32,
 ): u32 {
   assert(lanes > 0 && lanes <= LANES_MAX);
@@ -75,7 +77,7 @@ export function format(
   assert((feedBytes & (feedBytes - 1)) == 0);
   const shift = segmentBytes == 0 ? segmentShiftFor(storeBytes) : ctz(segmentBytes);
   assert(u32(1 << shift) >= SEGMENT_BYTES_MIN);
-  const minBytes = minStoreBytes(lanes, shift, stubs);
+  const minBytes = minStoreBytes(lanes, shift, itemBytes, stubs);
   if (storeBytes < minBytes) return minBytes;
   store<u32>(H_MIN_STORE_BYTES, minBytes);
   store<u32>(H_LANES, lanes);
@@ -92,23 +94,23 @@ export function format(
   store<u32>(H_TIER_MIB, tierMib);
   store<u64>(H_KEY0, u64(key0) | (u64(key1) << 32));
   store<u64>(H_KEY1, u64(key2) | (u64(key3) << 32));
-  writeOffsets(storeBytes, lanes, shift, stubs);
+  writeOffsets(storeBytes, lanes, shift, itemBytes, stubs);
   store<u32>(H_MAGIC, MAGIC);
   return 0;
 }
 
 /** Writes the offset of each part and the initial values of the shared words. */
-function writeOffsets(storeBytes: u32, lanes: u32, shift: u32, stubs: u32): void {
+function writeOffsets(storeBytes: u32, lanes: u32, shift: u32, itemBytes: u32, stubs: u32): void {
   let at = HEADER_BYTES;
   store<u32>(H_LANES_AT, at);
   at += lanes * LANE_BYTES;
   store<u32>(H_FLOORS_AT, at);
   at += FLOORS * 8;
-  const ghostBuckets = ghostBucketsFor(storeBytes);
+  const ghostBuckets = ghostBucketsFor(storeBytes, itemBytes);
   store<u32>(H_GHOST_AT, at);
   store<u32>(H_GHOST_BUCKETS, ghostBuckets);
   at = alignUp(at + ghostBuckets * 8, BUCKET_BYTES);
-  const buckets = baseBuckets(storeBytes, stubs);
+  const buckets = baseBuckets(storeBytes, itemBytes, stubs);
   store<u32>(H_TABLE_AT, at);
   store<u32>(H_TABLE_BUCKETS, buckets);
   at += buckets * BUCKET_BYTES;
@@ -127,5 +129,5 @@ function writeOffsets(storeBytes: u32, lanes: u32, shift: u32, stubs: u32): void
   atomic.store<u64>(H_EPOCH, 1);
   atomic.store<u64>(H_SEGMENT_SEQUENCE, 1);
   atomic.store<u32>(H_FREE_HINT, segments);
-  atomic.store<u64>(H_GHOST_SHAPE, (u64(ghostBuckets) << 32) | (ghostBuckets / 4 + 1));
+  atomic.store<u64>(H_GHOST_SHAPE, firstGhostShape(ghostBuckets));
 }

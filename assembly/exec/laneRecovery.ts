@@ -29,12 +29,14 @@ import {
   entryItem, find, findItem, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
 import { abandonCleaning } from "../eviction/cleaner";
+import { recoverMove } from "./shrink";
 
 /** Recovers lane `n`, whose thread must have exited. The lane can then be attached again. */
 export function recoverLane(n: u32, now: f64): void {
   setClock(u64(now));
   pin();
   readClearVersion();
+  recoverMove(n);
   recoverPages(n);
   recoverRemoval(n);
   recoverFeed(n);

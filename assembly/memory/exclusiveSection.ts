@@ -1,6 +1,7 @@
 /**
  * The gate of the exclusive section, in which one lane executes requests and the others wait. It is
- * the only lock in the core, and only calls on several keys take it (`src/pipeline/calls/`).
+ * the only lock in the core, and only calls on several keys (`src/pipeline/calls/`) and the steps
+ * of `shrink.ts` take it.
  *
  * A lane pins the epoch and then reads the gate; the holder closes the gate and then reads each
  * lane's epoch. All four accesses are sequentially consistent, so a lane that was seen unpinned
@@ -23,8 +24,13 @@ export function isGateClosed(): bool {
 }
 
 @inline
+export function isGateHeldBy(n: u32): bool {
+  return atomic.load<u32>(H_GATE) == n + 1;
+}
+
+@inline
 export function holdsGate(): bool {
-  return atomic.load<u32>(H_GATE) == lane + 1;
+  return isGateHeldBy(lane);
 }
 
 /** Closes the gate unless another lane holds it. Returns whether this lane holds it. */

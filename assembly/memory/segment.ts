@@ -16,7 +16,7 @@
  *   SEALED       age                   any lane: to CLEANING
  *   CLEANING     age                   its lane: to RETIRED, or back to SEALED
  *   RETIRED      epoch at retirement   any lane, once the epoch is safe: as FREE
- *   OVERFLOW     0                     none: overflow and ghost buckets are permanent
+ *   OVERFLOW     0, or 1 if obsolete   `shrink.ts`: to RETIRED; holds overflow or ghost buckets
  *   PAGES        0                     any lane: to CLEANING, when all its pages are free
  *
  * The stamp is part of the compare-and-swapped word, which prevents most ABA cases: a thread that

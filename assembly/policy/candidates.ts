@@ -7,7 +7,7 @@
  *
  * A candidate can go stale, so the caller must check that its entry is unchanged.
  */
-import { L_CANDIDATES, laneAt } from "../base/layout";
+import { L_CANDIDATES, laneAt, laneBlock, lanes } from "../base/layout";
 
 export const CANDIDATE_POOLS: u32 = 2;
 /** The pool of an item that is not a candidate. */
@@ -51,7 +51,18 @@ export function candidateScore(slot: u32): u32 {
 }
 
 export function resetCandidates(): void {
-  for (let pool: u32 = 0; pool < CANDIDATE_POOLS; pool++) store<u32>(poolAt(pool), 0);
+  resetPools(laneAt);
+}
+
+/** Empties the pools of all lanes. Requires the exclusive section. */
+export function resetAllCandidates(): void {
+  for (let n: u32 = 0; n < lanes; n++) resetPools(laneBlock(n));
+}
+
+function resetPools(block: u32): void {
+  for (let pool: u32 = 0; pool < CANDIDATE_POOLS; pool++) {
+    store<u32>(block + pool * POOL_BYTES, 0, L_CANDIDATES);
+  }
 }
 
 /** Adds a candidate if the pool has space, or else in place of one with a higher score. */

@@ -23,8 +23,8 @@
  * three periods.
  *
  * The ghost covers 90% of the current item count. Surplus buckets are left unused, which keeps
- * sweeping cheap when items are few and large. When items are many and small, the ghost permanently
- * takes segments for more buckets, as the table does.
+ * sweeping cheap when items are few and large. When items are many and small, the ghost takes
+ * segments for more buckets, as the table does, until `shrink.ts` frees them.
  *
  *   bucket n     n < ghostBuckets: at ghostAt      else: in a segment of H_GHOST_SEGMENTS
  */
@@ -233,6 +233,26 @@ export function resizeGhost(items: u32): void {
   if (fresh != shape) atomic.cmpxchg<u64>(H_GHOST_SHAPE, shape, fresh);
 }
 
+/** Whether the ghost has segments, and `items` need less than half of its buckets. */
+export function isGhostOversized(items: u64): bool {
+  const wanted = items / 10 * 9 / 3;
+  return bucketCapacity() > ghostBuckets && wanted * 2 < u64(bucketCapacity());
+}
+
+/** Returns to the first buckets. Requires the exclusive section; the caller frees the segments. */
+export function abandonGhostSegments(): void {
+  if (shapeBuckets(atomic.load<u64>(H_GHOST_SHAPE)) > ghostBuckets) {
+    atomic.store<u64>(H_GHOST_SHAPE, firstGhostShape(ghostBuckets));
+  }
+  atomic.store<u32>(H_GHOST_GROWN, 0);
+  memory.fill(H_GHOST_SEGMENTS, 0, GHOST_SEGMENTS_MAX << 2);
+}
+
+/** The shape that uses `buckets` fully, until the next `resizeGhost`. */
+export function firstGhostShape(buckets: u32): u64 {
+  return (u64(buckets) << 32) | (buckets * 3 / GHOST_LIVE_PERIODS + 1);
+}
+
 /** The new bucket count for `window`, or the current one if the gain would not justify a reset. */
 function bucketsFor(buckets: u32, window: u32): u32 {
   const wanted = window / 3 + window / 3 / BUCKETS_SLACK + 2;
@@ -243,7 +263,7 @@ function bucketsFor(buckets: u32, window: u32): u32 {
   return fresh > buckets + buckets / BUCKETS_SLACK ? fresh : buckets;
 }
 
-/** Tries to take another segment permanently; false once the ghost has reached its limit. */
+/** Tries to take another segment; false once the ghost has reached its limit. */
 function growGhost(): bool {
   const grown = atomic.load<u32>(H_GHOST_GROWN);
   if (grown >= min<u32>(GHOST_SEGMENTS_MAX, segments / SEGMENTS_SHARE)) return false;

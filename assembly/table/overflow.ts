@@ -2,11 +2,12 @@
 import { COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, countItems, countNet } from "../base/counters";
 import { shouldInjectFault } from "../base/faultInjection";
 import {
-  BUCKET_BYTES, H_OVERFLOWS, H_OVERFLOW_BUMP, L_SPARE_BUCKET, laneAt, segmentBytes, segments,
-  tableAt, tableBuckets, tableEnd,
+  BUCKET_BYTES, H_OBSOLETE_OVERFLOWS, H_OVERFLOWS, H_OVERFLOW_BUMP, L_SPARE_BUCKET, laneAt,
+  laneBlock, lanes, segmentBytes, segments, tableAt, tableBuckets, tableEnd,
 } from "../base/layout";
+import { segmentOfItem } from "../memory/item";
 import {
-  POOL_MAIN, SEGMENT_OVERFLOW, claimSegment, retireSegment, segmentBase,
+  POOL_MAIN, SEGMENT_OVERFLOW, claimSegment, retireSegment, segmentBase, segmentWord, wordStamp,
 } from "../memory/segment";
 import { BUCKET_LINK, overflowOf } from "./table";
 
@@ -25,12 +26,15 @@ const OVERHEAD_BYTES: u64 = 8;
 export const OVERFLOW_SHARE: u32 = 4;
 /** Free segments to leave for items when claiming one for overflow buckets. */
 export const OVERFLOW_RESERVE: u32 = 2;
+/** The stamp of an OVERFLOW segment that `shrink.ts` is emptying. */
+export const STAMP_OBSOLETE: u64 = 1;
 
 /**
  * Allocates an overflow bucket; returns 0 if none is available. Buckets are bump-allocated from
  * dedicated segments. H_OVERFLOW_BUMP holds the segment's header offset above the bytes used.
+ * With `isLimited`, OVERFLOW_SHARE applies.
  */
-export function newOverflow(): u32 {
+export function newOverflow(isLimited: bool): u32 {
   if (shouldInjectFault()) return 0;
   while (true) {
     const word = atomic.load<u64>(H_OVERFLOW_BUMP);
@@ -42,7 +46,7 @@ export function newOverflow(): u32 {
       atomic.add<u64>(H_OVERFLOWS, 1);
       return bucket;
     }
-    if (!growOverflow(word)) return 0;
+    if (!growOverflow(word, isLimited)) return 0;
   }
 }
 
@@ -51,10 +55,27 @@ export function overflowCount(): u64 {
   return atomic.load<u64>(H_OVERFLOWS);
 }
 
+@inline
+export function isObsolete(overflow: u32): bool {
+  return wordStamp(segmentWord(segmentOfItem(overflow))) == STAMP_OBSOLETE;
+}
+
+/** Makes all further buckets come from new segments. Requires the exclusive section. */
+export function abandonOverflows(): void {
+  atomic.store<u64>(H_OVERFLOW_BUMP, 0);
+  for (let n: u32 = 0; n < lanes; n++) store<u32>(laneBlock(n), 0, L_SPARE_BUCKET);
+  atomic.store<u64>(H_OBSOLETE_OVERFLOWS, overflowCount());
+}
+
+/** Stops counting the abandoned buckets, once no chain links to them. */
+export function forgetAbandonedOverflows(): void {
+  atomic.sub<u64>(H_OVERFLOWS, atomic.xchg<u64>(H_OBSOLETE_OVERFLOWS, 0));
+}
+
 /** Replaces the full overflow segment. Returns true if this or another thread did. */
-function growOverflow(full: u64): bool {
-  const bytes = overflowCount() * BUCKET_BYTES;
-  if (bytes >= u64(segments / OVERFLOW_SHARE) * segmentBytes) return false;
+function growOverflow(full: u64, isLimited: bool): bool {
+  const bytes = (overflowCount() - atomic.load<u64>(H_OBSOLETE_OVERFLOWS)) * BUCKET_BYTES;
+  if (isLimited && bytes >= u64(segments / OVERFLOW_SHARE) * segmentBytes) return false;
   const header = claimSegment(SEGMENT_OVERFLOW, POOL_MAIN, 0, OVERFLOW_RESERVE);
   if (header == 0) return atomic.load<u64>(H_OVERFLOW_BUMP) != full;
   if (atomic.cmpxchg<u64>(H_OVERFLOW_BUMP, full, u64(header) << 32) == full) return true;
@@ -77,7 +98,7 @@ export function growChain(home: u32): bool {
   let fresh = load<u32>(laneAt, L_SPARE_BUCKET);
   // Clear the spare before linking it, or the successor of a dead lane would link it again.
   if (fresh != 0) store<u32>(laneAt, 0, L_SPARE_BUCKET);
-  else fresh = newOverflow();
+  else fresh = newOverflow(true);
   if (fresh == 0) return atomic.load<u64>(at) != first;
   atomic.store<u64>(fresh, first, BUCKET_LINK);
   if (atomic.cmpxchg<u64>(at, first, u64(fresh)) != first) {
@@ -89,7 +110,7 @@ export function growChain(home: u32): bool {
 /**
  * How many adjacent chains share their first overflow bucket. Sharing pays off while few entries
  * spill. With small items each chain fills several buckets, and sharing would double its length.
- * Chains are never restructured, so this uses the load projected for a full arena at the current
+ * Chains are rarely restructured, so this uses the load projected for a full arena at the current
  * mean item size.
  */
 function sharers(): u32 {
@@ -107,7 +128,7 @@ function neighboursOverflow(home: u32): u32 {
   for (let bucket = from; bucket < to; bucket += BUCKET_BYTES) {
     let last = bucket;
     for (let next = overflowOf(last); next != 0; next = overflowOf(last)) last = next;
-    if (last != bucket) return last;
+    if (last != bucket && !isObsolete(last)) return last;
   }
   return 0;
 }

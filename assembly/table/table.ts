@@ -21,9 +21,9 @@
  * entries also balance load better than seven: at 80% occupancy most buckets do not overflow.
  *
  * The link is the offset of an overflow bucket, or 0. New overflow buckets are linked at the front.
- * Buckets are never unlinked and entries never move. So a chain can be walked while it grows, a
- * scan cursor can name a position in it (unvisited entries only move further back), and all threads
- * agree on which of two pending entries comes first.
+ * Outside the exclusive section (`shrink.ts`), buckets are never unlinked and entries never move.
+ * So a chain can be walked while it grows, and all threads agree on which of two pending entries
+ * comes first.
  *
  *   bucket 8 --> overflow C --> overflow B --.
  *   bucket 9 --------------------------------+-> overflow A     A was 8's first, and 9 shared it

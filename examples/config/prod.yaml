@@ -64,6 +64,9 @@ memory: 1gb
 # same hash tag (`{user:7}:cart`) share an arena.
 # arenas: 0
 
+# Typical size of a key and its value plus 35 bytes, up to 2kb. It sizes the hash table.
+# item-size: 208b
+
 # Eviction policy. s3fifo keeps items that are read repeatedly and resists scans.
 policy: s3fifo
 

@@ -1,21 +1,15 @@
-/** The store's scan cursor as an integer below 2^53, for Redis clients: arena, bucket, position. */
+/** The store's scan cursor as an integer below 2^53, for Redis clients: arena and position. */
 
-/** A chain has a few buckets of 15 entries, and an arena of 4 GiB has fewer buckets than this. */
-export const POSITIONS = 2 ** 8;
-const BUCKETS = 2 ** 25;
-export const ARENA_CURSORS = POSITIONS * BUCKETS;
+/** A position in an arena is the upper half of a key's hash. */
+export const ARENA_CURSORS = 2 ** 32;
 /** The layout of the store's own cursor. */
-const BUCKET_SHIFT = 16n;
 const ARENA_SHIFT = 56n;
 
 export function toStoreCursor(cursor: number): bigint {
   const arena = BigInt(Math.floor(cursor / ARENA_CURSORS));
-  const bucket = BigInt(Math.floor(cursor / POSITIONS) % BUCKETS);
-  return (arena << ARENA_SHIFT) | (bucket << BUCKET_SHIFT) | BigInt(cursor % POSITIONS);
+  return (arena << ARENA_SHIFT) | BigInt(cursor % ARENA_CURSORS);
 }
 
 export function fromStoreCursor(cursor: bigint): number {
-  const bucket = Number((cursor >> BUCKET_SHIFT) & BigInt(BUCKETS - 1));
-  const position = Math.min(Number(cursor & 0xffffn), POSITIONS - 1);
-  return Number(cursor >> ARENA_SHIFT) * ARENA_CURSORS + bucket * POSITIONS + position;
+  return Number(cursor >> ARENA_SHIFT) * ARENA_CURSORS + Number(BigInt.asUintN(32, cursor));
 }

@@ -10,6 +10,9 @@ export type Policy = (typeof POLICIES)[number];
 /** Maximum number of arenas per store; the arena index must fit in a byte. */
 export const ARENAS_MAX = 256;
 
+/** The range of `item-size`. Above it, the table and the ghost take under 0.6 % of memory. */
+export const ITEM_BYTES = { min: 32, default: 208, max: 2048 } as const;
+
 /** From most to least verbose. */
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -264,6 +267,8 @@ export interface Config {
   readonly policy: Policy;
   /** Reads after which `s3fifo` promotes an item to its main pool. */
   readonly promotion: number;
+  /** The expected size of an item, for which the table and the ghost are sized. */
+  readonly itemBytes: number;
   /** At most one for each database. */
   readonly quotas?: readonly Quota[];
   /** Maximum value size. */

@@ -216,6 +216,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     arenas: values.arenas,
     policy: values.policy,
     promotion: values.promotion,
+    itemBytes: values['item-size'],
     ...optional('quotas', parseQuotas(values.quota, values.memory)),
     maxValueBytes: values['max-value'],
     ...optional('dataDir', values['data-dir']),

@@ -12,6 +12,7 @@ import {
   CROSS_SLOT_POLICIES,
   DISK_FULL_POLICIES,
   FSYNC_POLICIES,
+  ITEM_BYTES,
   LISTENERS,
   LOG_FORMATS,
   LOG_LEVELS,
@@ -112,6 +113,13 @@ const store = {
     format: String,
     placeholder: 'number',
     help: 'number of arenas (each under 4gb) to divide memory into; 0 uses as few as possible',
+  } satisfies Setting<number>,
+  'item-size': {
+    schema: sizeField(ITEM_BYTES.min, ITEM_BYTES.max),
+    defaultValue: () => ITEM_BYTES.default,
+    format: formatSizeExactly,
+    placeholder: 'size',
+    help: 'typical size of a key and its value plus 35 bytes, which sizes the hash table',
   } satisfies Setting<number>,
   policy: {
     schema: choiceField(POLICIES),

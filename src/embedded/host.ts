@@ -1,23 +1,18 @@
 /** The lane lease and background work of the thread that created the cache. */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Clock } from '../base/clock.js';
-import type { Timer, Timers } from '../base/timers.js';
+import type { Timers } from '../base/timers.js';
 import { ClosedError } from '../protocol/errors.js';
 import type { StoreLane } from '../store/lane.js';
 import { LaneTrap } from '../store/lane.js';
 import type { Store } from '../store/store.js';
+import { Sweeper } from '../store/sweeper.js';
 import type { CacheHandle } from './handle.js';
 import type { LaneLease } from './laneLease.js';
 import { LaneTable } from './laneTable.js';
 
 /** The holder id of the creating thread; attached threads get higher ids. */
 export const HOST = 1;
-
-/** Interval between incremental expiry sweeps, in milliseconds. */
-const SWEEP_PERIOD_MS = 100;
-
-/** The number of intervals in which the sweep covers the whole hash table. */
-const SWEEP_PERIODS = 300;
 
 export interface HostDeps {
   readonly store: Store;
@@ -27,7 +22,7 @@ export interface HostDeps {
 
 /**
  * The creating thread's lease. It also issues handles, recovers the lanes of threads that exit, and
- * removes expired items.
+ * runs the sweeper.
  */
 export class Host implements LaneLease {
   readonly lane: StoreLane;
@@ -35,7 +30,7 @@ export class Host implements LaneLease {
   readonly #clock: Clock;
   readonly #table: LaneTable;
   readonly #ports = new Map<number, MessagePort>();
-  readonly #sweep: Timer;
+  readonly #sweeper: Sweeper;
   #lastHolder = HOST;
   #closed = false;
 
@@ -44,9 +39,8 @@ export class Host implements LaneLease {
     this.#clock = deps.clock;
     this.#table = LaneTable.create(deps.store.lanes);
     this.lane = deps.store.openLane(this.#table.claim(HOST) ?? 0);
-    const lines = Math.ceil(this.lane.sweepLines() / SWEEP_PERIODS);
-    const sweep = (): void => this.#guard(() => this.lane.sweep(this.#clock.nowMs(), lines));
-    this.#sweep = deps.timers.every(SWEEP_PERIOD_MS, sweep).unref();
+    this.#sweeper = new Sweeper(this.lane, deps.clock, deps.timers, (error) => this.#fail(error));
+    this.#sweeper.start();
   }
 
   get closed(): boolean {
@@ -79,29 +73,27 @@ export class Host implements LaneLease {
     if (this.#closed) return;
     const lane = this.#table.laneOf(holder);
     if (lane === undefined) return;
-    this.#guard(() => {
+    try {
       this.lane.recoverLane(lane, this.#clock.nowMs());
       this.#table.free(lane);
-    });
+    } catch (error) {
+      this.#fail(error);
+    }
   }
 
   /**
    * A trap in background work has no caller to throw to, so the cache closes and the next call
    * throws `ClosedError`.
    */
-  #guard(work: () => void): void {
-    try {
-      work();
-    } catch (error) {
-      if (!(error instanceof LaneTrap)) throw error;
-      this.close();
-    }
+  #fail(error: unknown): void {
+    if (!(error instanceof LaneTrap)) throw error;
+    this.close();
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#sweep.cancel();
+    this.#sweeper.stop();
     for (const port of this.#ports.values()) port.close();
     this.#ports.clear();
   }

@@ -50,6 +50,8 @@ export interface CacheOptions<V = unknown> {
   readonly policy?: Policy | undefined;
   /** Maximum number of items. Default: limited only by memory. */
   readonly maxItems?: number | undefined;
+  /** Typical size of a key and its value plus 35, which sizes the hash table. Default: 208. */
+  readonly itemSize?: number | string | undefined;
   /** Maximum threads attached at once, including this one, from 1 to 64. Default: 8. */
   readonly maxThreads?: number | undefined;
   /** Maximum value size: bytes, or a string such as `'1mb'`. Default: 16 MiB. */
@@ -88,6 +90,7 @@ const OPTION_NAMES = optionNames<CacheOptions>({
   arenas: true,
   policy: true,
   maxItems: true,
+  itemSize: true,
   maxThreads: true,
   maxValue: true,
   serializer: true,
@@ -100,6 +103,7 @@ function storeOptions(options: CacheOptions, random: Random): StoreOptions {
     lanes: options.maxThreads ?? MAX_THREADS_DEFAULT,
     policy: options.policy,
     maxItems: options.maxItems,
+    itemBytes: options.itemSize === undefined ? undefined : parseSize(options.itemSize),
     maxValueBytes: options.maxValue === undefined ? undefined : parseSize(options.maxValue),
     random,
   };

@@ -33,7 +33,6 @@ import { checkPlaintext } from '../config/tlsSettings.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/counters.js';
 import { limitsOf } from '../pipeline/limits.js';
-import { Sweeper } from '../pipeline/sweeper.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { TlsReloader } from '../security/tlsReloader.js';
 import {
@@ -48,6 +47,7 @@ import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
+import { Sweeper } from '../store/sweeper.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
 import { DiagnosticsService } from './diagnosticsService.js';

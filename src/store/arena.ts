@@ -13,7 +13,7 @@ import {
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { formatSize, MIB } from '../base/sizes.js';
-import type { Policy } from '../config/config.js';
+import { ITEM_BYTES, type Policy } from '../config/config.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
 import { type ArenaGeometry, computeGeometry, type GeometryOptions } from './geometry.js';
@@ -59,6 +59,8 @@ export interface ArenaOptions extends GeometryOptions {
   readonly promotion?: number | undefined;
   /** Maximum number of items, 1 to 2^31-1. By default only memory limits it. */
   readonly maxItems?: number | undefined;
+  /** The expected size of an item, for which the table and the ghost are sized. Default 208. */
+  readonly itemBytes?: number | undefined;
   /** At most one for each database. None by default. */
   readonly quotas?: readonly Quota[] | undefined;
   /** Disabled by default. */
@@ -274,6 +276,12 @@ function itemLimit({ maxItems, quotas = [] }: ArenaOptions): number {
   throw new InputError(`maxItems must be an integer from 1 to ${MAX_ITEMS_MAX}, got ${maxItems}`);
 }
 
+function itemSize({ itemBytes = ITEM_BYTES.default }: ArenaOptions): number {
+  const { min, max } = ITEM_BYTES;
+  if (Number.isInteger(itemBytes) && itemBytes >= min && itemBytes <= max) return itemBytes;
+  throw new InputError(`itemSize must be from ${min} to ${max} bytes, got ${itemBytes}`);
+}
+
 function policyCode({ policy = 's3fifo' }: ArenaOptions): number {
   // JavaScript callers can pass any string.
   if (Object.hasOwn(POLICY_CODES, policy)) return POLICY_CODES[policy];
@@ -296,6 +304,7 @@ function format(core: Core, geometry: ArenaGeometry, options: ArenaOptions): voi
       policyCode(options),
       options.promotion ?? 1,
       itemLimit(options),
+      itemSize(options),
       options.tier?.minValueBytes ?? 0,
       Math.ceil((options.tier?.bytes ?? 0) / MIB),
       options.tier?.stubs ?? 0,

@@ -18,6 +18,7 @@ export interface CoreFunctions {
     policy: number,
     promotion: number,
     itemsMax: number,
+    itemBytes: number,
     tierLeast: number,
     tierMib: number,
     stubs: number,
@@ -50,7 +51,9 @@ export interface CoreFunctions {
   sweptExpiry(): number;
   changeCount(): number;
   recoverLane(lane: number, nowMs: number): void;
-  /** These two return 0 or 1. */
+  /** These four return 0 or 1. */
+  needsShrink(): number;
+  shrink(work: number): number;
   closeGate(): number;
   haveLanesLeft(): number;
   openGate(lane: number): void;

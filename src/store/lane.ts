@@ -13,6 +13,7 @@
  * inbox then restarts at the beginning. Nothing is allocated per message: `next` advances the
  * `message…` fields to describe the current one.
  */
+import { Futex } from '../base/futex.js';
 import type { Core, CoreFunctions } from './core.js';
 import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
@@ -133,6 +134,8 @@ export class Lane implements StoreLane {
   #trap: LaneTrap | undefined;
   /** Offset of the core's list of pending disk reads; see `pendingReads.ts`. */
   readonly pendingReadsAt: number;
+  /** The core notifies it after each clear of the arena. */
+  readonly clears: Futex;
 
   /** Attaches to lane `index`. The caller must ensure no other thread holds it. */
   constructor(core: Core, memory: WasmMemory, index: number) {
@@ -147,6 +150,7 @@ export class Lane implements StoreLane {
     this.#outboxAt = this.#core.outboxAt() >>> 0;
     this.pendingReadsAt = this.#core.pendingReadsAt() >>> 0;
     this.#feedHeadWord = (this.#core.feedHeadAt(index) >>> 0) / 4;
+    this.clears = new Futex(new Int32Array(memory.buffer), core.constant('H_CLEAR_COUNT') / 4);
     this.clearPendingReads();
     this.#inboxEnd = this.#inboxAt;
     this.#outboxEnd = this.#outboxAt;
@@ -371,6 +375,16 @@ export class Lane implements StoreLane {
   /** Releases the resources of a lane whose thread died, so that it can be opened again. */
   recoverLane(lane: number, nowMs: number): void {
     this.#guard(() => this.#core.recoverLane(lane, nowMs));
+  }
+
+  /** Whether the table and the ghost have segments to free; see `assembly/exec/shrink.ts`. */
+  needsShrink(): boolean {
+    return this.#core.needsShrink() !== 0;
+  }
+
+  /** One step, in the exclusive section. Returns false if it has to wait for a free segment. */
+  shrink(work: number): boolean {
+    return this.#guard(() => this.#core.shrink(work) !== 0);
   }
 
   /** For `ExclusiveSection`. Returns whether this lane holds the gate. */

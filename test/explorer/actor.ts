@@ -90,6 +90,20 @@ export class Actor {
     yield* this.#call(() => this.fiber.exports.sweep(nowMs, lines));
   }
 
+  /** Runs one step of shrinking the table, in the exclusive section. */
+  *shrink(work: number): Script {
+    const { fiber, lane } = this;
+    for (const enter of [fiber.exports.closeGate, fiber.exports.haveLanesLeft]) {
+      for (yield* this.#call(enter); fiber.result === 0; yield* this.#call(enter))
+        yield { kind: 'wait' };
+    }
+    yield* this.#call(() => fiber.exports.shrink(work));
+    yield* this.#call(() => {
+      fiber.exports.openGate(lane);
+      return DONE;
+    });
+  }
+
   /** Waits until `lane` has died or finished, then recovers it. */
   *recoverLane(lane: number, hasEnded: (lane: number) => boolean): Script {
     yield { kind: 'until', ready: () => hasEnded(lane) };

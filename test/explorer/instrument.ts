@@ -36,8 +36,8 @@ const TYPE_BYTES: Readonly<Record<string, number>> = { i32: 4, i64: 8, f32: 4, f
 /** Matches a memory instruction in WAT, such as ` i64.atomic.store offset=8`. */
 const ACCESS = /^\s*((i32|i64|f32|f64|v128)\.((?:atomic\.)?(load|store|rmw)\S*))((?: \w+=\d+)*)$/;
 const COPY = /^\s*memory\.(copy|fill)$/;
-/** Matches any other memory instruction, so that none goes uninstrumented. */
-const UNKNOWN = /^\s*(memory\.|data\.|\w+\.(\w+\.)*(load|store|rmw|wait|notify))/;
+/** Matches any other memory access, so that none goes uninstrumented. A notify is not one. */
+const UNKNOWN = /^\s*(memory\.(?!atomic\.notify)|data\.|\w+\.(\w+\.)*(load|store|rmw|wait))/;
 const GLOBAL = /^\s*\(global \$(\S+) \(mut /;
 const MEMORY = /^\s*\(import "env" "memory"/;
 

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { evictions } from '../../bench/lib/evictions.js';
 import { POLICIES } from '../../src/config/config.js';
 import type { StoreOptions } from '../../src/store/store.js';
+import { shrinkStep } from '../../src/store/sweeper.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig, START_MS } from '../support/rig.js';
 import { checkProperty } from '../support/seed.js';
@@ -25,7 +26,7 @@ interface Step {
   lane: number;
   stepMs: number;
   templates: RequestTemplate[];
-  followUp: 'nothing' | 'scan' | 'sweep' | 'recoverLane' | 'churn';
+  followUp: 'nothing' | 'scan' | 'sweep' | 'shrink' | 'recoverLane' | 'churn';
 }
 
 const key = fc.oneof(
@@ -173,7 +174,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   templates: fc.array(anyTemplate, { minLength: 1, maxLength: 150, size: 'max' }),
   followUp: fc.oneof(
     { weight: 50, arbitrary: fc.constant('nothing' as const) },
-    { weight: 20, arbitrary: fc.constantFrom('scan', 'sweep', 'recoverLane') },
+    { weight: 27, arbitrary: fc.constantFrom('scan', 'sweep', 'shrink', 'recoverLane') },
     { weight: 40, arbitrary: fc.constant('churn' as const) },
   ),
 });
@@ -241,6 +242,8 @@ class Run {
   #followUp(step: Step, rig: Rig): void {
     if (step.followUp === 'scan') this.#scan(rig);
     if (step.followUp === 'sweep') rig.lane.sweep(rig.nowMs, 1 + (step.templates.length % 20));
+    if (step.followUp === 'shrink')
+      for (const lane of rig.lane.arenaLanes) shrinkStep(lane, 4 * step.templates.length);
     if (step.followUp === 'recoverLane') {
       this.rigs[0].lane.recoverLane(1, rig.nowMs);
       this.rigs[1] = this.rigs[0].onLane(1);

@@ -27,7 +27,7 @@ describe.each(cases)('threads on $arenas arenas ($build)', ({ build, arenas }) =
         arenas,
         memoryBytes: arenas * 900_000,
         segmentBytes: 4096,
-        lanes: THREADS,
+        lanes: THREADS + 1,
         maxValueBytes: 16_384,
       },
       {
@@ -42,7 +42,7 @@ describe.each(cases)('threads on $arenas arenas ($build)', ({ build, arenas }) =
       },
     );
     const threads = Array.from({ length: THREADS }, (_, lane) => workers.start(lane, seed));
-    const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
+    const reports = await workers.shrinkDuring(threads, THREADS);
     expect(checkIncrements(reports)).toBeGreaterThan(5000);
     expect(checkSwaps(reports)).toBeGreaterThan(500);
     checkNoStarvation(reports);

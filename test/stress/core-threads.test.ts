@@ -71,7 +71,13 @@ describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
   test('never duplicate a key under concurrent inserts and deletes', async () => {
     const operations = byTier({ ci: 300_000, nightly: 2_000_000 });
     const workers = new WorkerGroup(
-      { build, memoryBytes: 1_200_000, segmentBytes: 4096, lanes: THREADS, maxValueBytes: 4096 },
+      {
+        build,
+        memoryBytes: 1_200_000,
+        segmentBytes: 4096,
+        lanes: THREADS + 1,
+        maxValueBytes: 4096,
+      },
       {
         operations,
         hotKeys: 3,
@@ -84,7 +90,7 @@ describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
       },
     );
     const threads = Array.from({ length: THREADS }, (_, lane) => workers.start(lane, seed));
-    const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
+    const reports = await workers.shrinkDuring(threads, THREADS);
     expect(checkIncrements(reports)).toBeGreaterThan(operations * THREADS * 0.15);
   });
 });

@@ -3,10 +3,10 @@
  * position, and in place of the rest of a `KeyCursor` a checksum of it, so any node can continue
  * the scan:
  *
- *   52                          33 32             8 7        0
- *   +-----------------------------+----------------+----------+
- *   | checksum * arenas + arena   | bucket         | position |
- *   +-----------------------------+----------------+----------+
+ *   52                          32 31                       0
+ *   +-----------------------------+--------------------------+
+ *   | checksum * arenas + arena   | position                 |
+ *   +-----------------------------+--------------------------+
  *
  * `arena` counts through the arenas of all scanned members. The checksum covers the topology
  * version and the members with complete data, with their run ids. If it differs, the scan starts

@@ -1,11 +1,6 @@
 /** Synchronous reads and writes on a lane that the executor has lent (`Executor.lendLane`). */
 import { maskOfModes, nameOf, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
-import {
-  ARENA_CURSORS,
-  fromStoreCursor,
-  POSITIONS,
-  toStoreCursor,
-} from '../../base/numericCursor.js';
+import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
@@ -52,9 +47,8 @@ const KEEP_BYTES = 64 * 1024;
 /** The header of a feed record, and the most padding. */
 const RECORD_OVERHEAD_BYTES = 32 + 7;
 
-/** The work for the items of a bucket, and the most buckets that the core visits for one page. */
-const BUCKET_COST = 0.1;
-const PAGE_BUCKETS = 8192;
+/** The work for the items of one cache line of the table. */
+const LINE_COST = 0.05;
 
 /** Copies the item out of the response to a GET with metadata. */
 export function itemOf(response: ResponseReader): StoredItem {
@@ -208,7 +202,7 @@ export class StoreAccess {
     if (response.status !== STATUS.OK) return undefined;
     const next = fromStoreCursor(response.cursor() ?? 0n) || ARENA_CURSORS;
     const body = Buffer.from(response.bytes.subarray(response.bodyAt, response.bodyEnd));
-    chargeWork(Math.min((next - offset) / POSITIONS, PAGE_BUCKETS) * BUCKET_COST);
+    chargeWork(((next - offset) / ARENA_CURSORS) * lane.sweepLines() * LINE_COST);
     const keys: Buffer[] = [];
     for (let at = 0; at < body.length; at += 2 + body.readUInt16LE(at)) {
       chargeObjects(1);

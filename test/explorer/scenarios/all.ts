@@ -6,6 +6,7 @@ import { FEED_SCENARIOS } from './feeds.js';
 import { KEY_SCENARIOS } from './keys.js';
 import { DEATH_SCENARIOS, RECOVERY_SCENARIOS } from './laneRecovery.js';
 import { PAGE_SCENARIOS } from './largeValues.js';
+import { SHRINK_SCENARIOS } from './shrinking.js';
 
 export const SCENARIOS: readonly Scenario[] = [
   ...KEY_SCENARIOS,
@@ -16,4 +17,5 @@ export const SCENARIOS: readonly Scenario[] = [
   ...FEED_SCENARIOS,
   ...DEATH_SCENARIOS,
   ...RECOVERY_SCENARIOS,
+  ...SHRINK_SCENARIOS,
 ];

@@ -5,6 +5,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { Arena } from '../../../src/store/arena.js';
 import { DONE, type Lane, WAIT } from '../../../src/store/lane.js';
 import type { Store, StoreOptions } from '../../../src/store/store.js';
+import { shrinkStep } from '../../../src/store/sweeper.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../support/rig.js';
 import { decodeResponses, encodeFrame, OP, type Request, STATUS } from '../../support/wire.js';
 import { LastChanges } from './replay.js';
@@ -111,7 +112,7 @@ function capacityOf(arena: Arena, lane: Lane): number {
   return total;
 }
 
-/** Capacity must match a fresh arena, minus the segments that overflow buckets hold permanently. */
+/** Capacity must match a fresh arena, minus the segments that overflow buckets hold. */
 function checkCapacity(arena: Arena, lane: Lane): void {
   const fresh = Arena.create(ARENA);
   const freshSegments = capacityOf(fresh, fresh.openLane(0));
@@ -154,6 +155,7 @@ export async function runDeaths(options: DeathOptions): Promise<ThreadReport[]> 
     reader.tick();
     changes?.drain();
   }, 1);
+  const shrinking = setInterval(() => mainLane.arenaLanes.every((lane) => shrinkStep(lane)), 20);
   const threads = new Map<number, Thread>();
   for (let lane = 1; lane <= THREADS; lane++) threads.set(lane, workers.start(lane, seed));
   await waitForProgress(workers, [...threads.keys()]);
@@ -179,6 +181,7 @@ export async function runDeaths(options: DeathOptions): Promise<ThreadReport[]> 
   workers.stop();
   const reports = await Promise.all([...threads.values()].map((thread) => thread.ended));
   clearInterval(draining);
+  clearInterval(shrinking);
   for (const lane of threads.keys()) mainLane.recoverLane(lane, Date.now());
   if (changes !== undefined) checkChanges(workers.store, changes);
   // Check each arena separately: an arena's own lane stores any key there, whatever its slot.

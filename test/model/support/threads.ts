@@ -4,6 +4,7 @@ import { Worker } from 'node:worker_threads';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import type { Arena } from '../../../src/store/arena.js';
 import { Store, type StoreOptions } from '../../../src/store/store.js';
+import { shrinkStep } from '../../../src/store/sweeper.js';
 
 const WORKER = new URL('./thread.mjs', import.meta.url);
 
@@ -71,6 +72,17 @@ export class WorkerGroup {
   /** The number of operations that the worker on `lane` has completed. */
   progressOf(lane: number): number {
     return Atomics.load(this.#progress, lane);
+  }
+
+  /** Shrinks the table over and over on `lane`, needed or not, until `threads` have ended. */
+  async shrinkDuring(threads: readonly Thread[], lane: number): Promise<ThreadReport[]> {
+    const { arenaLanes } = this.store.openLane(lane);
+    const timer = setInterval(() => arenaLanes.every((each) => shrinkStep(each, 1000)), 10);
+    try {
+      return (await Promise.all(threads.map(({ ended }) => ended))) as ThreadReport[];
+    } finally {
+      clearInterval(timer);
+    }
   }
 
   /** Asks all workers to stop. */

@@ -177,6 +177,17 @@ describeBuilds('a full arena', (open) => {
     },
   );
 
+  test('s3fifo ignores a hit that closely follows the insert, but not a later one', () => {
+    const rig = open({ memoryBytes: MIB, segmentBytes: 4096 });
+    fill(rig, 0, 4000, 300);
+    for (const key of ['early', 'late']) rig.set(key, 'v');
+    rig.get('early');
+    fill(rig, 4000, 4200, 300);
+    rig.get('late');
+    fill(rig, 4200, 8000, 300);
+    expect([rig.get('early'), rig.get('late')]).toEqual([undefined, 'v']);
+  });
+
   test('sieve evicts old items before new ones despite overwrites', () => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy: 'sieve' });
     const count = 20_000;

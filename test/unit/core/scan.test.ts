@@ -1,9 +1,20 @@
 import { expect, test } from 'vitest';
-import { describeStores } from '../../support/builds.js';
+import { describeBuilds, describeStores } from '../../support/builds.js';
 import { decodeKeys, OP, type Request, STATUS, textOf } from '../../support/wire.js';
 
 const names = (count: number, prefix = 'key '): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}${index}`);
+
+describeBuilds('a scan page', (open) => {
+  test('holds all keys that have the same position', () => {
+    const rig = open();
+    // Under the rig's hash key, the upper halves of their hashes are equal.
+    const keys = ['tie 125632', 'tie 84835'];
+    for (const key of keys) rig.set(key, 'v');
+    expect(decodeKeys(rig.call({ op: OP.SCAN, limit: 1 }).body)).toHaveLength(2);
+    expect(rig.scan('', 1).sort()).toEqual(keys);
+  });
+});
 
 describeStores('scan', (open) => {
   test('of an empty store completes with no keys', () => {

@@ -271,6 +271,18 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     expect(() => createCache({ policy: 'LRU' as never })).toThrow(/policy must be one of/);
   });
 
+  test('sizes its table and ghost for itemSize', () => {
+    const indexBytes = (itemSize?: string): number => {
+      const sized = createCache({ memory: '16mb', itemSize });
+      const { tableBytes, ghostBytes } = sized.stats().memory;
+      sized.close();
+      return tableBytes + ghostBytes;
+    };
+    expect(indexBytes() / indexBytes('1040b')).toBeCloseTo(5, 1);
+    expect(indexBytes('52b') / indexBytes()).toBeCloseTo(4, 1);
+    expect(() => indexBytes('1mb')).toThrow(/itemSize must be from 32 to 2048 bytes/);
+  });
+
   test('evicts when it is full', () => {
     for (let index = 0; index < 60_000; index++) cache.set(`key ${index}`, 'v'.repeat(1000));
     const { evicted, items } = cache.stats();

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, test } from 'vitest';
-import { systemTimers, type Timer, type Timers } from '../../../src/base/timers.js';
+import { systemTimers } from '../../../src/base/timers.js';
 import {
   attachCache,
   ClosedError,
@@ -10,6 +10,7 @@ import {
   InvalidArgumentError,
   type SharedCache,
 } from '../../../src/embedded/index.js';
+import { ManualTimers } from '../../support/manualTimers.js';
 import { byTier, SLOW } from '../../support/tier.js';
 
 const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
@@ -135,28 +136,18 @@ describe.each([1, 3])('a cache with %i arenas shared by threads', (arenas) => {
   });
 
   test('sweeps expired items on a timer that close cancels', () => {
-    const tasks: (() => void)[] = [];
-    let cancelled = 0;
-    const timer: Timer = { cancel: () => cancelled++, unref: () => timer };
-    const timers: Timers = {
-      ...systemTimers,
-      every: (_, task) => {
-        tasks.push(task);
-        return timer;
-      },
-    };
-    let nowMs = 1_750_000_000_000;
-    const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
+    const timers = new ManualTimers();
     const cache = createCache(
       { memory: arenas * 16 * MIB, arenas, maxThreads: 1 },
-      { clock, timers },
+      { clock: timers, timers },
     );
     for (let index = 0; index < 5000; index++) cache.set(`key ${index}`, 'v', { ttl: 100 });
-    nowMs += 100;
-    for (let period = 0; period < 301; period++) for (const task of tasks) task();
+    timers.advance(30_000);
     expect(cache.stats()).toMatchObject({ items: 0, expired: 5000 });
     cache.close();
-    expect(cancelled).toBe(1);
+    const { fired } = timers;
+    timers.advance(30_000);
+    expect(timers.fired).toBe(fired);
   });
 
   test('throws InternalError and closes when its memory is corrupt', () => {

@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Clock } from '../../../src/base/clock.js';
-import { Sweeper } from '../../../src/pipeline/sweeper.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { FLAG_TTL, OP_CLEAR, OP_SET, OP_TOUCH } from '../../../src/protocol/wire.js';
+import { Sweeper } from '../../../src/store/sweeper.js';
 import { frameOf } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 

@@ -7,11 +7,17 @@
  * expiry that the pass saw. Sweeping pauses until then, or until the store changes. A write is
  * counted after it is visible and the count is read before each slice, so a write that a pass
  * missed starts another pass. Writers do nothing for this: the count comes from their statistics.
+ *
+ * When few items remain, the sweeper also shrinks the table and the ghost, one step after each
+ * slice. A store is often filled again right after a clear, so a clear wakes the sweeper, which
+ * then hurries for as long as it finds many items to remove.
  */
 
 import type { Clock } from '../base/clock.js';
+import type { Futex } from '../base/futex.js';
 import type { Timer, Timers } from '../base/timers.js';
-import type { StoreLane } from '../store/lane.js';
+import { ExclusiveSection } from './exclusiveSection.js';
+import type { Lane, StoreLane } from './lane.js';
 
 /** Target duration of a pass over the whole table. */
 const PASS_MS = 10_000;
@@ -19,6 +25,8 @@ const PASS_MS = 10_000;
 const PERIOD_MS = 50;
 /** Delay between slices while many expired items are found. */
 const EAGER_PERIOD_MS = 5;
+/** Delay between slices after a clear, and between the steps of shrinking. */
+const HURRIED_PERIOD_MS = 1;
 /** The longest delay between slices, and the interval of the check for changes during a pause. */
 const IDLE_PERIOD_MS = 1_000;
 /**
@@ -32,13 +40,30 @@ const SLICE_MS = 1;
 const STEP_LINES = 256;
 /** More than one expired item per this many lines selects the eager period. */
 const EAGER_LINES = 16;
+/** The buckets and entries that one step of shrinking visits, each at most one cache miss. */
+const SHRINK_WORK = 4096;
+/** Attempts to enter the exclusive section: a millisecond or two, for a descheduled thread. */
+const ENTER_ATTEMPTS = 32;
+
+/** Runs one step of shrinking an arena. Returns false if it has to be tried again later. */
+export function shrinkStep(lane: Lane, work = SHRINK_WORK): boolean {
+  const section = new ExclusiveSection(lane);
+  let entry = section.enter();
+  for (let n = 1; entry === 'closing' && n < ENTER_ATTEMPTS; n++) entry = section.enter();
+  // After a trap the gate stays closed, because lane recovery has yet to repair the table.
+  const hasProgressed = entry === 'entered' && lane.shrink(work);
+  section.leave();
+  return hasProgressed;
+}
 
 export class Sweeper {
   readonly #lane: StoreLane;
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #onFailure: (error: unknown) => void;
+  readonly #clears: Futex;
   #timer: Timer | undefined;
+  #isAfterClear = false;
   #changeCount = 0;
   /** The lines to sweep before the next pause. */
   #remainingLines = 0;
@@ -50,15 +75,31 @@ export class Sweeper {
     this.#clock = clock;
     this.#timers = timers;
     this.#onFailure = onFailure;
+    // A clear reaches the last arena last.
+    this.#clears = (lane.arenaLanes.at(-1) as Lane).clears;
   }
 
   start(): void {
     this.#schedule(PERIOD_MS);
+    this.#awaitClear();
   }
 
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
+    // A pending wait would keep the arena's memory alive.
+    this.#clears.notify();
+  }
+
+  #awaitClear(): void {
+    this.#clears.waitAsync(this.#clears.value, () => {
+      if (this.#timer === undefined) return;
+      this.#awaitClear();
+      if (this.#isAfterClear) return;
+      this.#isAfterClear = true;
+      this.#timer.cancel();
+      this.#schedule(HURRIED_PERIOD_MS);
+    });
   }
 
   #schedule(delayMs: number): void {
@@ -69,12 +110,23 @@ export class Sweeper {
     try {
       this.#schedule(this.slice());
     } catch (error) {
+      this.stop();
       this.#onFailure(error);
     }
   }
 
-  /** Sweeps one slice, unless nothing can have expired. Returns the delay until the next, in ms. */
+  /** Sweeps and shrinks a little. Returns the delay until the next slice, in ms. */
   slice(): number {
+    const delayMs = this.#sweepSlice();
+    this.#isAfterClear &&= delayMs === EAGER_PERIOD_MS;
+    // Shrinking now would move the entries of cleared items.
+    if (this.#isAfterClear) return HURRIED_PERIOD_MS;
+    const oversized = this.#lane.arenaLanes.filter((lane) => lane.needsShrink());
+    return oversized.some((lane) => shrinkStep(lane)) ? HURRIED_PERIOD_MS : delayMs;
+  }
+
+  /** Sweeps unless nothing can have expired. Returns the delay that the sweep needs. */
+  #sweepSlice(): number {
     const passLines = this.#lane.sweepLines();
     const changeCount = this.#lane.changeCount();
     const isChanged = changeCount !== this.#changeCount;
@@ -87,7 +139,8 @@ export class Sweeper {
     if (this.#remainingLines <= 0) return IDLE_PERIOD_MS;
     // Without writes, the same rate is reached with fewer wake-ups and larger slices.
     const periodMs = isChanged ? PERIOD_MS : IDLE_PERIOD_MS;
-    const { swept, removed } = this.#sweepLines(Math.ceil((passLines * periodMs) / PASS_MS));
+    const lines = this.#isAfterClear ? passLines : Math.ceil((passLines * periodMs) / PASS_MS);
+    const { swept, removed } = this.#sweepLines(lines);
     if (removed * EAGER_LINES > swept) return EAGER_PERIOD_MS;
     return Math.max(PERIOD_MS, Math.floor((swept * PASS_MS) / passLines));
   }
