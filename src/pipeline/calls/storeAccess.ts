@@ -193,7 +193,8 @@ export class StoreAccess {
     if (response.status !== STATUS.OK) return undefined;
     const next = fromStoreCursor(response.cursor() ?? 0n) || ARENA_CURSORS;
     const body = Buffer.from(response.bytes.subarray(response.bodyAt, response.bodyEnd));
-    chargeWork(((next - offset) / ARENA_CURSORS) * lane.sweepLines() * LINE_COST);
+    const lines = ((next - offset) / ARENA_CURSORS) * lane.lane.sweepLines();
+    chargeWork(lines * LINE_COST);
     const keys: Buffer[] = [];
     for (let at = 0; at < body.length; at += 2 + body.readUInt16LE(at)) {
       chargeObjects(1);
