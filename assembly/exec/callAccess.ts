@@ -1,6 +1,6 @@
 /**
  * The reads and writes of a CALL, as plain function calls. Each depends on the one before it, so
- * there is nothing to batch. Unlike those of `directCalls.ts`, they respect the exclusive section.
+ * there is nothing to batch. Like those of `directCalls.ts`, they respect the exclusive section.
  * They never wait: they return DIRECT_FALLBACK. The inbox must hold no frames.
  *
  *   readItem     inbox    | key |
