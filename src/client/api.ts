@@ -14,6 +14,18 @@ export type {
 } from '../protocol/transactionBuilder.js';
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export { Client, type CloseOptions } from './client.js';
+export type {
+  CollectionOptions,
+  ElementValue,
+  Entries,
+  Hashes,
+  Lists,
+  RangeOptions,
+  ScoredMember,
+  ScoreRangeOptions,
+  Sets,
+  SortedSets,
+} from './collections.js';
 export type { ClientEvent, EventListener } from './events.js';
 export type { GetOrSetOptions, Loader } from './getOrSetOptions.js';
 export type { Lock, LockOptions } from './lock.js';

@@ -2,6 +2,8 @@
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
+import { LEVEL_ONE } from '../protocol/wire.js';
+import { type CallOptions, levelNumber, type Settings } from './options.js';
 
 /** The destination of a call's requests. */
 export interface RequestSink {
@@ -60,4 +62,19 @@ export interface CallPolicy {
   readonly intent?: 'read' | 'write';
   /** In a cluster, called with the name of each node that a single request is given to. */
   readonly onAttempt?: (node: string | undefined) => void;
+}
+
+export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
+export const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
+
+/** Throws `InvalidArgumentError` for an unknown level. */
+export function policyOf(
+  settings: Settings,
+  options: CallOptions | undefined,
+  readOnly: boolean,
+): CallPolicy {
+  const level = options?.level ?? settings.level;
+  const idempotent = readOnly || (options?.retryWrites ?? settings.retryWrites);
+  if (level === 'one') return idempotent ? IDEMPOTENT : AT_MOST_ONCE;
+  return { level: levelNumber(level), idempotent };
 }

@@ -57,11 +57,12 @@ import type { SerializerOption } from '../protocol/serializer.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { readText } from '../protocol/text.js';
 import type { TypedValue } from '../protocol/typedValue.js';
-import { FLAG_PATTERN, LEVEL_ONE } from '../protocol/wire.js';
+import { FLAG_PATTERN } from '../protocol/wire.js';
 import { parseAddress, requireTls } from './address.js';
 import { type Batch, BatchCall } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
-import type { CallPolicy } from './call.js';
+import { AT_MOST_ONCE, type CallPolicy, IDEMPOTENT, policyOf } from './call.js';
+import { Hashes, Lists, type RunCommand, Sets, SortedSets } from './collections.js';
 import { ControlPath } from './controlPath.js';
 import { safeListener } from './events.js';
 import type { GetOrSetOptions, Loader } from './getOrSetOptions.js';
@@ -71,7 +72,6 @@ import {
   type CallOptions,
   type ClientOptions,
   checkPositive,
-  levelNumber,
   MAX_TIMER_MS,
   resolveOptions,
   type Settings,
@@ -86,7 +86,7 @@ import {
 } from './pubSub.js';
 import * as limiter from './rateLimit.js';
 import { ReadThrough } from './readThrough.js';
-import { type ReadYourWritesSession, SessionTracker } from './readYourWrites.js';
+import { type ReadYourWritesSession, sessionOf } from './readYourWrites.js';
 import {
   type CommandArgument,
   type CommandOptions,
@@ -111,9 +111,6 @@ export interface CloseOptions {
 }
 
 const DEFAULT_DRAIN_MS = 5000;
-
-const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
-const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
 
 /**
  * A client for one node or a cluster; create it with `connect`. It reconnects automatically.
@@ -144,6 +141,13 @@ export class Client<V = unknown> {
   readonly #pubSub: { connection?: PubSubConnection };
   /** The strong keyspace: linearizable keys and transactions, separate from the cache. */
   readonly strong: StrongClient<V>;
+  readonly #run: RunCommand = (access, [name, ...args], options) =>
+    this.#command(name, [...args, { ...options }], access === 'read');
+  /** Collections, whose elements are read and written one by one. */
+  readonly hashes = new Hashes(this.#run);
+  readonly sets = new Sets(this.#run);
+  readonly sortedSets = new SortedSets(this.#run);
+  readonly lists = new Lists(this.#run);
   /** The read-your-writes session; undefined unless `session` or `nearCache` is set. */
   readonly session: ReadYourWritesSession | undefined;
 
@@ -494,12 +498,16 @@ export class Client<V = unknown> {
     name: string,
     ...rest: CommandArgument[] | [...CommandArgument[], CommandOptions]
   ): Promise<T> {
+    return this.#command(name, rest, false);
+  }
+
+  #command<T>(name: string, rest: readonly unknown[], readOnly: boolean): Promise<T> {
     return new Promise((resolve, reject) => {
       const { args, request, options } = parseCall(name, rest);
       const read: ReadResult<T> = (response) => readReply(response, options?.bytes === true) as T;
-      const policy = this.#policy({ ...options, retryWrites: false }, false);
+      const policy = this.#policy({ ...options, retryWrites: false }, readOnly);
       // Any argument may be a key that the command writes.
-      for (const argument of args) this.#readThrough.invalidate(argument);
+      if (!readOnly) for (const argument of args) this.#readThrough.invalidate(argument);
       this.#submit(request, read, options, policy, resolve, reject);
     });
   }
@@ -598,14 +606,7 @@ export class Client<V = unknown> {
   }
 
   #policy(options: CallOptions | undefined, readOnly: boolean): CallPolicy {
-    const settings = this.#settings;
-    const level = options?.level ?? settings.level;
-    const idempotent = readOnly || (options?.retryWrites ?? settings.retryWrites);
-    return level === 'one'
-      ? idempotent
-        ? IDEMPOTENT
-        : AT_MOST_ONCE
-      : { level: levelNumber(level), idempotent };
+    return policyOf(this.#settings, options, readOnly);
   }
 
   /** Errors thrown by `build` reject the promise, so that no command throws synchronously. */
@@ -676,11 +677,6 @@ export class Client<V = unknown> {
     });
     return near === undefined || batch.readOnly ? result : near.writeBatch(batch, result);
   }
-}
-
-function sessionOf({ session, isSessionImplied }: Settings): SessionTracker | undefined {
-  if (session === false) return undefined;
-  return new SessionTracker(session === true ? '' : session, isSessionImplied);
 }
 
 /** Creates a client with the given clock, timers and sockets. Throws `InvalidArgumentError`. */

@@ -3,6 +3,7 @@
  * the client merges them into one token shared by all its connections. Before a connection sends
  * its next request, it sends the token if that has changed.
  */
+
 import { FormatError } from '../base/fields.js';
 import { fromBase64Url, toBase64Url } from '../protocol/base64Url.js';
 import { InvalidArgumentError, ProtocolError } from '../protocol/errors.js';
@@ -11,6 +12,7 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { SessionToken } from '../protocol/sessionToken.js';
 import { STATUS } from '../protocol/status.js';
 import { FLAG_BEST_EFFORT, OP_SESSION } from '../protocol/wire.js';
+import type { Settings } from './options.js';
 
 /** The request id of SESSION on every connection. */
 export const SESSION_ID = 0xffff_fffe;
@@ -106,4 +108,10 @@ export interface TokenSync {
   reset(supported: boolean): void;
   /** Merges the watermarks in a response. Throws `ProtocolError` if they are malformed. */
   onResponse(response: ResponseReader): void;
+}
+
+/** The tracker that the settings ask for, if any. */
+export function sessionOf({ session, isSessionImplied }: Settings): SessionTracker | undefined {
+  if (session === false) return undefined;
+  return new SessionTracker(session === true ? '' : session, isSessionImplied);
 }

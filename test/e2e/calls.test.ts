@@ -1,6 +1,11 @@
 /** CALL requests on the I/O threads of one node. Consecutive connections use different threads. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { connect } from '../../src/client/index.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import {
+  type Client,
+  connect,
+  InvalidArgumentError,
+  type ScoredMember,
+} from '../../src/client/index.js';
 import type { Request } from '../../src/protocol/request.js';
 import { NAMESPACE_STRONG, OP_INCR } from '../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../support/calls.js';
@@ -98,4 +103,85 @@ it('a register of siblings can be deleted by a call, but not read, changed or mo
     name: 'WrongTypeError',
   });
   await client.close();
+});
+
+describe('the typed methods of the client', () => {
+  let cache: Client;
+  beforeAll(() => {
+    cache = connect(server.url);
+    return () => cache.close();
+  });
+
+  it('work on hashes', async () => {
+    const { hashes } = cache;
+    expect(await hashes.getAll('user')).toEqual({});
+    expect(await hashes.set('user', { name: 'Ada', visits: 1 })).toBe(2);
+    expect(await hashes.set('user', new Map([['__proto__', 'x']]))).toBe(1);
+    expect(await hashes.incr('user', 'visits')).toBe(2);
+    expect(await hashes.get('user', 'age')).toBeUndefined();
+    expect(await hashes.getMany('user', ['age', 'name'])).toEqual([undefined, 'Ada']);
+    expect(await hashes.remove('user', ['__proto__', 'age'])).toBe(1);
+    expect(await hashes.getAll('user')).toEqual({ name: 'Ada', visits: '2' });
+    expect([await hashes.has('user', 'name'), await hashes.size('user')]).toEqual([true, 2]);
+  });
+
+  it('work on sets, and scan large collections', async () => {
+    const { sets, hashes } = cache;
+    const members = Array.from({ length: 1500 }, (_, n) => `member ${n}`).sort();
+    expect(await sets.add('many', members)).toBe(members.length);
+    await hashes.set('fields', new Map(members.map((member) => [member, member])));
+    const [scanned, values]: [string[], string[]] = [[], []];
+    for await (const member of sets.scan('many')) scanned.push(member);
+    for await (const [field, value] of hashes.scan('fields')) values.push(`${field}=${value}`);
+    expect(scanned.sort()).toEqual(members);
+    expect(values.sort()).toEqual(members.map((member) => `${member}=${member}`).sort());
+    expect(await sets.remove('many', members.slice(1))).toBe(members.length - 1);
+    expect(await sets.getAll('many')).toEqual(['member 0']);
+    expect([await sets.has('many', 'member 1'), await sets.size('many')]).toEqual([false, 1]);
+  });
+
+  it('work on sorted sets', async () => {
+    const { sortedSets: sorted } = cache;
+    const namesOf = (found: ScoredMember[]): string => found.map(({ member }) => member).join('');
+    expect(await sorted.set('scores', { a: 1, b: 2, c: Infinity, d: -1e21 })).toBe(4);
+    expect(await sorted.incr('scores', 'b', 0.5)).toBe(2.5);
+    expect(await sorted.score('scores', 'c')).toBe(Infinity);
+    expect(await sorted.rank('scores', 'b', { reverse: true })).toBe(1);
+    expect(await sorted.rank('scores', 'x')).toBeUndefined();
+    expect(await sorted.range('scores', 1, 1)).toEqual([{ member: 'a', score: 1 }]);
+    expect(namesOf(await sorted.range('scores', 0, -1, { reverse: true }))).toBe('cbad');
+    expect(namesOf(await sorted.rangeByScore('scores', -Infinity, 1))).toBe('da');
+    const top = await sorted.rangeByScore('scores', 0, Infinity, { reverse: true, limit: 2 });
+    expect(namesOf(top)).toBe('cb');
+    expect(await sorted.removeByScore('scores', 1, 3)).toBe(2);
+    expect([await sorted.remove('scores', 'c'), await sorted.size('scores')]).toEqual([1, 1]);
+  });
+
+  it('work on lists', async () => {
+    const { lists } = cache;
+    expect(await lists.pop('list')).toBeUndefined();
+    expect(await lists.push('list', ['c', 'd', 'e', 'f'])).toBe(4);
+    expect(await lists.unshift('list', ['a', 'b'])).toBe(6);
+    expect(await lists.push('list', [])).toBe(6);
+    expect([await lists.shift('list'), await lists.pop('list')]).toEqual(['a', 'f']);
+    await lists.set('list', -1, 7);
+    await lists.trim('list', 1, -1);
+    expect(await lists.range('list')).toEqual(['c', 'd', '7']);
+    expect([await lists.get('list', 0), await lists.get('list', 3)]).toEqual(['c', undefined]);
+  });
+
+  it('reject bad input, and change nothing', async () => {
+    await cache.set('text', 'x');
+    await expect(cache.sets.add('text', 'a')).rejects.toMatchObject({ prefix: 'WRONGTYPE' });
+    const invalid = [
+      () => cache.hashes.set('bad', 'ab' as never),
+      () => cache.hashes.set('bad', ['ab'] as never),
+      () => cache.hashes.set('bad', { a: { nested: 1 } } as never),
+      () => cache.lists.push('bad', undefined as never),
+      () => cache.sets.add('bad', 'a', { ttl: 5 } as never),
+      () => cache.sets.add('', 'a'),
+    ];
+    for (const call of invalid) await expect(call()).rejects.toThrow(InvalidArgumentError);
+    expect(await cache.call('EXISTS', 'bad')).toBe(0);
+  });
 });
