@@ -10,16 +10,39 @@ const BUDGET_FACTOR = 4;
 /** The estimated bookkeeping overhead of one request. */
 const REQUEST_OVERHEAD_BYTES = 1024;
 
+function tryCharge(session: Session, bytes: number, maxWaitingBytes: number): boolean {
+  if (session.forwardedBytes + bytes > BUDGET_FACTOR * maxWaitingBytes) return false;
+  const isClient = !session.isPeer && session.principal !== BACKUP;
+  if (session.memory?.tryReserve(bytes, isClient) === false) return false;
+  session.forwardedBytes += bytes;
+  return true;
+}
+
+function refund(session: Session, bytes: number): void {
+  session.forwardedBytes -= bytes;
+  session.memory?.release(bytes);
+}
+
+/** Like `MemoryReservation.open`, for a request of `length` bytes that never needs more. */
+export function reserveWaiting(session: Session, length: number, maxWaitingBytes: number): boolean {
+  return tryCharge(session, REQUEST_OVERHEAD_BYTES + length, maxWaitingBytes);
+}
+
+/** Undoes `reserveWaiting`. */
+export function releaseWaiting(session: Session, length: number): void {
+  refund(session, REQUEST_OVERHEAD_BYTES + length);
+}
+
 /** One request's share of its session's budget. */
 export class MemoryReservation {
   readonly #session: Session;
-  readonly #maxBytes: number;
+  readonly #maxWaitingBytes: number;
   #bytes = 0;
   #isClosed = false;
 
-  private constructor(session: Session, maxBytes: number) {
+  private constructor(session: Session, maxWaitingBytes: number) {
     this.#session = session;
-    this.#maxBytes = maxBytes;
+    this.#maxWaitingBytes = maxWaitingBytes;
   }
 
   /** Returns `undefined` if the budget of the session or of its thread is exhausted. */
@@ -28,7 +51,7 @@ export class MemoryReservation {
     request: { readonly length: number },
     maxWaitingBytes: number,
   ): MemoryReservation | undefined {
-    const reservation = new MemoryReservation(session, BUDGET_FACTOR * maxWaitingBytes);
+    const reservation = new MemoryReservation(session, maxWaitingBytes);
     return reservation.tryReserve(request.length) ? reservation : undefined;
   }
 
@@ -36,10 +59,7 @@ export class MemoryReservation {
   tryReserve(bytes: number): boolean {
     const extra = REQUEST_OVERHEAD_BYTES + bytes - this.#bytes;
     if (extra <= 0 || this.#isClosed) return true;
-    if (this.#session.forwardedBytes + extra > this.#maxBytes) return false;
-    const isClient = !this.#session.isPeer && this.#session.principal !== BACKUP;
-    if (this.#session.memory?.tryReserve(extra, isClient) === false) return false;
-    this.#session.forwardedBytes += extra;
+    if (!tryCharge(this.#session, extra, this.#maxWaitingBytes)) return false;
     this.#bytes += extra;
     return true;
   }
@@ -47,8 +67,7 @@ export class MemoryReservation {
   /** Returns the reservation to the budget. Idempotent. */
   close(): void {
     if (this.#isClosed) return;
-    this.#session.forwardedBytes -= this.#bytes;
-    this.#session.memory?.release(this.#bytes);
+    refund(this.#session, this.#bytes);
     this.#isClosed = true;
   }
 }

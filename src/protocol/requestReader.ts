@@ -114,6 +114,11 @@ export class RequestReader {
   /** Offset of the current request in the frame. */
   at = 0;
 
+  /** A view of the frame. */
+  get view(): DataView {
+    return this.#view;
+  }
+
   /** Starts again, with `bytes[at, end)` as the frame. */
   reset(at: number, end: number): void {
     this.malformed = false;

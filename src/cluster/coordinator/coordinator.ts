@@ -8,6 +8,7 @@
  *            all local? (`fastPath.ts`) ──yes──▶ executor
  *              │ no: per request
  *              ├─ local ─▶ executor
+ *              ├─ level `one`, and one peer runs all requests for its key ─▶ `relay.ts`
  *              ├─ behind requests that wait: a scan or clear, or any request if memory is short
  *              │     ─▶ hold the rest of the session
  *              ├─ a client's clear ─▶ `coordinatedClear.ts`, and hold the rest of the session
@@ -49,6 +50,7 @@ import { FenceCheck, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { isCurrentPeekFrame } from './peekFrame.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
+import { Relay } from './relay.js';
 
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'onSessionIdle'>,
@@ -70,6 +72,7 @@ export class Coordinator implements Stage {
   readonly readYourWrites: ReadYourWrites;
   readonly #fenceCheck: FenceCheck;
   readonly #dispatcher: Dispatcher;
+  readonly #relay: Relay;
   readonly #clears: CoordinatedClear;
   /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
@@ -93,6 +96,7 @@ export class Coordinator implements Stage {
       readYourWrites: this.readYourWrites,
       onSessionIdle: (session) => this.#unblock(session),
     });
+    this.#relay = new Relay({ ...deps, dispatcher: this.#dispatcher });
     this.#clears = new CoordinatedClear({
       ...deps,
       holdsKeys: (session) => this.#dispatcher.holdsKeys(session),
@@ -135,7 +139,7 @@ export class Coordinator implements Stage {
       return this.#block(session, frame);
     if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
       return this.#awaitConfirmation(session, frame);
-    if (isAlone && this.#dispatcher.idle && this.#clears.idle) return frame;
+    if (isAlone && this.#hasNoWaitingRequests) return frame;
     // The main thread may take half a second to notice.
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
@@ -179,37 +183,47 @@ export class Coordinator implements Stage {
         ? this.#block(session, frame)
         : this.#routeEach(session, frame);
     }
+    // Its relayed requests may be for keys that have become local since.
+    if (session.forwardedBytes > 0 && !session.isPeer) return this.#routeEach(session, frame);
     const isLocal = isLocalFrame(this.#deps, session, frame, this.#ownsAll);
     if (isLocal || (session.isPeer && isCurrentPeekFrame(this.#deps, frame))) return frame;
     return this.#routeEach(session, frame);
   }
 
-  /** The slow path: routes each request separately and returns the local ones. */
+  /** Routes each request separately and returns the local ones. */
   #routeEach(session: Session, frame: Uint8Array, fenced = false): Uint8Array | undefined {
     const reader = new RequestReader(frame);
-    const local: Uint8Array[] = [];
+    const local: number[] = [];
     const copier = new FrameCopier(frame);
     const nowMs = this.#deps.clock.monotonicMs();
-    if (this.#dispatcher.holdsKeys(session)) detectTimeJumps(this.#deps);
+    detectTimeJumps(this.#deps);
+    const relay = this.#relay.beginFrame(session);
     while (reader.next()) {
       const { opcode, at, end } = reader;
-      if (mustFollow(session, reader) && this.#dispatcher.holdsKeys(session)) {
+      const isOrdered = mustFollow(session, reader);
+      if (isOrdered) relay.lockKeys();
+      if (isOrdered && this.#dispatcher.holdsKeys(session)) {
         this.#block(session, frame.subarray(at));
         break;
       }
-      const isLocal =
-        isRouted(opcode) && !fenced
-          ? this.#routeKeyed(session, copier, reader, nowMs, local.length > 0)
-          : this.#routeOther(session, frame, reader, fenced);
-      if (isLocal) local.push(frame.subarray(at, end));
+      let isLocal: boolean;
+      if (isRouted(opcode) && !fenced) {
+        const path = relay.route(frame, reader, copier, nowMs);
+        isLocal = path === 'local';
+        if (path === 'dispatcher') {
+          relay.lockKeys();
+          isLocal = this.#routeKeyed(session, copier, reader, nowMs, local.length > 0);
+        }
+      } else isLocal = this.#routeOther(session, frame, reader, fenced);
+      if (isLocal) addRange(local, at, end);
       else if (opcode === OP_CLEAR && this.#clears.isRunning(session)) {
         if (end < frame.length) this.#block(session, frame.subarray(end));
         break;
       }
     }
     // The core reports a malformed remainder.
-    if (reader.malformed) local.push(frame.subarray(reader.at));
-    return local.length <= 1 ? local[0] : Buffer.concat(local);
+    if (reader.malformed) addRange(local, reader.at, frame.length);
+    return local.length === 0 ? undefined : joinRanges(frame, local);
   }
 
   /** Returns true to execute the request locally. */
@@ -287,8 +301,12 @@ export class Coordinator implements Stage {
 
   /** True when no request waits for another node. */
   get idle(): boolean {
-    const isIdle = this.#deps.forwarder.idle && this.#dispatcher.idle && this.#clears.idle;
+    const isIdle = this.#deps.forwarder.idle && this.#hasNoWaitingRequests;
     return isIdle && this.#confirmationPoll === undefined;
+  }
+
+  get #hasNoWaitingRequests(): boolean {
+    return this.#dispatcher.idle && this.#clears.idle && this.#relay.unfinished === 0;
   }
 
   prepareStop(): Promise<void> {
@@ -298,9 +316,37 @@ export class Coordinator implements Stage {
   stop(): void {
     this.#unsubscribe();
     this.#confirmationPoll?.cancel();
+    this.#relay.routes.stop();
     this.readYourWrites.stop();
     this.#deps.forwarder.stop();
   }
+}
+
+/** `ranges` has the start and the end of each range. Adjacent ones are merged. */
+function addRange(ranges: number[], at: number, end: number): void {
+  if (ranges.length > 0 && ranges[ranges.length - 1] === at) ranges[ranges.length - 1] = end;
+  else ranges.push(at, end);
+}
+
+/** Up to this length a loop copies faster than `set`, which needs a view. */
+const SHORT_RANGE_BYTES = 96;
+
+/** A single range is not copied. */
+function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
+  let length = 0;
+  for (let n = 0; n < ranges.length; n += 2)
+    length += (ranges[n + 1] as number) - (ranges[n] as number);
+  if (length === frame.length) return frame;
+  if (ranges.length === 2) return frame.subarray(ranges[0], ranges[1]);
+  const joined = Buffer.allocUnsafe(length);
+  for (let n = 0, to = 0; n < ranges.length; n += 2) {
+    const at = ranges[n] as number;
+    const bytes = (ranges[n + 1] as number) - at;
+    if (bytes > SHORT_RANGE_BYTES) joined.set(frame.subarray(at, at + bytes), to);
+    else for (let i = 0; i < bytes; i++) joined[to + i] = frame[at + i] as number;
+    to += bytes;
+  }
+  return joined;
 }
 
 function needsQuorum(frame: Uint8Array): boolean {

@@ -22,7 +22,7 @@ import type { Member } from '../../topology/topology.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
 import { writeDirectly } from './directWrite.js';
 import { Forwarding } from './forwarding.js';
-import { KeyOrder } from './keyOrder.js';
+import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import type { KeyRequest } from './keyRequest.js';
 import { type OwnerSet, OwnerSets } from './ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
@@ -161,6 +161,28 @@ export class Dispatcher {
     if (needsCheck && this.#routeOf(request).kind === 'localWithLevel')
       this.#versionCheck.start(request);
     return false;
+  }
+
+  /** Whether a new request would be queued behind earlier ones of its session. */
+  mustWait(session: Session, keyHash: number, isRead: boolean): boolean {
+    return this.#orders.get(session)?.mustWait(keyHash, isRead) ?? false;
+  }
+
+  /** Holds a key for relayed requests (`relay.ts`). */
+  lock(session: Session, claim: KeyClaim): void {
+    this.#orderOf(session).acquire(claim);
+  }
+
+  /** Undoes `lock`. The `retries` then run in their order, ahead of the queued requests. */
+  unlock(session: Session, claim: KeyClaim, retries: readonly KeyRequest[]): void {
+    const order = this.#orderOf(session);
+    for (const request of retries.toReversed()) {
+      if (!this.#reserve(request)) continue;
+      request.state = 'queued';
+      order.enqueueFirst(request);
+    }
+    order.release(claim);
+    this.#removeIfIdle(session, order);
   }
 
   /** Whether this node would execute the request itself. */

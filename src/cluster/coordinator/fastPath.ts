@@ -55,10 +55,7 @@ export function isLocalFrame(
   ownsAll: boolean,
 ): boolean {
   const { view, progress } = deps;
-  if (routesToLeader || progress.replicaState.isReadOnly) {
-    detectTimeJumps(deps);
-    return false;
-  }
+  if (routesToLeader || progress.replicaState.isReadOnly) return false;
   const hasUnmetWatermarks = tokenState !== undefined && tokenState.unmet.length > 0;
   const { hasPrimaries } = view;
   // Reads do not depend on the time, and reading the clock costs more than all the rest.

@@ -1,5 +1,6 @@
 /**
- * Forwards a client's request to the node that must execute it, and relays the response.
+ * Forwards a client's request to the node that must execute it, and relays the response. This is
+ * the general path; most requests take `relay.ts`.
  *
  * The executing node may lack the client's earlier writes, and this node would lack the forwarded
  * one, because replication is asynchronous. So a forwarded write takes up to four steps:
@@ -32,7 +33,7 @@ export interface ForwardingDeps extends ReplicaAccess {
 }
 
 /** A forwarded read that takes this long is also sent to the next owner. */
-const HEDGE_MS = 250;
+export const HEDGE_MS = 250;
 /** The longest time for which a response waits for step 4. */
 const FETCH_RESULT_MS = 250;
 
@@ -55,6 +56,7 @@ export class Forwarding {
       targets,
       timers,
       hedgeMs: mayReadAnyOwner ? HEDGE_MS : undefined,
+      isOverdue: request.isOverdue,
       send: (target, callback) => this.#send(request, target, callback),
       shouldRetry: (response) => {
         const isRejected = response?.status === STATUS.UNAVAILABLE && mayFailOver;

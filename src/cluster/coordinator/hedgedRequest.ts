@@ -13,6 +13,8 @@ export interface FailoverOptions {
   readonly timers: Timers;
   /** The delay after which the next target is tried in parallel. Omit it to disable hedging. */
   readonly hedgeMs?: number | undefined;
+  /** The first target has been waited for already, so the first hedge has no delay. */
+  readonly isOverdue?: boolean;
   /** Calls back once, asynchronously, or never if the caller handles the request another way. */
   readonly send: (target: Member, callback: ResponseCallback) => void;
   /** Whether to try another target after this response or failure. */
@@ -25,6 +27,7 @@ export function sendWithFailover({
   targets,
   timers,
   hedgeMs,
+  isOverdue = false,
   send,
   shouldRetry,
   done,
@@ -36,7 +39,8 @@ export function sendWithFailover({
     if (isDone || target === undefined) return;
     inFlight++;
     const isHedged = hedgeMs !== undefined && remaining.length > 0;
-    const hedge = isHedged ? timers.after(hedgeMs, sendNext) : undefined;
+    const isDue = isOverdue && target === targets[0];
+    const hedge = isHedged ? timers.after(isDue ? 0 : hedgeMs, sendNext) : undefined;
     send(target, (response) => {
       hedge?.cancel();
       inFlight--;

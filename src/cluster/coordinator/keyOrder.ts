@@ -7,9 +7,12 @@
  * Keys are identified by a hash. A collision only orders two keys that did not need it.
  */
 
-export interface OrderedRequest<T> {
+export interface KeyClaim {
   readonly keyHash: number;
   readonly isRead: boolean;
+}
+
+export interface OrderedRequest<T> extends KeyClaim {
   /** The next request that waits for the same key. Only `KeyOrder` uses it. */
   next: T | undefined;
 }
@@ -60,7 +63,7 @@ export class KeyOrder<T extends OrderedRequest<T>> {
   }
 
   /** Takes the key for a request that does not have to wait. */
-  acquire(request: T): void {
+  acquire(request: KeyClaim): void {
     const lock = this.#lockOf(request);
     if (request.isRead) lock.readers++;
     else lock.hasWriter = true;
@@ -74,8 +77,16 @@ export class KeyOrder<T extends OrderedRequest<T>> {
     lock.last = request;
   }
 
+  /** Queues a request ahead of all others. The caller holds its key, and releases it next. */
+  enqueueFirst(request: T): void {
+    const lock = this.#lockOf(request);
+    request.next = lock.first;
+    lock.first = request;
+    lock.last ??= request;
+  }
+
   /** Releases a request's key, and starts the requests that can now run. */
-  release(request: T): void {
+  release(request: KeyClaim): void {
     const lock = this.#lockOf(request);
     if (request.isRead) lock.readers--;
     else lock.hasWriter = false;
@@ -92,7 +103,7 @@ export class KeyOrder<T extends OrderedRequest<T>> {
     if (lock.readers === 0 && !lock.hasWriter) this.#locks.delete(request.keyHash);
   }
 
-  #lockOf({ keyHash }: T): KeyLock<T> {
+  #lockOf({ keyHash }: KeyClaim): KeyLock<T> {
     let lock = this.#locks.get(keyHash);
     if (lock === undefined) {
       lock = { readers: 0, hasWriter: false, first: undefined, last: undefined, isStarting: false };

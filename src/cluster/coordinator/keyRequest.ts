@@ -41,6 +41,12 @@ export class FrameCopier {
   }
 }
 
+/** Identifies the key in `bytes[at, end)` for `keyOrder.ts`. */
+export function orderHashOf(session: Session, bytes: Uint8Array, at: number, end: number): number {
+  // A CALL can use every key of its slot, so the sessions that send them are ordered by slot.
+  return session.routesToLeader ? slotOf(bytes, at, end) : hashKey(bytes, at, end);
+}
+
 export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly session: Session;
   readonly id: number;
@@ -73,6 +79,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   followsLocalRequests = false;
   /** A batch could not resolve it, so it reads the owners on its own. */
   hasLeftBatch = false;
+  /** It was relayed before, and has waited long enough to be hedged at once. */
+  isOverdue = false;
   /** For a write above level `one`; see `versionCheck.ts`. */
   versionCheck: 'due' | 'running' | 'passed' | 'failed' = 'due';
   /** A write must not be executed before this node's clock reaches this Unix time in ms. */
@@ -99,9 +107,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     this.length = end - at;
     this.keyAt = reader.keyAt - copier.offset;
     this.keyEnd = reader.valueAt - copier.offset;
-    // A CALL can use every key of its slot, so the sessions that send them are ordered by slot.
-    const hash = session.routesToLeader ? slotOf : hashKey;
-    this.keyHash = hash(this.buffer, this.keyAt, this.keyEnd);
+    this.keyHash = orderHashOf(session, this.buffer, this.keyAt, this.keyEnd);
     this.timeoutMs = reader.deadlineMs || DEFAULT_TIMEOUT_MS;
     this.deadlineMs = nowMs + this.timeoutMs;
   }

@@ -7,7 +7,7 @@
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
- *           76 completed resyncs i32 | 128 rows
+ *           76 completed resyncs i32 | 124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
@@ -49,6 +49,7 @@ const CLUSTER_TIME_OFFSET = 14;
 const LATE_WRITES = 15;
 const RESYNC_REQUESTS = 18;
 const RESYNCED = 19;
+const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
 const PEER_VERSION_MS_AT = 64;
@@ -427,7 +428,14 @@ export class ReplicationProgress {
   }
 
   setPeerState(row: number, flags: number): void {
-    Atomics.store(this.#words, this.#at(row) + PEER_STATE, flags);
+    if (Atomics.exchange(this.#words, this.#at(row) + PEER_STATE, flags) !== flags)
+      Atomics.add(this.#words, PEER_STATE_CHANGES, 1);
+  }
+
+  /** A number that changes with the state flags of any replica, and with `isSkewExceeded`. */
+  get routingState(): number {
+    const peerChanges = Atomics.load(this.#words, PEER_STATE_CHANGES) & 0xfffff;
+    return (peerChanges << 9) | (this.replicaState.flags << 1) | (this.isSkewExceeded ? 1 : 0);
   }
 
   /**

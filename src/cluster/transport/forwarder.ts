@@ -5,12 +5,16 @@
  * runs exactly once: with the response, or with undefined on disconnect or timeout.
  */
 import { coalesce } from '../../base/coalesce.js';
+import { IdTable } from '../../base/idTable.js';
+import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isPubSub } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { responseMessage } from '../../protocol/response.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -29,9 +33,16 @@ export interface ForwarderDeps extends Runtime {
   readonly makeLink?: LinkFactory;
 }
 
-interface PendingRequest {
-  readonly callback: ResponseCallback;
+export interface PendingRequest {
+  /** Its id on the link, which the forwarder sets. */
+  id: number;
+  /** On the monotonic clock. */
   readonly deadlineMs: number;
+  /** When `onSlow` is called, once, if there is no response yet. */
+  slowAtMs?: number | undefined;
+  /** Called once, asynchronously. It may modify the bytes of the response. */
+  callback(response: ResponseReader | undefined): void;
+  onSlow?(): void;
 }
 
 interface PeerConnection {
@@ -46,7 +57,7 @@ interface PeerConnection {
   waitingBytes: number;
   /** The peer's frame limit, from its last handshake. */
   maxFrameBytes: number;
-  readonly pending: Map<number, PendingRequest>;
+  readonly pending: IdTable<PendingRequest>;
   /** The oldest first, which is the one that a response usually belongs to. */
   batches: PendingBatch[];
   nextId: number;
@@ -66,6 +77,10 @@ const UNSENT_MAX = 64 * 1024 * 1024;
 export class Forwarder {
   /** Called with a member's run id on connect, before any of its responses. */
   onRun: (id: string, run: string) => void = () => {};
+  /** Called after the callbacks for one message, while its bytes are still valid. */
+  afterResponses: () => void = ignore;
+  /** The number of calls of `relay`. */
+  relayed = 0;
   readonly #deps: ForwarderDeps;
   readonly #peers = new Map<string, PeerConnection>();
   readonly #flushSoon: () => void;
@@ -99,15 +114,29 @@ export class Forwarder {
     callback: ResponseCallback,
   ): void {
     const peer = this.#peerFor(member);
-    if (!this.#append(peer, request, callback)) return;
-    peer.pending.set(assignId(peer, peer.frame.at - request.length), { callback, deadlineMs });
+    const pending = { id: 0, deadlineMs, callback };
+    if (!this.#makeRoom(peer, request[REQUEST_OPCODE_AT] ?? 0, request.length, pending)) return;
+    peer.frame.data(request);
+    addPending(peer, request.length, pending);
+  }
+
+  /** Like `request`, for the reader's current request, and without allocating. */
+  relay(member: Member, { view, opcode, at, end }: RequestReader, pending: PendingRequest): void {
+    const peer = this.#peerFor(member);
+    this.relayed++;
+    if (!this.#makeRoom(peer, opcode, end - at, pending)) return;
+    copyRange(view, at, end, peer.frame);
+    addPending(peer, end - at, pending);
   }
 
   /** Sends many requests to a member, without allocating for each. The frame is copied. */
   requestBatch(member: Member, batch: RequestBatch): void {
     const peer = this.#peerFor(member);
-    if (!this.#append(peer, batch.frame, () => batch.done(false))) return;
+    const opcode = batch.frame[REQUEST_OPCODE_AT] ?? 0;
+    const sender = { callback: () => batch.done(false) };
+    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender)) return;
     const { frame, nextId: firstId } = peer;
+    frame.data(batch.frame);
     for (let at = frame.at - batch.frame.length; at < frame.at; ) {
       assignId(peer, at);
       at += u32At(frame.bytes, at + SIZE_AT);
@@ -121,26 +150,38 @@ export class Forwarder {
     if ((link.unsentBytes ?? 0) <= WAITING_MAX) send?.(frame);
   }
 
-  /** Copies requests to the end of the current frame. If it cannot, calls `reject` later. */
-  #append(peer: PeerConnection, requests: Uint8Array, reject: ResponseCallback): boolean {
+  /** Prepares the current frame for requests of `length` bytes, or else calls back later. */
+  #makeRoom(
+    peer: PeerConnection,
+    opcode: number,
+    length: number,
+    sender: Pick<PendingRequest, 'callback'>,
+  ): boolean {
     const { frame } = peer;
-    const isPubSubRequest = isPubSub(requests[REQUEST_OPCODE_AT] ?? 0);
-    if (frame.at + requests.length > FRAME_BYTES || (isPubSubRequest && !peer.endsWithPubSub))
+    const isPubSubRequest = isPubSub(opcode);
+    if (frame.at + length > FRAME_BYTES || (isPubSubRequest && !peer.endsWithPubSub))
       this.#finishFrame(peer);
     peer.endsWithPubSub = isPubSubRequest;
     const heldBytes = peer.waitingBytes + frame.at;
     const shareBytes = (this.#deps.maxBufferedBytes ?? Number.POSITIVE_INFINITY) / this.#peers.size;
     const maxBytes = Math.min(UNSENT_MAX, Math.max(2 * FRAME_BYTES, shareBytes));
-    const rejection = rejectionFor(peer, requests, maxBytes);
-    const isFull = heldBytes > 0 && heldBytes + requests.length > Math.min(WAITING_MAX, maxBytes);
+    const rejection = rejectionFor(peer, opcode, length, maxBytes);
+    const isFull = heldBytes > 0 && heldBytes + length > Math.min(WAITING_MAX, maxBytes);
     if (rejection !== undefined || isFull) {
-      this.#deps.timers.soon(() => reject(rejection));
+      this.#rejectSoon(sender, rejection);
       return false;
     }
-    frame.data(requests);
+    frame.reserve(length);
     this.#flushSoon();
-    this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, () => this.#expireRequests());
+    this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, this.#expireRequests);
     return true;
+  }
+
+  #rejectSoon(sender: Pick<PendingRequest, 'callback'>, response?: ResponseReader): void {
+    this.#deps.timers.soon(() => {
+      sender.callback(response);
+      this.afterResponses();
+    });
   }
 
   #peerFor(member: Member): PeerConnection {
@@ -150,6 +191,10 @@ export class Forwarder {
       return existing;
     }
     if (existing !== undefined) this.#close(existing);
+    return this.#open(member);
+  }
+
+  #open(member: Member): PeerConnection {
     const { self, credentials, timers, random, makeLink = createWebSocketLink } = this.#deps;
     const peer: PeerConnection = {
       member,
@@ -175,7 +220,7 @@ export class Forwarder {
       waiting: [],
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,
-      pending: new Map(),
+      pending: new IdTable(),
       batches: [],
       nextId: 1,
       send: undefined,
@@ -212,23 +257,21 @@ export class Forwarder {
   #onResponses(peer: PeerConnection, responses: ResponseReader): void {
     const { pending } = peer;
     while (responses.next()) {
-      const entry = pending.get(responses.id);
-      if (entry === undefined) acceptInBatch(peer, responses);
-      else {
-        pending.delete(responses.id);
-        entry.callback(responses);
-      }
+      const request = pending.take(responses.id);
+      if (request === undefined) acceptInBatch(peer, responses);
+      else request.callback(responses);
     }
+    this.afterResponses();
   }
 
   #failPending(peer: PeerConnection): void {
     peer.send = undefined;
-    const failed = [...peer.pending.values()];
-    peer.pending.clear();
+    const failed = inOrder(peer.pending.values());
+    for (const { id } of failed) peer.pending.take(id);
     peer.frame.clear(FRAME_BYTES);
     this.#clearWaiting(peer);
     failBatches(peer, Number.POSITIVE_INFINITY);
-    for (const { callback } of failed) callback(undefined);
+    for (const request of failed) request.callback(undefined);
   }
 
   /**
@@ -239,20 +282,23 @@ export class Forwarder {
     this.#deps.timers.soon(() => this.#failPending(peer));
   }
 
-  #expireRequests(): void {
+  readonly #expireRequests = (): void => {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const { pending } of this.#peers.values()) {
-      for (const [id, { callback, deadlineMs }] of pending) {
-        if (nowMs < deadlineMs) continue;
-        pending.delete(id);
-        callback(undefined);
+      const due = pending.values().filter(({ deadlineMs, slowAtMs = deadlineMs }) => {
+        return nowMs >= Math.min(deadlineMs, slowAtMs);
+      });
+      for (const request of inOrder(due)) {
+        request.slowAtMs = undefined;
+        if (nowMs < request.deadlineMs) request.onSlow?.();
+        else pending.take(request.id)?.callback(undefined);
       }
     }
     for (const peer of this.#peers.values()) failBatches(peer, nowMs);
     if (!this.idle) return;
     this.#timer?.cancel();
     this.#timer = undefined;
-  }
+  };
 
   /** Closes the links to all members not in `ids`. */
   retain(ids: ReadonlySet<string>): void {
@@ -278,6 +324,18 @@ function assignId(peer: PeerConnection, at: number): number {
   return id;
 }
 
+/** Registers the last request of the current frame. */
+function addPending(peer: PeerConnection, length: number, request: PendingRequest): void {
+  peer.nextId = peer.pending.nextFreeId(peer.nextId);
+  request.id = assignId(peer, peer.frame.at - length);
+  peer.pending.add(request);
+}
+
+/** Sorts requests into the order in which they were sent. Ids wrap around at 2^32. */
+function inOrder(requests: PendingRequest[]): PendingRequest[] {
+  return requests.sort((a, b) => (a.id - b.id) | 0);
+}
+
 function acceptInBatch(peer: PeerConnection, response: ResponseReader): void {
   for (const pending of peer.batches) {
     if (!pending.accept(response)) continue;
@@ -298,15 +356,15 @@ function failBatches(peer: PeerConnection, nowMs: number): void {
 /** A local error response if the request exceeds the peer's limit or the socket is backed up. */
 function rejectionFor(
   { maxFrameBytes, link }: PeerConnection,
-  request: Uint8Array,
+  opcode: number,
+  length: number,
   maxUnsentBytes: number,
 ): ResponseReader | undefined {
-  if (request.length > maxFrameBytes) return responseTo(request, STATUS.TOO_LARGE);
-  return (link.unsentBytes ?? 0) > maxUnsentBytes ? responseTo(request, STATUS.BUSY) : undefined;
+  if (length > maxFrameBytes) return responseTo(opcode, STATUS.TOO_LARGE);
+  return (link.unsentBytes ?? 0) > maxUnsentBytes ? responseTo(opcode, STATUS.BUSY) : undefined;
 }
 
-function responseTo(request: Uint8Array, status: number): ResponseReader {
-  const opcode = request[REQUEST_OPCODE_AT] ?? 0;
+function responseTo(opcode: number, status: number): ResponseReader {
   const reader = new ResponseReader();
   reader.reset(responseMessage({ id: 0, opcode, status }));
   reader.next();

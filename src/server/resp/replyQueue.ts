@@ -5,9 +5,11 @@
  */
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
+import { IdTable } from '../../base/idTable.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
+import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
-import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { descriptorOf, writeDirectly } from '../listeners/directSocket.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
@@ -24,7 +26,29 @@ const EARLY_OVERHEAD_BYTES = 192;
 
 /** Shared by a thread's connections, which hold one only between a reply and the next `flush`. */
 const spareWriters: ReplyWriter[] = [];
-const earlyWriter = new ReplyWriter(2);
+/** Early replies share buffers of this size, as those from Node's pool do. */
+const EARLY_BUFFER_BYTES = 8 * 1024;
+let earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+
+interface EarlyReply {
+  /** Its sequence number. */
+  readonly id: number;
+  readonly view: DataView;
+  readonly at: number;
+  readonly end: number;
+}
+
+/** Takes the bytes of `earlyWriter` from `at` on, and leaves it with room for one as large. */
+function takeEarlyReply(id: number, at: number): EarlyReply {
+  const { bytes, view, at: end } = earlyWriter;
+  if (bytes.length > EARLY_BUFFER_BYTES) {
+    // It has grown, and may be much larger than the reply.
+    earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+    return { id, view: viewOf(bytes.slice(at, end)), at: 0, end: end - at };
+  }
+  if (end + (end - at) > EARLY_BUFFER_BYTES) earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+  return { id, view, at, end };
+}
 
 export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
   if (outcome instanceof EncodedReplies) writer.data(outcome.bytes);
@@ -46,7 +70,7 @@ export class ReplyQueue {
   readonly #descriptor: number;
   readonly #counters: ThreadCounters;
   readonly #onBuffered: (bytes: number) => void;
-  readonly #early = new Map<number, Uint8Array>();
+  readonly #early = new IdTable<EarlyReply>();
   #output: ReplyWriter | undefined;
   #nextToReserve = 0;
   #nextToWrite = 0;
@@ -129,21 +153,22 @@ export class ReplyQueue {
   }
 
   #keepEarly(sequence: number): void {
-    const bytes = Buffer.from(earlyWriter.frame());
-    earlyWriter.clear(FLUSH_BYTES);
-    this.#early.set(sequence, bytes);
-    this.earlyBytes += bytes.length + EARLY_OVERHEAD_BYTES;
-    this.#onBuffered(bytes.length + EARLY_OVERHEAD_BYTES);
+    const reply = takeEarlyReply(sequence, this.#begunAt);
+    const bytes = reply.end - reply.at + EARLY_OVERHEAD_BYTES;
+    this.#early.add(reply);
+    this.earlyBytes += bytes;
+    this.#onBuffered(bytes);
   }
 
   #writeEarly(writer: ReplyWriter): void {
     for (;;) {
-      const bytes = this.#early.get(this.#nextToWrite);
-      if (bytes === undefined) return;
-      this.#early.delete(this.#nextToWrite);
-      this.earlyBytes -= bytes.length + EARLY_OVERHEAD_BYTES;
+      const reply = this.#early.take(this.#nextToWrite);
+      if (reply === undefined) return;
+      const { view, at, end } = reply;
+      this.earlyBytes -= end - at + EARLY_OVERHEAD_BYTES;
       this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
-      writer.data(bytes);
+      writer.reserve(end - at);
+      copyRange(view, at, end, writer);
     }
   }
 

@@ -1,0 +1,367 @@
+/**
+ * The fast path for frames that are not all local. It splits a frame by the `RouteTable`, copies
+ * the requests for each peer into the frame that its link sends at the end of the tick, and passes
+ * the responses on as bytes. Links and peers keep the order, so these requests lock no keys.
+ *
+ * They take the locks of `keyOrder.ts` only when that no longer suffices (`lockKeys`): the table
+ * has changed, a request of the session takes another path, or a relayed one has failed. Later
+ * requests for those keys then wait in the dispatcher, which also takes over the retries.
+ *
+ * See docs/adr/0064-forwarded-requests-are-relayed-without-locks.md.
+ */
+import { ignore } from '../../base/ignore.js';
+import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
+import type { Session } from '../../pipeline/session.js';
+import { type Command, commandOf, isRead } from '../../protocol/commands.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { FLAG_PEEK, ID_AT, LEVEL_ONE } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
+import type { PendingRequest } from '../transport/forwarder.js';
+import type { Dispatcher, DispatcherDeps } from './dispatcher.js';
+import { HEDGE_MS } from './forwarding.js';
+import type { KeyClaim } from './keyOrder.js';
+import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
+import { RouteTable } from './routeTable.js';
+
+export interface RelayDeps
+  extends Pick<
+    DispatcherDeps,
+    'view' | 'progress' | 'forwarder' | 'clock' | 'acks' | 'deliver' | 'maxWaitingBytes'
+  > {
+  readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
+}
+
+/** The lock on one key: for one relayed read, or for all relayed requests if any is a write. */
+interface SharedLock extends KeyClaim {
+  /** In the order in which they were sent. */
+  readonly requests: readonly RelayedRequest[];
+  unsettled: number;
+  /** The position of the first request that is to be retried. */
+  retryFrom: number;
+}
+
+class RelayedRequest implements PendingRequest {
+  /** Its id on the link. */
+  id = 0;
+  readonly owner: SessionRelay;
+  readonly target: Member;
+  /** Its place among all relayed requests of the thread. */
+  readonly position: number;
+  readonly clientId: number;
+  readonly opcode: number;
+  readonly isRead: boolean;
+  /** A copy of the request among others, for a retry. */
+  readonly buffer: Uint8Array;
+  readonly at: number;
+  readonly length: number;
+  readonly keyAt: number;
+  readonly keyEnd: number;
+  readonly timeoutMs: number;
+  readonly deadlineMs: number;
+  slowAtMs: number | undefined = undefined;
+  /** `failed`: it has had no effect, and its client has had no response. */
+  state: 'sent' | 'failed' | 'responded' = 'sent';
+  /** Its neighbours among the session's requests that have no lock. */
+  previous: RelayedRequest | undefined = undefined;
+  next: RelayedRequest | undefined = undefined;
+  lock: SharedLock | undefined = undefined;
+
+  constructor(
+    owner: SessionRelay,
+    target: Member,
+    position: number,
+    copier: FrameCopier,
+    reader: RequestReader,
+    nowMs: number,
+  ) {
+    this.owner = owner;
+    this.target = target;
+    this.position = position;
+    this.clientId = reader.id;
+    this.opcode = reader.opcode;
+    this.isRead = isRead(reader.opcode);
+    this.buffer = copier.copy(reader.at, reader.end);
+    this.at = reader.at - copier.offset;
+    this.length = reader.end - reader.at;
+    this.keyAt = reader.keyAt - copier.offset;
+    this.keyEnd = reader.valueAt - copier.offset;
+    this.timeoutMs = reader.deadlineMs || DEFAULT_TIMEOUT_MS;
+    this.deadlineMs = nowMs + this.timeoutMs;
+  }
+
+  callback(response: ResponseReader | undefined): void {
+    if (this.state === 'sent') this.owner.onResponse(this, response);
+  }
+
+  onSlow(): void {
+    this.owner.hedge(this);
+  }
+
+  /** The same request for the dispatcher, with the same deadline. */
+  toKeyRequest(session: Session, nowMs: number): KeyRequest {
+    const bytes = this.buffer.subarray(this.at, this.at + this.length);
+    const reader = new RequestReader(bytes);
+    reader.next();
+    const arrivalMs = this.deadlineMs - this.timeoutMs;
+    const request = new KeyRequest(session, new FrameCopier(bytes), reader, 'one', arrivalMs);
+    request.isOverdue = nowMs - arrivalMs >= HEDGE_MS;
+    return request;
+  }
+}
+
+/** The state that a thread's sessions share. */
+export class Relay {
+  readonly deps: RelayDeps;
+  readonly routes: RouteTable;
+  /** The number of requests whose memory is reserved. */
+  unfinished = 0;
+  readonly #sessions = new WeakMap<Session, SessionRelay>();
+  /** By peer, the position of the last write that it has responded to. */
+  readonly #lastWrites = new Map<string, number>();
+  /** Consecutive responses for one session, which are delivered as one message. */
+  #runSession: Session | undefined;
+  #runBytes: Uint8Array | undefined;
+  #runAt = 0;
+  #runEnd = 0;
+
+  constructor(deps: RelayDeps) {
+    this.deps = deps;
+    this.routes = new RouteTable(deps);
+    deps.forwarder.afterResponses = () => this.flush();
+  }
+
+  /** Must be called for each frame, before its requests are routed. */
+  beginFrame(session: Session): SessionRelay {
+    this.routes.refresh();
+    let relay = this.#sessions.get(session);
+    if (relay === undefined) {
+      relay = new SessionRelay(this, session);
+      this.#sessions.set(session, relay);
+    }
+    relay.useGeneration(this.routes.generation);
+    return relay;
+  }
+
+  /** Gives a response its client's id, in place, and adds it to those that `flush` delivers. */
+  respond(session: Session, request: RelayedRequest, response: ResponseReader): void {
+    const { bytes, at } = response;
+    if (session !== this.#runSession || at !== this.#runEnd) {
+      this.flush();
+      this.#runSession = session;
+      this.#runBytes = bytes;
+      this.#runAt = at;
+    }
+    this.#runEnd = response.bodyEnd;
+    response.view.setUint32(at + ID_AT, request.clientId, true);
+    if (!request.isRead && !this.isOvertaken(request))
+      this.#lastWrites.set(request.target.id, request.position);
+  }
+
+  flush(): void {
+    const session = this.#runSession;
+    const bytes = this.#runBytes;
+    if (session === undefined || bytes === undefined) return;
+    this.#runSession = undefined;
+    this.#runBytes = undefined;
+    this.deps.deliver(session, bytes.subarray(this.#runAt, this.#runEnd));
+  }
+
+  /** Whether its peer has responded to a later write, as it does while it reads from disk. */
+  isOvertaken({ target, position }: RelayedRequest): boolean {
+    return (this.#lastWrites.get(target.id) ?? -1) > position;
+  }
+}
+
+/**
+ * The relayed requests of one session.
+ *
+ * Invariant: those without a lock were routed under one generation of the table and have one
+ * handler, and each could have locked its key when it was sent. The caller must call `lockKeys`
+ * before it gives a request to the dispatcher, or holds one back.
+ */
+export class SessionRelay {
+  readonly #relay: Relay;
+  readonly #deps: RelayDeps;
+  readonly #session: Session;
+  #generation = 0;
+  /** No local request that was routed under an earlier generation waits to be executed. */
+  #isCurrent = false;
+  /** A peer runs the requests of each handler in order, but not those of different ones. */
+  #handler: Command['handler'] | undefined;
+  #lastUnlocked: RelayedRequest | undefined;
+
+  constructor(relay: Relay, session: Session) {
+    this.#relay = relay;
+    this.#deps = relay.deps;
+    this.#session = session;
+  }
+
+  useGeneration(generation: number): void {
+    if (generation !== this.#generation) {
+      this.#generation = generation;
+      this.#isCurrent = false;
+      this.lockKeys();
+    }
+    this.#isCurrent ||= !this.#session.hasUnexecutedFrames;
+  }
+
+  /** Routes the reader's current request, which has a routed opcode. `nowMs` is monotonic. */
+  route(
+    frame: Uint8Array,
+    reader: RequestReader,
+    copier: FrameCopier,
+    nowMs: number,
+  ): 'local' | 'relayed' | 'dispatcher' {
+    const session = this.#session;
+    const isPlain = reader.level === LEVEL_ONE && (reader.flags & FLAG_PEEK) === 0;
+    if (!isPlain || reader.valueAt === reader.keyAt) return 'dispatcher';
+    if (session.tokenState !== undefined || session.isReroutingEarlierFrames) return 'dispatcher';
+    const path = this.#relay.routes.pathOf(session, frame, reader);
+    if (path === 'dispatcher') return path;
+    if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
+    const handler = commandOf(reader.opcode)?.handler;
+    if (handler !== this.#handler) this.lockKeys();
+    this.#handler = handler;
+    const { forwarder, maxWaitingBytes } = this.#deps;
+    if (!this.#isCurrent || this.#isLocked(frame, reader) || this.#awaitsAcks(frame, reader))
+      return 'dispatcher';
+    if (!forwarder.canReach(path)) return 'dispatcher';
+    if (!reserveWaiting(session, reader.end - reader.at, maxWaitingBytes)) return 'dispatcher';
+    this.#send(path, reader, copier, nowMs);
+    return 'relayed';
+  }
+
+  #isLocked(frame: Uint8Array, { opcode, keyAt, valueAt }: RequestReader): boolean {
+    const { dispatcher } = this.#deps;
+    const session = this.#session;
+    if (!dispatcher.holdsKeys(session)) return false;
+    const keyHash = orderHashOf(session, frame, keyAt, valueAt);
+    return dispatcher.mustWait(session, keyHash, isRead(opcode));
+  }
+
+  /** Whether the peers may still lack a write of the key that ran here above level `one`. */
+  #awaitsAcks(frame: Uint8Array, { keyAt, valueAt }: RequestReader): boolean {
+    const session = this.#session;
+    if (session.heldBytes === 0) return false;
+    const keyHash = orderHashOf(session, frame, keyAt, valueAt);
+    return this.#deps.acks.whenAcknowledged(session, keyHash, ignore);
+  }
+
+  #send(target: Member, reader: RequestReader, copier: FrameCopier, nowMs: number): void {
+    const { forwarder } = this.#deps;
+    const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
+    if (request.isRead && !this.#session.routesToLeader) request.slowAtMs = nowMs + HEDGE_MS;
+    const last = this.#lastUnlocked;
+    if (last !== undefined) last.next = request;
+    request.previous = last;
+    this.#lastUnlocked = request;
+    this.#relay.unfinished++;
+    forwarder.relay(target, reader, request);
+  }
+
+  #unlink(request: RelayedRequest): void {
+    const { previous, next } = request;
+    if (previous !== undefined) previous.next = next;
+    if (next !== undefined) next.previous = previous;
+    else this.#lastUnlocked = previous;
+    request.previous = undefined;
+    request.next = undefined;
+  }
+
+  #release(request: RelayedRequest): void {
+    releaseWaiting(this.#session, request.length);
+    this.#relay.unfinished--;
+  }
+
+  /** Makes the requests in flight lock their keys, so that later ones wait for them. */
+  lockKeys(): void {
+    if (this.#lastUnlocked === undefined) return;
+    const byKey = new Map<number, RelayedRequest[]>();
+    while (this.#lastUnlocked !== undefined) {
+      const request: RelayedRequest = this.#lastUnlocked;
+      const keyHash = orderHashOf(this.#session, request.buffer, request.keyAt, request.keyEnd);
+      const later = byKey.get(keyHash);
+      if (later === undefined) byKey.set(keyHash, [request]);
+      else later.push(request);
+      this.#unlink(request);
+    }
+    for (const [keyHash, requests] of byKey) {
+      if (requests.some(({ isRead }) => !isRead)) this.#lock(keyHash, false, requests.reverse());
+      else for (const request of requests) this.#lock(keyHash, true, [request]);
+    }
+  }
+
+  #lock(keyHash: number, isRead: boolean, requests: readonly RelayedRequest[]): void {
+    const lock = { keyHash, isRead, requests, unsettled: requests.length, retryFrom: Infinity };
+    for (const request of requests) request.lock = lock;
+    this.#deps.dispatcher.lock(this.#session, lock);
+  }
+
+  /** Without a response, the link has failed or the deadline has passed. */
+  onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
+    const { lock, isRead, position } = request;
+    if (response === undefined && !isRead) this.#reject(request, STATUS.OUTCOME_UNKNOWN);
+    else if (response === undefined || response.status === STATUS.UNAVAILABLE) this.#fail(request);
+    // It has missed a write that is yet to be retried.
+    else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
+    else {
+      this.#relay.respond(this.#session, request, response);
+      if (lock !== undefined) this.#settle(request, 'responded');
+      else {
+        this.#unlink(request);
+        this.#release(request);
+      }
+    }
+  }
+
+  /** Leaves a slow read to the dispatcher, unless a write of its key is in flight too. */
+  hedge(request: RelayedRequest): void {
+    this.lockKeys();
+    if (request.lock?.isRead && !this.#relay.isOvertaken(request)) this.#fail(request);
+  }
+
+  #reject(request: RelayedRequest, status: number): void {
+    this.lockKeys();
+    this.#deliverStatus(request, status);
+    this.#settle(request, 'responded');
+  }
+
+  #deliverStatus({ clientId: id, opcode }: RelayedRequest, status: number): void {
+    this.#deps.deliver(this.#session, responseMessage({ id, opcode, status }));
+  }
+
+  #failureOf({ deadlineMs }: RelayedRequest): number {
+    return this.#deps.clock.monotonicMs() >= deadlineMs ? STATUS.TIMEOUT : STATUS.UNAVAILABLE;
+  }
+
+  #fail(request: RelayedRequest): void {
+    this.lockKeys();
+    if (!this.#relay.isOvertaken(request)) this.#settle(request, 'failed');
+    else this.#reject(request, this.#failureOf(request));
+  }
+
+  #settle(request: RelayedRequest, state: 'failed' | 'responded'): void {
+    const lock = request.lock as SharedLock;
+    request.state = state;
+    if (state === 'failed') lock.retryFrom = Math.min(lock.retryFrom, request.position);
+    if (--lock.unsettled === 0) this.#unlock(lock);
+  }
+
+  /** Retries the failed requests, except those that a write which may have run has overtaken. */
+  #unlock(lock: SharedLock): void {
+    const { dispatcher, clock } = this.#deps;
+    const { requests } = lock;
+    const lastWrite = requests.findLastIndex(({ isRead, state }) => !isRead && state !== 'failed');
+    const retries: KeyRequest[] = [];
+    for (const [index, request] of requests.entries()) {
+      this.#release(request);
+      if (request.state !== 'failed') continue;
+      if (index < lastWrite) this.#deliverStatus(request, this.#failureOf(request));
+      else retries.push(request.toKeyRequest(this.#session, clock.monotonicMs()));
+    }
+    dispatcher.unlock(this.#session, lock, retries);
+  }
+}

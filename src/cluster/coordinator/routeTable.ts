@@ -1,0 +1,141 @@
+/**
+ * One thread's table from partition to node, for requests at level `one` without a token. It caches
+ * the decisions of `routing.ts`: a partition is looked up there at its first request, and the table
+ * is emptied whenever an input of those decisions changes.
+ *
+ * Within one generation of the table, a session's requests for a partition never take two of these
+ * paths: this node's executor, and the link to any one peer. Each of them keeps the order.
+ */
+import type { Session } from '../../pipeline/session.js';
+import { isRead, isReadModifyWrite } from '../../protocol/commands.js';
+import type { RequestReader } from '../../protocol/requestReader.js';
+import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
+import type { ClusterView, Unsubscribe } from '../../topology/view.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { type Route, routeMultiMaster, routePrimary } from './routing.js';
+
+/** The peer to relay a request to, this node's executor, or `dispatcher.ts`. */
+export type Path = Member | 'local' | 'dispatcher';
+
+interface Paths {
+  readonly read: Path;
+  readonly write: Path;
+  readonly readModifyWrite: Path;
+}
+
+export interface RouteTableDeps {
+  readonly view: ClusterView;
+  readonly progress: ReplicationProgress;
+}
+
+const DISPATCHED: Paths = {
+  read: 'dispatcher',
+  write: 'dispatcher',
+  readModifyWrite: 'dispatcher',
+};
+/** Routing tells peers, clients that use the counter leader, and other clients apart. */
+const SESSION_KINDS = 3;
+const OUTDATED = -1;
+
+function kindOf({ isPeer, routesToLeader }: Session): number {
+  if (isPeer) return 2;
+  return routesToLeader ? 1 : 0;
+}
+
+export class RouteTable {
+  /** Increases whenever a path may have changed. */
+  generation = 0;
+  readonly #deps: RouteTableDeps;
+  readonly #unsubscribes: readonly Unsubscribe[];
+  /** The `routingState` that the entries were made under. */
+  #state = OUTDATED;
+  /** 0 if keys cannot be looked up by partition. */
+  #partitions = 0;
+  /** By kind of session and partition, an index into `#paths`. Small, to stay in the CPU cache. */
+  #indexes = new Uint16Array(0);
+  /** The distinct entries. Index 0 stands for one that is not known yet. */
+  #paths: (Paths | undefined)[] = [];
+
+  constructor(deps: RouteTableDeps) {
+    this.#deps = deps;
+    const invalidate = (): void => {
+      this.#state = OUTDATED;
+    };
+    this.#unsubscribes = [deps.view.onTopology(invalidate), deps.view.onLiveness(invalidate)];
+  }
+
+  /** Must precede the lookups for a frame: other threads change the replicas' states. */
+  refresh(): void {
+    const { view, progress } = this.#deps;
+    const state = progress.routingState;
+    if (state === this.#state) return;
+    this.#state = state;
+    this.generation++;
+    // The two layouts of a migration may have different ranges.
+    const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
+    this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
+    this.#indexes = new Uint16Array(SESSION_KINDS * this.#partitions);
+    this.#paths = [undefined];
+  }
+
+  /** The path of the reader's current request. A link to the peer may be down. */
+  pathOf(session: Session, frame: Uint8Array, request: RequestReader): Path {
+    if (this.#partitions === 0) return 'dispatcher';
+    const { opcode, flags, keyAt, valueAt } = request;
+    const partition = this.#deps.view.partitionOf(frame, keyAt, valueAt);
+    const at = kindOf(session) * this.#partitions + partition;
+    const paths =
+      this.#paths[this.#indexes[at] as number] ??
+      this.#fill(at, session, frame.subarray(keyAt, valueAt));
+    if (isRead(opcode)) return paths.read;
+    return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
+  }
+
+  #fill(at: number, session: Session, key: Uint8Array): Paths {
+    const paths = pathsOf(this.#deps, session, key);
+    // The state may change back before the next frame, which would then keep this entry.
+    if (this.#deps.progress.routingState !== this.#state) {
+      this.#state = OUTDATED;
+      return DISPATCHED;
+    }
+    const index = this.#paths.findIndex(
+      (known) =>
+        known?.read === paths.read &&
+        known.write === paths.write &&
+        known.readModifyWrite === paths.readModifyWrite,
+    );
+    this.#indexes[at] = index < 0 ? this.#paths.push(paths) - 1 : index;
+    return paths;
+  }
+
+  stop(): void {
+    for (const unsubscribe of this.#unsubscribes) unsubscribe();
+  }
+}
+
+function pathsOf({ view, progress }: RouteTableDeps, session: Session, key: Uint8Array): Paths {
+  const reachable = (members: readonly Member[]): Member[] =>
+    members.filter(({ id }) => id === view.self || view.isAlive(id));
+  const routeOf = (opcode: number): Route =>
+    view.hasPrimaries
+      ? routePrimary(view, progress, { session, opcode, key })
+      : routeMultiMaster({ view, progress, reachable }, { session, opcode, flags: 0, key });
+  const targetOf = (route: Route): Member | undefined =>
+    route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
+  const [read, write, readModifyWrite] = [routeOf(OP_GET), routeOf(OP_SET), routeOf(OP_INCR)];
+  // Requests that run here would not be ordered with those on a link.
+  const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
+  const peer = isRemote && targetOf(read)?.id !== view.self ? targetOf(read) : undefined;
+  const pathOf = (route: Route, mayRelay: boolean): Path => {
+    if (route.kind === 'local' || route.kind === 'localWithLevel') return 'local';
+    return mayRelay && peer !== undefined && targetOf(route) === peer ? peer : 'dispatcher';
+  };
+  // `forwarding.ts` brings the copy up to date that such a session may read here.
+  const mayRelayWrites = session.routesToLeader || !view.holds(key);
+  return {
+    read: pathOf(read, true),
+    write: pathOf(write, mayRelayWrites),
+    readModifyWrite: pathOf(readModifyWrite, mayRelayWrites),
+  };
+}
