@@ -70,6 +70,8 @@ const WAITING_MS = 10;
  * bounds the delay of a write whose thread died before it could wake the replicator.
  */
 const ASLEEP_MS = 500;
+/** The interval of the housekeeping under a steady flow of writes, which costs more than pumping. */
+const HOUSEKEEPING_MS = 50;
 
 function openFeeds({ store, beforeRelease }: ReplicatorDeps): FeedReader[] {
   const feeds = store.openAllFeeds('peers');
@@ -92,6 +94,7 @@ export class Replicator {
   #timer: Timer | undefined;
   #publishing = false;
   #isAsleep = false;
+  #housekeepingDueMs = 0;
   /** The sum of the feed positions at the last tick. */
   #tickPosition = 0;
   readonly repairs: RepairScheduler;
@@ -290,8 +293,21 @@ export class Replicator {
 
   #tick(): void {
     if (this.#stopped || !this.#publishing) return;
-    if (!this.#isAsleep || this.#hasUnread()) this.#pump();
+    const hasWrites = this.#hasUnread();
+    if (!this.#isAsleep || hasWrites) this.#pump();
     const nowMs = this.#deps.clock.monotonicMs();
+    if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog()) this.#runHousekeeping(nowMs);
+    this.#scheduleNextTick();
+  }
+
+  /** Whether hints, a rejoin or remote clusters need every tick. */
+  #hasBacklog(): boolean {
+    const { isCatchingUp } = this.#deps.progress.replicaState;
+    return isCatchingUp || this.#hints.bytes > 0 || this.remotes !== undefined;
+  }
+
+  #runHousekeeping(nowMs: number): void {
+    this.#housekeepingDueMs = nowMs + HOUSEKEEPING_MS;
     // Treat late writes like lost hints: ask every peer to run a repair.
     if (this.#deps.progress.takeLateWrites())
       for (const id of this.#peers.keys()) this.#hints.markNeedsRepair(id);
@@ -302,7 +318,6 @@ export class Replicator {
     this.repairs.tick(nowMs);
     this.cleanup.tick(nowMs);
     this.remotes?.tick(nowMs);
-    this.#scheduleNextTick();
   }
 
   #scheduleNextTick(): void {

@@ -7,6 +7,7 @@
  * - The recorded history keeps the guarantees of `quorum` (`history.ts`).
  * - Reads, writes and read-modify-writes succeed during the faults, and a running node responds to
  *   every request.
+ * - Pipelined requests at level `one` are relayed, and keep their order (`orderWorkload.ts`).
  * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
@@ -18,6 +19,7 @@ import { FullNode, Volume } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
+import { OrderWorkload } from './orderWorkload.js';
 import { QuorumWorkload, type RecordedOperation } from './quorumWorkload.js';
 import { ACKED_MIN, type Report } from './report.js';
 import { TcpNetwork } from './tcpLinks.js';
@@ -36,7 +38,7 @@ const STEP_MS = 20;
 const SKEW_MAX_MS = 225;
 const SETTLE_MAX_MS = 60_000;
 /** Time for requests to complete or time out, and for hints and repair to finish. */
-const QUIET_MS = 4_000;
+const QUIET_MS = 6_000;
 /** Time without faults before, between and after the rounds. */
 const CALM_MS = 2_000;
 const COMMAND_CLASSES: Readonly<Record<string, readonly Command[]>> = {
@@ -46,6 +48,9 @@ const COMMAND_CLASSES: Readonly<Record<string, readonly Command[]>> = {
 };
 /** Of each class, this many must succeed while a fault is active. A cut stops most of a chain. */
 const PROGRESS_MIN = 3;
+/** One step in this many also sends a frame of the `OrderWorkload`. */
+const ORDERED_EVERY = 4;
+const RELAYED_MIN = 50;
 
 function describe(operation: RecordedOperation): string {
   const { command, key, node, startMs, status, found } = operation;
@@ -62,6 +67,7 @@ class CombinedScenario {
   readonly #random: Random;
   readonly #network: TcpNetwork;
   readonly #workload: QuorumWorkload;
+  readonly #ordered: OrderWorkload;
   readonly #config: Config;
   readonly #nodes = new Map<Host, FullNode>();
   readonly #volumes = new Map<Host, Volume>();
@@ -77,6 +83,7 @@ class CombinedScenario {
     this.#random = seededRandom(seed ^ 0x2545f491);
     this.#network = new TcpNetwork(this.#world);
     this.#workload = new QuorumWorkload(this.#world);
+    this.#ordered = new OrderWorkload(seededRandom(seed ^ 0x61c88647));
     const length = this.#random.below(3) === 0 ? 4 : 3;
     const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
     const strategy = STRATEGIES[seed % STRATEGIES.length];
@@ -87,7 +94,9 @@ class CombinedScenario {
     host.start(() => {
       const volume = this.#volumes.get(host) ?? new Volume(host);
       this.#volumes.set(host, volume);
-      const node = new FullNode({ host, volume, config: this.#config, network: this.#network });
+      const { onExecute } = this.#ordered;
+      const [config, network] = [this.#config, this.#network];
+      const node = new FullNode({ host, volume, config, network, onExecute });
       this.#nodes.set(host, node);
       return node;
     });
@@ -114,7 +123,9 @@ class CombinedScenario {
     const { random, scheduler, nowMs } = this.#world;
     if (!this.#isWorking) return;
     const nodes = [...this.#nodes.values()];
-    this.#workload.sendRandom(nodes[random.below(nodes.length)] as FullNode);
+    const node = nodes[random.below(nodes.length)] as FullNode;
+    this.#workload.sendRandom(node);
+    if (random.below(ORDERED_EVERY) === 0) this.#ordered.sendRandom(node);
     scheduler.at(nowMs + 2 * STEP_MS * random.fraction(), () => this.#work());
   }
 
@@ -211,6 +222,12 @@ class CombinedScenario {
     }
   }
 
+  #checkOrder(): void {
+    const { relayed } = this.#ordered;
+    for (const violation of this.#ordered.check()) this.#violations.add(violation);
+    if (relayed < RELAYED_MIN) this.#violations.add(`only ${relayed} requests were relayed`);
+  }
+
   run(): CombinedRun {
     const [world, random] = [this.#world, this.#random];
     for (const host of world.hosts.values()) this.#start(host);
@@ -233,6 +250,7 @@ class CombinedScenario {
     this.#readAllKeys();
     this.#checkHistory();
     this.#checkProgress();
+    this.#checkOrder();
     for (const host of world.hosts.values()) host.crash(false);
     const report = {
       seed: this.#seed,

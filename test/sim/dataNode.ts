@@ -104,6 +104,7 @@ export class DataNode implements Process {
   readonly #pending = new Map<number, (response: ResponseReader) => void>();
   readonly #sweepTimer: Timer;
   readonly #transport: SimTransport;
+  readonly #forwarder: Forwarder;
   #nextId = 1;
 
   /**
@@ -136,6 +137,7 @@ export class DataNode implements Process {
     const makeLink = this.#transport.link.bind(this.#transport);
     const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
+    this.#forwarder = forwarder;
     this.#pipeline = buildPipeline({
       lane,
       clock,
@@ -284,6 +286,11 @@ export class DataNode implements Process {
   /** Whether the node lost its data and does not count toward quorums yet. */
   get isRecovering(): boolean {
     return this.#progress.replicaState.isRecovering;
+  }
+
+  /** The number of requests that it has forwarded on the fast path. */
+  get relayed(): number {
+    return this.#forwarder.relayed;
   }
 
   /** Number of writes that peers have not acknowledged. */

@@ -61,6 +61,8 @@ export interface FullNodeDeps {
   readonly volume: Volume;
   /** Where the node keeps its Raft groups. Without this, it has no strong keyspace. */
   readonly raft?: RaftDisk | 'memory' | undefined;
+  /** Sees each frame that the pipeline gives to the core. */
+  readonly onExecute?: (frame: Uint8Array) => void;
 }
 
 function fail(error: unknown): never {
@@ -95,7 +97,7 @@ export class FullNode implements Process {
     this.#thread = new ServerThread({
       ...shared,
       connectStrong: this.#strong?.connect,
-      lane: store.openLane(0),
+      lane: this.#openLane(),
       sharedState: this.#sharedState,
       limits: limitsOf(config, 0, OPEN_FILES),
       security: undefined,
@@ -123,6 +125,18 @@ export class FullNode implements Process {
     this.#replicator.repairs.serve(this.#cluster.gossip.rpc);
     const { instanceId } = this.#cluster.metadata.self;
     network.listen({ host, instanceId, accept: (respond) => this.#accept(PEER, respond) });
+  }
+
+  #openLane(): StoreLane {
+    const { volume, onExecute } = this.#deps;
+    const lane = volume.store.openLane(0);
+    const push = lane.push.bind(lane);
+    lane.push = (connection, permissions, arrivalMs, frame) => {
+      const isPushed = push(connection, permissions, arrivalMs, frame);
+      if (isPushed) onExecute?.(frame);
+      return isPushed;
+    };
+    return lane;
   }
 
   #createStrongKeyspace(): StrongKeyspace | undefined {
@@ -205,16 +219,26 @@ export class FullNode implements Process {
     return view.selfIndex >= 0 && !view.isInMinority && reason === undefined;
   }
 
-  /** Opens a client connection. */
-  connect(respond: (responses: Uint8Array) => void): AcceptedConnection {
-    return this.#accept(CLIENT, respond);
+  /** The number of requests that it has forwarded on the fast path. */
+  get relayed(): number {
+    return this.#thread.forwarder?.relayed ?? 0;
   }
 
-  #accept(principal: Principal, respond: (responses: Uint8Array) => void): AcceptedConnection {
+  /** Opens a client connection. With `routesToLeader`, it is routed like a Redis client's. */
+  connect(respond: (responses: Uint8Array) => void, routesToLeader = false): AcceptedConnection {
+    return this.#accept(CLIENT, respond, routesToLeader);
+  }
+
+  #accept(
+    principal: Principal,
+    respond: (responses: Uint8Array) => void,
+    routesToLeader = false,
+  ): AcceptedConnection {
     const { pipeline } = this.#thread;
     const session = new CallbackSession(principal, (responses) => {
       if (this.#isRunning) respond(responses);
     });
+    session.routesToLeader = routesToLeader;
     pipeline.open(session);
     return {
       receive: (frame) => {

@@ -383,6 +383,27 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: '[[view.self]]',
     description: 'the head of a chain acknowledges a write before the tail has it',
   },
+  'relayed-write-resent': {
+    scenario: 'relay',
+    file: 'src/cluster/coordinator/relay.js',
+    find: 'response === undefined && !isRead',
+    replace: 'false',
+    description: 'a relayed write without a response is sent again',
+  },
+  'relayed-without-locks': {
+    scenario: 'relay',
+    file: 'src/cluster/coordinator/relay.js',
+    find: 'return dispatcher.mustWait(session, keyHash, isRead(opcode));',
+    replace: 'return false;',
+    description: 'a request is relayed ahead of an earlier one that waits in the dispatcher',
+  },
+  'overtaken-request-retried': {
+    scenario: 'relay',
+    file: 'src/cluster/coordinator/relay.js',
+    find: 'index < lastWrite',
+    replace: 'false',
+    description: 'a relayed request is retried after a later write of its key has run',
+  },
   'old-term-committed': {
     scenario: 'strong-cases',
     file: 'src/cluster/consensus/raft/leader.js',

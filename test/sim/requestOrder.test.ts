@@ -32,6 +32,8 @@ describe.each([
     const results = cluster.callAll(id, [set('5'), incr, get, set('1'), get, incr, incr, get]);
     expect(results.map(({ status }) => status)).toEqual(results.map(() => STATUS.OK));
     expect([2, 4, 7].map((n) => results[n]?.value)).toEqual(['6', '1', '3']);
+    const isRelayed = id === 'd' && level === LEVEL_ONE;
+    expect(cluster.node(id).relayed).toBe(isRelayed ? results.length : 0);
   });
 
   test('consecutive calls at level one see each other', () => {

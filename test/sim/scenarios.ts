@@ -6,6 +6,7 @@ import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
 import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
+import { runRelay } from './relayScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
 import { runSiblings } from './siblingsScenario.js';
@@ -23,6 +24,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   stale: runStale,
   siblings: runSiblings,
   combined: runCombined,
+  relay: runRelay,
   raft: runRaft,
   strong: runStrong,
   'strong-cases': runStrongCases,

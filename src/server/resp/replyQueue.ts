@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { IdTable } from '../../base/idTable.js';
+import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
@@ -20,12 +21,30 @@ export const SEQUENCE_MASK = 2 ** 26 - 1;
 
 /** Output of this size is written without waiting for more. */
 const FLUSH_BYTES = 128 * 1024;
-const MAX_SPARE_WRITERS = 4;
+/** The most memory that the spare writers may have together. */
+const MAX_SPARE_BYTES = 1024 * 1024;
+/** The longest time for which `flushLater` waits. */
+const MAX_DELAY_MS = 10;
 /** The memory of an early reply besides its bytes. */
 const EARLY_OVERHEAD_BYTES = 192;
 
 /** Shared by a thread's connections, which hold one only between a reply and the next `flush`. */
 const spareWriters: ReplyWriter[] = [];
+let spareBytes = 0;
+
+function takeWriter(): ReplyWriter {
+  const spare = spareWriters.pop();
+  spareBytes -= spare?.bytes.length ?? 0;
+  return spare ?? new ReplyWriter(2, 4096);
+}
+
+function returnWriter(writer: ReplyWriter): void {
+  writer.clear(2 * FLUSH_BYTES);
+  if (spareBytes + writer.bytes.length > MAX_SPARE_BYTES) return;
+  spareBytes += writer.bytes.length;
+  spareWriters.push(writer);
+}
+
 /** Early replies share buffers of this size, as those from Node's pool do. */
 const EARLY_BUFFER_BYTES = 8 * 1024;
 let earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
@@ -79,6 +98,7 @@ export class ReplyQueue {
   #muted: Set<number> | undefined;
   /** The writer's position at the latest `begin`. */
   #begunAt = 0;
+  #flushTimer: Timer | undefined;
   readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
 
   constructor(socket: Socket, counters: ThreadCounters, onBuffered: (bytes: number) => void) {
@@ -125,7 +145,7 @@ export class ReplyQueue {
   begin(sequence: number): ReplyWriter {
     let writer = earlyWriter;
     if (sequence === this.#nextToWrite) {
-      this.#output ??= spareWriters.pop() ?? new ReplyWriter(2, 4096);
+      this.#output ??= takeWriter();
       writer = this.#output;
     }
     writer.version = this.version;
@@ -177,10 +197,18 @@ export class ReplyQueue {
     if (this.#output !== undefined) this.#scheduleFlush();
   }
 
+  /** Waits a short time for further replies, and for a `flush` that they then share. */
+  flushLater(timers: Timers): void {
+    if (this.#output !== undefined)
+      this.#flushTimer ??= timers.after(MAX_DELAY_MS, () => this.flush());
+  }
+
   flush(): void {
     const writer = this.#output;
     if (writer === undefined) return;
     this.#output = undefined;
+    this.#flushTimer?.cancel();
+    this.#flushTimer = undefined;
     const socket = this.#socket;
     if (socket.writable && writer.at > 0) {
       writeDirectly(socket, this.#descriptor, [writer.frame()]);
@@ -188,7 +216,6 @@ export class ReplyQueue {
       increment(this.#counters, COUNTER.bytesOut, writer.at);
       if (socket.writableLength > 0) this.#onBuffered(writer.at);
     }
-    writer.clear(2 * FLUSH_BYTES);
-    if (spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(writer);
+    returnWriter(writer);
   }
 }

@@ -82,6 +82,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** The last pass stopped for another reason than a lack of input. */
   #isStalled = false;
   #isPaused = false;
+  /** All commands without a reply arrived in the latest read. */
+  #isOneRead = false;
   #hasInputEnded = false;
   #isClosing = false;
   /** The progress at the last check, and the number of checks without any while some was due. */
@@ -212,6 +214,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
+    this.#isOneRead = this.replies.length === 0;
     this.#parser.push(bytes);
     this.#process();
     if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
@@ -228,10 +231,17 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#isProcessing = false;
     if (this.#isClosing) this.#parser.clear();
     else this.#parser.release();
-    this.replies.flush();
+    if (this.#awaitsPeers) this.replies.flushLater(this.#thread.timers);
+    else this.replies.flush();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput);
     if (this.#isClosing && this.replies.length === 0 && this.#holds === 0) this.socket.end();
+  }
+
+  /** Commands that arrived together get their replies in one write, not in one for each node. */
+  get #awaitsPeers(): boolean {
+    if (this.session.forwardedBytes === 0 || this.replies.length === 0) return false;
+    return this.#isOneRead && !this.#isStalled;
   }
 
   /** Some clients send a whole pipeline before they read, so unread replies allow more input. */
@@ -419,6 +429,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const { replies } = this;
     if (replies.length === 0) replies.flush();
     else if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else if (this.#awaitsPeers) replies.flushLater(this.#thread.timers);
     else replies.flushSoon();
     if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
   }

@@ -1,0 +1,133 @@
+/**
+ * The `relay` scenario. Three or four complete nodes with two or three copies serve pipelined
+ * requests (`orderWorkload.ts`). In the middle of their batches, a node is killed and restarted,
+ * paused, or cut off from another; in some seeds a node joins. The seed selects the strategy.
+ */
+import { type Random, seededRandom } from '../../src/base/random.js';
+import type { Config } from '../../src/config/config.js';
+import { STATUS } from '../../src/protocol/status.js';
+import type { Strategy } from '../../src/topology/topology.js';
+import { simulatedConfig } from './config.js';
+import { FullNode, Volume } from './fullNode.js';
+import type { Host } from './host.js';
+import { addressOf } from './memberNode.js';
+import { OrderWorkload } from './orderWorkload.js';
+import type { Report } from './report.js';
+import { TcpNetwork } from './tcpLinks.js';
+import { World } from './world.js';
+
+const STRATEGIES: readonly Strategy[] = [
+  'chain',
+  'multi-master',
+  'primary-replica',
+  'multi-master',
+];
+/** Several frames of a client are in flight at once, and those on different links overtake. */
+const NETWORK = { delayMs: 2, jitterMs: 10 };
+const STEP_MS = 10;
+const SETTLE_MAX_MS = 60_000;
+/** Longer than any deadline. */
+const QUIET_MS = 6_000;
+const RELAYED_MIN = 500;
+
+class RelayScenario {
+  readonly #seed: number;
+  readonly #world: World;
+  readonly #random: Random;
+  readonly #network: TcpNetwork;
+  readonly #workload: OrderWorkload;
+  readonly #config: Config;
+  readonly #nodes = new Map<Host, FullNode>();
+  readonly #volumes = new Map<Host, Volume>();
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#world = new World(seed);
+    this.#random = seededRandom(seed ^ 0x2545f491);
+    this.#network = new TcpNetwork(this.#world);
+    this.#workload = new OrderWorkload(seededRandom(seed ^ 0x61c88647));
+    const length = 3 + this.#random.below(2);
+    const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
+    const strategy = STRATEGIES[seed % STRATEGIES.length];
+    const replicas = 2 + this.#random.below(2);
+    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas });
+  }
+
+  #start(host: Host): void {
+    host.start(() => {
+      const volume = this.#volumes.get(host) ?? new Volume(host);
+      this.#volumes.set(host, volume);
+      const { onExecute } = this.#workload;
+      const [config, network] = [this.#config, this.#network];
+      const node = new FullNode({ host, volume, config, network, onExecute });
+      this.#nodes.set(host, node);
+      return node;
+    });
+  }
+
+  #settle(): void {
+    const untilMs = this.#world.nowMs + SETTLE_MAX_MS;
+    const isHealthy = (node: FullNode): boolean => node.isReady && node.healthIssues().length === 0;
+    do this.#world.run(1_000);
+    while (![...this.#nodes.values()].every(isHealthy) && this.#world.nowMs < untilMs);
+  }
+
+  /** Ends right after a frame has been sent, so that the next fault hits requests in flight. */
+  #work(forMs: number): void {
+    const [world, random] = [this.#world, this.#random];
+    for (const endMs = world.nowMs + forMs; world.nowMs < endMs; ) {
+      world.run(2 * STEP_MS * random.fraction());
+      const nodes = [...this.#nodes.values()];
+      this.#workload.sendRandom(nodes[random.below(nodes.length)] as FullNode);
+    }
+    world.run(2 * NETWORK.delayMs * random.fraction());
+  }
+
+  #injectFaults(): void {
+    const [world, random] = [this.#world, this.#random];
+    const hosts = [...world.hosts.values()];
+    const take = (): Host => hosts.splice(random.below(hosts.length), 1)[0] as Host;
+    const [victim, a, b] = [take(), take(), take()];
+    a.pause(random.below(600));
+    this.#work(1_000);
+    world.network.cut(addressOf(a), addressOf(b));
+    this.#work(random.below(1_500));
+    world.network.heal();
+    this.#work(500);
+    victim.crash(false);
+    this.#nodes.delete(victim);
+    // Before or after the others have declared it dead.
+    this.#work(random.below(8_000));
+    this.#start(victim);
+    if (random.below(3) === 0) this.#start(world.addHost());
+    this.#work(5_000);
+  }
+
+  run(): Report {
+    const [world, workload] = [this.#world, this.#workload];
+    for (const host of world.hosts.values()) this.#start(host);
+    this.#settle();
+    Object.assign(world.network.conditions, NETWORK);
+    this.#work(2_000);
+    this.#injectFaults();
+    world.run(QUIET_MS);
+    const violations = workload.check();
+    if (workload.relayed < RELAYED_MIN)
+      violations.push(`only ${workload.relayed} requests were relayed`);
+    for (const host of world.hosts.values()) host.crash(false);
+    return {
+      seed: this.#seed,
+      nodes: world.hosts.size,
+      acked: workload.count(STATUS.OK),
+      faultsFired: { pause: 1, cut: 1, kill: 1 },
+      simulatedMs: world.nowMs,
+      events: world.scheduler.count,
+      hash: world.trace.hash,
+      violations,
+    };
+  }
+}
+
+export function runRelay(seed: number): Report {
+  return new RelayScenario(seed).run();
+}

@@ -1,0 +1,257 @@
+/** The fast path for forwarded requests, and their order when they have to leave it. */
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { Dispatcher } from '../../../../src/cluster/coordinator/dispatcher.js';
+import { TokenState } from '../../../../src/pipeline/tokenState.js';
+import { COMMANDS } from '../../../../src/protocol/commands.js';
+import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { writeCall } from '../../../../src/protocol/resp/call.js';
+import { SessionToken } from '../../../../src/protocol/sessionToken.js';
+import { LEVEL_QUORUM, OP_CALL } from '../../../../src/protocol/wire.js';
+import type { Strategy } from '../../../../src/topology/topology.js';
+import { concat, encodeRequest, OP, type Request, STATUS } from '../../../support/wire.js';
+import { firstTopology, member } from '../support/clusters.js';
+import { LinkedPipelines, type NodeOptions } from '../support/linkedPipelines.js';
+
+const KEYS = Array.from({ length: 200 }, (_, n) => `key ${n}`);
+const { OK, NOT_FOUND, UNAVAILABLE, OUTCOME_UNKNOWN, TIMEOUT } = STATUS;
+
+interface RigOptions extends NodeOptions {
+  readonly strategy?: Strategy;
+  readonly routesToLeader?: boolean;
+}
+
+/** A client of node d. Each key has two copies, and those of `key` are on a and b. */
+function rig({ strategy = 'multi-master', routesToLeader = false, ...options }: RigOptions = {}) {
+  const members = [...'abcd'].map((id) => member(id, { host: id }));
+  const cluster = new LinkedPipelines({ ...firstTopology(members, 2), strategy }, options);
+  const node = cluster.node('d');
+  const client = node.openClient();
+  client.routesToLeader = routesToLeader;
+  const keyOf = (owners: string): string =>
+    KEYS.find((key) => {
+      const ids = node.view.route(Buffer.from(key)).map(({ id }) => id);
+      return ids.join('').startsWith(owners);
+    }) ?? expect.fail(`no key is on ${owners}`);
+  const key = keyOf('ab');
+  let nextId = 0;
+  const submit = (...requests: Request[]): void => {
+    const encoded = requests.map((request) => encodeRequest({ key, id: nextId++, ...request }));
+    node.pipeline.submit(client, concat(encoded));
+  };
+  const send = (...requests: Request[]): void => {
+    submit(...requests);
+    cluster.run();
+  };
+  const results = (): (string | number)[] =>
+    client.responses
+      .toSorted((a, b) => a.id - b.id)
+      .map(({ status, body }) => (body.length > 0 ? `${Buffer.from(body)}` : status));
+  /** The opcodes of each frame that a node has received. */
+  const framesAt = (id: string): number[][] =>
+    cluster.node(id).received.map((frame) => {
+      const opcodes: number[] = [];
+      for (const reader = new RequestReader(frame); reader.next(); ) opcodes.push(reader.opcode);
+      return opcodes;
+    });
+  return { cluster, node, client, keyOf, key, submit, send, results, framesAt };
+}
+
+const GET = { op: OP.GET };
+const INCR = { op: OP.INCR };
+const set = (value: string): Request => ({ op: OP.SET, value });
+
+function call(...args: string[]): Request {
+  const writer = new FrameWriter();
+  writeCall(writer, { version: 2, watched: [], commands: [args.map((arg) => Buffer.from(arg))] });
+  return { op: OP_CALL, value: writer.frame() };
+}
+
+afterEach(() => vi.restoreAllMocks());
+
+describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strategy) => {
+  test.each([false, true])('relays one frame per peer (to the leader: %s)', (routesToLeader) => {
+    const { cluster, client, keyOf, submit, results, framesAt } = rig({ strategy, routesToLeader });
+    const accept = vi.spyOn(Dispatcher.prototype, 'accept');
+    const keys = [keyOf('ab'), keyOf('bc'), keyOf('d')];
+    for (const request of [set('5'), INCR, INCR, GET])
+      submit(...keys.map((key) => ({ ...request, key })));
+    cluster.run();
+    expect(results()).toEqual([OK, '6', '7', '7'].flatMap((result) => [result, result, result]));
+    const frame = [OP.SET, OP.INCR, OP.INCR, OP.GET];
+    expect([...'abc'].map(framesAt)).toEqual([[frame], [frame], []]);
+    expect([accept.mock.calls.length, client.forwardedBytes]).toEqual([0, 0]);
+  });
+
+  test('relays every routed opcode, and responds as the dispatcher does', async () => {
+    const routed = COMMANDS.filter((command) => command.routed);
+    const run = async (isRelayed: boolean) => {
+      const { cluster, node, client, key, send } = rig({ strategy, routesToLeader: true });
+      // Such frames are never relayed.
+      client.isReroutingEarlierFrames = !isRelayed;
+      for (const [n, { opcode }] of routed.entries()) {
+        send(opcode === OP_CALL ? call('APPEND', key, 'x') : { op: opcode });
+        // The first CALL loads its code.
+        await vi.waitFor(
+          () => {
+            cluster.run();
+            expect(client.responses).toHaveLength(n + 1);
+          },
+          { interval: 1, timeout: 20_000 },
+        );
+      }
+      expect(node.forwarder.relayed).toBe(isRelayed ? routed.length : 0);
+      return client.responses.map(({ id, status, body }) => [id, status, body]);
+    };
+    expect(await run(true)).toEqual(await run(false));
+  });
+});
+
+test('a session with a token is not relayed', () => {
+  const { node, client, send } = rig();
+  client.tokenState = new TokenState(99, new SessionToken());
+  send(GET);
+  expect([client.responses.length, node.forwarder.relayed]).toEqual([1, 0]);
+});
+
+describe('a request waits for relayed ones of its key, and for no others,', () => {
+  test.each([
+    ['above level one', { ...GET, level: LEVEL_QUORUM }],
+    ['of another handler', call('PING')],
+  ])('if it is %s', (_, request) => {
+    const { cluster, keyOf, send, results, framesAt } = rig();
+    cluster.node('a').stalled = [];
+    send(INCR, INCR, request, INCR, { ...GET, key: keyOf('c') });
+    expect([framesAt('a'), framesAt('b')]).toEqual([[[OP.INCR, OP.INCR]], []]);
+    expect(results()).toEqual([NOT_FOUND]);
+  });
+
+  test('if the table has changed', () => {
+    const { cluster, node, send, results, framesAt } = rig();
+    cluster.node('a').stalled = [];
+    send(INCR, INCR);
+    node.progress.setPeerState(node.progress.allocateRow('a') ?? 0, 4);
+    send(INCR);
+    expect(framesAt('b')).toEqual([]);
+    cluster.node('a').resume();
+    cluster.run();
+    // The nodes do not replicate.
+    expect([results(), framesAt('b')]).toEqual([['1', '2', '1'], [[OP.INCR]]]);
+  });
+
+  test('if its key has become local', () => {
+    const { cluster, node, keyOf, send, results } = rig({ routesToLeader: true });
+    const key = keyOf('ad');
+    cluster.node('a').stalled = [];
+    send({ ...INCR, key });
+    node.view.setDown(['a']);
+    send({ ...INCR, key }, { ...GET, key: keyOf('d') });
+    expect(results()).toEqual([NOT_FOUND]);
+  });
+});
+
+test('a request is not relayed ahead of a local one from before the table changed', () => {
+  const { cluster, node, client, keyOf, send, framesAt } = rig({ routesToLeader: true });
+  const key = keyOf('ad');
+  node.view.setDown(['a']);
+  client.pause();
+  send({ ...INCR, key });
+  node.view.setDown([]);
+  send({ ...GET, key });
+  expect(framesAt('a')).toEqual([]);
+  node.pipeline.resume(client);
+  cluster.run();
+  expect(framesAt('a')).toEqual([[OP.GET]]);
+});
+
+test('requests are relayed again once the dispatcher has finished with their key', () => {
+  const { node, send, results } = rig();
+  send({ ...GET, level: LEVEL_QUORUM }, set('1'), INCR);
+  expect(node.forwarder.relayed).toBe(0);
+  send(INCR, GET);
+  expect([results(), node.forwarder.relayed]).toEqual([[NOT_FOUND, OK, '2', '3', '3'], 2]);
+});
+
+test('a scan waits for all relayed requests', () => {
+  const { cluster, client, send } = rig();
+  cluster.node('a').stalled = [];
+  send(set('1'), { op: OP.SCAN, key: '' });
+  expect(client.responses).toEqual([]);
+  cluster.node('a').resume();
+  cluster.run();
+  expect(client.responses.map(({ id }) => id)).toEqual([0, 1]);
+});
+
+describe('when the peer refuses counters', () => {
+  function refusing() {
+    const made = rig();
+    made.cluster.node('a').progress.replicaState.setCatchingUp(true);
+    return made;
+  }
+
+  test('they run on the next owner in their order', () => {
+    const { send, results } = refusing();
+    send(INCR, INCR, INCR);
+    expect(results()).toEqual(['1', '2', '3']);
+  });
+
+  test('one that a later write has overtaken is not retried', () => {
+    const { send, results } = refusing();
+    send(INCR, set('5'), INCR);
+    expect(results()).toEqual([UNAVAILABLE, OK, '1']);
+  });
+
+  test('a later read is repeated behind them', () => {
+    const { send, framesAt } = refusing();
+    send(INCR, GET);
+    expect(framesAt('a')).toEqual([[OP.INCR, OP.GET], [OP.INCR], [OP.GET]]);
+  });
+});
+
+test('after a disconnect, only the reads behind the last write are retried', () => {
+  const { cluster, node, client, send, results, framesAt } = rig();
+  cluster.node('a').stalled = [];
+  send(GET, INCR, GET);
+  for (const disconnect of cluster.node('a').disconnects) disconnect();
+  cluster.run();
+  expect(results()).toEqual([UNAVAILABLE, OUTCOME_UNKNOWN, NOT_FOUND]);
+  expect([framesAt('b'), client.forwardedBytes, node.pipeline.done]).toEqual([[[OP.GET]], 0, true]);
+});
+
+test('a slow read is hedged, unless a write of its key is in flight', () => {
+  const { cluster, keyOf, send, results } = rig();
+  cluster.node('a').stalled = [];
+  send({ ...GET, key: keyOf('ac') }, set('1'), GET);
+  cluster.run(300);
+  expect(results()).toEqual([NOT_FOUND]);
+  cluster.node('a').resume();
+  cluster.run();
+  expect(results()).toEqual([NOT_FOUND, OK, '1']);
+});
+
+test('each request ends at its own deadline', () => {
+  const { cluster, keyOf, send, results } = rig({ routesToLeader: true });
+  cluster.node('a').stalled = [];
+  send({ ...GET, key: keyOf('ac'), deadlineMs: 50 }, { ...INCR, deadlineMs: 150 }, INCR);
+  cluster.run(100);
+  expect(results()).toEqual([TIMEOUT]);
+  cluster.run(100);
+  expect(results()).toEqual([TIMEOUT, OUTCOME_UNKNOWN]);
+});
+
+test('a session gets BUSY beyond its memory budget', () => {
+  const { client, send, results } = rig({ maxPipelinedBytes: 1000 });
+  send(INCR, INCR, INCR, INCR);
+  expect([results(), client.forwardedBytes]).toEqual([['1', '2', '3', STATUS.BUSY], 0]);
+});
+
+test("a session is delayed when its thread's budget is short, and keeps its order", () => {
+  const budget = { waitingBytes: 128 * 1024, connectionBytes: 1024 * 1024 };
+  const { cluster, client, send, results } = rig({ budget });
+  cluster.node('a').stalled = [];
+  send(...Array.from({ length: 300 }, () => INCR));
+  expect(client.forwardedBytes).toBeLessThan(budget.waitingBytes);
+  cluster.node('a').resume();
+  cluster.run();
+  expect(results()).toEqual(Array.from({ length: 300 }, (_, n) => `${n + 1}`));
+});
