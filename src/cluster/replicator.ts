@@ -296,7 +296,8 @@ export class Replicator {
     const hasWrites = this.#hasUnread();
     if (!this.#isAsleep || hasWrites) this.#pump();
     const nowMs = this.#deps.clock.monotonicMs();
-    if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog()) this.#runHousekeeping(nowMs);
+    if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
+      this.#runHousekeeping(nowMs);
     this.#scheduleNextTick();
   }
 

@@ -251,9 +251,11 @@ export class SessionRelay {
   }
 
   #send(target: Member, reader: RequestReader, copier: FrameCopier, nowMs: number): void {
-    const { forwarder } = this.#deps;
+    const { forwarder, acks } = this.#deps;
     const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
     if (request.isRead && !this.#session.routesToLeader) request.slowAtMs = nowMs + HEDGE_MS;
+    // It may have been routed locally before; see `Pipeline.reroute`.
+    if (!request.isRead) acks.cancel(this.#session, reader.id);
     const last = this.#lastUnlocked;
     if (last !== undefined) last.next = request;
     request.previous = last;

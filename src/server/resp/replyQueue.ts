@@ -10,8 +10,12 @@ import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
+
+
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import { descriptorOf, writeDirectly } from '../listeners/directSocket.js';
+import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
+
+
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
 /**

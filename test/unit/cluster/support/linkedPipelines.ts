@@ -82,7 +82,7 @@ export class LinkedNode {
   #accept({ timers, onUp, onDown, onResponses }: PeerLinkDeps): Link {
     const session = new FrameCall(PEER, (responses) => {
       const reader = new ResponseReader();
-      reader.reset(responses.slice());
+      reader.reset(new Uint8Array(responses));
       timers.soon(() => onResponses(reader));
     });
     this.pipeline.open(session);
