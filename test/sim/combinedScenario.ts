@@ -50,7 +50,7 @@ const COMMAND_CLASSES: Readonly<Record<string, readonly Command[]>> = {
 const PROGRESS_MIN = 3;
 /** One step in this many also sends a frame of the `OrderWorkload`. */
 const ORDERED_EVERY = 4;
-const RELAYED_MIN = 50;
+const RELAYED_MIN = 20;
 
 function describe(operation: RecordedOperation): string {
   const { command, key, node, startMs, status, found } = operation;

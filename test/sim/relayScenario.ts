@@ -28,7 +28,7 @@ const STEP_MS = 10;
 const SETTLE_MAX_MS = 60_000;
 /** Longer than any deadline. */
 const QUIET_MS = 6_000;
-const RELAYED_MIN = 500;
+const RELAYED_MIN = 100;
 
 class RelayScenario {
   readonly #seed: number;

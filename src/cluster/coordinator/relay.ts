@@ -12,7 +12,7 @@
 import { ignore } from '../../base/ignore.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
-import { type Command, commandOf, isRead } from '../../protocol/commands.js';
+import { isRead } from '../../protocol/commands.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -141,7 +141,7 @@ export class Relay {
       relay = new SessionRelay(this, session);
       this.#sessions.set(session, relay);
     }
-    relay.useGeneration(this.routes.generation);
+    relay.setGeneration(this.routes.generation);
     return relay;
   }
 
@@ -178,8 +178,8 @@ export class Relay {
 /**
  * The relayed requests of one session.
  *
- * Invariant: those without a lock were routed under one generation of the table and have one
- * handler, and each could have locked its key when it was sent. The caller must call `lockKeys`
+ * Invariant: those without a lock were routed under one generation of the table and are in one
+ * order group, and each could have locked its key when it was sent. The caller must call `lockKeys`
  * before it gives a request to the dispatcher, or holds one back.
  */
 export class SessionRelay {
@@ -189,8 +189,7 @@ export class SessionRelay {
   #generation = 0;
   /** No local request that was routed under an earlier generation waits to be executed. */
   #isCurrent = false;
-  /** A peer runs the requests of each handler in order, but not those of different ones. */
-  #handler: Command['handler'] | undefined;
+  #orderGroup: string | undefined;
   #lastUnlocked: RelayedRequest | undefined;
 
   constructor(relay: Relay, session: Session) {
@@ -199,7 +198,7 @@ export class SessionRelay {
     this.#session = session;
   }
 
-  useGeneration(generation: number): void {
+  setGeneration(generation: number): void {
     if (generation !== this.#generation) {
       this.#generation = generation;
       this.#isCurrent = false;
@@ -222,9 +221,9 @@ export class SessionRelay {
     const path = this.#relay.routes.pathOf(session, frame, reader);
     if (path === 'dispatcher') return path;
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
-    const handler = commandOf(reader.opcode)?.handler;
-    if (handler !== this.#handler) this.lockKeys();
-    this.#handler = handler;
+    const orderGroup = this.#relay.routes.orderGroupOf(reader.opcode);
+    if (orderGroup !== this.#orderGroup) this.lockKeys();
+    this.#orderGroup = orderGroup;
     const { forwarder, maxWaitingBytes } = this.#deps;
     if (!this.#isCurrent || this.#isLocked(frame, reader) || this.#awaitsAcks(frame, reader))
       return 'dispatcher';

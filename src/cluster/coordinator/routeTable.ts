@@ -3,11 +3,11 @@
  * the decisions of `routing.ts`: a partition is looked up there at its first request, and the table
  * is emptied whenever an input of those decisions changes.
  *
- * Within one generation of the table, a session's requests for a partition never take two of these
- * paths: this node's executor, and the link to any one peer. Each of them keeps the order.
+ * Within one generation of the table, a session's requests for a partition and in one `orderGroupOf`
+ * never take two of these paths: this node's executor, and the link to any one peer.
  */
 import type { Session } from '../../pipeline/session.js';
-import { isRead, isReadModifyWrite } from '../../protocol/commands.js';
+import { commandOf, isRead, isReadModifyWrite } from '../../protocol/commands.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
@@ -54,6 +54,7 @@ export class RouteTable {
   #partitions = 0;
   /** By kind of session and partition, an index into `#paths`. Small, to stay in the CPU cache. */
   #indexes = new Uint16Array(0);
+  #isChain = false;
   /** The distinct entries. Index 0 stands for one that is not known yet. */
   #paths: (Paths | undefined)[] = [];
 
@@ -72,6 +73,7 @@ export class RouteTable {
     if (state === this.#state) return;
     this.#state = state;
     this.generation++;
+    this.#isChain = view.topology?.strategy === 'chain';
     // The two layouts of a migration may have different ranges.
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
@@ -90,6 +92,14 @@ export class RouteTable {
       this.#fill(at, session, frame.subarray(keyAt, valueAt));
     if (isRead(opcode)) return paths.read;
     return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
+  }
+
+  /**
+   * Relayed requests for one key keep their order if they are in the same group. A peer runs those
+   * of different handlers independently, and a chain serves reads and writes on different nodes.
+   */
+  orderGroupOf(opcode: number): string | undefined {
+    return this.#isChain && isRead(opcode) ? 'tail' : commandOf(opcode)?.handler;
   }
 
   #fill(at: number, session: Session, key: Uint8Array): Paths {
@@ -126,13 +136,16 @@ function pathsOf({ view, progress }: RouteTableDeps, session: Session, key: Uint
   const [read, write, readModifyWrite] = [routeOf(OP_GET), routeOf(OP_SET), routeOf(OP_INCR)];
   // Requests that run here would not be ordered with those on a link.
   const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
-  const peer = isRemote && targetOf(read)?.id !== view.self ? targetOf(read) : undefined;
+  const isChain = view.topology?.strategy === 'chain';
   const pathOf = (route: Route, mayRelay: boolean): Path => {
     if (route.kind === 'local' || route.kind === 'localWithLevel') return 'local';
-    return mayRelay && peer !== undefined && targetOf(route) === peer ? peer : 'dispatcher';
+    const target = targetOf(route);
+    if (!isRemote || !mayRelay || target === undefined || target.id === view.self)
+      return 'dispatcher';
+    return isChain || target === targetOf(read) ? target : 'dispatcher';
   };
   // `forwarding.ts` brings the copy up to date that such a session may read here.
-  const mayRelayWrites = session.routesToLeader || !view.holds(key);
+  const mayRelayWrites = isChain || session.routesToLeader || !view.holds(key);
   return {
     read: pathOf(read, true),
     write: pathOf(write, mayRelayWrites),

@@ -11,10 +11,8 @@ import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 
-
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
-
 
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 

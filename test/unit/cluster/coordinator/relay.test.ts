@@ -126,6 +126,14 @@ describe('a request waits for relayed ones of its key, and for no others,', () =
     expect(results()).toEqual([NOT_FOUND]);
   });
 
+  test('if it goes to the other end of a chain', () => {
+    const { cluster, node, keyOf, send, results, framesAt } = rig({ strategy: 'chain' });
+    cluster.node('a').stalled = [];
+    send(INCR, INCR, GET, { ...GET, key: keyOf('ac') });
+    expect([framesAt('a'), framesAt('b')]).toEqual([[[OP.INCR, OP.INCR]], []]);
+    expect([results(), node.forwarder.relayed]).toEqual([[NOT_FOUND], 3]);
+  });
+
   test('if the table has changed', () => {
     const { cluster, node, send, results, framesAt } = rig();
     cluster.node('a').stalled = [];
