@@ -386,8 +386,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'relayed-write-resent': {
     scenario: 'relay',
     file: 'src/cluster/coordinator/relay.js',
-    find: 'response === undefined && !isRead',
-    replace: 'false',
+    find: 'this.#reject(request, STATUS.OUTCOME_UNKNOWN)',
+    replace: 'this.#fail(request)',
     description: 'a relayed write without a response is sent again',
   },
   'relayed-without-locks': {

@@ -88,8 +88,10 @@ class RelayScenario {
     const hosts = [...world.hosts.values()];
     const take = (): Host => hosts.splice(random.below(hosts.length), 1)[0] as Host;
     const [victim, a, b] = [take(), take(), take()];
-    a.pause(random.below(600));
-    this.#work(1_000);
+    // After more than 2 s it refuses counters, which its peers learn only later.
+    const pauseMs = random.below(2) === 0 ? random.below(600) : 2_100;
+    a.pause(pauseMs);
+    this.#work(pauseMs + 1_000);
     world.network.cut(addressOf(a), addressOf(b));
     this.#work(random.below(1_500));
     world.network.heal();
