@@ -71,7 +71,7 @@ const BUSY_BYTES = 64 * 1024;
  * bounds the delay of a write whose thread died before it could wake the replicator.
  */
 const ASLEEP_MS = 500;
-/** The interval of the housekeeping under a steady flow of writes, which costs more than pumping. */
+/** The interval of the housekeeping while every tick finds writes. It costs more than a pump. */
 const HOUSEKEEPING_MS = 50;
 
 function openFeeds({ store, beforeRelease }: ReplicatorDeps): FeedReader[] {

@@ -1,7 +1,8 @@
 /**
  * The `relay` scenario. Three or four complete nodes with two or three copies serve pipelined
  * requests (`orderWorkload.ts`). In the middle of their batches, a node is killed and restarted,
- * paused, or cut off from another; in some seeds a node joins. The seed selects the strategy.
+ * paused, cut off from another, or loses its connections; in some seeds a node joins. The seed
+ * selects the strategy.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Config } from '../../src/config/config.js';
@@ -95,6 +96,10 @@ class RelayScenario {
     world.network.cut(addressOf(a), addressOf(b));
     this.#work(random.below(1_500));
     world.network.heal();
+    for (const host of [a, b, victim]) {
+      this.#work(300);
+      this.#network.abortTo(host);
+    }
     this.#work(500);
     victim.crash(false);
     this.#nodes.delete(victim);
@@ -121,7 +126,7 @@ class RelayScenario {
       seed: this.#seed,
       nodes: world.hosts.size,
       acked: workload.count(STATUS.OK),
-      faultsFired: { pause: 1, cut: 1, kill: 1 },
+      faultsFired: { unansweredWrite: workload.count(STATUS.OUTCOME_UNKNOWN) },
       simulatedMs: world.nowMs,
       events: world.scheduler.count,
       hash: world.trace.hash,

@@ -101,6 +101,11 @@ export class TcpNetwork {
     return link;
   }
 
+  /** Aborts the connections to a host, so that the requests and responses in transit are lost. */
+  abortTo(host: Host): void {
+    for (const link of this.#links) if (link.isConnectedTo(host)) link.drop();
+  }
+
   /** Resets the connections from and to a host whose process has died. */
   reset(host: Host): void {
     this.#listeners.delete(host.address);
@@ -174,6 +179,10 @@ class TcpLink implements Link {
     const reader = new ResponseReader();
     reader.reset(bytes);
     this.#deps.onResponses(reader);
+  }
+
+  isConnectedTo(host: Host): boolean {
+    return this.#connection?.listener.host === host;
   }
 
   /** The reset arrives behind the responses that the dead process had sent. */

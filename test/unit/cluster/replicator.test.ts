@@ -11,6 +11,7 @@ import {
   encodeRepairResponse,
   encodeU64,
 } from '../../../src/cluster/repair/repairMessage.js';
+import { FanOut } from '../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
 import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
@@ -253,15 +254,18 @@ describe('an idle replicator', () => {
     expect(sent).toHaveLength(2 * (1 + 100 / 10));
   });
 
-  test('ticks twice as often under heavy writes', () => {
+  test('ticks twice as often under heavy writes, but spaces out its housekeeping', () => {
     const { timers, replicator, rig, write } = openIdle();
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
     write('first', 0);
+    const pump = vi.spyOn(FanOut.prototype, 'pump');
+    onTestFinished(() => pump.mockRestore());
     for (let n = 0; n < 100; n++) {
       rig.set('key', 'v'.repeat(16 * 1024));
       timers.advance(1);
     }
-    expect(housekeeping).toHaveBeenCalledTimes(100 / 5);
+    expect(pump).toHaveBeenCalledTimes(100 / 5);
+    expect(housekeeping).toHaveBeenCalledTimes(100 / 50);
   });
 
   test('does not sleep on a write that was published during its last tick', () => {
