@@ -16,5 +16,6 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'dot-by-node-name': 1,
   'lower-epoch-accepted': 1,
   'stale-reads': 1,
+  'relayed-write-resent': 2,
   'accepted-before-sync': 1,
 };

@@ -19,6 +19,7 @@
  * without being parsed.
  */
 
+import { copyInto } from '../../base/byteRanges.js';
 import type { Timer } from '../../base/timers.js';
 import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
@@ -328,9 +329,6 @@ function addRange(ranges: number[], at: number, end: number): void {
   else ranges.push(at, end);
 }
 
-/** Up to this length a loop copies faster than `set`, which needs a view. */
-const SHORT_RANGE_BYTES = 96;
-
 /** A single range is not copied. */
 function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
   let length = 0;
@@ -339,13 +337,8 @@ function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
   if (length === frame.length) return frame;
   if (ranges.length === 2) return frame.subarray(ranges[0], ranges[1]);
   const joined = Buffer.allocUnsafe(length);
-  for (let n = 0, to = 0; n < ranges.length; n += 2) {
-    const at = ranges[n] as number;
-    const bytes = (ranges[n + 1] as number) - at;
-    if (bytes > SHORT_RANGE_BYTES) joined.set(frame.subarray(at, at + bytes), to);
-    else for (let i = 0; i < bytes; i++) joined[to + i] = frame[at + i] as number;
-    to += bytes;
-  }
+  for (let n = 0, to = 0; n < ranges.length; n += 2)
+    to = copyInto(joined, to, frame, ranges[n] as number, ranges[n + 1] as number);
   return joined;
 }
 

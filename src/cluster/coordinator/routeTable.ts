@@ -3,8 +3,8 @@
  * the decisions of `routing.ts`: a partition is looked up there at its first request, and the table
  * is emptied whenever an input of those decisions changes.
  *
- * Within one generation of the table, a session's requests for a partition and in one `orderGroupOf`
- * never take two of these paths: this node's executor, and the link to any one peer.
+ * Within one generation of the table, a session's requests for one partition and in one order group
+ * go either to this node's executor or to one link, unless they go to the dispatcher.
  */
 import type { Session } from '../../pipeline/session.js';
 import { commandOf, isRead, isReadModifyWrite } from '../../protocol/commands.js';

@@ -3,9 +3,8 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Dispatcher } from '../../../../src/cluster/coordinator/dispatcher.js';
 import { TokenState } from '../../../../src/pipeline/tokenState.js';
 import { COMMANDS } from '../../../../src/protocol/commands.js';
-import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
-import { writeCall } from '../../../../src/protocol/resp/call.js';
+import { encodeCall } from '../../../../src/protocol/resp/call.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { LEVEL_QUORUM, OP_CALL } from '../../../../src/protocol/wire.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
@@ -62,9 +61,8 @@ const INCR = { op: OP.INCR };
 const set = (value: string): Request => ({ op: OP.SET, value });
 
 function call(...args: string[]): Request {
-  const writer = new FrameWriter();
-  writeCall(writer, { version: 2, watched: [], commands: [args.map((arg) => Buffer.from(arg))] });
-  return { op: OP_CALL, value: writer.frame() };
+  const commands = [args.map((arg) => Buffer.from(arg))];
+  return { op: OP_CALL, value: encodeCall({ version: 2, watched: [], commands }) };
 }
 
 afterEach(() => vi.restoreAllMocks());
