@@ -137,3 +137,4 @@ export {
   split, splitFormat, splitPrepare, splitPartsAt, splitStop, slotOf, SPLIT_ARENAS_MAX,
   SPLIT_FRAME_AT, SPLIT_COMPLETE, SPLIT_MALFORMED, SLOTS,
 } from "./exec/split";
+export { versionDigest } from "./exec/versionDigest";

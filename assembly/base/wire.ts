@@ -36,12 +36,17 @@ export const FLAG_EXPIRY: u32 = 1 << 6;
 export const FLAG_LOCATION: u32 = 1 << 7;
 export const FLAG_IF_ABSENT: u32 = 1 << 8;
 export const FLAG_IF_PRESENT: u32 = 1 << 9;
+/** The same two bits in a TOUCH: only if the item has no expiry, or only if it has one. */
+export const FLAG_IF_PERSISTENT: u32 = FLAG_IF_ABSENT;
+export const FLAG_IF_EXPIRING: u32 = FLAG_IF_PRESENT;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
 /** The same bit in a GET. */
 export const FLAG_WITH_EXPIRY: u32 = FLAG_KEEP_TTL;
 export const FLAG_RETURN_OLD: u32 = 1 << 11;
 export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
+/** The same bit in a TOUCH. */
+export const FLAG_NO_SIBLINGS: u32 = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
 export const FLAG_PEEK: u32 = 1 << 15;
 /** The flags that each add an eight-byte field. */

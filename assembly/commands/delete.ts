@@ -3,7 +3,8 @@ import {
   COUNTER_DELETE_ERROR, COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count,
 } from "../base/counters";
 import {
-  FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_IF_PRESENT, FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK,
+  STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { ITEM_TOMBSTONE, itemFlags, markUnlinked } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
@@ -13,7 +14,7 @@ import { removeEntry } from "../table/entry";
 import {
   dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
 } from "../table/feed";
-import { checkConditions, rejectWrongType, returnsWrongType } from "./condition";
+import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
 import { abortInserts } from "./insert";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
@@ -36,6 +37,7 @@ export function remove(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     const old = current;
     if (old == 0) {
+      if (has(FLAG_IF_PRESENT)) return rejectWith(COUNTER_DELETE_MISS, STATUS_NOT_FOUND);
       let outcome = DONE;
       if (present != 0 && isLease(present)) outcome = removePresent(hash);
       else if (isFeedEnabled()) outcome = publishAbsentDelete(hash);

@@ -10,10 +10,13 @@ import {
   FLAG_EXACT,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
+  FLAG_IF_EXPIRING,
+  FLAG_IF_PERSISTENT,
   FLAG_IF_PRESENT,
   FLAG_INITIAL,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
+  FLAG_NO_SIBLINGS,
   FLAG_NO_VALUE,
   FLAG_PATTERN,
   FLAG_PEEK,
@@ -96,6 +99,8 @@ export interface Command {
 
 const EXPIRY_FLAGS = FLAG_TTL | FLAG_EXPIRY;
 const CONDITION_FLAGS = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
+const TOUCH_CONDITION_FLAGS =
+  FLAG_VERSION | FLAG_IF_PERSISTENT | FLAG_IF_EXPIRING | FLAG_NO_SIBLINGS;
 
 type Traits = Partial<Omit<Command, 'opcode' | 'name'>>;
 
@@ -138,14 +143,14 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'write',
     permission: PERMISSION.delete,
-    flags: FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK,
+    flags: FLAG_VERSION | FLAG_IF_PRESENT | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK,
   }),
   command(OP_TOUCH, 'touch', {
     access: 'read-modify-write',
     routed: true,
     category: 'write',
     permission: PERMISSION.touch,
-    flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_WITH_META,
+    flags: EXPIRY_FLAGS | TOUCH_CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
   }),
   command(OP_INCR, 'incr', {
     access: 'read-modify-write',

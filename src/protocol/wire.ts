@@ -187,6 +187,10 @@ export const FLAG_SHARDED = FLAG_IF_PRESENT;
 export const FLAG_EXACT = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_ABSENT` in TOUCH: only if the item has no expiry. */
+export const FLAG_IF_PERSISTENT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_PRESENT` in TOUCH: only if the item has an expiry. */
+export const FLAG_IF_EXPIRING = FLAG_IF_PRESENT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in a GET: return the absolute expiry along with the remaining TTL. */
@@ -197,6 +201,8 @@ export const FLAG_RETURN_OLD = 1 << 11;
 export const FLAG_WITH_META = 1 << 12;
 /** Modifier: the merged record is a tombstone. */
 export const FLAG_TOMBSTONE = 1 << 13;
+/** The same bit in a TOUCH: a register of siblings has the wrong type. */
+export const FLAG_NO_SIBLINGS = FLAG_TOMBSTONE;
 /** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */

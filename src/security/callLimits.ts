@@ -7,8 +7,11 @@
 
 import { asBuffer } from '../base/asBuffer.js';
 import { viewOf } from '../protocol/bytes.js';
+import { commandOf } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
+import { type ArgumentRanges, endOf, lengthOf, startOf } from '../protocol/resp/argumentRanges.js';
 import { decodeLimits } from '../protocol/resp/call.js';
+import type { MultiKeyCommand } from '../protocol/resp/multiKeyCommands.js';
 import { isKeyPrefix, type KeyPrefix, KeyScope } from './roles.js';
 
 export interface CallLimitsData {
@@ -87,6 +90,7 @@ export function forwardedUserOf(bytes: Uint8Array): string {
 export class CallLimits {
   readonly user: string;
   readonly maxWork: number;
+  readonly maxKeyBytes: number;
   readonly maxValueBytes: number;
   readonly #data: CallLimitsData;
   readonly readable: KeyScope;
@@ -96,6 +100,7 @@ export class CallLimits {
     this.#data = data;
     this.user = data.user;
     this.maxWork = data.maxWork;
+    this.maxKeyBytes = data.maxKeyBytes;
     this.maxValueBytes = data.maxValueBytes;
     this.readable = new KeyScope(data.read);
     this.#writable = new KeyScope(data.write);
@@ -139,6 +144,23 @@ export class CallLimits {
       if (key.length > this.#data.maxKeyBytes) return KEY_TOO_LONG;
     }
     return hasKeyInScope ? undefined : NO_KEY_ACCESS;
+  }
+
+  /** Whether neither `check` nor `checkAccess` nor the limit on values would refuse the command. */
+  permitsEachKey(
+    { opcode, step }: MultiKeyCommand,
+    args: ArgumentRanges,
+    database: number,
+  ): boolean {
+    const { name = '', category } = commandOf(opcode) ?? {};
+    if (this.#data.denied.includes(name)) return false;
+    const scope = category === 'read' ? this.readable : this.#writable;
+    for (let n = 1; n < args.count; n += step) {
+      if (!scope.includesName(database, args.view, startOf(args, n), endOf(args, n))) return false;
+      if (lengthOf(args, n) > this.maxKeyBytes) return false;
+      if (step === 2 && lengthOf(args, n + 1) > this.maxValueBytes) return false;
+    }
+    return true;
   }
 
   checkAccess(key: Uint8Array, access: 'read' | 'write', database: number): Refusal | undefined {

@@ -57,6 +57,8 @@ export interface CoreFunctions {
   checkFits(keyLength: number, valueLength: number): number;
   checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
   feedFreeBytes(): number;
+  /** Takes 0 or 1. */
+  versionDigest(isRecheck: number): bigint;
   collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */

@@ -386,6 +386,19 @@ export class Lane implements StoreLane {
     this.#core.openGate(this.index);
   }
 
+  /**
+   * A digest of the versions of the keys in the first frame that was pushed to the empty inbox,
+   * before it is executed or after DONE. See `assembly/exec/versionDigest.ts`.
+   */
+  versionDigest(isRecheck: boolean): bigint {
+    return this.#guard(() => this.#core.versionDigest(Number(isRecheck)));
+  }
+
+  /** Empties the inbox. None of its frames may have started. */
+  discardQueued(): void {
+    this.#inboxEnd = this.#inboxAt;
+  }
+
   /** The status with which a SET of this size would be refused, or 0. */
   checkFits(keyLength: number, valueLength: number): number {
     return this.#core.checkFits(keyLength, valueLength);

@@ -30,6 +30,8 @@ export interface KeyspaceOptions {
   /** The limit on the keys and values that it holds. */
   readonly maxBytes: number;
   readonly isExclusive: boolean;
+  /** The caller checks that no key changes during the attempt. */
+  readonly isSnapshot: boolean;
   readonly isReadOnly: boolean;
   /** Values that were read from disk for this call, by `mapKeyOf`. */
   readonly fetched: ReadonlyMap<string, StoredItem> | undefined;
@@ -216,7 +218,8 @@ export class BufferedKeyspace implements Keyspace {
     if (known !== undefined) return known;
     const refusal = this.#options.refuseKey(key);
     if (refusal !== undefined) this.#fail(refusal);
-    if (this.#entries.size > 0 && !this.#options.isExclusive) this.#interrupt('exclusive');
+    const { isExclusive, isSnapshot } = this.#options;
+    if (this.#entries.size > 0 && !isExclusive && !isSnapshot) this.#interrupt('exclusive');
     this.#reserve(ENTRY_OVERHEAD_BYTES + key.length);
     // A script's arguments may be views on memory that it reuses.
     const entry = this.#newEntry(Buffer.from(key));

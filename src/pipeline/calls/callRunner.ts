@@ -6,6 +6,7 @@
  * that exceeds its budget of work stores nothing either.
  *
  *   one key        run ─▶ write if the version is unchanged ─▶ after several conflicts ─┐
+ *   a read of several keys   run ─▶ check that no version has changed ─▶ the same ──────┤
  *   several keys   close the gate ─▶ run ─▶ check for room ─▶ write ─▶ open the gate ◀──┘
  */
 
@@ -45,6 +46,7 @@ import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { BufferedKeyspace, type Entry } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
+import { MultiKeyCalls } from './multiKeyCalls.js';
 import { type CallView, headerOf, PreparedCall } from './preparedCall.js';
 import {
   countSubscribers,
@@ -52,6 +54,7 @@ import {
   type ScriptMessage,
   sendMessages,
 } from './scriptMessages.js';
+import { SnapshotCheck } from './snapshotCheck.js';
 import {
   type AccessedStore,
   itemOf,
@@ -121,6 +124,8 @@ export class CallRunner {
   readonly #deps: CallRunnerDeps;
   readonly #access: StoreAccess;
   readonly #section: ExclusiveSection;
+  readonly #multiKey: MultiKeyCalls;
+  readonly #snapshot: SnapshotCheck;
   readonly #maxCallBytes: number;
   readonly #random = seededRandom(systemRandom.below(2 ** 32));
   readonly #output = new ReplyWriter(2);
@@ -138,6 +143,8 @@ export class CallRunner {
     this.#deps = deps;
     this.#access = new StoreAccess(deps.lane, deps.store);
     this.#section = new ExclusiveSection(deps.lane);
+    this.#multiKey = new MultiKeyCalls(deps, this.#section);
+    this.#snapshot = new SnapshotCheck(deps.lane);
     const severalValues = 4 * deps.store.geometry.maxValueBytes;
     const usual = Math.min(CALL_BYTES, deps.work.maxHeapBytes);
     this.#maxCallBytes = Math.min(Math.max(usual, severalValues), MAX_CALL_BYTES);
@@ -163,6 +170,11 @@ export class CallRunner {
   /** Returns false if the call has to wait. */
   #runFirst(queue: CallQueue): boolean {
     const frame = queue.calls.peek() as QueuedFrame;
+    const isNew = queue.first?.frame !== frame;
+    if (isNew && this.#multiKey.tryRun(frame, this.#output, !this.#isPausing)) {
+      queue.calls.drop();
+      return true;
+    }
     const prepared = queue.first?.frame === frame ? queue.first.prepared : this.#prepare(queue);
     const output = this.#output;
     const start = output.at;
@@ -222,7 +234,9 @@ export class CallRunner {
     while (outcome === 'again') {
       this.#output.at = start;
       this.#messages = NO_MESSAGES;
-      outcome = prepared.isExclusive ? this.#attemptExclusively(prepared) : this.#attempt(prepared);
+      if (prepared.isExclusive) outcome = this.#attemptExclusively(prepared);
+      else
+        outcome = prepared.isSnapshot ? this.#attemptSnapshot(prepared) : this.#attempt(prepared);
       // A costly call is repeated in its next turn.
       if (outcome === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
     }
@@ -250,6 +264,14 @@ export class CallRunner {
     if (stalledMs < EAGER_MS) timers.soon(beginWait(queue));
     else timers.after(1, beginWait(queue));
     return undefined;
+  }
+
+  #attemptSnapshot(prepared: PreparedCall): Outcome {
+    const { database, call } = prepared;
+    const outcome = this.#snapshot.run(database, call.keys, () => this.#attempt(prepared));
+    if (outcome !== undefined) return outcome;
+    prepared.isExclusive = ++prepared.conflicts >= MAX_CONFLICTS;
+    return 'again';
   }
 
   #attemptExclusively(prepared: PreparedCall): Outcome {
@@ -301,6 +323,7 @@ export class CallRunner {
       maxValueBytes: Math.min(maxValueBytes, prepared.limits?.maxValueBytes ?? maxValueBytes),
       maxBytes: this.#maxCallBytes,
       isExclusive: prepared.isExclusive,
+      isSnapshot: prepared.isSnapshot,
       isReadOnly: prepared.isReadOnly,
       fetched: prepared.fetched,
       refuseCommand: prepared.refuseCommand,

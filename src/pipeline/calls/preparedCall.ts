@@ -21,6 +21,9 @@ export type CallView = Pick<
   'hasPrimaries' | 'placement' | 'previousPlacement' | 'topology' | 'partitionOf'
 >;
 
+export const hasPeersIn = (view: CallView): boolean =>
+  (view.placement?.members.length ?? 0) > 1 || !!view.previousPlacement;
+
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const ONE_KEY_ONLY =
   "ERR above consistency level 'one', a call can use only the key of its request";
@@ -65,6 +68,8 @@ export class PreparedCall {
   readonly hasPeers: boolean;
   isReadOnly = true;
   isExclusive = false;
+  /** It reads several keys, and names them all: it checks their versions instead of excluding. */
+  isSnapshot = false;
   isOverBudget = false;
   conflicts = 0;
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
@@ -98,7 +103,7 @@ export class PreparedCall {
     this.#view = view;
     this.#work = work;
     this.#decoding = new WorkBudget(work, limits?.maxWork);
-    this.hasPeers = (view.placement?.members.length ?? 0) > 1 || !!view.previousPlacement;
+    this.hasPeers = hasPeersIn(view);
     this.#isOneKeyOnly = this.hasPeers && !view.hasPrimaries && request.level !== LEVEL_ONE;
     try {
       this.failure = this.#decoding.run(() => this.#validate());
@@ -113,7 +118,12 @@ export class PreparedCall {
     this.#decoded = this.#decode();
     if (this.#decoded === undefined) return STATUS.BAD_REQUEST;
     const { keys } = this.#decoded;
-    this.isExclusive = keys.length > 1 && keys.some((key) => !key.equals(keys[0] as Buffer));
+    const hasSeveral = keys.length > 1 && keys.some((key) => !key.equals(keys[0] as Buffer));
+    this.isSnapshot =
+      hasSeveral &&
+      this.isReadOnly &&
+      [...this.commands].every(({ group }) => group !== 'scripting');
+    this.isExclusive = hasSeveral && !this.isSnapshot;
     return keys.every((key) => this.#isLocal(key)) ? undefined : STATUS.CROSS_SLOT;
   }
 

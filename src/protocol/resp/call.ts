@@ -11,6 +11,7 @@
 import { chargeObjects } from '../../base/workBudget.js';
 import { u32At, u64Of } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
+import { type ArgumentRanges, appendArgument, lengthOf } from './argumentRanges.js';
 import type { RespVersion } from './reply.js';
 
 export interface WatchedKey {
@@ -190,4 +191,73 @@ export function decodeCall<Bytes extends Uint8Array>(
     commands.push(args);
   }
   return cursor.isTruncated ? undefined : { version, commands, watched };
+}
+
+/** `writeCall` for one command, or for those of its arguments that are `selected`. */
+export function writeSingleCommand(
+  writer: FrameWriter,
+  version: RespVersion,
+  args: ArgumentRanges,
+  selected?: readonly number[],
+): void {
+  const count = selected?.length ?? args.count;
+  writeByte(writer, version);
+  writeLength(writer, 0);
+  writeLength(writer, count);
+  for (let index = 0; index < count; index++) {
+    const n = selected?.[index] ?? index;
+    writeLength(writer, lengthOf(args, n));
+    appendArgument(writer, args, n);
+  }
+}
+
+const NO_BYTES = new Uint8Array(0);
+const NO_VIEW = new DataView(NO_BYTES.buffer);
+
+/** Decodes, in place, a call that has one command and watches nothing. */
+export class SingleCommand implements ArgumentRanges {
+  bytes: Uint8Array = NO_BYTES;
+  view: DataView = NO_VIEW;
+  readonly bounds: Int32Array;
+  count = 0;
+  version: RespVersion = 2;
+
+  constructor(maxArguments: number) {
+    this.bounds = new Int32Array(2 * maxArguments);
+  }
+
+  /** Takes the value from `start` to the end of `bytes`. Returns false for any other call. */
+  decode(bytes: Uint8Array, view: DataView, start: number): boolean {
+    const { bounds } = this;
+    const end = bytes.length;
+    let at = start;
+    if (hasLimits(bytes, at)) {
+      at++;
+      for (let n = 0; n < 2; n++)
+        at += LENGTH_BYTES + (at + LENGTH_BYTES <= end ? view.getUint32(at, true) : 0);
+    }
+    if (at + 1 + 2 * LENGTH_BYTES > end) return false;
+    const version = bytes[at];
+    if ((version !== 2 && version !== 3) || view.getUint32(at + 1, true) !== 0) return false;
+    const count = view.getUint32(at + 1 + LENGTH_BYTES, true);
+    if (count === 0 || 2 * count > bounds.length) return false;
+    at += 1 + 2 * LENGTH_BYTES;
+    for (let n = 0; n < count; n++) {
+      if (at + LENGTH_BYTES > end) return false;
+      bounds[2 * n] = at + LENGTH_BYTES;
+      at += LENGTH_BYTES + view.getUint32(at, true);
+      bounds[2 * n + 1] = at;
+    }
+    this.bytes = bytes;
+    this.view = view;
+    this.count = count;
+    this.version = version;
+    return at === end;
+  }
+
+  /** Drops the reference to the request so that it can be garbage collected. */
+  release(): void {
+    this.bytes = NO_BYTES;
+    this.view = NO_VIEW;
+  }
 }

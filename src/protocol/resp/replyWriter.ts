@@ -162,7 +162,7 @@ export class ReplyWriter extends FrameWriter {
 
   integer(value: number | bigint): void {
     if (typeof value === 'number' && value >= 0 && value < 2 ** 31) this.#header(INTEGER, value);
-    else this.ascii(`:${BigInt(value)}\r\n`);
+    else this.ascii(`:${Number.isSafeInteger(value) ? value : BigInt(value)}\r\n`);
   }
 
   bulk(bytes: Uint8Array): void {

@@ -18,8 +18,9 @@ export interface TimeArgument {
 }
 
 const CONDITIONS = new Set(['NX', 'XX', 'GT', 'LT']);
-const MISSING_KEY = -2;
-const NO_EXPIRY = -1;
+/** The replies of TTL and its variants. */
+export const MISSING_KEY = -2;
+export const NO_EXPIRY = -1;
 
 export function isTimeOption(option: string): option is TimeOption {
   return option === 'EX' || option === 'PX' || option === 'EXAT' || option === 'PXAT';

@@ -29,10 +29,11 @@ import type { ProtocolHost } from '../ports/protocolServer.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
-import type { NativeRequest } from './nativeCommands.js';
+import { type NativeCommand, type NativeRequest, nativeCommandOf } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
+import { startSeveralKeys } from './severalKeys.js';
 
 export interface ConnectionHost extends RespHost {
   readonly nativeRequest: NativeRequest;
@@ -312,18 +313,24 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
 
   /** A command that would be refused, queued or tracked is left to `dispatch`. */
   #startNative(): boolean {
-    const parser = this.#parser;
-    const { nativeRequest } = this.host;
-    const command = nativeRequest.translate(parser);
-    if (command === undefined || (this.session.principal.permissions & command.permission) === 0)
-      return false;
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
     if (this.tracking !== undefined) return false;
-    const { bytes, bounds } = parser;
-    if (this.redirect?.(bytes, bounds[2] as number, bounds[3] as number) !== undefined)
+    const parser = this.#parser;
+    const command = nativeCommandOf(parser);
+    if (command !== undefined && this.#startOnOneKey(command)) return true;
+    return parser.count <= MAX_UNCHARGED_ARGUMENTS && startSeveralKeys(this, parser);
+  }
+
+  #startOnOneKey(command: NativeCommand): boolean {
+    const parser = this.#parser;
+    const { principal } = this.session;
+    if ((command.permissions & ~principal.permissions) !== 0) return false;
+    const keyAt = parser.bounds[2] as number;
+    const keyEnd = parser.bounds[3] as number;
+    if (principal instanceof ClientPrincipal && keyEnd - keyAt > principal.callLimits.maxKeyBytes)
       return false;
-    this.session.addNative(nativeRequest, parser, command);
-    return true;
+    if (this.redirect?.(parser.bytes, keyAt, keyEnd) !== undefined) return false;
+    return this.session.addNative(this.host.nativeRequest, parser, command);
   }
 
   isAuthenticated(): boolean {

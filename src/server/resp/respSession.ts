@@ -5,25 +5,40 @@ import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
-import { type Call, writeCall } from '../../protocol/resp/call.js';
+import {
+  type ArgumentRanges,
+  beginRequest,
+  endRequest,
+  lengthOf,
+  spanOf,
+} from '../../protocol/resp/argumentRanges.js';
+import { type Call, writeCall, writeSingleCommand } from '../../protocol/resp/call.js';
+import { appendKeyRequest, type MultiKeyCommand } from '../../protocol/resp/multiKeyCommands.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUSES } from '../../protocol/status.js';
 import { FLAG_WITH_META, OP_CALL, SIZE_AT } from '../../protocol/wire.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
-import type { CommandParser } from './commandParser.js';
-import {
-  type NativeCommand,
-  type NativeRequest,
-  REPLY_KIND,
-  REPLY_KIND_BITS,
-  writeNativeReply,
-} from './nativeCommands.js';
+import type { NativeCommand, NativeRequest } from './nativeCommands.js';
+import { REPLY_KIND, REPLY_KIND_BITS, writeNativeReply } from './nativeReplies.js';
 import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
 
 /** Gets a response that is valid during the call, or undefined if the session has closed. */
 export type ResponseCallback = (response: ResponseReader | undefined) => void;
+
+/** Gets the responses to the requests of one command. */
+export interface PartCollector {
+  /** `n` is the argument of the request's first key. Returns true after the last response. */
+  collect(n: number, response: ResponseReader): boolean;
+}
+
+/** A range of request ids, one for each argument of a command. */
+interface Parts {
+  readonly collector: PartCollector;
+  readonly first: number;
+  readonly count: number;
+}
 
 export interface SessionOwner {
   readonly label: string;
@@ -49,7 +64,13 @@ export const COMMAND_TOO_LARGE = 'ERR the command or transaction exceeds the siz
 const FRAME_BYTES = 64 * 1024;
 /** Room for a request's header and for what the pipeline adds to a CALL. */
 const CALL_MARGIN_BYTES = 1024;
-const KIND_MASK = (1 << REPLY_KIND_BITS) - 1;
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const KIND_BITS = REPLY_KIND_BITS;
+const KIND_MASK = (1 << KIND_BITS) - 1;
+const { callback: CALLBACK, part: PART } = REPLY_KIND;
+
+const partId = ({ first }: Parts, n: number): number =>
+  (((first + n) & SEQUENCE_MASK) << KIND_BITS) | PART;
 
 const STATUS_COUNTERS = new Uint16Array(256).fill(COUNTER.calls_resp_INTERNAL);
 for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_resp_${name}`];
@@ -77,6 +98,10 @@ export class RespSession extends Session {
   readonly #reader = new ResponseReader();
   readonly #callbacks = new Map<number, ResponseCallback>();
   #nextCallback = 0;
+  /** The oldest first, which is about the order of their responses. */
+  readonly #openParts: Parts[] = [];
+  #nextPart = 0;
+  #partCount = 0;
 
   constructor(thread: ProtocolHost, replies: ReplyQueue, owner: SessionOwner) {
     super(UNAUTHENTICATED);
@@ -104,7 +129,7 @@ export class RespSession extends Session {
   }
 
   get callbackCount(): number {
-    return this.#callbacks.size;
+    return this.#callbacks.size + this.#partCount;
   }
 
   override get memoryBytes(): number {
@@ -115,12 +140,66 @@ export class RespSession extends Session {
     return this.#replies.unsentBytes >= this.#thread.limits.maxBackpressureBytes;
   }
 
-  /** Adds the request for the parser's current command. `submit` must follow in the same task. */
-  addNative(request: NativeRequest, parser: CommandParser, command: NativeCommand): void {
-    const { bounds, count } = parser;
-    this.#makeRoom((bounds[2 * count - 1] as number) - (bounds[0] as number));
-    const id = (this.#replies.reserve() << REPLY_KIND_BITS) | command.replyKind;
-    request.encode(frame, parser, command, id, this.database);
+  /** Adds the request, if this form is translated. `submit` must follow in the same task. */
+  addNative(request: NativeRequest, args: ArgumentRanges, command: NativeCommand): boolean {
+    this.#makeRoom(spanOf(args));
+    const start = frame.at;
+    if (!request.encode(frame, args, command, this.database)) return false;
+    endRequest(frame, start, (this.#replies.reserve() << KIND_BITS) | command.replyKind);
+    return true;
+  }
+
+  /** Whether every CALL for the command, or for some of its keys, is within the size limit. */
+  fitsCall(args: ArgumentRanges): boolean {
+    const maxBytes = 2 * spanOf(args) + 4 * args.count;
+    return CALL_MARGIN_BYTES + maxBytes <= this.#thread.limits.maxFrameBytes;
+  }
+
+  /** Like `addNative`, with a CALL for a command whose first argument is a key. */
+  addCommand(args: ArgumentRanges): void {
+    this.#makeRoom(spanOf(args));
+    this.#appendCall((this.#replies.reserve() << KIND_BITS) | REPLY_KIND.encoded, args);
+  }
+
+  /** Prepares for the requests of a command with `count` arguments. */
+  openParts(collector: PartCollector, count: number): Parts {
+    const parts = { collector, first: this.#nextPart, count };
+    this.#nextPart = (this.#nextPart + count) & SEQUENCE_MASK;
+    this.#partCount += count;
+    this.#openParts.push(parts);
+    return parts;
+  }
+
+  /** Like `addNative`, for the key that is argument `n`. */
+  addKeyPart(parts: Parts, command: MultiKeyCommand, args: ArgumentRanges, n: number): void {
+    this.#makeRoom(lengthOf(args, n) + lengthOf(args, n + command.step - 1));
+    appendKeyRequest(frame, partId(parts, n), command, this.database, args, n);
+  }
+
+  /** Like `addCommand`, for the `selected` arguments. */
+  addCallPart(parts: Parts, args: ArgumentRanges, selected: readonly number[]): void {
+    this.#makeRoom(selected.reduce((bytes, n) => bytes + 4 + lengthOf(args, n), 0));
+    this.#appendCall(partId(parts, selected[1] as number), args, selected);
+  }
+
+  #appendCall(id: number, args: ArgumentRanges, selected?: readonly number[]): void {
+    const start = frame.at;
+    beginRequest(frame, OP_CALL, 0, 0, this.database, args, selected?.[1] ?? 1);
+    writeSingleCommand(frame, this.#replies.version, args, selected);
+    endRequest(frame, start, id);
+  }
+
+  #collectPart(part: number, response: ResponseReader): void {
+    const open = this.#openParts;
+    for (let at = 0; at < open.length; at++) {
+      const { collector, first, count } = open[at] as Parts;
+      const n = (part - first) & SEQUENCE_MASK;
+      if (n >= count) continue;
+      if (!collector.collect(n, response)) return;
+      open.splice(at, 1);
+      this.#partCount -= count;
+      return;
+    }
   }
 
   /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
@@ -181,8 +260,12 @@ export class RespSession extends Session {
       increment(counters, STATUS_COUNTERS[reader.status] as number);
       this.callObserver?.onResponse(reader);
       const kind = reader.id & KIND_MASK;
-      const sequence = reader.id >>> REPLY_KIND_BITS;
-      if (kind === REPLY_KIND.callback) {
+      const sequence = reader.id >>> KIND_BITS;
+      if (kind === PART) {
+        this.#collectPart(sequence, reader);
+        continue;
+      }
+      if (kind === CALLBACK) {
         const callback = this.#callbacks.get(sequence);
         this.#callbacks.delete(sequence);
         callback?.(reader);

@@ -29,7 +29,7 @@ import { TOO_LONG } from '../../redis/datatypes/strings.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { authorizeEachKey, takeRate } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';
-import { statusErrorText } from './errorReplies.js';
+import { partialError, statusErrorText } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { checkKey, routingKeyOf, spansSlots } from './keyedCommands.js';
 
@@ -89,11 +89,6 @@ const JOINS = new Map([
   ['exists', joinCounts],
   ['touch', joinCounts],
 ]);
-
-/** The errors that clients retry promise that nothing ran, but other slots may have. */
-function partialError(text: string): string {
-  return `ERR the batch may have run in part; a slot failed with: ${text}`;
-}
 
 function failureOf({ failure, reply }: Piece): string | undefined {
   return failure ?? (reply[0] === ERROR_MARK ? reply.toString('utf8', 1).trimEnd() : undefined);

@@ -1,0 +1,92 @@
+/** A command whose arguments stay in the buffer that they arrived in, and its native requests. */
+import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
+import { viewOf } from '../bytes.js';
+import type { FrameWriter } from '../frameWriter.js';
+import * as wire from '../wire.js';
+import { copyRange } from './replyWriter.js';
+
+/** Argument `n` is `bytes[bounds[2n], bounds[2n + 1])`. The command's name is argument 0. */
+export interface ArgumentRanges {
+  readonly bytes: Uint8Array;
+  /** A view of `bytes`. */
+  readonly view: DataView;
+  readonly bounds: Int32Array;
+  readonly count: number;
+}
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS } = wire;
+const MAX_NAME_BYTES = wire.MAX_KEY_BYTES - PREFIX_BYTES;
+const MAX_BYTES_BEFORE_NAME = REQUEST_HEADER_BYTES + FIELD_BYTES + PREFIX_BYTES;
+const TWO_32 = 2 ** 32;
+
+export const startOf = ({ bounds }: ArgumentRanges, n: number): number => bounds[2 * n] as number;
+export const endOf = ({ bounds }: ArgumentRanges, n: number): number => bounds[2 * n + 1] as number;
+export const lengthOf = (args: ArgumentRanges, n: number): number =>
+  endOf(args, n) - startOf(args, n);
+
+/** The bytes from the first argument to the end of the last. */
+export const spanOf = (args: ArgumentRanges): number =>
+  endOf(args, args.count - 1) - startOf(args, 0);
+
+/** Whether argument `n` can be a key in every database. */
+export function isKey(args: ArgumentRanges, n: number): boolean {
+  const length = lengthOf(args, n);
+  return length > 0 && length <= MAX_NAME_BYTES;
+}
+
+/** Copies the arguments. */
+export function rangesOf(args: readonly Uint8Array[]): ArgumentRanges {
+  const bytes = new Uint8Array(Buffer.concat(args));
+  const bounds = new Int32Array(2 * args.length);
+  let at = 0;
+  for (const [n, { length }] of args.entries()) {
+    bounds[2 * n] = at;
+    at += length;
+    bounds[2 * n + 1] = at;
+  }
+  return { bytes, view: viewOf(bytes), bounds, count: args.length };
+}
+
+export function appendArgument(frame: FrameWriter, args: ArgumentRanges, n: number): void {
+  frame.reserve(lengthOf(args, n));
+  copyRange(args.view, startOf(args, n), endOf(args, n), frame);
+}
+
+/**
+ * Appends a request up to its key, which is argument `n`. `flags` select at most one optional
+ * field. The value may follow, and `endRequest` must.
+ */
+export function beginRequest(
+  frame: FrameWriter,
+  opcode: number,
+  flags: number,
+  field: number,
+  database: number,
+  args: ArgumentRanges,
+  n: number,
+): void {
+  const keyAt = startOf(args, n);
+  const keyEnd = endOf(args, n);
+  const prefixBytes = needsPrefix(database, args.bytes, keyAt, keyEnd) ? PREFIX_BYTES : 0;
+  frame.reserve(MAX_BYTES_BEFORE_NAME + keyEnd - keyAt);
+  const { view, at: start } = frame;
+  view.setInt32(start + 8, opcode, true);
+  view.setInt32(start + 12, flags | ((prefixBytes + keyEnd - keyAt) << 16), true);
+  view.setInt32(start + 16, 0, true);
+  let at = start + REQUEST_HEADER_BYTES;
+  if ((flags & FIELD_FLAGS) !== 0) {
+    view.setInt32(at, field | 0, true);
+    view.setInt32(at + 4, Math.floor(field / TWO_32), true);
+    at += FIELD_BYTES;
+  }
+  if (prefixBytes !== 0) view.setUint16(at, PREFIX_MARK | (database << 8), true);
+  frame.at = at + prefixBytes;
+  copyRange(args.view, keyAt, keyEnd, frame);
+}
+
+/** Completes the request that began at `start`. */
+export function endRequest(frame: FrameWriter, start: number, id: number): void {
+  frame.view.setInt32(start, frame.at - start, true);
+  frame.view.setInt32(start + 4, id, true);
+}
