@@ -117,6 +117,10 @@ export {
 } from "./exec/attach";
 export { BATCH_SIZE } from "./exec/batch";
 export {
+  readItem, runRequest, DIRECT_DONE, DIRECT_ON_DISK, READ_ITEM_LENGTH, READ_ITEM_VERSION,
+  READ_ITEM_EXPIRY, READ_ITEM_VALUE,
+} from "./exec/callAccess";
+export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,
   DIRECT_FALLBACK,
 } from "./exec/directCalls";
@@ -133,8 +137,8 @@ export {
 } from "./exec/gauges";
 export { recoverLane } from "./exec/laneRecovery";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
+export { readKeys, areKeysUnchanged } from "./exec/snapshot";
 export {
   split, splitFormat, splitPrepare, splitPartsAt, splitStop, slotOf, SPLIT_ARENAS_MAX,
   SPLIT_FRAME_AT, SPLIT_COMPLETE, SPLIT_MALFORMED, SLOTS,
 } from "./exec/split";
-export { versionDigest } from "./exec/versionDigest";

@@ -38,6 +38,8 @@ export interface CoreFunctions {
   outboxEnd(): number;
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
+  readItem(keyLength: number, isPeek: number, maxCopyBytes: number, nowMs: number): number;
+  runRequest(permissions: number, nowMs: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;
   pendingConnection(): number;
@@ -57,8 +59,9 @@ export interface CoreFunctions {
   checkFits(keyLength: number, valueLength: number): number;
   checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
   feedFreeBytes(): number;
-  /** Takes 0 or 1. */
-  versionDigest(isRecheck: number): bigint;
+  readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number;
+  /** Takes and returns 0 or 1. */
+  areKeysUnchanged(keys: number, database: number, isNext: number): number;
   collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */

@@ -245,12 +245,12 @@ export class Lane implements StoreLane {
     }
   }
 
-  /** The whole inbox, for the arguments of `getDirect` and `setDirect`. */
+  /** The whole inbox, for the arguments of direct calls. */
   inbox(): Uint8Array<SharedArrayBuffer> {
     return this.memory.subarray(this.#inboxAt, this.#inboxLimit);
   }
 
-  /** The whole outbox, for the result of `getDirect`. */
+  /** The whole outbox, for the results of direct calls. */
   outbox(): Uint8Array<SharedArrayBuffer> {
     const end = this.#outboxAt + (this.#core.outboxBytes() >>> 0);
     return this.memory.subarray(this.#outboxAt, end);
@@ -274,6 +274,16 @@ export class Lane implements StoreLane {
     } catch (cause) {
       throw this.#fail(cause);
     }
+  }
+
+  /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
+  readItem(keyLength: number, isPeek: boolean, maxCopyBytes: number, nowMs: number): number {
+    return this.#guard(() => this.#core.readItem(keyLength, isPeek ? 1 : 0, maxCopyBytes, nowMs));
+  }
+
+  /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
+  runRequest(permissions: number, nowMs: number): number {
+    return this.#guard(() => this.#core.runRequest(permissions, nowMs));
   }
 
   #fail(cause: unknown): LaneTrap {
@@ -386,17 +396,14 @@ export class Lane implements StoreLane {
     this.#core.openGate(this.index);
   }
 
-  /**
-   * A digest of the versions of the keys in the first frame that was pushed to the empty inbox,
-   * before it is executed or after DONE. See `assembly/exec/versionDigest.ts`.
-   */
-  versionDigest(isRecheck: boolean): bigint {
-    return this.#guard(() => this.#core.versionDigest(Number(isRecheck)));
+  /** See `assembly/exec/snapshot.ts`. No frames may be queued. Throws `LaneTrap`. */
+  readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number {
+    return this.#guard(() => this.#core.readKeys(keys, database, form, maxBytes, nowMs));
   }
 
-  /** Empties the inbox. None of its frames may have started. */
-  discardQueued(): void {
-    this.#inboxEnd = this.#inboxAt;
+  /** Like `readKeys`. */
+  areKeysUnchanged(keys: number, database: number, isNext: boolean): boolean {
+    return this.#guard(() => this.#core.areKeysUnchanged(keys, database, isNext ? 1 : 0)) !== 0;
   }
 
   /** The status with which a SET of this size would be refused, or 0. */

@@ -1,198 +1,157 @@
 /**
- * The fast path for a CALL that is one MGET, EXISTS, MSET or DEL. Its keys become native requests,
- * which the core runs as a batch, and no object is created for a key or a value.
+ * The fast path for a CALL that is one MGET, EXISTS, MSET or DEL. The core gets all its keys at
+ * once, so that their cache misses overlap, and no object is created for a key or a value.
  *
- *   read    digest the versions ─▶ execute ─▶ digest them again, and repeat if they differ
- *   write   close the gate ─▶ check for room ─▶ execute ─▶ open the gate
+ *   read    read the keys ─▶ check their versions again, and repeat if one has changed
+ *   write   close the gate ─▶ check for room ─▶ execute a native request for each ─▶ open the gate
  *
  * It never waits and refuses nothing. In any doubt it leaves the call, unstarted, to `CallRunner`.
  */
-
 import type { Clock } from '../../base/clock.js';
-import { databaseOf, maskOfModes, PREFIX_BYTES } from '../../base/databases.js';
+import { maskOfModes, PREFIX_BYTES } from '../../base/databases.js';
 import { KIB, MIB } from '../../base/sizes.js';
-import { slotOf, slotOfName } from '../../base/slot.js';
-import type { WorkLimits } from '../../base/workBudget.js';
-import { COST } from '../../base/workBudget.js';
+import { COST, type WorkLimits } from '../../base/workBudget.js';
 import { viewOf } from '../../protocol/bytes.js';
-import { endOf, lengthOf, startOf } from '../../protocol/resp/argumentRanges.js';
-import { decodeLimits, hasLimits, SingleCommand } from '../../protocol/resp/call.js';
-import { type MultiKeyCommand, multiKeyCommandOf } from '../../protocol/resp/multiKeyCommands.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { type ArgumentRanges, lengthOf, spanOf } from '../../protocol/resp/argumentRanges.js';
+import type { CallReader } from '../../protocol/resp/call.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import { encodeResponse } from '../../protocol/response.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import * as wire from '../../protocol/wire.js';
-import { parseLimits } from '../../security/callLimits.js';
+import { OP_GET, OP_SET } from '../../protocol/wire.js';
+import {
+  appendKeyRequest,
+  type MultiKeyCommand,
+  multiKeyCommandOf,
+  permitsEachKey,
+} from '../../redis/datatypes/multiKeyCommands.js';
+import { LOCAL_WRITER } from '../../security/principal.js';
 import type { ExclusiveSection } from '../../store/exclusiveSection.js';
-import { DONE, MORE, type StoreLane } from '../../store/lane.js';
-import type { QueuedFrame } from '../frameQueue.js';
-import { type KeyFrame, KeyFrames } from './keyFrames.js';
-import { type CallView, hasPeersIn } from './preparedCall.js';
+import { DONE, type Lane, MORE, type StoreLane } from '../../store/lane.js';
+import type { PreparedCall } from './preparedCall.js';
+import { arenaOfArgument, FORM, type Snapshot } from './snapshot.js';
 import type { AccessedStore } from './storeAccess.js';
 
 export interface MultiKeyDeps {
   readonly lane: StoreLane;
   readonly store: AccessedStore;
-  readonly view: CallView;
   readonly clock: Clock;
   readonly work: WorkLimits;
 }
 
-/** These keep a call to about a millisecond, and its requests within every inbox. */
+/** The writes for one arena. */
+interface WriteFrame {
+  readonly lane: Lane;
+  readonly requests: FrameWriter;
+}
+
+/** The writes that have run, and those of them that found or stored their key. */
+interface Tally {
+  done: number;
+  found: number;
+}
+
+/** These keep a call to about a millisecond, and within every inbox and outbox. */
 const MAX_ARGUMENTS = 2048;
 const MAX_REQUEST_BYTES = 256 * KIB;
-const MAX_RESPONSE_BYTES = MIB;
+const MAX_REPLY_BYTES = MIB;
 /** At least what `CallRunner` charges, so that a call which it would refuse is left to it. */
 const ARGUMENT_COST = 2 * COST.key + 2 * COST.object + COST.lookup;
 const REQUEST_BYTE_COST = 2 * COST.textByte;
-const RESPONSE_BYTE_COST = 5 * COST.byte;
+const REPLY_BYTE_COST = 5 * COST.byte;
 const READ_ATTEMPTS = 16;
 /** Other lanes are outside the section, so only a sweep can hold memory back from a write. */
 const WRITE_ATTEMPTS = 100_000;
 /** A feed record is less than twice its request, and the end of the ring can waste almost one. */
 const FEED_BYTES_PER_REQUEST_BYTE = 4;
+/** No session has this slot. */
+const CONNECTION = 0xffff_ffff;
+const KEEP_BYTES = 64 * KIB;
 
 const { OK } = STATUS;
-const { OP_CALL, OP_GET, OP_SET, REQUEST_HEADER_BYTES } = wire;
+
+function withView({ bytes, bounds, count }: CallReader<Buffer>): ArgumentRanges {
+  return { bytes, view: viewOf(bytes), bounds, count };
+}
+
+const fitsFeed = ({ lane, requests }: WriteFrame): boolean =>
+  requests.at * FEED_BYTES_PER_REQUEST_BYTE <= lane.feedFreeBytes;
 
 export class MultiKeyCalls {
   readonly #deps: MultiKeyDeps;
   readonly #section: ExclusiveSection;
-  readonly #frames: KeyFrames;
-  readonly #args = new SingleCommand(MAX_ARGUMENTS);
+  readonly #snapshot: Snapshot;
+  readonly #frames: readonly WriteFrame[];
+  readonly #response = new ResponseReader();
   /** The mask of the databases whose quota can refuse a write. */
   readonly #limited: number;
-  /** Of the current call. */
-  #database = 0;
-  #workLeft = 0;
 
-  constructor(deps: MultiKeyDeps, section: ExclusiveSection) {
+  constructor(deps: MultiKeyDeps, section: ExclusiveSection, snapshot: Snapshot) {
     this.#deps = deps;
     this.#section = section;
-    this.#frames = new KeyFrames(deps.lane);
+    this.#snapshot = snapshot;
+    this.#frames = deps.lane.arenaLanes.map((lane) => ({ lane, requests: new FrameWriter() }));
     this.#limited = maskOfModes(deps.store.quotas, 'noeviction', 'volatile');
   }
 
-  /** Runs a well-framed CALL on the lent lane and appends its response, or returns false. */
-  tryRun({ bytes, arrivalMs }: QueuedFrame, output: ReplyWriter, mayWrite: boolean): boolean {
-    const command = this.#accept(bytes);
-    const isDone = command !== undefined && this.#run(command, arrivalMs, output, mayWrite);
-    this.#args.release();
-    return isDone;
-  }
-
-  #accept(bytes: Uint8Array): MultiKeyCommand | undefined {
-    const { store, view, work } = this.#deps;
-    const args = this.#args;
-    const header = viewOf(bytes);
-    // Level one, and no namespace, flag or encoding.
-    const isPlain =
-      header.getUint32(wire.REQUEST_OPCODE_AT, true) === OP_CALL &&
-      header.getUint16(wire.REQUEST_FLAGS_AT, true) === 0 &&
-      header.getUint16(wire.REQUEST_ENCODING_AT, true) === 0;
-    const valueAt = REQUEST_HEADER_BYTES + header.getUint16(wire.REQUEST_KEY_LENGTH_AT, true);
-    if (!isPlain || valueAt === REQUEST_HEADER_BYTES || bytes.length > MAX_REQUEST_BYTES)
-      return undefined;
-    if (!args.decode(bytes, header, valueAt)) return undefined;
+  /** Returns the status, with the reply in the output, or undefined if it has done nothing. */
+  tryRun(call: PreparedCall, output: ReplyWriter, mayWrite: boolean): number | undefined {
+    const { onlyCommand: args, limits, database } = call;
+    const { store, work, clock } = this.#deps;
+    if (args === undefined || call.listsWrites || call.refusal !== undefined) return undefined;
+    if (args.count > MAX_ARGUMENTS || call.fetched !== undefined) return undefined;
     const command = multiKeyCommandOf(args, store.geometry.maxValueBytes);
-    if (command === undefined) return undefined;
-    if (hasPeersIn(view) && !this.#isInSlot(command, slotOf(bytes, REQUEST_HEADER_BYTES, valueAt)))
-      return undefined;
-    this.#database = databaseOf(bytes, REQUEST_HEADER_BYTES, valueAt);
-    let { maxWork } = work;
-    if (hasLimits(bytes, valueAt)) {
-      const limits = parseLimits(decodeLimits(bytes, valueAt).limits as Uint8Array);
-      if (!limits?.permitsEachKey(command, args, this.#database)) return undefined;
-      maxWork = Math.min(maxWork, limits.maxWork);
-    }
-    this.#workLeft = maxWork - args.count * ARGUMENT_COST - bytes.length * REQUEST_BYTE_COST;
-    return this.#workLeft > 0 ? command : undefined;
+    if (command === undefined || spanOf(args) > MAX_REQUEST_BYTES) return undefined;
+    if (limits && !permitsEachKey(limits, command, withView(args), database)) return undefined;
+    const maxWork = Math.min(work.maxWork, limits?.maxWork ?? work.maxWork);
+    const workLeft = maxWork - args.count * ARGUMENT_COST - spanOf(args) * REQUEST_BYTE_COST;
+    if (workLeft <= 0) return undefined;
+    const nowMs = clock.nowMs();
+    if (command.opcode !== OP_GET)
+      return mayWrite ? this.#write(command, database, withView(args), output, nowMs) : undefined;
+    const maxBytes = Math.min(MAX_REPLY_BYTES, Math.floor(workLeft / REPLY_BYTE_COST));
+    return this.#read(command, database, args, maxBytes, output, nowMs);
   }
 
-  /** Under range partitioning, keys of one slot can have different owners. */
-  #isInSlot({ step }: MultiKeyCommand, slot: number): boolean {
-    const args = this.#args;
-    if (this.#deps.view.topology?.partitioner === 'range') return false;
-    for (let n = 1; n < args.count; n += step)
-      if (slotOfName(args.bytes, startOf(args, n), endOf(args, n)) !== slot) return false;
-    return true;
-  }
-
-  #run(command: MultiKeyCommand, arrivalMs: number, output: ReplyWriter, mayWrite: boolean) {
-    const { view, version } = this.#args;
-    const nowMs = this.#deps.clock.nowMs();
-    const deadlineMs = view.getUint16(wire.REQUEST_DEADLINE_AT, true);
-    const isRead = command.opcode === OP_GET;
-    if ((deadlineMs !== 0 && nowMs - arrivalMs > deadlineMs) || !(isRead || mayWrite)) return false;
-    this.#frames.encode(command, this.#database, this.#args);
-    const id = view.getUint32(wire.ID_AT, true);
-    const start = output.at;
-    const flags = isRead ? wire.RESPONSE_READ_ONLY : 0;
-    encodeResponse(output, { id, opcode: OP_CALL, status: OK, flags });
-    output.version = version;
-    const status = isRead
-      ? this.#read(command, output, nowMs)
-      : this.#write(command, output, nowMs);
-    if (status === OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
-    else output.at = start;
-    if (status === undefined) return false;
-    if (status !== OK) encodeResponse(output, { id, opcode: OP_CALL, status });
-    return true;
-  }
-
-  #read(command: MultiKeyCommand, output: ReplyWriter, nowMs: number): number | undefined {
-    const { used } = this.#frames;
+  #read(
+    { reply }: MultiKeyCommand,
+    database: number,
+    args: CallReader<Buffer>,
+    maxBytes: number,
+    output: ReplyWriter,
+    nowMs: number,
+  ): number | undefined {
+    const snapshot = this.#snapshot;
+    const form = reply === 'count' ? FORM.count : args.version;
+    if (!snapshot.setKeys(args)) return undefined;
     for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
-      let change = 0n;
-      for (const frame of used) {
-        frame.push(nowMs);
-        change += frame.lane.versionDigest(false);
+      const found = snapshot.read(database, form, maxBytes, nowMs);
+      if (found === undefined) break;
+      if (!snapshot.isUnchanged(database, true)) continue;
+      if (reply === 'count') output.integer(found);
+      else {
+        output.arrayHeader(args.count - 1);
+        snapshot.copyValues(args, output);
       }
-      if (!this.#executeReads(nowMs)) return undefined;
-      for (const { lane } of used) change -= lane.versionDigest(true);
-      if (change === 0n) return this.#writeReply(command, output);
+      return OK;
     }
     return undefined;
   }
 
-  /** Returns false if the gate is closed, a value is on disk, or the values are too large. */
-  #executeReads(nowMs: number): boolean {
-    let isComplete = true;
-    let bytes = 0;
-    for (const { lane } of this.#frames.used) {
-      const isDone = lane.execute(nowMs) === DONE;
-      if (!isDone || lane.pendingReadCount > 0) isComplete = false;
-      bytes += lane.responseBytes;
-      if (isDone) lane.clearPendingReads();
-      else lane.takeUnexecuted(nowMs);
-    }
-    return isComplete && bytes <= MAX_RESPONSE_BYTES && bytes * RESPONSE_BYTE_COST < this.#workLeft;
-  }
-
-  #writeReply({ reply }: MultiKeyCommand, output: ReplyWriter): number | undefined {
-    const args = this.#args;
-    let found = 0;
-    if (reply === 'values') output.arrayHeader(args.count - 1);
-    for (let n = 1; n < args.count; n++) {
-      const response = this.#frames.frameOf(args, n).nextResponse();
-      if (response === undefined || response.status >= FIRST_ERROR) return undefined;
-      if (reply === 'count') found += Number(response.status === OK);
-      else if (response.status !== OK) output.null();
-      else output.bulkRange(response.view, response.bodyAt, response.bodyEnd);
-    }
-    if (reply === 'count') output.integer(found);
-    return OK;
-  }
-
-  #write(command: MultiKeyCommand, output: ReplyWriter, nowMs: number): number | undefined {
-    if (command.opcode === OP_SET && !this.#canStoreValues()) return undefined;
-    const keys = (this.#args.count - 1) / command.step;
+  #write(
+    command: MultiKeyCommand,
+    database: number,
+    args: ArgumentRanges,
+    output: ReplyWriter,
+    nowMs: number,
+  ): number | undefined {
+    if (!this.#encode(command, database, args)) return undefined;
+    const keys = (args.count - 1) / command.step;
     const tally = { done: 0, found: 0 };
     try {
       if (keys > 1 && this.#section.enter() !== 'entered') return undefined;
-      const { used } = this.#frames;
-      if (!used.every(fitsFeed)) return undefined;
-      for (const frame of used) if (!executeWrites(frame, tally, nowMs)) break;
+      if (!this.#frames.every(fitsFeed)) return undefined;
+      for (const frame of this.#frames) if (!this.#execute(frame, tally, nowMs)) break;
     } finally {
       if (keys > 1) this.#section.leave();
     }
@@ -203,33 +162,41 @@ export class MultiKeyCalls {
     return OK;
   }
 
-  #canStoreValues(): boolean {
-    const args = this.#args;
-    if (((this.#limited >> this.#database) & 1) !== 0) return false;
-    for (let n = 1; n < args.count; n += 2) {
-      const { lane } = this.#frames.frameOf(args, n);
-      if (lane.checkFits(PREFIX_BYTES + lengthOf(args, n), lengthOf(args, n + 1)) !== OK)
+  /** Returns false if an arena or a quota might refuse a value. */
+  #encode(command: MultiKeyCommand, database: number, args: ArgumentRanges): boolean {
+    const frames = this.#frames;
+    const isSet = command.opcode === OP_SET;
+    if (isSet && ((this.#limited >> database) & 1) !== 0) return false;
+    for (const { requests } of frames) requests.clear(KEEP_BYTES);
+    for (let n = 1; n < args.count; n += command.step) {
+      const { lane, requests } = frames[arenaOfArgument(args, n, frames.length)] as WriteFrame;
+      if (isSet && lane.checkFits(PREFIX_BYTES + lengthOf(args, n), lengthOf(args, n + 1)) !== OK)
         return false;
+      appendKeyRequest(requests, n, command, database, args, n);
     }
     return true;
   }
-}
 
-const fitsFeed = ({ lane, requests }: KeyFrame): boolean =>
-  requests.at * FEED_BYTES_PER_REQUEST_BYTE <= lane.feedFreeBytes;
+  /** Returns false if it has given up. Only a call that has stored something waits for memory. */
+  #execute({ lane, requests }: WriteFrame, tally: Tally, nowMs: number): boolean {
+    if (requests.at === 0) return true;
+    if (!lane.push(CONNECTION, LOCAL_WRITER.permissions, nowMs, requests.frame()))
+      throw new Error('the writes of a call do not fit in the empty inbox');
+    for (let attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
+      const result = lane.execute(nowMs);
+      while (lane.next()) this.#count(lane, tally);
+      if (result === DONE) return true;
+      if (result !== MORE && tally.done === 0) break;
+    }
+    lane.takeUnexecuted(nowMs);
+    return false;
+  }
 
-/** Returns false if it has given up. Only a call that has stored something waits for memory. */
-function executeWrites(frame: KeyFrame, tally: { done: number; found: number }, nowMs: number) {
-  frame.push(nowMs);
-  for (let attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
-    const result = frame.lane.execute(nowMs);
-    for (let response = frame.nextResponse(); response; response = frame.nextResponse()) {
+  #count(lane: Lane, tally: Tally): void {
+    const response = this.#response;
+    for (response.reset(lane.memory, lane.messageAt, lane.messageLength); response.next(); ) {
       if (response.status < FIRST_ERROR) tally.done++;
       if (response.status === OK) tally.found++;
     }
-    if (result === DONE) return true;
-    if (result !== MORE && tally.done === 0) break;
   }
-  frame.lane.takeUnexecuted(nowMs);
-  return false;
 }

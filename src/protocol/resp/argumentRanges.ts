@@ -3,15 +3,12 @@ import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js'
 import { viewOf } from '../bytes.js';
 import type { FrameWriter } from '../frameWriter.js';
 import * as wire from '../wire.js';
+import type { CommandBytes } from './call.js';
 import { copyRange } from './replyWriter.js';
 
-/** Argument `n` is `bytes[bounds[2n], bounds[2n + 1])`. The command's name is argument 0. */
-export interface ArgumentRanges {
-  readonly bytes: Uint8Array;
+export interface ArgumentRanges extends CommandBytes {
   /** A view of `bytes`. */
   readonly view: DataView;
-  readonly bounds: Int32Array;
-  readonly count: number;
 }
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
@@ -20,29 +17,30 @@ const MAX_NAME_BYTES = wire.MAX_KEY_BYTES - PREFIX_BYTES;
 const MAX_BYTES_BEFORE_NAME = REQUEST_HEADER_BYTES + FIELD_BYTES + PREFIX_BYTES;
 const TWO_32 = 2 ** 32;
 
-export const startOf = ({ bounds }: ArgumentRanges, n: number): number => bounds[2 * n] as number;
-export const endOf = ({ bounds }: ArgumentRanges, n: number): number => bounds[2 * n + 1] as number;
-export const lengthOf = (args: ArgumentRanges, n: number): number =>
+export const startOf = ({ bounds }: CommandBytes, n: number): number => bounds[2 * n] as number;
+export const endOf = ({ bounds }: CommandBytes, n: number): number => bounds[2 * n + 1] as number;
+export const lengthOf = (args: CommandBytes, n: number): number =>
   endOf(args, n) - startOf(args, n);
 
 /** The bytes from the first argument to the end of the last. */
-export const spanOf = (args: ArgumentRanges): number =>
+export const spanOf = (args: CommandBytes): number =>
   endOf(args, args.count - 1) - startOf(args, 0);
 
 /** Whether argument `n` can be a key in every database. */
-export function isKey(args: ArgumentRanges, n: number): boolean {
+export function isKey(args: CommandBytes, n: number): boolean {
   const length = lengthOf(args, n);
   return length > 0 && length <= MAX_NAME_BYTES;
 }
 
-/** Copies the arguments. */
+/** Copies the arguments, with room for the prefix of a database before each. */
 export function rangesOf(args: readonly Uint8Array[]): ArgumentRanges {
-  const bytes = new Uint8Array(Buffer.concat(args));
+  const bytes = new Uint8Array(args.reduce((sum, { length }) => sum + PREFIX_BYTES + length, 0));
   const bounds = new Int32Array(2 * args.length);
   let at = 0;
-  for (const [n, { length }] of args.entries()) {
-    bounds[2 * n] = at;
-    at += length;
+  for (const [n, argument] of args.entries()) {
+    bounds[2 * n] = at + PREFIX_BYTES;
+    bytes.set(argument, at + PREFIX_BYTES);
+    at += PREFIX_BYTES + argument.length;
     bounds[2 * n + 1] = at;
   }
   return { bytes, view: viewOf(bytes), bounds, count: args.length };

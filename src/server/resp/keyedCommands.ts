@@ -3,16 +3,16 @@
 import { slotOfName } from '../../base/slot.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { rangesOf } from '../../protocol/resp/argumentRanges.js';
-import { MULTI_KEY_COMMANDS } from '../../protocol/resp/multiKeyCommands.js';
+import { commandsSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
+import { MULTI_KEY_COMMANDS } from '../../redis/datatypes/multiKeyCommands.js';
 import { type Arguments, type KeySpec, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { startSlotBySlot } from './acrossSlots.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
-import { startSlotBySlot } from './severalKeys.js';
 
 /** Routes a CALL whose commands name no key. */
-const NO_KEY = Buffer.from('{}');
-const NOT_WATCHING = [] as const;
+export const NO_KEY = Buffer.from('{}');
 
 /** An MSET on several slots is a batch: see `splitBatch.ts`. */
 const SLOT_BY_SLOT = new Map(
@@ -56,7 +56,10 @@ export function startKeyedCommand(
   if (row !== undefined && spansSlots(client, keys)) {
     for (const key of keys) checkKey(client, key);
     const keyBytes = keys.reduce((longest, { length }) => Math.max(longest, length), 0);
-    client.session.checkCallSize(keyBytes, { commands: [args], watched: NOT_WATCHING });
+    client.session.checkCallSize(keyBytes, {
+      commandBytes: commandsSizeOf([args]),
+      watched: NOT_WATCHING,
+    });
     startSlotBySlot(client, row, rangesOf(args));
   } else {
     const call = { version: client.version, commands: [args], watched: NOT_WATCHING };

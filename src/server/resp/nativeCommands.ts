@@ -18,8 +18,8 @@ import {
   lengthOf,
   startOf,
 } from '../../protocol/resp/argumentRanges.js';
-import { WordTable } from '../../protocol/resp/wordTable.js';
 import * as wire from '../../protocol/wire.js';
+import { NameTable } from '../../redis/datatypes/nameTable.js';
 import { REPLY_KIND, type ReplyKindName } from './nativeReplies.js';
 
 /** Appends the request, except for `endRequest`. Returns false if this form is not translated. */
@@ -54,11 +54,17 @@ const PX: TimeUnit = { flag: FLAG_TTL, ms: 1 };
 const EXAT: TimeUnit = { flag: FLAG_EXPIRY, ms: 1000 };
 const PXAT: TimeUnit = { flag: FLAG_EXPIRY, ms: 1 };
 
-const wordsOf = <T>(words: Record<string, T>): WordTable<T> => new WordTable(Object.entries(words));
-const TIME_OPTIONS = wordsOf({ ex: EX, px: PX, exat: EXAT, pxat: PXAT });
-const SET_CONDITIONS = wordsOf({ nx: wire.FLAG_IF_ABSENT, xx: wire.FLAG_IF_PRESENT });
-const EXPIRE_CONDITIONS = wordsOf({ nx: wire.FLAG_IF_PERSISTENT, xx: wire.FLAG_IF_EXPIRING });
-const GETEX_CONDITIONS = wordsOf({ persist: wire.FLAG_IF_EXPIRING });
+/** Returns a function that finds the meaning of argument `n` among the options. */
+function optionsOf<T>(options: Record<string, T>) {
+  const table = new NameTable(Object.entries(options).map(([name, value]) => ({ name, value })));
+  return (args: ArgumentRanges, n: number): T | undefined =>
+    table.find(args.bytes, startOf(args, n), endOf(args, n))?.value;
+}
+
+const timeOption = optionsOf({ ex: EX, px: PX, exat: EXAT, pxat: PXAT });
+const setCondition = optionsOf({ nx: wire.FLAG_IF_ABSENT, xx: wire.FLAG_IF_PRESENT });
+const expireCondition = optionsOf({ nx: wire.FLAG_IF_PERSISTENT, xx: wire.FLAG_IF_EXPIRING });
+const getExCondition = optionsOf({ persist: wire.FLAG_IF_EXPIRING });
 
 /** A positive integer in its shortest form, or 0 if the argument is anything else. */
 function positiveArgument(args: ArgumentRanges, n: number): number {
@@ -86,10 +92,10 @@ const keyAndValue: Shape = (request, args) =>
 const valueAndOptions: Shape = (request, args) => {
   let hasCondition = false;
   for (let n = 3; n < args.count; n++) {
-    const unit = TIME_OPTIONS.find(args, n);
+    const unit = timeOption(args, n);
     if (unit !== undefined) {
       if (++n === args.count || !request.setTime(args, n, unit)) return false;
-    } else if (hasCondition || !request.setFlag(SET_CONDITIONS.find(args, n))) return false;
+    } else if (hasCondition || !request.setFlag(setCondition(args, n))) return false;
     else hasCondition = true;
   }
   return args.count >= 3 && request.addKey(args) && request.addValue(args, 2);
@@ -108,15 +114,14 @@ const timeAndValue =
 const timeAndCondition =
   (unit: TimeUnit): Shape =>
   (request, args) =>
-    (args.count === 3 || (args.count === 4 && request.setFlag(EXPIRE_CONDITIONS.find(args, 3)))) &&
+    (args.count === 3 || (args.count === 4 && request.setFlag(expireCondition(args, 3)))) &&
     request.setTime(args, 2, unit) &&
     request.addKey(args);
 
 /** `key PERSIST` or `key EX time | …` */
 const expiryOption: Shape = (request, args) => {
-  if (args.count === 3)
-    return request.setFlag(GETEX_CONDITIONS.find(args, 2)) && request.addKey(args);
-  const unit = args.count === 4 ? TIME_OPTIONS.find(args, 2) : undefined;
+  if (args.count === 3) return request.setFlag(getExCondition(args, 2)) && request.addKey(args);
+  const unit = args.count === 4 ? timeOption(args, 2) : undefined;
   return unit !== undefined && request.setTime(args, 3, unit) && request.addKey(args);
 };
 
@@ -174,11 +179,11 @@ export const NATIVE_COMMANDS: readonly NativeCommand[] = [
   native('decrby', OP_INCR, 0, signedAmount(-1), 'integer'),
 ];
 
-const BY_NAME = new WordTable(NATIVE_COMMANDS.map((command) => [command.name, command]));
+const BY_NAME = new NameTable(NATIVE_COMMANDS);
 
 /** The command's row, if it has one and its first argument is a valid key. */
 export function nativeCommandOf(args: ArgumentRanges): NativeCommand | undefined {
-  const command = BY_NAME.find(args, 0);
+  const command = BY_NAME.find(args.bytes, startOf(args, 0), endOf(args, 0));
   return command !== undefined && args.count > 1 && isKey(args, 1) ? command : undefined;
 }
 

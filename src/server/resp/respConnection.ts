@@ -26,6 +26,7 @@ import { DirectSocket } from '../listeners/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
+import { startAcrossSlots } from './acrossSlots.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
@@ -33,7 +34,6 @@ import { type NativeCommand, type NativeRequest, nativeCommandOf } from './nativ
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
-import { startSeveralKeys } from './severalKeys.js';
 
 export interface ConnectionHost extends RespHost {
   readonly nativeRequest: NativeRequest;
@@ -272,7 +272,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       this.#commands++;
       if (this.#startNative()) continue;
       if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
-      else dispatch(this, this.#parser.arguments());
+      else dispatch(this, this.#parser);
     }
   }
 
@@ -318,7 +318,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const parser = this.#parser;
     const command = nativeCommandOf(parser);
     if (command !== undefined && this.#startOnOneKey(command)) return true;
-    return parser.count <= MAX_UNCHARGED_ARGUMENTS && startSeveralKeys(this, parser);
+    const maySpanSlots = parser.count <= MAX_UNCHARGED_ARGUMENTS && this.host.hasPeers;
+    return maySpanSlots && startAcrossSlots(this, parser);
   }
 
   #startOnOneKey(command: NativeCommand): boolean {

@@ -1,4 +1,7 @@
 /** The pipeline session of a RESP connection: batches requests and turns responses into replies. */
+
+import { copyInto } from '../../base/byteRanges.js';
+import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { type KillFilter, Session } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
@@ -12,12 +15,30 @@ import {
   lengthOf,
   spanOf,
 } from '../../protocol/resp/argumentRanges.js';
-import { type Call, writeCall, writeSingleCommand } from '../../protocol/resp/call.js';
-import { appendKeyRequest, type MultiKeyCommand } from '../../protocol/resp/multiKeyCommands.js';
+import {
+  type Call,
+  type CallHead,
+  commandsSizeOf,
+  NOT_WATCHING,
+  valueSizeOf,
+  writeCallHead,
+  writeCommand,
+  writeCommands,
+} from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUSES } from '../../protocol/status.js';
-import { FLAG_WITH_META, OP_CALL, SIZE_AT } from '../../protocol/wire.js';
+import {
+  FLAG_WITH_META,
+  ID_AT,
+  OP_CALL,
+  REQUEST_DEADLINE_AT,
+  REQUEST_FLAGS_AT,
+  REQUEST_HEADER_BYTES,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
+import { appendKeyRequest, type MultiKeyCommand } from '../../redis/datatypes/multiKeyCommands.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import type { NativeCommand, NativeRequest } from './nativeCommands.js';
@@ -78,15 +99,9 @@ for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_re
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
 
-function sizeOf({ commands, watched }: Omit<Call, 'version'>): number {
-  let bytes = 0;
-  for (const { key } of watched) bytes += 12 + key.length;
-  for (const args of commands) {
-    bytes += 4;
-    for (const { length } of args) bytes += 4 + length;
-  }
-  return bytes;
-}
+/** An upper bound on the size of a CALL's request. */
+const requestSizeOf = (keyBytes: number, head: Omit<CallHead, 'version'>): number =>
+  CALL_MARGIN_BYTES + keyBytes + valueSizeOf(head);
 
 export class RespSession extends Session {
   /** The database of the requests that are added. */
@@ -149,18 +164,6 @@ export class RespSession extends Session {
     return true;
   }
 
-  /** Whether every CALL for the command, or for some of its keys, is within the size limit. */
-  fitsCall(args: ArgumentRanges): boolean {
-    const maxBytes = 2 * spanOf(args) + 4 * args.count;
-    return CALL_MARGIN_BYTES + maxBytes <= this.#thread.limits.maxFrameBytes;
-  }
-
-  /** Like `addNative`, with a CALL for a command whose first argument is a key. */
-  addCommand(args: ArgumentRanges): void {
-    this.#makeRoom(spanOf(args));
-    this.#appendCall((this.#replies.reserve() << KIND_BITS) | REPLY_KIND.encoded, args);
-  }
-
   /** Prepares for the requests of a command with `count` arguments. */
   openParts(collector: PartCollector, count: number): Parts {
     const parts = { collector, first: this.#nextPart, count };
@@ -176,17 +179,14 @@ export class RespSession extends Session {
     appendKeyRequest(frame, partId(parts, n), command, this.database, args, n);
   }
 
-  /** Like `addCommand`, for the `selected` arguments. */
-  addCallPart(parts: Parts, args: ArgumentRanges, selected: readonly number[]): void {
-    this.#makeRoom(selected.reduce((bytes, n) => bytes + 4 + lengthOf(args, n), 0));
-    this.#appendCall(partId(parts, selected[1] as number), args, selected);
-  }
-
-  #appendCall(id: number, args: ArgumentRanges, selected?: readonly number[]): void {
+  /** Like `addKeyPart`, with a CALL for the keys of `args`, of which the first is argument `n`. */
+  addCallPart(parts: Parts, args: ArgumentRanges, n: number): void {
+    this.#makeRoom(spanOf(args));
     const start = frame.at;
-    beginRequest(frame, OP_CALL, 0, 0, this.database, args, selected?.[1] ?? 1);
-    writeSingleCommand(frame, this.#replies.version, args, selected);
-    endRequest(frame, start, id);
+    beginRequest(frame, OP_CALL, 0, 0, this.database, args, 1);
+    writeCallHead(frame, { version: this.#replies.version, watched: NOT_WATCHING });
+    writeCommand(frame, args, []);
+    endRequest(frame, start, partId(parts, n));
   }
 
   #collectPart(part: number, response: ResponseReader): void {
@@ -203,24 +203,59 @@ export class RespSession extends Session {
   }
 
   /** Like `addNative`. Without a callback, the result is the next reply. Throws `ReplyError`. */
-  addCall(key: Uint8Array, call: Call, callback?: ResponseCallback): void {
-    this.#makeRoom(this.checkCallSize(key.length, call));
+  addCall(
+    key: Uint8Array,
+    { version, watched, commands }: Call,
+    callback?: ResponseCallback,
+  ): void {
+    const head = { version, watched, commandBytes: commandsSizeOf(commands) };
+    this.checkCallSize(key.length, head);
+    writeCommands(this.beginCall(key, 0, key.length, head, callback), commands);
+  }
+
+  /**
+   * Like `addCall`, for a call that fits and has the valid key `bytes[at, end)`. The caller must
+   * append the commands to the returned frame.
+   */
+  beginCall(
+    bytes: Uint8Array,
+    at: number,
+    end: number,
+    head: CallHead,
+    callback?: ResponseCallback,
+  ): FrameWriter {
+    const { database, callObserver } = this;
+    const prefixBytes = needsPrefix(database, bytes, at, end) ? PREFIX_BYTES : 0;
+    const keyBytes = prefixBytes + end - at;
+    const size = REQUEST_HEADER_BYTES + keyBytes + valueSizeOf(head);
+    this.#makeRoom(size);
     const id = callback
       ? this.#register(callback)
       : (this.#replies.reserve() << REPLY_KIND_BITS) | REPLY_KIND.encoded;
-    const start = frame.at;
-    this.callObserver?.onCall(id);
-    const flags = this.callObserver === undefined ? 0 : FLAG_WITH_META;
-    encodeRequest(frame, { id, opcode: OP_CALL, flags, key }, this.database);
-    writeCall(frame, call);
-    frame.view.setUint32(start + SIZE_AT, frame.at - start, true);
+    callObserver?.onCall(id);
+    const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
+    frame.reserve(size);
+    const { view, at: start } = frame;
+    view.setInt32(start + SIZE_AT, size, true);
+    view.setInt32(start + ID_AT, id, true);
+    view.setInt32(start + REQUEST_OPCODE_AT, OP_CALL, true);
+    view.setInt32(start + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
+    view.setInt32(start + REQUEST_DEADLINE_AT, 0, true);
+    const keyAt = start + REQUEST_HEADER_BYTES;
+    if (prefixBytes !== 0) view.setUint16(keyAt, PREFIX_MARK | (database << 8), true);
+    frame.at = copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
+    writeCallHead(frame, head);
+    return frame;
+  }
+
+  fitsCall(keyBytes: number, head: Omit<CallHead, 'version'>): boolean {
+    return requestSizeOf(keyBytes, head) <= this.#thread.limits.maxFrameBytes;
   }
 
   /** Returns the size of its request. Throws `ReplyError` if that is too large. */
-  checkCallSize(keyBytes: number, call: Omit<Call, 'version'>): number {
-    const bytes = CALL_MARGIN_BYTES + keyBytes + sizeOf(call);
-    if (bytes > this.#thread.limits.maxFrameBytes) throw new ReplyError(COMMAND_TOO_LARGE);
-    return bytes;
+  checkCallSize(keyBytes: number, head: Omit<CallHead, 'version'>): number {
+    if (!this.fitsCall(keyBytes, head)) throw new ReplyError(COMMAND_TOO_LARGE);
+    return requestSizeOf(keyBytes, head);
   }
 
   /** Like `addNative`, for a valid request that fits in a frame. */

@@ -1,22 +1,26 @@
 /**
- * Starts MGET, MSET, DEL and EXISTS from the bytes of their arguments. Keys that must be isolated
- * together travel in a CALL, which `pipeline/calls/multiKeyCalls.ts` runs on their owner.
+ * Runs an MGET, MSET, DEL or EXISTS whose keys are in several slots of a cluster, from the bytes of
+ * its arguments. The keys of one slot are isolated together, so they travel in a CALL.
  *
- *   a node without peers, or one slot ─▶ one CALL
- *   several slots ─┬▶ a native request for a key that is alone in its slot ─┬▶ one reply
- *                  └▶ a CALL for the keys that share a slot ────────────────┘
+ *   command ─┬▶ a native request for a key that is alone in its slot ─┬▶ one reply
+ *            └▶ a CALL for the keys that share a slot ────────────────┘
  */
 import { SLOTS, slotOfName } from '../../base/slot.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { requiredPermissions } from '../../protocol/commands.js';
 import { type ArgumentRanges, endOf, startOf } from '../../protocol/resp/argumentRanges.js';
-import { type MultiKeyCommand, multiKeyCommandOf } from '../../protocol/resp/multiKeyCommands.js';
+import { encodedSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { error } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { OP_CALL, OP_DELETE, OP_GET, OP_SET } from '../../protocol/wire.js';
+import { MAX_KEY_BYTES, OP_CALL, OP_DELETE, OP_GET, OP_SET } from '../../protocol/wire.js';
+import {
+  type MultiKeyCommand,
+  multiKeyCommandOf,
+  permitsEachKey,
+} from '../../redis/datatypes/multiKeyCommands.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { ConnectionState } from './connectionState.js';
 import { partialError, statusErrorText } from './errorReplies.js';
@@ -47,7 +51,7 @@ const hasSlotOwners = ({ host }: ConnectionState): boolean =>
 function isPermitted(client: ConnectionState, command: MultiKeyCommand, args: ArgumentRanges) {
   const { principal, database } = client.session;
   if (principal instanceof ClientPrincipal)
-    return principal.callLimits.permitsEachKey(command, args, database);
+    return permitsEachKey(principal.callLimits, command, args, database);
   return (principal.permissions & requiredPermissions(command.opcode, 0)) !== 0;
 }
 
@@ -59,19 +63,15 @@ function maySplitMset(client: ConnectionState): boolean {
   return isAllowed && client.redirect === undefined && hasSlotOwners(client);
 }
 
-/** Returns false, and starts nothing, for another command or one that may be refused. */
-export function startSeveralKeys(client: ConnectionState, args: ArgumentRanges): boolean {
-  const { host, session } = client;
-  const command = multiKeyCommandOf(args, host.thread.limits.maxValueBytes);
-  if (command === undefined || !isPermitted(client, command, args)) return false;
-  if (!session.fitsCall(args)) return false;
-  if (host.hasPeers && spansSlots(args, command.step)) {
-    if (command.opcode === OP_SET && !maySplitMset(client)) return false;
-    startSlotBySlot(client, command, args);
-    return true;
-  }
-  if (client.redirect?.(args.bytes, startOf(args, 1), endOf(args, 1)) !== undefined) return false;
-  session.addCommand(args);
+/** Returns false, and starts nothing, for any other command and for one that may be refused. */
+export function startAcrossSlots(client: ConnectionState, args: ArgumentRanges): boolean {
+  const command = multiKeyCommandOf(args, client.host.thread.limits.maxValueBytes);
+  if (command === undefined || !spansSlots(args, command.step)) return false;
+  if (!isPermitted(client, command, args)) return false;
+  if (command.opcode === OP_SET && !maySplitMset(client)) return false;
+  const head = { commandBytes: encodedSizeOf(args, []), watched: NOT_WATCHING };
+  if (!client.session.fitsCall(MAX_KEY_BYTES, head)) return false;
+  startSlotBySlot(client, command, args);
   return true;
 }
 
@@ -99,16 +99,21 @@ export function startSlotBySlot(
     if (isGrouped && firstInSlot[slot] !== n) continue;
     firstInSlot[slot] = 0;
     if (nextInSlot[n] === 0) session.addKeyPart(parts, command, args, n);
-    else session.addCallPart(parts, args, argumentsOfSlot(nextInSlot, n, step));
+    else session.addCallPart(parts, argumentsOfSlot(args, nextInSlot, n, step), n);
   }
 }
 
 /** The name, and the arguments for the slot whose first key is argument `first`. */
-function argumentsOfSlot(nextInSlot: readonly number[], first: number, step: number): number[] {
-  const selected = [0];
-  for (let n = first; n !== 0; n = nextInSlot[n] as number)
-    for (let offset = 0; offset < step; offset++) selected.push(n + offset);
-  return selected;
+function argumentsOfSlot(
+  args: ArgumentRanges,
+  nextInSlot: readonly number[],
+  first: number,
+  step: number,
+): ArgumentRanges {
+  const bounds = [startOf(args, 0), endOf(args, 0)];
+  for (let key = first; key !== 0; key = nextInSlot[key] as number)
+    for (let n = key; n < key + step; n++) bounds.push(startOf(args, n), endOf(args, n));
+  return { bytes: args.bytes, view: args.view, bounds, count: bounds.length / 2 };
 }
 
 /** Joins the responses of the slots. If any fails, its error is the whole reply. */
