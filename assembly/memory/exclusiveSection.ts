@@ -1,6 +1,6 @@
 /**
  * The gate of the exclusive section, in which one lane executes requests and the others wait. It is
- * the only lock in the core, and only calls on several keys take it (`src/pipeline/calls/`).
+ * the only lock in the core, and only calls take it (`src/pipeline/calls/`).
  *
  * A lane pins the epoch and then reads the gate; the holder closes the gate and then reads each
  * lane's epoch. All four accesses are sequentially consistent, so a lane that was seen unpinned

@@ -2,12 +2,13 @@
  * Reads and writes a TCP socket without Node's streams, which allocate a buffer for every read and
  * a request for every write.
  */
-import { writevSync } from 'node:fs';
+import { writeSync, writevSync } from 'node:fs';
 import { Socket, type SocketConstructorOpts } from 'node:net';
 
 /** All sockets of a thread read into this buffer. */
 const READ_BUFFER = new ArrayBuffer(512 * 1024);
 const READ_VIEW = new Uint8Array(READ_BUFFER);
+const READ_DATA_VIEW = new DataView(READ_BUFFER);
 
 /** The socket's file descriptor, or -1 if it is closed or has none, as on Windows. */
 export function descriptorOf(socket: Socket): number {
@@ -21,9 +22,9 @@ export function descriptorOf(socket: Socket): number {
 export class DirectSocket extends Socket {
   /**
    * Gets the received bytes in place of `data` events. It may modify them, and must copy those
-   * that it needs after the call.
+   * that it needs after the call. `view` starts with them, and saves creating one for each read.
    */
-  reader: ((bytes: Uint8Array) => void) | undefined;
+  reader: ((bytes: Uint8Array, view: DataView) => void) | undefined;
 
   constructor(descriptor?: number) {
     const onread = { buffer: READ_VIEW, callback: (length: number) => this.#onRead(length) };
@@ -33,7 +34,7 @@ export class DirectSocket extends Socket {
   #onRead(length: number): boolean {
     const bytes = new Uint8Array(READ_BUFFER, 0, length);
     if (this.reader === undefined) return this.push(Buffer.from(bytes));
-    this.reader(bytes);
+    this.reader(bytes, READ_DATA_VIEW);
     return true;
   }
 }
@@ -60,7 +61,9 @@ export function writeDirectly(
 
 function tryWrite(descriptor: number, parts: readonly Uint8Array[]): number {
   try {
-    return writevSync(descriptor, parts);
+    const [first] = parts;
+    if (first === undefined || parts.length > 1) return writevSync(descriptor, parts);
+    return writeSync(descriptor, first, 0, first.length);
   } catch {
     // The stream waits if the kernel's buffer is full, and reports any other error as usual.
     return 0;

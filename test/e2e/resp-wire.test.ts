@@ -339,6 +339,23 @@ describe('a transaction', () => {
     expect(pairs.filter(([left, right]) => left !== right)).toEqual([]);
   });
 
+  it('is not needed for MGET to see an MSET or DEL of another thread whole', async () => {
+    const clients = [await open(), await open(), await open(), await open()];
+    const keys = Array.from({ length: 40 }, (_, n) => `whole${n}`);
+    const writes = (n: number): RespCommand =>
+      n % 3 === 0 ? ['DEL', ...keys] : ['MSET', ...keys.flatMap((key) => [key, n])];
+    const reads = (n: number): RespCommand => [n % 4 === 0 ? 'EXISTS' : 'MGET', ...keys];
+    // Connections are given to the threads in turn, so each thread gets a writer and a reader.
+    const runs = clients.map((client, c) =>
+      client.pipeline(Array.from({ length: 500 }, (_, n) => (c < 2 ? writes(n) : reads(n)))),
+    );
+    const frames = (await Promise.all(runs)).slice(2).flat();
+    const torn = frames.filter(({ items, text }) =>
+      items ? items.some(({ raw }) => raw !== items[0]?.raw) : text !== '0' && text !== '40',
+    );
+    expect(torn.map(({ raw }) => raw)).toEqual([]);
+  });
+
   it.each([
     ['SET w 1', 'SET w 1', false],
     ['SET w 1', 'FLUSHALL', false],

@@ -145,6 +145,8 @@ export class PreparedCall implements KeyspaceCall {
     let isLocal = true;
     let hasScript = false;
     const onKey = (bytes: Buffer, at: number, end: number): void => {
+      // Without peers, the only question is whether there is a second key.
+      if (this.isExclusive && !this.hasPeers) return;
       if (first !== undefined && equalsRange(first, bytes, at, end)) return;
       const isOwn = equalsRange(this.#key, bytes, at, end);
       this.isExclusive = first !== undefined;

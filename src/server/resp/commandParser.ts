@@ -97,9 +97,10 @@ export class CommandParser {
     return this.#input.length + (this.bounds.length > KEPT_BOUNDS ? this.bounds.byteLength : 0);
   }
 
-  /** Adds input. The chunk must stay unchanged until `release`. */
-  push(chunk: Uint8Array): void {
+  /** Adds input. The chunk must stay unchanged until `release`. `view` starts with it. */
+  push(chunk: Uint8Array, view?: DataView): void {
     if (this.#start === this.#end) {
+      if (view !== undefined) this.#show(chunk, view);
       this.#input = chunk;
       this.#isBorrowed = true;
       this.#start = 0;
@@ -260,10 +261,10 @@ export class CommandParser {
     return true;
   }
 
-  #show(bytes: Uint8Array): void {
+  #show(bytes: Uint8Array, view?: DataView): void {
     if (bytes === this.bytes) return;
     this.bytes = bytes;
-    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.view = view ?? new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   #checkBulk(type: number, length: number): void {

@@ -106,7 +106,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.replies = new ReplyQueue(socket, thread.counters, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
-    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
+    if (socket instanceof DirectSocket) socket.reader = (bytes, view) => this.#onData(bytes, view);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
       this.#onData(new Uint8Array(buffer, byteOffset, length)),
     );
@@ -209,11 +209,11 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return true;
   }
 
-  #onData(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array, view?: DataView): void {
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
-    this.#parser.push(bytes);
+    this.#parser.push(bytes, view);
     this.#process();
     if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
   }

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { connect, newNode } from './support/localNode.js';
+import { connect, newNode, type Options } from './support/localNode.js';
 
 const PARTIAL = /^-ERR the batch may have run in part; a slot failed with: /;
 

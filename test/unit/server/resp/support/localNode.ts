@@ -16,7 +16,7 @@ import { RespConnection } from '../../../../../src/server/resp/respConnection.js
 import { PipelineHarness } from '../../../../support/pipelineHarness.js';
 import { RespClient } from '../../../../support/respClient.js';
 
-interface Options {
+export interface Options {
   readonly principal?: Principal;
   readonly hasPeers?: boolean;
   readonly limits?: Partial<Limits>;
@@ -24,8 +24,7 @@ interface Options {
 }
 
 /** A request for a key that is the name of a status gets that status. */
-export function newNode(): PipelineHarness {
-  const harness = new PipelineHarness(1, MIB, 1024);
+export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHarness {
   const { pipeline, timers } = harness;
   const submit = pipeline.submit.bind(pipeline);
   pipeline.submit = (session, frame) => {
