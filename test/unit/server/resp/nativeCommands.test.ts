@@ -91,7 +91,7 @@ interface Setup {
 /** A node with a tier and tombstones, whose clock stands still. */
 async function start(setup: Setup = {}) {
   const { arenas = 1, database = 0, version = 2, hasPeers = false, principal = CLIENT } = setup;
-  const read: TierLink['reader']['read'] = async (_, use) => use(ON_DISK);
+  const read: TierLink['reader']['read'] = (_, use) => Promise.resolve(ON_DISK).then(use);
   const quotas = [{ database: 15, bytes: MIB, mode: 'noeviction' }] as const;
   const node = new PipelineHarness(arenas, 64 * MIB, MAX_VALUE_BYTES, undefined, { read }, quotas);
   vi.spyOn(node.timers, 'nowMs').mockReturnValue(NOW_MS);
@@ -133,7 +133,9 @@ it.each<Setup>([{ arenas: 2, database: 3, version: 3 }, { hasPeers: true }])(
   'every translated form does what it does in a transaction, with %j',
   SLOW,
   async (setup) => {
-    expect(await outcomes(setup, false)).toEqual(await outcomes(setup, true));
+    const [direct, queued] = [await outcomes(setup, false), await outcomes(setup, true)];
+    const pairs = direct.map((outcome, n) => [outcome, queued[n]]);
+    expect(pairs.filter(([own, expected]) => own !== expected).slice(0, 20)).toEqual([]);
   },
 );
 
