@@ -73,10 +73,15 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         spec,
       );
       const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
-      // These two share a bit.
-      const otherName = command.name === 'get' ? 'KEEP_TTL' : 'WITH_EXPIRY';
+      // These share their bits with other flags.
+      const otherNames = [
+        command.name === 'get' ? 'KEEP_TTL' : 'WITH_EXPIRY',
+        ...(command.name === 'touch'
+          ? ['IF_ABSENT', 'IF_PRESENT', 'TOMBSTONE']
+          : ['IF_PERSISTENT', 'IF_EXPIRING', 'NO_SIBLINGS']),
+      ];
       const known = flags
-        .filter(([name, mask]) => command.flags & mask && name !== otherName)
+        .filter(([name, mask]) => command.flags & mask && !otherNames.includes(name))
         .map(([name]) => name);
       expect([command.name, documented.sort()]).toEqual([command.name, known.sort()]);
     }
