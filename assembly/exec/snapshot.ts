@@ -93,7 +93,7 @@ function collect(keys: u32, database: u32, form: u32, bytesMax: u32): i32 {
 }
 
 /**
- * Whether the keys of the last `readKeys`, which must be in the inbox, still have its versions. With
+ * Whether the keys of the last `readKeys`, which must be in the inbox, have kept its versions. With
  * `isNext`, nothing else has run on this lane since, so a single batch is still hashed.
  */
 export function areKeysUnchanged(keys: u32, database: u32, isNext: bool): bool {

@@ -103,7 +103,7 @@ describe.each([
   });
 });
 
-test('an MGET of more keys than a batch, or of more bytes than a message, is complete', async () => {
+test('an MGET of more keys than a batch, or more bytes than a message, is complete', async () => {
   const { run, write, closeGate } = await start();
   const keys = Array.from({ length: 300 }, (_, n) => `many${n}`);
   const large = 'x'.repeat(700_000);
