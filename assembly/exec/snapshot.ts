@@ -97,20 +97,26 @@ function collect(keys: u32, database: u32, form: u32, bytesMax: u32): i32 {
  * `isNext`, nothing else has run on this lane since, so a single batch is still hashed.
  */
 export function areKeysUnchanged(keys: u32, database: u32, isNext: bool): bool {
-  const isHashed = isNext && keys <= BATCH_SIZE;
   pin();
+  // Entries may be moving, so neither a lookup during a section nor an earlier hint is reliable.
+  const isUnchanged = !isGateClosed() && digestOf(keys, database, isNext) == digest;
+  unpin();
+  return isUnchanged;
+}
+
+function digestOf(keys: u32, database: u32, isNext: bool): u64 {
+  const isHashed = isNext && keys <= BATCH_SIZE;
   let again = mix(0, clearVersionOf(database));
   for (let first: u32 = 0; first < keys; first += BATCH_SIZE) {
     const n = isHashed ? keys : decodeKeys(first, keys, database);
     for (let i: u32 = 0; i < n; i++) {
-      const item = itemOf(slotAt(i), isHashed);
+      const item = itemOf(slotAt(i), false);
       // The two reads of the floor enclose the two lookups.
       const word = item != 0 ? itemVersion(item) : ~floorVersion(load<u64>(slotAt(i), SLOT_HASH));
       again = mix(again, word);
     }
   }
-  unpin();
-  return again == digest;
+  return again;
 }
 
 /** Fills and hashes the slots of a batch for the entries from `first` on; returns their number. */
