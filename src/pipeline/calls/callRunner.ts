@@ -6,6 +6,7 @@
  * that exceeds its budget of work stores nothing either.
  *
  *   one key        run ─▶ write if the version is unchanged ─▶ after several conflicts ─┐
+ *   several reads  run ─▶ check that no version has changed ─▶ after several conflicts ─┤
  *   several keys   close the gate ─▶ run ─▶ check for room ─▶ write ─▶ open the gate ◀──┘
  */
 
@@ -44,6 +45,7 @@ import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { BufferedKeyspace, type Entry, type KeyspaceDeps } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
+import { MultiKeyCalls } from './multiKeyCalls.js';
 import { CallFrame, type CallView, PreparedCall } from './preparedCall.js';
 import {
   countSubscribers,
@@ -51,6 +53,7 @@ import {
   type ScriptMessage,
   sendMessages,
 } from './scriptMessages.js';
+import { Snapshot } from './snapshot.js';
 import {
   type AccessedStore,
   type FetchedItem,
@@ -120,6 +123,8 @@ export class CallRunner {
   readonly #deps: CallRunnerDeps;
   readonly #access: StoreAccess;
   readonly #section: ExclusiveSection;
+  readonly #snapshot: Snapshot;
+  readonly #multiKey: MultiKeyCalls;
   readonly #maxCallBytes: number;
   readonly #keyspaceDeps: KeyspaceDeps;
   readonly #output = new ReplyWriter(2);
@@ -137,6 +142,8 @@ export class CallRunner {
     this.#deps = deps;
     this.#access = new StoreAccess(deps.lane, deps.store);
     this.#section = new ExclusiveSection(deps.lane);
+    this.#snapshot = new Snapshot(deps.lane);
+    this.#multiKey = new MultiKeyCalls(deps, this.#section, this.#snapshot);
     const severalValues = 4 * deps.store.geometry.maxValueBytes;
     const usual = Math.min(CALL_BYTES, deps.work.maxHeapBytes);
     this.#maxCallBytes = Math.min(Math.max(usual, severalValues), MAX_CALL_BYTES);
@@ -230,12 +237,16 @@ export class CallRunner {
       const loading = command.load?.();
       if (loading !== undefined) return waitFor(queue, prepared, loading);
     }
+    const status = this.#multiKey.tryRun(prepared, this.#output, !this.#isPausing);
+    if (status !== undefined) return status;
     const start = this.#output.at;
     let outcome: Outcome = 'again';
     while (outcome === 'again') {
       this.#output.at = start;
       this.#messages = NO_MESSAGES;
-      outcome = prepared.isExclusive ? this.#attemptExclusively(prepared) : this.#attempt(prepared);
+      if (prepared.isExclusive) outcome = this.#attemptExclusively(prepared);
+      else
+        outcome = prepared.isSnapshot ? this.#attemptSnapshot(prepared) : this.#attempt(prepared);
       // A costly call is repeated in its next turn.
       if (outcome === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
     }
@@ -263,6 +274,18 @@ export class CallRunner {
     if (stalledMs < EAGER_MS) timers.soon(beginWait(queue));
     else timers.after(1, beginWait(queue));
     return undefined;
+  }
+
+  #attemptSnapshot(prepared: PreparedCall): Outcome {
+    const keys = prepared.namedKeys();
+    const attempt = (): Outcome => this.#attempt(prepared);
+    const outcome = this.#snapshot.check(
+      prepared.database,
+      keys,
+      this.#deps.clock.nowMs(),
+      attempt,
+    );
+    return outcome === 'changed' ? onConflict(prepared) : outcome;
   }
 
   #attemptExclusively(prepared: PreparedCall): Outcome {

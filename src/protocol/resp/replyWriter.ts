@@ -181,7 +181,7 @@ export class ReplyWriter extends FrameWriter {
   integer(value: number | bigint): void {
     const rounded = Number(value);
     if (rounded >= 0 && rounded < 2 ** 31) this.#header(INTEGER, rounded);
-    else this.ascii(`:${BigInt(value)}\r\n`);
+    else this.ascii(`:${Number.isSafeInteger(value) ? value : BigInt(value)}\r\n`);
   }
 
   bulk(bytes: Uint8Array): void {

@@ -27,11 +27,12 @@ import { DirectSocket } from '../../sockets/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
+import { startAcrossSlots } from './acrossSlots.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
-import type { NativeRequest } from './nativeCommands.js';
+import { type NativeCommand, type NativeRequest, nativeCommandOf } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
@@ -113,7 +114,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.session = new RespSession(thread, this.replies, this);
     // Without a login, the first command could not take the fast path.
     if (!thread.access?.requiresCredentials) this.isAuthenticated();
-    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
+    if (socket instanceof DirectSocket) socket.reader = (bytes, view) => this.#onData(bytes, view);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
       this.#onData(new Uint8Array(buffer, byteOffset, length)),
     );
@@ -216,12 +217,12 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return true;
   }
 
-  #onData(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array, view?: DataView): void {
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
     this.#isOneRead = this.replies.length === 0;
-    this.#parser.push(bytes);
+    this.#parser.push(bytes, view);
     this.#process();
     if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
   }
@@ -350,18 +351,25 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
 
   /** A command that would be refused, queued or tracked is left to `dispatch`. */
   #startNative(): boolean {
-    const parser = this.#parser;
-    const { nativeRequest } = this.host;
-    const command = nativeRequest.translate(parser);
-    if (command === undefined || (this.session.principal.permissions & command.permission) === 0)
-      return false;
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
     if (this.tracking !== undefined) return false;
-    const { bytes, bounds } = parser;
-    if (this.redirect?.(bytes, bounds[2] as number, bounds[3] as number) !== undefined)
+    const parser = this.#parser;
+    const command = nativeCommandOf(parser);
+    if (command !== undefined && this.#startOnOneKey(command)) return true;
+    const maySpanSlots = parser.count <= MAX_UNCHARGED_ARGUMENTS && this.host.hasPeers;
+    return maySpanSlots && startAcrossSlots(this, parser);
+  }
+
+  #startOnOneKey(command: NativeCommand): boolean {
+    const parser = this.#parser;
+    const { principal } = this.session;
+    if ((command.permissions & ~principal.permissions) !== 0) return false;
+    const keyAt = parser.bounds[2] as number;
+    const keyEnd = parser.bounds[3] as number;
+    if (principal instanceof ClientPrincipal && keyEnd - keyAt > principal.callLimits.maxKeyBytes)
       return false;
-    this.session.addNative(nativeRequest, parser, command);
-    return true;
+    if (this.redirect?.(parser.bytes, keyAt, keyEnd) !== undefined) return false;
+    return this.session.addNative(this.host.nativeRequest, parser, command);
   }
 
   isAuthenticated(): boolean {
