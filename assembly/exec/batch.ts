@@ -24,7 +24,7 @@ import {
 export const BATCH_SIZE: u32 = 64;
 
 /** The stride of an item's three prefetch loads: for the whole item, or for header and key. */
-const STRIDE_ITEM: u32 = 64;
+export const STRIDE_ITEM: u32 = 64;
 const STRIDE_HEADER: u32 = 18;
 
 /** Receives prefetched words, so that the compiler keeps the loads. */

@@ -62,6 +62,9 @@ export interface CoreFunctions {
   checkFits(keyLength: number, valueLength: number): number;
   checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
   feedFreeBytes(): number;
+  readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number;
+  /** Takes and returns 0 or 1. */
+  areKeysUnchanged(keys: number, database: number, isNext: number): number;
   collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */

@@ -23,6 +23,7 @@ const SHARES = {
   stale: 1,
   siblings: 1,
   combined: 2,
+  relay: 2,
 };
 const WEIGHTED_SCENARIOS = Object.entries(SHARES).flatMap(([name, share]) =>
   Array<string>(share).fill(name),

@@ -5,10 +5,15 @@
  */
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
+import { IdTable } from '../../base/idTable.js';
+import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
+import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
-import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+
+import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
+
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
 /**
@@ -18,13 +23,53 @@ export const SEQUENCE_MASK = 2 ** 26 - 1;
 
 /** Output of this size is written without waiting for more. */
 const FLUSH_BYTES = 128 * 1024;
-const MAX_SPARE_WRITERS = 4;
+/** The most memory that the spare writers may have together. */
+const MAX_SPARE_BYTES = 1024 * 1024;
+/** The longest time for which `flushLater` waits. */
+const MAX_DELAY_MS = 10;
 /** The memory of an early reply besides its bytes. */
 const EARLY_OVERHEAD_BYTES = 192;
 
 /** Shared by a thread's connections, which hold one only between a reply and the next `flush`. */
 const spareWriters: ReplyWriter[] = [];
-const earlyWriter = new ReplyWriter(2);
+let spareBytes = 0;
+
+function takeWriter(): ReplyWriter {
+  const spare = spareWriters.pop();
+  spareBytes -= spare?.bytes.length ?? 0;
+  return spare ?? new ReplyWriter(2, 4096);
+}
+
+function returnWriter(writer: ReplyWriter): void {
+  writer.clear(2 * FLUSH_BYTES);
+  if (spareBytes + writer.bytes.length > MAX_SPARE_BYTES) return;
+  spareBytes += writer.bytes.length;
+  spareWriters.push(writer);
+}
+
+/** Early replies share buffers of this size, as those from Node's pool do. */
+const EARLY_BUFFER_BYTES = 8 * 1024;
+let earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+
+interface EarlyReply {
+  /** Its sequence number. */
+  readonly id: number;
+  readonly view: DataView;
+  readonly at: number;
+  readonly end: number;
+}
+
+/** Takes the bytes of `earlyWriter` from `at` on, and leaves it with room for one as large. */
+function takeEarlyReply(id: number, at: number): EarlyReply {
+  const { bytes, view, at: end } = earlyWriter;
+  if (bytes.length > EARLY_BUFFER_BYTES) {
+    // It has grown, and may be much larger than the reply.
+    earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+    return { id, view: viewOf(bytes.slice(at, end)), at: 0, end: end - at };
+  }
+  if (end + (end - at) > EARLY_BUFFER_BYTES) earlyWriter = new ReplyWriter(2, EARLY_BUFFER_BYTES);
+  return { id, view, at, end };
+}
 
 export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
   if (outcome instanceof EncodedReplies) writer.data(outcome.bytes);
@@ -46,7 +91,7 @@ export class ReplyQueue {
   readonly #descriptor: number;
   readonly #counters: ThreadCounters;
   readonly #onBuffered: (bytes: number) => void;
-  readonly #early = new Map<number, Uint8Array>();
+  readonly #early = new IdTable<EarlyReply>();
   #output: ReplyWriter | undefined;
   #nextToReserve = 0;
   #nextToWrite = 0;
@@ -55,6 +100,7 @@ export class ReplyQueue {
   #muted: Set<number> | undefined;
   /** The writer's position at the latest `begin`. */
   #begunAt = 0;
+  #flushTimer: Timer | undefined;
   readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
 
   constructor(socket: Socket, counters: ThreadCounters, onBuffered: (bytes: number) => void) {
@@ -101,7 +147,7 @@ export class ReplyQueue {
   begin(sequence: number): ReplyWriter {
     let writer = earlyWriter;
     if (sequence === this.#nextToWrite) {
-      this.#output ??= spareWriters.pop() ?? new ReplyWriter(2, 4096);
+      this.#output ??= takeWriter();
       writer = this.#output;
     }
     writer.version = this.version;
@@ -129,21 +175,22 @@ export class ReplyQueue {
   }
 
   #keepEarly(sequence: number): void {
-    const bytes = Buffer.from(earlyWriter.frame());
-    earlyWriter.clear(FLUSH_BYTES);
-    this.#early.set(sequence, bytes);
-    this.earlyBytes += bytes.length + EARLY_OVERHEAD_BYTES;
-    this.#onBuffered(bytes.length + EARLY_OVERHEAD_BYTES);
+    const reply = takeEarlyReply(sequence, this.#begunAt);
+    const bytes = reply.end - reply.at + EARLY_OVERHEAD_BYTES;
+    this.#early.add(reply);
+    this.earlyBytes += bytes;
+    this.#onBuffered(bytes);
   }
 
   #writeEarly(writer: ReplyWriter): void {
     for (;;) {
-      const bytes = this.#early.get(this.#nextToWrite);
-      if (bytes === undefined) return;
-      this.#early.delete(this.#nextToWrite);
-      this.earlyBytes -= bytes.length + EARLY_OVERHEAD_BYTES;
+      const reply = this.#early.take(this.#nextToWrite);
+      if (reply === undefined) return;
+      const { view, at, end } = reply;
+      this.earlyBytes -= end - at + EARLY_OVERHEAD_BYTES;
       this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
-      writer.data(bytes);
+      writer.reserve(end - at);
+      copyRange(view, at, end, writer);
     }
   }
 
@@ -152,10 +199,18 @@ export class ReplyQueue {
     if (this.#output !== undefined) this.#scheduleFlush();
   }
 
+  /** Waits a short time for further replies, and for a `flush` that they then share. */
+  flushLater(timers: Timers): void {
+    if (this.#output !== undefined)
+      this.#flushTimer ??= timers.after(MAX_DELAY_MS, () => this.flush());
+  }
+
   flush(): void {
     const writer = this.#output;
     if (writer === undefined) return;
     this.#output = undefined;
+    this.#flushTimer?.cancel();
+    this.#flushTimer = undefined;
     const socket = this.#socket;
     if (socket.writable && writer.at > 0) {
       writeDirectly(socket, this.#descriptor, [writer.frame()]);
@@ -163,7 +218,6 @@ export class ReplyQueue {
       increment(this.#counters, COUNTER.bytesOut, writer.at);
       if (socket.writableLength > 0) this.#onBuffered(writer.at);
     }
-    writer.clear(2 * FLUSH_BYTES);
-    if (spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(writer);
+    returnWriter(writer);
   }
 }

@@ -24,8 +24,7 @@ export interface Options {
 }
 
 /** A request for a key that is the name of a status gets that status. */
-export function newNode(): PipelineHarness {
-  const harness = new PipelineHarness(1, MIB, 1024);
+export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHarness {
   const { pipeline, timers } = harness;
   const submit = pipeline.submit.bind(pipeline);
   pipeline.submit = (session, frame) => {
