@@ -3,8 +3,8 @@
  * that memory. The core has no strings, managed allocations, clock or I/O. Layout constants are
  * exported so that the host does not have to repeat them.
  *
- * Layers, lowest first: base, memory, table, policy, eviction, commands, exec. A folder imports
- * only from itself and from lower layers.
+ * Layers, lowest first: base, memory, table, policy, collection, eviction, commands, exec. A folder
+ * imports only from itself and from lower layers.
  */
 export * from "./base/wire";
 export {
@@ -21,7 +21,7 @@ export {
   COUNTER_STUBS_REMOVED, COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED, COUNTER_TIER_DEMOTED,
   COUNTER_TIER_READS, COUNTER_TIER_BLOCKED, COUNTER_TIER_PROMOTED, COUNTER_TIER_DROPPED,
   COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED, COUNTER_DELETED_ADDED,
-  COUNTER_DELETED_REMOVED, COUNTERS,
+  COUNTER_DELETED_REMOVED, COUNTER_TREES_BUILT, COUNTER_NODES_MOVED, COUNTERS,
 } from "./base/counters";
 export { DATABASES, CLEAR_TARGETS } from "./base/database";
 export { FRAME_HEADER_BYTES } from "./base/frame";
@@ -44,6 +44,7 @@ export {
   L_PENDING_READS, H_TIER_MIN_BYTES, H_WATERMARKS_AT, VERSION_COUNTER_BITS,
   H_LOCAL_CLEAR_VERSION, H_OBSERVED_VERSION, H_CLEAR_VERSIONS, H_QUOTA_BYTES, H_QUOTAS,
   H_QUOTAS_NOEVICTION, H_QUOTAS_VOLATILE, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
+  H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -63,7 +64,7 @@ export {
 export { closeGate, haveLanesLeft, openGate } from "./memory/exclusiveSection";
 export {
   ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_PENDING, STATE_LIVE,
-  STATE_DEAD, ITEM_TOMBSTONE, ITEM_PAGED, ITEM_INTENT, ITEM_LOCATED, ITEM_MERGED, ITEM_UNLINKED,
+  STATE_DEAD, ITEM_TOMBSTONE, ITEM_PAGED, ITEM_TREE, ITEM_LOCATED, ITEM_MERGED, ITEM_UNLINKED,
   ITEM_VERSION, ITEM_LIFETIME, ITEM_VALUE_LENGTH, ITEM_STATE, ITEM_KEY_LENGTH, ITEM_KIND,
   ITEM_POLICY_STATE, ITEM_LONG_KEY_LENGTH, ITEM_LONG_VALUE_LENGTH, LIFETIME_NONE, LIFETIME_SECONDS,
   LIFETIME_MS_MAX, LIFETIME_S_MAX,
@@ -78,16 +79,20 @@ export {
 export {
   SEGMENT_WORD, SEGMENT_USED, SEGMENT_DEAD_BASE, SEGMENT_EXPIRES_BY, SEGMENT_FREE, SEGMENT_ACTIVE,
   SEGMENT_SEALED, SEGMENT_CLEANING, SEGMENT_RETIRED, SEGMENT_OVERFLOW, SEGMENT_PAGES, POOL_SMALL,
-  POOL_MAIN, POOL_STUB,
+  POOL_MAIN, POOL_STUB, POOL_LEAF, POOL_BRANCH,
 } from "./memory/segment";
 export {
   LOCATION_BYTES, STUB_INLINE_BYTES, LOCATION_FILE_SHIFT, LOCATION_BLOCK_SHIFT, STUB_SHARE_PERCENT,
 } from "./memory/stub";
+export {
+  HEAD_LENGTH, HEAD_COUNT, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_DIGEST, HEAD_BASE_VERSION,
+  HEAD_NODE_BYTES, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS, NODE_HEADER_BYTES, NODE_DEAD,
+} from "./memory/treeNode";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";
 export {
   setFeedConsumers, feedFreeBytes, FEED_FRONT_BYTES, RECORD_FILLER, RECORD_PUT, RECORD_REMOVE,
-  RECORD_CLEAR, RECORD_PURGE,
+  RECORD_CLEAR, RECORD_PURGE, RECORD_EDIT, EDIT_HEADER_BYTES, ORIGIN_CHECKPOINT,
 } from "./table/feed";
 export { REGION_SHIFT } from "./table/regionCounts";
 export {
@@ -101,6 +106,7 @@ export { CLIMB_SHARE } from "./policy/hillClimber";
 export {
   REGION_OUT, REGION_WINDOW, REGION_PROBATION, REGION_PROTECTED, REGIONS,
 } from "./policy/regions";
+export { CHECKPOINT_IDLE_MS } from "./eviction/checkpoint";
 export { CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES } from "./eviction/cleanerBatch";
 export { changeCount, sweep, sweepLines, sweptExpiry } from "./eviction/sweep";
 export {
@@ -129,7 +135,7 @@ export {
   collectGauges, GAUGE_SEGMENTS, GAUGE_SEGMENTS_FREE, GAUGE_SEGMENTS_SMALL, GAUGE_SEGMENTS_MAIN,
   GAUGE_SEGMENTS_OVERFLOW, GAUGE_SEGMENTS_PAGES, GAUGE_SEGMENT_BYTES, GAUGE_TABLE_BYTES,
   GAUGE_GHOST_BYTES, GAUGE_STORE_BYTES, GAUGE_USED_BYTES, GAUGE_DEAD_BYTES, GAUGE_MIN_STORE_BYTES,
-  GAUGE_SEGMENTS_STUBS, GAUGES,
+  GAUGE_SEGMENTS_STUBS, GAUGE_SEGMENTS_NODES, GAUGES,
 } from "./exec/gauges";
 export { recoverLane } from "./exec/laneRecovery";
 export { BATCH_SLOT_BYTES } from "./exec/slot";

@@ -34,6 +34,21 @@ export function copyBytes(to: u32, from: u32, length: u32): void {
   }
 }
 
+/** Like `copyBytes`, and faster than `memory.copy` up to a few kilobytes. */
+export function copyVectors(to: u32, from: u32, length: u32): void {
+  if (length >= 64) {
+    for (let at: u32 = 0; at < length - 64; at += 64) copy64(to + at, from + at);
+    copy64(to + length - 64, from + length - 64);
+  } else if (length >= 16) {
+    copyBytes(to, from, length);
+  } else if (length >= 8) {
+    store<u64>(to, load<u64>(from));
+    store<u64>(to + length - 8, load<u64>(from + length - 8));
+  } else {
+    for (let at: u32 = 0; at < length; at++) store<u8>(to + at, load<u8>(from + at));
+  }
+}
+
 @inline
 export function sameBytes(a: u32, b: u32, length: u32): bool {
   return difference(a, b, length) == 0;

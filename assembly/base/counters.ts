@@ -66,7 +66,10 @@ export const COUNTER_TOMBSTONES_REMOVED: u32 = 54;
 /** The subset of tombstones left by deletes rather than by expiry. */
 export const COUNTER_DELETED_ADDED: u32 = 55;
 export const COUNTER_DELETED_REMOVED: u32 = 56;
-export const COUNTERS: u32 = 57;
+/** Trees built from packed values, and their nodes that the cleaner has moved. */
+export const COUNTER_TREES_BUILT: u32 = 57;
+export const COUNTER_NODES_MOVED: u32 = 58;
+export const COUNTERS: u32 = 59;
 
 @inline
 export function count(counter: u32): void {

@@ -58,6 +58,11 @@ export const GHOST_ITEM_BYTES_TARGET: u32 = 252;
 /** With smaller items, the ghost grows by up to this many segments. */
 export const GHOST_SEGMENTS_MAX: u32 = 128;
 
+/** A larger collection becomes a tree (`treeNode.ts`), and a larger leaf or branch is split. */
+const PACKED_BYTES_MAX: u32 = 4096;
+const LEAF_BYTES_MAX: u32 = 1024;
+export const CHILDREN_MAX: u32 = 32;
+
 /* Geometry, written by `format` and constant from then on. */
 export const H_MAGIC: u32 = 64;
 export const H_LANES: u32 = 68;
@@ -149,6 +154,14 @@ export const H_QUOTAS_VOLATILE: u32 = 2824;
 export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
+/** Written by the host: a smaller shape of trees, for tests; 0 = the default. */
+export const H_PACKED_BYTES_MAX: u32 = 3968;
+export const H_LEAF_BYTES_MAX: u32 = 3972;
+export const H_CHILDREN_MAX: u32 = 3976;
+/** Whether the arena has ever had a tree. */
+export const H_HAS_TREES: u32 = 3980;
+/** The ticket of the next edit record: see `feed.ts`. */
+export const H_TICKET: u32 = 4032;
 /** The block of u64 gauges written by `collectGauges`. */
 export const H_GAUGES: u32 = 1024;
 
@@ -163,8 +176,10 @@ export const L_ATTACHED: u32 = 24;
 export const L_SPARE_BUCKET: u32 = 28;
 /** The cleaner's state: see `cleaner.ts`. */
 export const L_CLEANING: u32 = 32;
-/** The item whose pages this lane is about to retire, 0 = none: see `entry.ts`. */
+/** The item whose pages or nodes this lane is about to retire, 0 = none: see `entry.ts`. */
 export const L_REMOVING: u32 = 48;
+/** The head of the edit record that this lane prepared last: see `feed.ts`. */
+export const L_EDITED: u32 = 52;
 export const L_FEED_HEAD: u32 = 64;
 export const L_FEED_PREPARED: u32 = 68;
 /** The tails of the two feed consumers: the data log and replication. */
@@ -183,7 +198,7 @@ export const L_CURSORS: u32 = 768;
 export const L_BATCH: u32 = 1024;
 /** The lane's counters for each database: see `quota.ts`. */
 export const L_DATABASES: u32 = 3584;
-/** Scratch space for `cleanerBatch.ts` and `sample.ts`. */
+/** Scratch space for `cleanerBatch.ts`, `sample.ts` and `path.ts`. */
 export const L_SCRATCH: u32 = 4096;
 /** Hashes of evicted keys not yet written to the ghost: see `ghost.ts`. */
 export const L_EVICTED: u32 = 5632;
@@ -229,6 +244,9 @@ export let tierMib: u32 = 0;
 export let quotas: u32 = 0;
 export let noevictionQuotas: u32 = 0;
 export let volatileQuotas: u32 = 0;
+export let packedBytesMax: u32 = 0;
+export let leafBytesMax: u32 = 0;
+export let childrenMax: u32 = 0;
 export let inboxBytes_: u32 = 0;
 export let outboxBytes_: u32 = 0;
 export let feedBytes_: u32 = 0;
@@ -281,7 +299,14 @@ export function readGeometry(n: u32): void {
   volatileQuotas = quotas & load<u32>(H_QUOTAS_VOLATILE);
   key0 = load<u64>(H_KEY0);
   key1 = load<u64>(H_KEY1);
+  packedBytesMax = readOrDefault(H_PACKED_BYTES_MAX, PACKED_BYTES_MAX);
+  leafBytesMax = readOrDefault(H_LEAF_BYTES_MAX, LEAF_BYTES_MAX);
+  childrenMax = readOrDefault(H_CHILDREN_MAX, CHILDREN_MAX);
   readBuffers(n);
+}
+
+function readOrDefault(at: u32, maximum: u32): u32 {
+  return load<u32>(at) == 0 ? maximum : min<u32>(load<u32>(at), maximum);
 }
 
 /** Reads the offsets of lane `n`'s inbox, outbox and feed ring. */

@@ -24,6 +24,8 @@ export const OP_SCAN: u32 = 0x16;
 export const OP_CLEAR: u32 = 0x17;
 export const OP_LEASE: u32 = 0x1b;
 export const OP_FILL: u32 = 0x1c;
+export const OP_ELEMENTS: u32 = 0x1d;
+export const OP_EDIT: u32 = 0x1e;
 
 export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;
@@ -40,6 +42,8 @@ export const FLAG_KEEP_TTL: u32 = 1 << 10;
 /** The same bit in a GET. */
 export const FLAG_WITH_EXPIRY: u32 = FLAG_KEEP_TTL;
 export const FLAG_RETURN_OLD: u32 = 1 << 11;
+/** The same bit in a MERGE: the value is that of an edit record. */
+export const FLAG_EDIT_RECORD: u32 = FLAG_RETURN_OLD;
 export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
@@ -68,8 +72,35 @@ export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
 /** A value with tags, which clients check. A read of this type also accepts a plain value. */
 export const TYPE_TAGGED: u32 = 0x60;
-/** Internal to a node: a GET of an item of any type. */
+/** Internal to a node: a GET or ELEMENTS of an item of any type. */
 export const TYPE_ANY: u32 = 0xf0;
+
+/** The first byte of the value of ELEMENTS. */
+export const QUERY_COUNT: u32 = 0;
+export const QUERY_FIND: u32 = 1;
+export const QUERY_RANK: u32 = 2;
+export const QUERY_RANGE: u32 = 3;
+export const QUERY_BELOW: u32 = 4;
+export const QUERY_UP_TO: u32 = 5;
+export const QUERY_SCAN: u32 = 6;
+
+/** The first byte of each operation of an EDIT. */
+export const EDIT_PUT: u32 = 1;
+export const EDIT_REMOVE: u32 = 2;
+export const EDIT_INCREMENT: u32 = 3;
+export const EDIT_PUSH_LEFT: u32 = 4;
+export const EDIT_PUSH_RIGHT: u32 = 5;
+export const EDIT_DROP_LEFT: u32 = 6;
+export const EDIT_DROP_RIGHT: u32 = 7;
+export const EDIT_SET: u32 = 8;
+export const EDIT_LIMIT: u32 = 9;
+export const EDIT_OPERATIONS_MAX: u32 = 256;
+
+/** The responses to both describe the item, and how the node holds it. */
+export const COLLECTION_HEADER_BYTES: u32 = 20;
+export const FORM_PACKED: u32 = 0;
+export const FORM_TREE: u32 = 1;
+export const FORM_ON_DISK: u32 = 2;
 
 export const STATUS_OK: u32 = 0;
 export const STATUS_NOT_FOUND: u32 = 1;
@@ -79,6 +110,8 @@ export const STATUS_NOT_A_NUMBER: u32 = 4;
 export const STATUS_OVERFLOW: u32 = 5;
 export const STATUS_WRONG_TYPE: u32 = 6;
 export const STATUS_TOO_MANY_SIBLINGS: u32 = 7;
+export const STATUS_BEHIND: u32 = 8;
+export const STATUS_OUT_OF_RANGE: u32 = 9;
 export const STATUS_BAD_REQUEST: u32 = 16;
 export const STATUS_UNSUPPORTED: u32 = 17;
 export const STATUS_TOO_LARGE: u32 = 18;
@@ -100,6 +133,7 @@ export const STATUS_RATE_LIMITED: u32 = 33;
 export const STATUS_CROSS_SLOT: u32 = 34;
 export const STATUS_BAD_CONTEXT: u32 = 36;
 export const STATUS_WRONG_STRATEGY: u32 = 37;
+export const STATUS_CORRUPT: u32 = 38;
 
 /** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;

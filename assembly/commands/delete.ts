@@ -20,7 +20,8 @@ import { awaitValue } from "./pendingReads";
 import { has, keyAt, keyLength } from "./request";
 import { respondStatus, respondWrite } from "./response";
 import {
-  NO_MEMORY, WRITTEN, beginWrite, current, entryAt, entryWord, lookUp, nextVersion, present, write,
+  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, entryAt, entryWord, lookUp, nextVersion,
+  present, write,
 } from "./write";
 
 /** Another thread changed the key concurrently: retry. */
@@ -75,6 +76,18 @@ function removePresent(hash: u64): u32 {
   return DONE;
 }
 
+function writeTombstone(hash: u64): u32 {
+  const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
+  return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), expiryMs);
+}
+
+/** Deletes the live item that `lookUp` found, and returns a result of `write.ts`. */
+export function removeCurrent(hash: u64): u32 {
+  if (isReplicating()) return writeTombstone(hash);
+  const outcome = removePresent(hash);
+  return outcome == DONE ? WRITTEN : outcome == CHANGED ? CONFLICT : NO_MEMORY;
+}
+
 /** Writes a tombstone, even for an absent key, since a peer may still have it. */
 function removeWithTombstone(hash: u64): u32 {
   beginWrite();
@@ -90,10 +103,7 @@ function removeWithTombstone(hash: u64): u32 {
       else respondWrite(status, old, true, has(FLAG_RETURN_OLD) ? old : 0);
       return DONE;
     }
-    const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
-    const result = write(
-      hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), expiryMs,
-    );
+    const result = writeTombstone(hash);
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;
     count(old == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK);

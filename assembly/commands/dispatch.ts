@@ -11,18 +11,20 @@ import {
 } from "../base/permissions";
 import { readOnlyStatus } from "../base/readOnly";
 import {
-  FLAG_CURSOR, FLAG_DELTA, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL,
-  FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
+  FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT,
+  FLAG_INITIAL, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
-  OP_FILL, OP_LEASE,
-  OP_GET, OP_HELLO, OP_INCR, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
-  STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
-  STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
+  OP_EDIT, OP_ELEMENTS, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_MERGE, OP_PING, OP_SCAN,
+  OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN,
+  STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
+import { isCollection } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
-import { setOrigin } from "../table/feed";
+import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
 import { clear } from "./clear";
 import { remove } from "./delete";
+import { edit } from "./edit";
+import { elements } from "./elements";
 import { get } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
@@ -39,7 +41,8 @@ import { scan } from "./scan";
 import { set } from "./set";
 import { touch } from "./touch";
 
-const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION;
+const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION
+  | FLAG_CURSOR;
 const SET_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT
   | FLAG_KEEP_TTL | FLAG_RETURN_OLD | FLAG_WITH_META;
 const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK;
@@ -47,7 +50,9 @@ const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META;
 const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
-  | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR;
+  | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD;
+const EDIT_RECORD_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
+const ELEMENTS_FLAGS: u32 = FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY;
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
@@ -60,7 +65,8 @@ export const KIND_MAX: u32 = 5;
 function flagsFor(op: u32): u32 {
   switch (op) {
     case OP_GET: return GET_FLAGS;
-    case OP_SET: return SET_FLAGS;
+    case OP_SET:
+    case OP_EDIT: return SET_FLAGS;
     case OP_DELETE: return DELETE_FLAGS;
     case OP_TOUCH: return TOUCH_FLAGS;
     case OP_INCR: return INCR_FLAGS;
@@ -69,6 +75,7 @@ function flagsFor(op: u32): u32 {
     case OP_CLEAR: return FLAG_VERSION;
     case OP_LEASE: return LEASE_FLAGS;
     case OP_FILL: return FILL_FLAGS;
+    case OP_ELEMENTS: return ELEMENTS_FLAGS;
     default: return 0;
   }
 }
@@ -76,8 +83,10 @@ function flagsFor(op: u32): u32 {
 @inline
 function commandFor(op: u32): u32 {
   switch (op) {
-    case OP_GET: return COMMAND_GET;
+    case OP_GET:
+    case OP_ELEMENTS: return COMMAND_GET;
     case OP_SET:
+    case OP_EDIT:
     case OP_LEASE:
     case OP_FILL: return COMMAND_SET;
     case OP_DELETE: return COMMAND_DELETE;
@@ -93,7 +102,7 @@ function commandFor(op: u32): u32 {
 
 @inline
 export function hasKey(op: u32): bool {
-  return op - OP_GET <= OP_MERGE - OP_GET || isLeaseOrFill(op);
+  return op - OP_GET <= OP_MERGE - OP_GET || op - OP_LEASE <= OP_EDIT - OP_LEASE;
 }
 
 @inline
@@ -116,6 +125,8 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
     case OP_CLEAR: return isReplayedClear(op) ? runRecord(op, hash, permissions) : clear();
     case OP_LEASE: return lease(hash);
     case OP_FILL: return fill(hash);
+    case OP_ELEMENTS: return elements(hash);
+    case OP_EDIT: return edit(hash);
     default: return ping();
   }
 }
@@ -155,11 +166,12 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
  */
 @inline
 function isKindValid(op: u32, permissions: u32): bool {
+  const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
+  if (kind() == TYPE_ANY) return (op == OP_GET || op == OP_ELEMENTS) && isOwn;
+  if (op == OP_ELEMENTS || op == OP_EDIT) return isCollection(kind());
   if (kind() <= KIND_MAX) return true;
   if (op == OP_CLEAR) return kind() < CLEAR_TARGETS;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
-  const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
-  if (kind() == TYPE_ANY) return op == OP_GET && isOwn;
   if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;
   return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn);
 }
@@ -181,7 +193,7 @@ export function waitedMs(arrivalMs: u32): i32 {
 function isWrite(op: u32): bool {
   // A merge with a location refers to a record that is already in the data log.
   return (op >= OP_SET && op <= OP_MERGE && !has(FLAG_LOCATION)) || op == OP_CLEAR
-    || isLeaseOrFill(op);
+    || isLeaseOrFill(op) || op == OP_EDIT;
 }
 
 /** Whether the request replays a clear made elsewhere. */
@@ -213,10 +225,13 @@ function isKeylessValid(op: u32): bool {
 function isKeyedValid(op: u32): bool {
   if (keyLength == 0) return false;
   // The version in a PEEK is used only for routing.
-  if (op == OP_GET) return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION));
+  if (op == OP_GET) {
+    return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION | FLAG_CURSOR));
+  }
+  if (op == OP_ELEMENTS) return true;
   if (!isExpiryValid()) return false;
   if (op == OP_FILL) return has(FLAG_VERSION) && !(has(FLAG_NO_VALUE) && valueLength != 0);
-  if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
+  if (op != OP_SET && op != OP_MERGE && op != OP_EDIT && valueLength != 0) return false;
   if (op == OP_LEASE) return has(FLAG_TTL);
   if (op == OP_DELETE && has(FLAG_PEEK)) return flags == (FLAG_PEEK | FLAG_VERSION);
   if (has(FLAG_KEEP_TTL) && has(FLAG_TTL | FLAG_EXPIRY)) return false;
@@ -227,8 +242,15 @@ function isKeyedValid(op: u32): bool {
 /** A record has a version, and a tombstone has no value. */
 @inline
 function isMergeValid(): bool {
+  if (has(FLAG_EDIT_RECORD) && !isEditRecordValid()) return false;
   return has(FLAG_VERSION) && field(FLAG_VERSION) <= VERSION_MAX
     && !(has(FLAG_TOMBSTONE) && valueLength != 0) && isLocationValid();
+}
+
+@inline
+function isEditRecordValid(): bool {
+  return (flags & ~EDIT_RECORD_FLAGS) == 0 && isCollection(kind())
+    && valueLength >= EDIT_HEADER_BYTES;
 }
 
 /** With a disk tier, a record may carry its location, and may then omit its value. */

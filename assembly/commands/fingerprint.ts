@@ -5,11 +5,12 @@
  *
  * A fingerprint covers the expiry, the kind, the length and the first bytes of the value; reading
  * whole values would dominate the cost of repair. The bytes are left out for values that may be
- * only on disk.
+ * only on disk, and for large collections, whose order changes when a tree is built.
  */
 import { tierMinBytes } from "../base/layout";
 import { itemExpiryMs, itemInlineAt, itemKind } from "../memory/item";
 import { isAlive, isPaged, valueLength } from "../memory/itemStatus";
+import { isLargeCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isStub, stubLength } from "../memory/stub";
 
@@ -28,7 +29,7 @@ export function valueFingerprint(item: u32): u32 {
   if (!isAlive(item)) return 0;
   const length = isStub(item) ? stubLength(item) : valueLength(item);
   let sum = mix(mix(u64(length), u64(itemKind(item))), itemExpiryMs(item));
-  if (tierMinBytes == 0 || length < tierMinBytes) {
+  if ((tierMinBytes == 0 || length < tierMinBytes) && !isLargeCollection(itemKind(item), length)) {
     const inlineAt = itemInlineAt(item);
     const at = isPaged(item) ? load<u32>(inlineAt + PAGE_LIST_HEADER) : inlineAt;
     const end = at + min<u32>(length, PREFIX_BYTES);

@@ -3,13 +3,14 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
   RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY, TYPE_MASK,
   TYPE_TAGGED,
 } from "../base/wire";
-import { itemType } from "../memory/item";
+import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
+import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { entryItem, find, findAtHint, foundEntry } from "../table/table";
@@ -17,7 +18,7 @@ import { onHit } from "../policy/policy";
 import { rejectWrongType } from "./condition";
 import { DONE } from "./outcome";
 import { queueRead } from "./pendingReads";
-import { has, keyAt, keyLength, kind } from "./request";
+import { field, has, keyAt, keyLength, kind } from "./request";
 import { respond, respondMeta, respondStatus, respondValue } from "./response";
 
 /**
@@ -34,10 +35,20 @@ export function get(hash: u64): u32 {
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
   if (!isPeek) count(COUNTER_GET_OK);
-  if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
+  if (has(FLAG_CURSOR) && dependsOnRecord(item)) respondValue(STATUS_OK, item, true);
+  else if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
   else if (isStub(item)) queueRead(item);
   else respondValue(STATUS_OK, item, has(FLAG_WITH_META));
   return DONE;
+}
+
+/**
+ * For compaction of the data log: whether the item is a tree that only edit records have changed
+ * since the whole record whose version is the request's CURSOR.
+ */
+function dependsOnRecord(item: u32): bool {
+  const version = field(FLAG_CURSOR);
+  return isTree(item) && headBaseVersion(item) <= version && version < itemVersion(item);
 }
 
 /** Whether the request accepts an item of `type`, which is not the one that it names. */

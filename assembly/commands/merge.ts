@@ -9,23 +9,26 @@
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
-  FLAG_CURSOR, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE, FLAG_VERSION,
-  STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE,
+  FLAG_VERSION, STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import {
-  compareValue, isExpiredForPeers, isLease, valueLength as lengthOf,
+  compareValue, copyValue, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
+import { digestOf, isLargeCollection } from "../memory/packed";
 import { isStub, setLocation, stubLength } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordMerged } from "../memory/version";
 import { rejectWith } from "./condition";
+import { mergeEdit } from "./edit";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respondStatus } from "./response";
+import { respondStatus, scratchAt } from "./response";
 import { mergeLocation, writeStub } from "./tier";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, present, write, written,
@@ -34,6 +37,7 @@ import {
 /** Applies the request's record unless the stored item is at least as new. */
 export function merge(hash: u64): u32 {
   if (has(FLAG_IF_PRESENT)) return mergeLocation(hash);
+  if (has(FLAG_EDIT_RECORD)) return mergeEdit(hash);
   const fit = checkFits(keyLength, valueLength);
   if (fit != STATUS_OK) return rejectWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);
@@ -114,5 +118,9 @@ function isNewer(version: u64, tombstone: u32, item: u32): bool {
   if (kind() != itemKind(item)) return kind() > itemKind(item);
   const length = isStub(item) ? stubLength(item) : lengthOf(item);
   if (valueLength != length) return valueLength > length;
-  return compareValue(valueAt, item, length) > 0;
+  const order = compareValue(valueAt, item, length);
+  if (order == 0 || isTree(item) || !isLargeCollection(kind(), length)) return order > 0;
+  // Another replica may hold either value as a tree, and must choose the same one.
+  copyValue(scratchAt(), item, length);
+  return digestOf(kind(), valueAt, length) > digestOf(kind(), scratchAt(), length);
 }

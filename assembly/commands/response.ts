@@ -7,8 +7,9 @@
  */
 import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR, RESPONSE_EXPIRY,
-  RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
+  FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_ELEMENTS, OP_GET, RESPONSE_CURSOR,
+  RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
+  STATUS_OK,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
@@ -18,6 +19,7 @@ import { has, opcode, requestId } from "./request";
 export const MESSAGE_HEADER_BYTES: u32 = 16;
 const MESSAGE_LENGTH: u32 = 4;
 const MESSAGE_CLOSE: u32 = 8;
+const SCRATCH_GAP_BYTES: u32 = 128;
 const FIELDS: u32 = RESPONSE_VERSION | RESPONSE_TTL | RESPONSE_CURSOR | RESPONSE_EXPIRY;
 
 /** The write position in the outbox. */
@@ -44,6 +46,12 @@ export function responseBytes(): u32 {
 @inline
 export function outboxFull(): bool {
   return responseBytes() >= MESSAGE_BYTES_MAX;
+}
+
+/** Scratch space in the outbox, past any headers that the next response can need. */
+@inline
+export function scratchAt(): u32 {
+  return next + SCRATCH_GAP_BYTES;
 }
 
 @inline
@@ -135,7 +143,8 @@ export function respondMalformed(status: u32, id: u32): void {
 @inline
 function metaFlags(item: u32): u32 {
   if (itemExpiryMs(item) == 0) return RESPONSE_VERSION;
-  const expiry = has(FLAG_WITH_EXPIRY) && opcode() == OP_GET ? RESPONSE_EXPIRY : 0;
+  const isRead = opcode() == OP_GET || opcode() == OP_ELEMENTS;
+  const expiry = has(FLAG_WITH_EXPIRY) && isRead ? RESPONSE_EXPIRY : 0;
   return RESPONSE_VERSION | RESPONSE_TTL | expiry;
 }
 
@@ -169,6 +178,12 @@ export function respondValue(status: u32, item: u32, meta: bool): void {
 export function respondMeta(status: u32, item: u32): void {
   const flags = metaFlags(item);
   writeMeta(respond(status, flags, itemKind(item), 0), item, flags);
+}
+
+/** Responds with OK and the metadata of `item` unless it is 0; returns the offset of the body. */
+export function respondBody(item: u32, kind: u32, bodyBytes: u32): u32 {
+  const flags = item == 0 ? 0 : metaFlags(item);
+  return writeMeta(respond(STATUS_OK, flags, kind, bodyBytes), item, flags);
 }
 
 /**

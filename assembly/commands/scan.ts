@@ -18,10 +18,10 @@
 import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { BUCKET_BYTES, LINE_BYTES, outboxAt_, tableAt, tableBuckets } from "../base/layout";
+import { BUCKET_BYTES, LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_META, RESPONSE_CURSOR,
-  RESPONSE_HEADER_BYTES, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
+  SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { STATE_LIVE, itemDatabase, itemKeyAt, itemKeyLength, itemState } from "../memory/item";
@@ -34,7 +34,7 @@ import {
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
 import { field, has, keyAt, keyLength } from "./request";
-import { respond, respondStatus, responseBytes } from "./response";
+import { respond, respondStatus, scratchAt } from "./response";
 
 const FINGERPRINT_BYTES: u32 = 4;
 const POSITION_BITS: u64 = 16;
@@ -71,7 +71,7 @@ export function scan(): u32 {
   keysLeft = u32(limit);
   bodyBytes = 0;
   // Keys are collected in scratch space and moved behind the header once their size is known.
-  bodyAt = bodyScratchAt();
+  bodyAt = scratchAt();
   const first = bucket;
   const bucketEnd = min<u32>(bucket + BUCKETS_MAX, tableBuckets);
   for (; bucket < bucketEnd; bucket++, chainPosition = 0) {
@@ -87,12 +87,6 @@ export function scan(): u32 {
   memory.copy(fieldsAt + FIELD_BYTES, bodyAt, bodyBytes);
   count(COUNTER_SCAN_OK);
   return DONE;
-}
-
-/** Scratch space in the outbox, past any headers that the response can need. */
-@inline
-function bodyScratchAt(): u32 {
-  return outboxAt_ + responseBytes() + 64 + RESPONSE_HEADER_BYTES + FIELD_BYTES;
 }
 
 /**

@@ -5,28 +5,35 @@
 import { databaseOf } from "../base/database";
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { chargeCursor, survivorReserve } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { holdsGate } from "../memory/exclusiveSection";
-import { ITEM_MERGED, ITEM_TOMBSTONE, itemKeyAt, itemKeyLength } from "../memory/item";
+import { ITEM_MERGED, ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength } from "../memory/item";
 import { isAlive, valueLength } from "../memory/itemStatus";
 import {
-  FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, releasePendingPages,
+  FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, needSegments,
+  releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, usesQuota,
+  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, treeCharge, usesQuota,
 } from "../memory/quota";
 import { isStub } from "../memory/stub";
+import { headNodeBytes, isTree } from "../memory/treeNode";
 import {
   readClearVersion, readFloor, setClock, versionAfter, versionOfInsert,
 } from "../memory/version";
 import { replaceEntry } from "../table/entry";
-import { dropRecord, fitsFeed, prepareItem, publishRecord } from "../table/feed";
+import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";
 import {
   entryItem, findAtHint, findForWrite, foundAt, foundEntry, wasAbsent,
 } from "../table/table";
 import {
-  initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolForNew,
+  initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
+import { abortDraft, beginDraft, draftGrowth, draftSegments } from "../collection/draft";
+import {
+  buildHead, cursorOfHead, discardHead, openTree, swapHead, treeLength, treeNodeBytes,
+} from "../collection/tree";
 import { enforceItemLimit } from "../eviction/itemLimit";
 import { isSweepingCleared, sweepForQuota } from "../eviction/sweep";
 import { insertItem, wasChainFull } from "./insert";
@@ -126,6 +133,11 @@ export function checkQuotaAt(database: u32, bytes: i32, persistentBytes: i32, no
   return result;
 }
 
+/** The bytes that a quota charges for an item's value. */
+function chargedLength(item: u32): u32 {
+  return isTree(item) ? treeCharge(headNodeBytes(item)) : valueLength(item);
+}
+
 /**
  * `checkQuota` for replacing `present`. A merge has slack, because replicas are not equally full.
  * So has a write in the exclusive section, which the host has checked together with the others.
@@ -133,7 +145,7 @@ export function checkQuotaAt(database: u32, bytes: i32, persistentBytes: i32, no
 function checkWrite(keyAt: u32, keyLength: u32, length: u32, expiryMs: u64, isMerge: bool): u32 {
   const overhead = keyLength + ITEM_CHARGE;
   const added = overhead + length;
-  const removed = present != 0 && usesQuota(present) ? overhead + valueLength(present) : 0;
+  const removed = present != 0 && usesQuota(present) ? overhead + chargedLength(present) : 0;
   const persistent = (expiryMs == 0 ? added : 0) - (removed && isPersistent(present) ? removed : 0);
   const database = databaseOf(keyAt, keyLength);
   return checkQuota(database, added - removed, persistent, isMerge || holdsGate());
@@ -199,6 +211,11 @@ export function abortWrite(item: u32): void {
 
 /** Republishes the current value with a new expiry. The key must be alive. */
 export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
+  if (isTree(current)) {
+    beginDraft(hash, survivorReserve());
+    openTree(current);
+    return writeTree(hash, itemFlags(current) & ITEM_MERGED, version, expiryMs, 0, 0);
+  }
   const keyAt = itemKeyAt(current);
   const keyLength = itemKeyLength(current);
   if (mayExceedQuota(keyAt, keyLength, valueLength(current))) {
@@ -219,6 +236,58 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
   }
   publishRecord();
   written = item;
+  onWritten(hash, false);
+  return WRITTEN;
+}
+
+/**
+ * Publishes the open tree in place of `current`, its last head, with a record of the operations
+ * that have changed it. Ends the draft in any case.
+ */
+export function writeTree(
+  hash: u64, flags: u32, version: u64, expiryMs: u64, operationsAt: u32, operationBytes: u32,
+): u32 {
+  // A touch keeps ITEM_MERGED without being a merge.
+  let result = checkTreeQuota(expiryMs, (flags & ITEM_MERGED) != 0 && operationsAt != 0);
+  if (result == WRITTEN) {
+    const policyState = policyStateAfter(current);
+    const head = buildHead(
+      current, poolAfterEdit(policyState), version, expiryMs, flags, policyState,
+    );
+    result = publishHead(hash, head, operationsAt, operationBytes);
+  }
+  if (result != WRITTEN) abortDraft();
+  return result;
+}
+
+function checkTreeQuota(expiryMs: u64, isMerge: bool): u32 {
+  const keyAt = itemKeyAt(current);
+  const keyLength = itemKeyLength(current);
+  const growth = u32(max<i32>(draftGrowth, 0));
+  if (!mayExceedQuota(keyAt, keyLength, treeCharge(growth))) return WRITTEN;
+  // An edit that adds nothing may still split a node, and must not be refused for that.
+  const isLonger = treeLength > valueLength(current);
+  const bytes = isLonger ? treeNodeBytes() : treeNodeBytes() - growth;
+  return checkWrite(keyAt, keyLength, treeCharge(bytes), expiryMs, isMerge);
+}
+
+function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u32): u32 {
+  if (head == 0) {
+    needSegments(draftSegments + 1);
+    return NO_MEMORY;
+  }
+  if (!prepareEdit(current, head, operationsAt, operationBytes)) {
+    discardHead(head);
+    return NO_MEMORY;
+  }
+  if (!swapHead(at, entry, hash, head)) {
+    dropRecord();
+    return CONFLICT;
+  }
+  publishRecord();
+  // Charging the whole tree would seal a segment every few edits.
+  chargeCursor(cursorOfHead(), u32(max<i32>(draftGrowth, 0)));
+  written = head;
   onWritten(hash, false);
   return WRITTEN;
 }

@@ -16,6 +16,8 @@
  * An item that a quota protects is never evicted. If it cannot be relocated, cleaning stops at it,
  * and resumes when a segment is free.
  *
+ * Segments of tree nodes are claimed and retired here, and walked by `nodeCleaner.ts`.
+ *
  *   cleaner state (per lane)   0 segment header u32, 0 = none | 4 next item u32 | 8 mode u32
  *                              12 bytes kept u32
  */
@@ -30,22 +32,24 @@ import {
 import { usesSampling } from "../base/policyKind";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_MAIN, minFreeSegments,
-  sealLane, survivorReserve, takeAllocated,
+  pagedBytesMax, sealLane, survivorReserve, takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
   STATE_DEAD, STATE_PENDING, decideItem, isUnlinked, itemBytes, itemPolicyState, itemState,
   itemVersion,
 } from "../memory/item";
-import { isCleared, isExpired, isExpiryTombstone } from "../memory/itemStatus";
+import { isCleared, isExpired, isExpiryTombstone, itemFootprint } from "../memory/itemStatus";
 import { closeIdlePageSegments, freePages } from "../memory/pages";
-import { pagesNeeded } from "../memory/pendingItem";
+import { nodeSegmentsNeeded, pagesNeeded } from "../memory/pendingItem";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
-  POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, retireSegment, segmentBase,
-  segmentDead, segmentUsed, segmentWord, swapWord, wordOf, wordPool, wordStamp, wordState,
+  POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, isNodePool,
+  retireSegment, sealSegment, segmentBase, segmentDead, segmentUsed, segmentWord, swapWord, wordOf,
+  wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { countResident } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
 import { removeDead, removeEntry } from "../table/entry";
 import { relocateItem } from "../table/relocate";
 import {
@@ -56,17 +60,19 @@ import {
   keepsQueuePosition, onEvicted, onSegmentClaimed, policyStateIfKept, poolAfter, shouldKeep,
   usesGhost,
 } from "../policy/policy";
+import { hasOpenedSegment, resetOpenedSegment } from "../collection/draft";
 import { evictBySampling } from "./admission";
 import {
   CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES, CLEANER_SLOT_ENTRY, CLEANER_SLOT_HASH,
   prefetchCleanerBatch, writeSlot,
 } from "./cleanerBatch";
 import { evictOrStub } from "./evictOrStub";
+import { NODES_ANY, NODES_DUE, NODES_FRAGMENTED, cleanNodes, findNodeVictim } from "./nodeCleaner";
 import { sweepIncrementally } from "./sweep";
 import { isProtected, refreshTombstoneProtection } from "./tombstoneProtection";
 import {
   MODE_COMPACT, MODE_POLICY, deadBytesNeeded, hasManyDeadSegments, isNextVictimDead, nextVictim,
-  recordEvicted, victimMode,
+  recordEvicted, selectNodes, victimMode,
 } from "./victimSelection";
 
 const CLEANER_NEXT: u32 = 4;
@@ -99,6 +105,8 @@ let isWriteWaiting: bool = false;
 let keptInRow: u32 = 0;
 /** Whether the last batch stopped at an item that it could neither relocate nor evict. */
 let isStuck: bool = false;
+/** The footprint of the trees evicted from the current segment, plus 1 for each other item. */
+let evictedBytes: u32 = 0;
 
 @inline
 function cleanerState(): u32 {
@@ -117,17 +125,42 @@ function targetFreeSegments(): u32 {
 /** Runs after each batch. If free segments are low, cleans in proportion to the allocations. */
 export function cleanIncrementally(): void {
   const allocated = takeAllocated();
+  if (allocated == 0) return;
+  if (hasOpenedSegment) compactNodes(allocated * COMPACTED_PER_FREED);
   const free = freeHint();
-  const target = targetFreeSegments();
-  if (allocated == 0 || (free >= target && (itemsMax != 0 || load<u32>(cleanerState()) == 0))) {
-    return;
-  }
+  if (free >= targetFreeSegments() && (itemsMax != 0 || !isCleaningItems())) return;
   const minFree = minFreeSegments();
   const deficit = free < minFree ? minFree - free : 0;
   sweepIncrementally(allocated);
   if (usesSampling() && deficit > 0 && !evictForCompaction(allocated * (1 + deficit))) return;
   const boost = min<u32>(allocated, BOOST_BYTES_MAX / BOOST_PER_ALLOCATED) * BOOST_PER_ALLOCATED;
   clean(allocated * (2 + 2 * deficit) + (keptAlmostAll ? boost : 0) + STEP_BYTES_MIN, false);
+}
+
+function isCleaningItems(): bool {
+  const header = load<u32>(cleanerState());
+  return header != 0 && !isNodePool(wordPool(segmentWord(header)));
+}
+
+/** Walks about `budget` bytes of the node segments that are due, even if memory is not low. */
+function compactNodes(budget: u32): void {
+  isStuck = false;
+  for (let walked: u32 = 0; walked < budget && !isStuck && !isCleaningItems();) {
+    if (load<u32>(cleanerState()) == 0) {
+      pin();
+      const header = findNodeVictim(NODES_DUE);
+      if (header == 0) resetOpenedSegment();
+      if (header == 0 || !claimNodes(header)) break;
+    }
+    walked += cleanBatch(CLEANER_BATCH_SIZE);
+  }
+  // The moves must not raise the next budget.
+  takeAllocated();
+}
+
+function claimNodes(header: u32): bool {
+  const word = segmentWord(header);
+  return isNodePool(wordPool(word)) && claim(header, word, MODE_COMPACT);
 }
 
 /**
@@ -152,18 +185,27 @@ function evictForCompaction(bytes: u32): bool {
 export function cleanOnDemand(): bool {
   for (let n: u32 = 0; n < segments * 2; n++) {
     if (canAllocateDeferred()) return true;
-    if (!clean(STEP_BYTES_MIN, true)) {
-      if (!usesSampling() || deadBytesNeeded == 0) return false;
-      evictForCompaction(segmentBytes);
-    }
+    if (!clean(STEP_BYTES_MIN, true) && !makeVictims()) return false;
     pin();
   }
   return false;
 }
 
+/**
+ * For a waiting write that has no segment to clean: evicts by sampling, or else turns to the nodes
+ * of trees, whose heads may all be in active segments. Returns whether to try again.
+ */
+function makeVictims(): bool {
+  const needed = usesSampling() ? deadBytesNeeded : 0;
+  if (needed != 0) evictForCompaction(segmentBytes);
+  if (needed != 0 && deadBytesNeeded != needed) return true;
+  return (!isStuck && (selectNodes(NODES_FRAGMENTED) || selectNodes(NODES_ANY))) || needed != 0;
+}
+
 /** Whether the deferred write would now find enough memory. */
 function canAllocateDeferred(): bool {
   const spare = i64(freeHint()) - i64(survivorReserve()) - 1;
+  if (nodeSegmentsNeeded != 0) return spare + 1 >= i64(nodeSegmentsNeeded);
   if (pagesNeeded == 0) return spare >= 0;
   const pages = max<i64>(spare, 0) * PAGES_PER_SEGMENT + freePages();
   return pages >= i64(pagesNeeded);
@@ -183,6 +225,7 @@ function needsFreeSegment(): bool {
 function clean(budget: u32, always: bool): bool {
   let walked: u32 = 0;
   isWriteWaiting = always;
+  isStuck = false;
   while (walked < budget) {
     if (load<u32>(cleanerState()) == 0) {
       if (always) closeIdlePageSegments();
@@ -224,21 +267,40 @@ function claimVictim(evicting: bool): bool {
     }
     if (header == 0) return false;
     const word = segmentWord(header);
-    const claimed = wordOf(SEGMENT_CLEANING, lane, wordPool(word), wordStamp(word));
-    if (wordState(word) != SEGMENT_SEALED || !swapWord(header, word, claimed)) continue;
-    store<u32>(cleanerState(), victimMode, CLEANER_MODE);
-    const used = segmentUsed(header);
-    // A fully dead segment needs no walk.
-    const from = segmentDead(header) >= used ? used : 0;
-    store<u32>(cleanerState(), segmentBase(header) + from, CLEANER_NEXT);
-    store<u32>(cleanerState(), 0, CLEANER_KEPT);
-    store<u32>(cleanerState(), header);
-    if (victimMode == MODE_POLICY && wordPool(word) != POOL_STUB) onSegmentClaimed(wordStamp(word));
+    if (!claim(header, word, victimMode)) continue;
+    if (victimMode == MODE_POLICY && wordPool(word) <= POOL_MAIN) onSegmentClaimed(wordStamp(word));
     resizeGhost(u32(countResident()));
     refreshTombstoneProtection();
     return true;
   }
   return false;
+}
+
+/** Makes a segment the current one, unless it is not sealed or its word has changed. */
+function claim(header: u32, word: u64, mode: u32): bool {
+  const claimed = wordOf(SEGMENT_CLEANING, lane, wordPool(word), wordStamp(word));
+  if (wordState(word) != SEGMENT_SEALED || !swapWord(header, word, claimed)) return false;
+  store<u32>(cleanerState(), mode, CLEANER_MODE);
+  const used = segmentUsed(header);
+  // A fully dead segment needs no walk.
+  const from = segmentDead(header) >= used ? used : 0;
+  store<u32>(cleanerState(), segmentBase(header) + from, CLEANER_NEXT);
+  store<u32>(cleanerState(), 0, CLEANER_KEPT);
+  store<u32>(cleanerState(), header);
+  evictedBytes = 0;
+  return true;
+}
+
+/** Like `cleanBatch`. Without memory for a move it puts the segment back, to clean others first. */
+function cleanNodeBatch(header: u32, from: u32, end: u32): u32 {
+  const evicts = load<u32>(cleanerState(), CLEANER_MODE) == MODE_POLICY;
+  const next = cleanNodes(from, min<u32>(end, from + STEP_BYTES_MAX), evicts);
+  isStuck = next == 0;
+  store<u32>(cleanerState(), next, CLEANER_NEXT);
+  if (isStuck || next >= end) store<u32>(cleanerState(), 0);
+  if (isStuck) sealSegment(header);
+  else if (next >= end) retireSegment(header);
+  return isStuck ? 0 : max<u32>(next - from, BATCH_COST_MIN);
 }
 
 /** Cleans up to `limit` items of the current segment; returns the bytes walked. */
@@ -247,6 +309,7 @@ function cleanBatch(limit: u32): u32 {
   const end = segmentBase(header) + segmentUsed(header);
   const from = load<u32>(cleanerState(), CLEANER_NEXT);
   const pool = wordPool(segmentWord(header));
+  if (isNodePool(pool)) return cleanNodeBatch(header, from, end);
   const hasGhost = usesGhost(pool);
   const first = laneAt + L_SCRATCH;
   let slot = first;
@@ -278,8 +341,13 @@ function cleanBatch(limit: u32): u32 {
 }
 
 function finishSegment(header: u32): void {
-  if (load<u32>(cleanerState(), CLEANER_MODE) != MODE_COMPACT) {
+  const mode = load<u32>(cleanerState(), CLEANER_MODE);
+  if (mode != MODE_COMPACT) {
     keptAlmostAll = load<u32>(cleanerState(), CLEANER_KEPT) > segmentBytes / 8 * 7;
+  }
+  // Quotas may protect every item, and leave only the dead space between nodes.
+  if (mode == MODE_POLICY && isWriteWaiting && evictedBytes == 0 && itemsMax == 0) {
+    selectNodes(NODES_FRAGMENTED);
   }
   store<u32>(cleanerState(), 0);
   retireSegment(header);
@@ -336,9 +404,15 @@ function evictWhenFull(item: u32, hash: u64, at: u32, entry: u64, pool: u32): vo
   cleanByPolicy(item, hash, at, entry, pool);
 }
 
+/** Edits gather the heads of any number of trees in one segment, which must not all go at once. */
+@inline
+function isSpared(item: u32): bool {
+  return isTree(item) && evictedBytes > pagedBytesMax();
+}
+
 @inline
 function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void {
-  const mustKeep = isProtected(item) || isProtectedByQuota(item);
+  const mustKeep = isProtected(item) || isProtectedByQuota(item) || isSpared(item);
   if (pool == POOL_STUB || !(mustKeep || shouldKeep(item, pool))) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_POLICY);
     return;
@@ -363,6 +437,7 @@ function evict(item: u32, hash: u64, at: u32, entry: u64, pool: u32, cause: u32)
   const policyState = itemPolicyState(item);
   if (!evictOrStub(at, entry, hash, item)) return;
   keptInRow = 0;
+  evictedBytes += isTree(item) ? itemFootprint(item) : 1;
   count(pool == POOL_STUB ? COUNTER_TIER_DROPPED : cause);
   if (pool != POOL_STUB) onEvicted(hash, pool, policyState);
 }

@@ -4,7 +4,7 @@
  * memory is low, lanes also sweep in proportion to their allocations, and faster while they find
  * expired items.
  * With replication the host's sweep leaves expiry tombstones (`itemStatus.ts`); the low-memory
- * sweep does not.
+ * sweep does not. With a disk tier it also checkpoints idle trees (`checkpoint.ts`).
  */
 import {
   COUNTER_DELETED_ADDED, COUNTER_ITEMS_ADDED, COUNTER_TOMBSTONES_ADDED, countTotal,
@@ -14,6 +14,8 @@ import {
   tableAt, tableBuckets,
 } from "../base/layout";
 import { POLICY_SIEVE } from "../base/policyKind";
+import { refreshReadOnlyStatus } from "../base/readOnly";
+import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemVersion } from "../memory/item";
@@ -22,12 +24,15 @@ import {
 } from "../memory/itemStatus";
 import { buildTombstone, discardTombstone } from "../memory/pendingItem";
 import { isStub } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
 import { removeDead, removeEntry, replaceEntry } from "../table/entry";
+import { readFeedConsumers } from "../table/feed";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
 } from "../table/table";
 import { initialPolicyState, poolAfter, poolForNew } from "../policy/policy";
+import { canCheckpoint, checkpoint } from "./checkpoint";
 
 /** Buckets whose items are prefetched together. */
 const BLOCK_BUCKETS: u32 = 8;
@@ -55,6 +60,8 @@ let debt: u64 = 0;
 let eager: bool = false;
 /** The earliest expiry seen by the last `sweep`, minus 1, so that 0 (never) is the maximum. */
 let earliestExpiry: u64 = 0;
+/** Set only during the host's sweep: the others may run in the middle of a write. */
+let checkpoints: bool = false;
 
 /**
  * Sweeps the next `lines` cache lines of the base table and their chains, at host time `now` (Unix
@@ -65,11 +72,18 @@ export function sweep(now: f64, lines: u32): u32 {
   earliestExpiry = u64.MAX_VALUE;
   const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
   let removed: u32 = 0;
+  checkpoints = canCheckpoint();
   for (let done: u32 = 0; done < lines; done += BLOCK_BUCKETS * LINES_PER_BUCKET) {
     pin();
     readClearVersion();
+    if (checkpoints) {
+      readFeedConsumers();
+      refreshReadOnlyStatus();
+    }
     removed += sweepBlock(blocks, true);
   }
+  if (checkpoints) sealFull();
+  checkpoints = false;
   unpin();
   return removed;
 }
@@ -152,6 +166,9 @@ function sweepChain(home: u32, leaveTombstones: bool): u32 {
       if (leaveTombstones) earliestExpiry = min<u64>(earliestExpiry, itemExpiryMs(item) - 1);
       if (!isExpired(item) && !isCleared(item)) {
         if (!leaveTombstones && evictExpiryTombstone(at, entry, item)) removed++;
+        if (checkpoints && isTree(item)) {
+          earliestExpiry = min<u64>(earliestExpiry, checkpoint(at, entry, item) - 1);
+        }
         continue;
       }
       const hash = hashOfItem(item);
@@ -174,7 +191,10 @@ function evictExpiryTombstone(at: u32, entry: u64, item: u32): bool {
     && removeEntry(at, entry, hashOfItem(item), itemVersion(item));
 }
 
-/** The earliest expiry (Unix ms) of the items that the last `sweep` saw, removed or not. */
+/**
+ * The earliest expiry (Unix ms) of the items that the last `sweep` saw, removed or not, or the time
+ * of the next checkpoint among them.
+ */
 export function sweptExpiry(): f64 {
   return earliestExpiry == u64.MAX_VALUE ? Infinity : f64(earliestExpiry + 1);
 }

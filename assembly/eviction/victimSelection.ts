@@ -1,9 +1,10 @@
 /**
  * Selects the segments to clean next, and the cleaning mode. In order of preference:
  *   1. segments whose items are all dead or expired;
- *   2. if overwrites and deletes have left too many dead bytes, the segments with the most. Their
+ *   2. segments of tree nodes that are mostly dead (`nodeCleaner.ts`);
+ *   3. if overwrites and deletes have left too many dead bytes, the segments with the most. Their
  *      live items are all kept, and retain the segment's age (compaction);
- *   3. the oldest stub segment if stubs exceed their limits, or else the oldest segments of the
+ *   4. the oldest stub segment if stubs exceed their limits, or else the oldest segments of the
  *      pool that exceeds its share, in which the policy decides on each item.
  *
  * A scan of all segments reads every lane's dead-byte counters, cache lines that other cores write
@@ -20,17 +21,18 @@ import {
 } from "../base/layout";
 import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
 import {
-  CURSORS, CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, sealCursor,
+  CURSORS, CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
 } from "../memory/allocator";
 import { pooledPageBytes } from "../memory/pages";
 import {
-  POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_SEALED, segmentDead,
-  segmentHeader, segmentUsed, segmentWord, setPressure, wordPool, wordStamp, wordState,
+  POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY, SEGMENT_SEALED, isNodePool,
+  segmentDead, segmentHeader, segmentUsed, segmentWord, setPressure, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { STUB_SHARE_PERCENT, tierIsFull } from "../memory/stub";
 import { nowMs } from "../memory/version";
 import { SMALL_SHARE_PERCENT } from "../policy/s3fifo";
 import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
+import { NODES_ANY, NODES_DUE, findNodeVictim } from "./nodeCleaner";
 
 export const MODE_POLICY: u32 = 0;
 export const MODE_COMPACT: u32 = 1;
@@ -131,6 +133,7 @@ function scanSegments(): void {
     const state = wordState(word);
     if (state != SEGMENT_SEALED && state != SEGMENT_ACTIVE) continue;
     const pool = wordPool(word);
+    if (isNodePool(pool)) continue;
     if (pool == POOL_SMALL) smallSegments++;
     else if (pool == POOL_MAIN) mainSegments++;
     else stubSegments++;
@@ -201,6 +204,7 @@ function choose(evicting: bool): bool {
   }
   if (!evicting) setPressure(false);
   if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
+  if (!evicting && selectNodes(NODES_DUE)) return true;
   const percent = u64(segments) * segmentBytes / 100;
   const limit = percent * (usesSampling() ? DEAD_PERCENT_SAMPLING : DEAD_PERCENT_MAX);
   const liveBytesMax = segmentBytes - segmentBytes / 100 * SEGMENT_DEAD_PERCENT_MIN;
@@ -225,6 +229,24 @@ function choose(evicting: bool): bool {
     if (selectItemSegments()) return true;
   }
   return selectFrom(LIST_STUB, MODE_POLICY, KEY_MAX);
+}
+
+/**
+ * Makes a segment of nodes the next victim; false if `scope` has none. With NODES_ANY, the trees
+ * that have nodes in it are evicted.
+ */
+export function selectNodes(scope: u32): bool {
+  const header = hasTrees() ? findNodeVictim(scope) : 0;
+  if (header == 0) return false;
+  const word = segmentWord(header);
+  if (!isNodePool(wordPool(word))) return false;
+  next = listAt(LIST_STUB);
+  end = next + VICTIM_BYTES;
+  store<u64>(next, KEY_MAX);
+  store<u64>(next, word, VICTIM_WORD);
+  store<u32>(next, header, VICTIM_HEADER);
+  victimMode = scope == NODES_ANY ? MODE_POLICY : MODE_COMPACT;
+  return true;
 }
 
 /** Selects victims from the small or main pool; false if there are none. */

@@ -19,7 +19,7 @@ import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
-  BUSY_AFTER_MS, CLOSE_MALFORMED, OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY,
+  BUSY_AFTER_MS, CLOSE_MALFORMED, OP_ELEMENTS, OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -61,7 +61,7 @@ let onDisk: bool = false;
 /** The epoch that blocked the last `execute` (0 = none), and the time of that call. */
 let waitEpoch: u64 = 0;
 let waitMs: u64 = 0;
-/** Unix ms since which requests have been stalled; 0 after any request but a GET completes. */
+/** Unix ms since which requests have been stalled; 0 after any request but a read completes. */
 let stalledSinceMs: u64 = 0;
 let responsesEnd: u32 = 0;
 
@@ -215,7 +215,7 @@ function runSlot(slot: u32): bool {
     op, load<u64>(slot, SLOT_HASH), load<u32>(frame, FRAME_PERMISSIONS), arrivalMs,
   );
   if (outcome == COMMAND_DONE) {
-    if (op != OP_GET) stalledSinceMs = 0;
+    if (op != OP_GET && op != OP_ELEMENTS) stalledSinceMs = 0;
     return true;
   }
   if (!isStalledTooLong(arrivalMs)) {

@@ -5,7 +5,7 @@ import {
 } from "../base/layout";
 import { activeBytes } from "../memory/allocator";
 import {
-  POOL_SMALL, POOL_STUB, SEGMENT_FREE, SEGMENT_OVERFLOW, SEGMENT_PAGES, SEGMENT_RETIRED,
+  POOL_SMALL, POOL_STUB, SEGMENT_FREE, SEGMENT_OVERFLOW, SEGMENT_PAGES, SEGMENT_RETIRED, isNodePool,
   segmentDead, segmentHeader, segmentUsed, segmentWord, wordPool, wordState,
 } from "../memory/segment";
 import { overflowCount } from "../table/overflow";
@@ -25,12 +25,14 @@ export const GAUGE_USED_BYTES: u32 = 10;
 export const GAUGE_DEAD_BYTES: u32 = 11;
 export const GAUGE_MIN_STORE_BYTES: u32 = 12;
 export const GAUGE_SEGMENTS_STUBS: u32 = 13;
-export const GAUGES: u32 = 14;
+export const GAUGE_SEGMENTS_NODES: u32 = 14;
+export const GAUGES: u32 = 15;
 
 let free: u64 = 0;
 let small: u64 = 0;
 let main: u64 = 0;
 let stubs: u64 = 0;
+let nodes: u64 = 0;
 let overflow: u64 = 0;
 let pages: u64 = 0;
 let used: u64 = 0;
@@ -46,7 +48,7 @@ function put(gauge: u32, n: u64): void {
  * stored, so concurrent callers do not corrupt each other's results.
  */
 export function collectGauges(): u32 {
-  free = small = main = stubs = overflow = pages = used = dead = 0;
+  free = small = main = stubs = nodes = overflow = pages = used = dead = 0;
   for (let n: u32 = 0; n < segments; n++) countSegment(segmentHeader(n));
   for (let n: u32 = 0; n < lanes; n++) used += activeBytes(n);
   put(GAUGE_SEGMENTS, segments);
@@ -62,6 +64,7 @@ export function collectGauges(): u32 {
   put(GAUGE_USED_BYTES, used);
   put(GAUGE_DEAD_BYTES, dead);
   put(GAUGE_SEGMENTS_STUBS, stubs);
+  put(GAUGE_SEGMENTS_NODES, nodes);
   put(GAUGE_MIN_STORE_BYTES, load<u32>(H_MIN_STORE_BYTES));
   return H_GAUGES;
 }
@@ -82,6 +85,7 @@ function countSegment(header: u32): void {
     default:
       if (wordPool(word) == POOL_SMALL) small++;
       else if (wordPool(word) == POOL_STUB) stubs++;
+      else if (isNodePool(wordPool(word))) nodes++;
       else main++;
       used += segmentUsed(header);
       dead += segmentDead(header);

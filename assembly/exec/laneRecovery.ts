@@ -1,5 +1,5 @@
 /**
- * Recovers the lane of a thread that has exited. The lane is unpinned, its taken pages and
+ * Recovers the lane of a thread that has exited. The lane is unpinned, its taken pages, nodes and
  * prepared feed record are resolved against the table, its active segments are sealed, the segment
  * it was cleaning is put back, and the gate is opened if it held it.
  */
@@ -29,6 +29,7 @@ import {
   entryItem, find, findItem, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
 import { abandonCleaning } from "../eviction/cleaner";
+import { recoverNodes } from "../eviction/nodeCleaner";
 
 /** Recovers lane `n`, whose thread must have exited. The lane can then be attached again. */
 export function recoverLane(n: u32, now: f64): void {
@@ -36,6 +37,7 @@ export function recoverLane(n: u32, now: f64): void {
   pin();
   readClearVersion();
   recoverPages(n);
+  recoverNodes(n);
   recoverRemoval(n);
   recoverFeed(n);
   sealLane(n);

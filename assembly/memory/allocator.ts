@@ -1,11 +1,12 @@
 /**
  * Bump allocation from segments owned by one lane. A lane fills up to four segments at once: for
  * each pool, one for new items and one for items relocated by compaction. With a disk tier it fills
- * two more for stubs.
+ * two more for stubs, and with trees two more for their nodes.
  *
  *   cursor, 32 bytes   0 next free byte u32 | 4 end u32 | 8 segment header u32
  *                      12 bytes of pages referenced by its items u32
- *                      16 committed: end of the last complete item u32 | 20 zero
+ *                      16 committed: end of the last complete item u32
+ *                      20 start of the draft u32, for nodes
  *                      24 latest expiry of its items u64
  *
  * The committed offset is stored after the item is written, so a walk over the segment sees only
@@ -14,13 +15,13 @@
  * between cores.
  */
 import {
-  H_LANES_ATTACHED, L_CURSORS, L_FILLED, lane, laneAt, laneBlock, quotas, segmentBytes,
+  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, laneAt, laneBlock, quotas, segmentBytes,
   segmentShift, segments,
 } from "../base/layout";
 import {
-  NEVER_EXPIRES, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_EXPIRES_BY,
-  SEGMENT_SEALED, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge, segmentBase,
-  segmentWord, wordOf, wordPool, wordStamp,
+  NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE,
+  SEGMENT_EXPIRES_BY, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge,
+  sealSegment, segmentBase, segmentWord,
 } from "./segment";
 
 export const CURSOR_SMALL: u32 = 0;
@@ -29,21 +30,27 @@ export const CURSOR_COMPACT_SMALL: u32 = 2;
 export const CURSOR_COMPACT_MAIN: u32 = 3;
 export const CURSOR_STUB: u32 = 4;
 export const CURSOR_COMPACT_STUB: u32 = 5;
-export const CURSORS: u32 = 6;
+export const CURSOR_LEAF: u32 = 6;
+export const CURSOR_BRANCH: u32 = 7;
+export const CURSORS: u32 = 8;
 export const CURSOR_BYTES: u32 = 32;
 export const CURSOR_NEXT: u32 = 0;
 export const CURSOR_END: u32 = 4;
 export const CURSOR_SEGMENT: u32 = 8;
 export const CURSOR_PAGED: u32 = 12;
 export const CURSOR_COMMITTED: u32 = 16;
+export const CURSOR_DRAFT: u32 = 20;
 export const CURSOR_EXPIRES_BY: u32 = 24;
 
+/** Moving a node may open a segment each for the leaf, its branches and the head. */
+export const MOVE_SEGMENTS: u32 = 3;
+
 /**
- * A segment counts as full once its items reference this many bytes of pages. Otherwise evicting it
- * would free too much at once.
+ * A segment counts as full once its items reference this many bytes of pages or nodes. Otherwise
+ * evicting it would free too much at once.
  */
 @inline
-function pagedBytesMax(): u32 {
+export function pagedBytesMax(): u32 {
   return max<u32>(2, min<u32>(32, segments / 32)) << segmentShift;
 }
 
@@ -60,12 +67,13 @@ export function takeAllocated(): u32 {
 }
 
 @inline
-function cursorAt(cursor: u32): u32 {
+export function cursorAt(cursor: u32): u32 {
   return laneAt + L_CURSORS + cursor * CURSOR_BYTES;
 }
 
 @inline
 function poolOfCursor(cursor: u32): u32 {
+  if (cursor >= CURSOR_LEAF) return cursor == CURSOR_LEAF ? POOL_LEAF : POOL_BRANCH;
   if (cursor >= CURSOR_STUB) return POOL_STUB;
   return cursor & 1 ? POOL_MAIN : POOL_SMALL;
 }
@@ -75,13 +83,18 @@ export function attachedLanes(): u32 {
   return atomic.load<u32>(H_LANES_ATTACHED);
 }
 
+@inline
+export function hasTrees(): bool {
+  return atomic.load<u32>(H_HAS_TREES) != 0;
+}
+
 /**
  * Free segments that writes must leave for items relocated by the cleaners. With quotas a cleaner
  * cannot evict what it fails to relocate, so it must be able to open a segment in both pools.
  */
 @inline
 export function survivorReserve(): u32 {
-  return (attachedLanes() + 1) << u32(quotas != 0);
+  return ((attachedLanes() + 1) << u32(quotas != 0)) + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
 }
 
 /** The minimum number of free segments for all attached lanes together. */
@@ -120,7 +133,7 @@ export function allocate(cursor: u32, bytes: u32, reserve: u32, age: u64): u32 {
 }
 
 /** Seals the cursor's segment and opens a fresh one. */
-function openSegment(cursor: u32, reserve: u32, age: u64): bool {
+export function openSegment(cursor: u32, reserve: u32, age: u64): bool {
   const pool = poolOfCursor(cursor);
   const header = claimSegment(SEGMENT_ACTIVE, pool, age == 0 ? nextAge() : age, reserve);
   if (header == 0) return false;
@@ -137,7 +150,7 @@ function openSegment(cursor: u32, reserve: u32, age: u64): bool {
   return true;
 }
 
-/** Records that the item last allocated under `cursor` references `bytes` of pages. */
+/** Records that the item last allocated under `cursor` references `bytes` of pages or nodes. */
 export function chargeCursor(cursor: u32, bytes: u32): void {
   const at = cursorAt(cursor);
   const paged = load<u32>(at, CURSOR_PAGED) + bytes;
@@ -189,13 +202,11 @@ function sealAt(at: u32): void {
   if (header == 0) return;
   store<u32>(header, load<u32>(at, CURSOR_COMMITTED) - segmentBase(header), SEGMENT_USED);
   store<u64>(header, load<u64>(at, CURSOR_EXPIRES_BY), SEGMENT_EXPIRES_BY);
-  const word = segmentWord(header);
-  const sealed = wordOf(SEGMENT_SEALED, lane, wordPool(word), wordStamp(word));
-  atomic.store<u64>(header, sealed);
+  sealSegment(header);
   resetCursor(at);
 }
 
-function resetCursor(at: u32): void {
+export function resetCursor(at: u32): void {
   store<u32>(at, 0, CURSOR_NEXT);
   store<u32>(at, 0, CURSOR_END);
   store<u32>(at, 0, CURSOR_SEGMENT);

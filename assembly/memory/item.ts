@@ -18,7 +18,7 @@
  *   state    bits 0-1: 0 pending, 1 live, 2 dead (`insert.ts`)
  *   flags    bit 2 tombstone
  *            bit 3 paged: the value is a page list (`pages.ts`)
- *            bit 4 intent (reserved)
+ *            bit 4 tree: the value is the head of a tree (`treeNode.ts`)
  *            bit 5 located: a disk location follows the value (`stub.ts`)
  *            bit 6 merged: written by MERGE
  *            bit 7 unlinked: no longer in the table, so the cleaner can skip it
@@ -52,13 +52,13 @@ export const STATE_LIVE: u32 = 1;
 export const STATE_DEAD: u32 = 2;
 export const ITEM_TOMBSTONE: u32 = 1 << 2;
 export const ITEM_PAGED: u32 = 1 << 3;
-export const ITEM_INTENT: u32 = 1 << 4;
+export const ITEM_TREE: u32 = 1 << 4;
 export const ITEM_LOCATED: u32 = 1 << 5;
 const LOCATED_SHIFT: u32 = 2;
 export const ITEM_MERGED: u32 = 1 << 6;
 export const ITEM_UNLINKED: u32 = 1 << 7;
 /** An item with none of these flags is simple: just a key and an inline value. */
-export const ITEM_SPECIAL_FLAGS: u32 = ITEM_TOMBSTONE | ITEM_PAGED | ITEM_LOCATED;
+export const ITEM_SPECIAL_FLAGS: u32 = ITEM_TOMBSTONE | ITEM_PAGED | ITEM_TREE | ITEM_LOCATED;
 
 export const ITEM_VERSION: u32 = 0;
 export const ITEM_LIFETIME: u32 = 8;

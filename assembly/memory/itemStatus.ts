@@ -18,10 +18,12 @@
 import { copyBytes } from "../base/bytes";
 import { FEED_PEERS, H_FEED_CONSUMERS, pageBytes, pageShift } from "../base/layout";
 import {
-  ITEM_PAGED, ITEM_TOMBSTONE, itemBytes, itemDatabase, itemExpiryMs, itemFlags, itemInlineAt,
-  itemInlineLength, itemKind, itemVersion,
+  ITEM_PAGED, ITEM_TOMBSTONE, ITEM_TREE, itemBytes, itemDatabase, itemExpiryMs, itemFlags,
+  itemInlineAt, itemInlineLength, itemKind, itemVersion,
 } from "./item";
+import { digestOf } from "./packed";
 import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
+import { flatten, headDigest, headNodeBytes, isTree } from "./treeNode";
 import { clearVersion, clearVersionOf, nowMs } from "./version";
 
 /** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */
@@ -37,14 +39,27 @@ export function isPaged(item: u32): bool {
   return (itemFlags(item) & ITEM_PAGED) != 0;
 }
 
-/** The length of an item's value, whether inline or paged. */
+/** Whether the value is in pages or in the nodes of a tree. */
 @inline
-export function valueLength(item: u32): u32 {
-  return isPaged(item) ? pagedLength(item) : itemInlineLength(item);
+export function isIndirect(item: u32): bool {
+  return (itemFlags(item) & (ITEM_PAGED | ITEM_TREE)) != 0;
 }
 
-/** Compares `length` bytes at `at` with an item's value of the same length, like memcmp. */
+/** The length of an item's value. A page list and a head both start with it. */
+@inline
+export function valueLength(item: u32): u32 {
+  return isIndirect(item) ? load<u32>(itemInlineAt(item)) : itemInlineLength(item);
+}
+
+/**
+ * Compares `length` bytes at `at` with an item's value of the same length, like memcmp. A tree is
+ * compared by its digest.
+ */
 export function compareValue(at: u32, item: u32, length: u32): i32 {
+  if (isTree(item)) {
+    const digest = digestOf(itemKind(item), at, length);
+    return i32(digest > headDigest(item)) - i32(digest < headDigest(item));
+  }
   if (!isPaged(item)) return memory.compare(at, itemInlineAt(item), length);
   let page = itemInlineAt(item) + PAGE_LIST_HEADER;
   for (let done: u32 = 0; done < length; done += pageBytes) {
@@ -58,14 +73,20 @@ export function compareValue(at: u32, item: u32, length: u32): i32 {
 
 /** Copies an item's value to `at`. */
 export function copyValue(at: u32, item: u32, length: u32): void {
-  if (isPaged(item)) readPages(itemInlineAt(item), at);
-  else copyBytes(at, itemInlineAt(item), length);
+  if (!isIndirect(item)) copyBytes(at, itemInlineAt(item), length);
+  else if (isTree(item)) flatten(item, at);
+  else readPages(itemInlineAt(item), at);
 }
 
-/** Bytes that an item occupies in its segment and in pages. */
+/** Bytes of the pages or nodes of an item that `isIndirect`. */
+export function indirectBytes(item: u32): u32 {
+  return isTree(item) ? headNodeBytes(item) : pagesFor(pagedLength(item)) << pageShift;
+}
+
+/** Bytes that an item occupies in its segment, and in pages or nodes. */
 @inline
 export function itemFootprint(item: u32): u32 {
-  return itemBytes(item) + (isPaged(item) ? pagesFor(pagedLength(item)) << pageShift : 0);
+  return itemBytes(item) + (isIndirect(item) ? indirectBytes(item) : 0);
 }
 
 @inline

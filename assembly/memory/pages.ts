@@ -139,10 +139,10 @@ function pageGauge(pool: u32): u32 {
   return pool == POOL_SMALL ? H_PAGE_BYTES_SMALL : H_PAGE_BYTES_MAIN;
 }
 
-/** Charges `pool` for the pages of an item that entered the table. */
+/** Adds to the bytes of pages and nodes that the items of `pool` reference. */
 @inline
-export function chargePages(listAt: u32, pool: u32): void {
-  atomic.add<u64>(pageGauge(pool), u64(pagesFor(load<u32>(listAt))) << pageShift);
+export function chargePool(pool: u32, bytes: i64): void {
+  atomic.add<i64>(pageGauge(pool), bytes);
 }
 
 /**
@@ -180,18 +180,17 @@ export function listSamePages(listAt: u32, otherAt: u32): bool {
   return load<u32>(listAt + PAGE_LIST_HEADER) == load<u32>(otherAt + PAGE_LIST_HEADER);
 }
 
-/** Moves the charge for a page list between pools. */
-export function movePageCharge(listAt: u32, from: u32, to: u32): void {
+/** Moves a charge between pools. */
+export function moveCharge(bytes: u32, from: u32, to: u32): void {
   if (from == to) return;
-  const bytes = u64(pagesFor(load<u32>(listAt))) << pageShift;
-  atomic.sub<u64>(pageGauge(from), bytes);
-  atomic.add<u64>(pageGauge(to), bytes);
+  chargePool(from, -i64(bytes));
+  chargePool(to, i64(bytes));
 }
 
-/** Bytes of pages referenced by the items of `pool`. */
+/** Bytes of pages and nodes referenced by the items of `pool`. A dead thread may have left less. */
 @inline
 export function pooledPageBytes(pool: u32): u64 {
-  return atomic.load<u64>(pageGauge(pool));
+  return u64(max<i64>(atomic.load<i64>(pageGauge(pool)), 0));
 }
 
 /** Copies a value of `length` bytes from `from` into the listed pages. */

@@ -24,6 +24,8 @@ let pendingCursor: u32 = 0;
 export let blockedEpoch: u64 = 0;
 /** After a failed allocation, the pages it needed; 0 if it needed a segment. */
 export let pagesNeeded: u32 = 0;
+/** The segments that the deferred request needs at once for the nodes of a tree, or 0. */
+export let nodeSegmentsNeeded: u32 = 0;
 
 export const FITS: u32 = 0;
 export const KEY_TOO_LONG: u32 = 1;
@@ -70,6 +72,13 @@ function reserveInNewSegment(pool: u32, bytes: u32): u32 {
 @inline
 export function clearBlockedEpoch(): void {
   blockedEpoch = 0;
+  nodeSegmentsNeeded = 0;
+}
+
+/** Records that the current request is deferred until `count` segments are free for it. */
+export function needSegments(count: u32): void {
+  nodeSegmentsNeeded = count;
+  blockedEpoch = blockingEpoch(survivorReserve());
 }
 
 /**

@@ -24,6 +24,7 @@ import {
 } from "./item";
 import { isTombstone, itemFootprint } from "./itemStatus";
 import { isStub } from "./stub";
+import { HEAD_BYTES, headNodeBytes, isTree } from "./treeNode";
 
 export const DATABASE_COUNTERS_BYTES: u32 = 32;
 export const DATABASE_BYTES: u32 = 0;
@@ -36,6 +37,8 @@ export const DATABASE_REFUSED: u32 = 28;
 const ENTRY_CHARGE: u32 = 16;
 /** The least that an item is charged besides its key and value. */
 export const ITEM_CHARGE: u32 = ITEM_HEADER_BYTES + ENTRY_CHARGE;
+/** The nodes of a tree are also charged for the dead space that their segments keep. */
+export const NODE_CHARGE_FACTOR: u32 = 2;
 const STEP_BYTES: u32 = 16 << 10;
 
 /** Masks of databases as of the last `refreshQuotas`. */
@@ -84,9 +87,16 @@ export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32):
   add<i64>(at + DATABASE_PERSISTENT, i32(added - removed));
 }
 
+/** The bytes that a head is charged for nodes of `nodeBytes`, in place of a value. */
+@inline
+export function treeCharge(nodeBytes: u32): u32 {
+  return HEAD_BYTES + NODE_CHARGE_FACTOR * nodeBytes;
+}
+
 /** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */
 export function chargeSpecial(item: u32, sign: i32): void {
-  if (usesQuota(item)) chargeDatabase(item, itemFootprint(item), sign);
+  const deadSpace = isTree(item) ? (NODE_CHARGE_FACTOR - 1) * headNodeBytes(item) : 0;
+  if (usesQuota(item)) chargeDatabase(item, itemFootprint(item) + deadSpace, sign);
   else if (isStub(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, sign);
 }
 

@@ -9,6 +9,8 @@
  *   12 deadBase  u32  the lanes' total dead-byte count when the segment was claimed
  *   16 expiresBy u64  the latest expiry of its items in Unix ms, or NEVER_EXPIRES; 0 while ACTIVE
  *   24 walked    u32  bytes that `window.ts` has walked
+ *   56 published u32  while a draft holds it (`draft.ts`): the bytes from before the draft
+ *   60 nextHeld  u32  and the header of the segment that the draft held before it
  *
  *   state        stamp                 transitions
  *   FREE         0                     any lane: to ACTIVE, OVERFLOW, PAGES
@@ -37,6 +39,8 @@ export const SEGMENT_USED: u32 = 8;
 export const SEGMENT_DEAD_BASE: u32 = 12;
 export const SEGMENT_EXPIRES_BY: u32 = 16;
 export const SEGMENT_WALKED: u32 = 24;
+export const SEGMENT_PUBLISHED: u32 = 56;
+export const SEGMENT_NEXT_HELD: u32 = 60;
 
 export const SEGMENT_FREE: u32 = 0;
 export const SEGMENT_ACTIVE: u32 = 1;
@@ -50,12 +54,16 @@ export const POOL_SMALL: u32 = 0;
 export const POOL_MAIN: u32 = 1;
 /** Stubs of the disk tier. */
 export const POOL_STUB: u32 = 2;
+/** Nodes of trees. */
+export const POOL_LEAF: u32 = 3;
+export const POOL_BRANCH: u32 = 4;
 export const NEVER_EXPIRES: u64 = u64.MAX_VALUE;
 
 /** At most 1/n of the segments is kept free as extra reserve. */
 const EXTRA_FREE_SHARE: u32 = 32;
 /** The extra reserve shrinks by one after this many claims by a lane without a wait. */
 const CLAIMS_PER_SHRINK: u32 = 64;
+const POISON: u8 = 0xfe;
 
 @inline
 export function wordOf(state: u32, owner: u32, pool: u32, stamp: u64): u64 {
@@ -80,6 +88,11 @@ export function wordPool(word: u64): u32 {
 @inline
 export function wordStamp(word: u64): u64 {
   return word >> 24;
+}
+
+@inline
+export function isNodePool(pool: u32): bool {
+  return pool >= POOL_LEAF;
 }
 
 @inline
@@ -236,6 +249,10 @@ function claimAny(state: u32, pool: u32, stamp: u64, safe: u64): u32 {
 
 function claim(header: u32, word: u64, state: u32, pool: u32, stamp: u64): bool {
   if (!swapWord(header, word, wordOf(SEGMENT_CLEANING, lane, pool, stamp))) return false;
+  // The debug build poisons freed nodes, so that any use of one fails.
+  if (!ASC_NO_ASSERT && isNodePool(wordPool(word))) {
+    memory.fill(segmentBase(header), POISON, segmentUsed(header));
+  }
   store<u32>(header, 0, SEGMENT_USED);
   store<u64>(header, 0, SEGMENT_EXPIRES_BY);
   store<u32>(header, 0, SEGMENT_WALKED);
@@ -285,6 +302,12 @@ function shrinkFreeReserve(): void {
 
 export function setPressure(underPressure: bool): void {
   if (isUnderPressure() != underPressure) atomic.store<u32>(H_PRESSURE, u32(underPressure));
+}
+
+/** Hands an active segment, whose `used` is set, over to the cleaners. */
+export function sealSegment(header: u32): void {
+  const word = segmentWord(header);
+  atomic.store<u64>(header, wordOf(SEGMENT_SEALED, lane, wordPool(word), wordStamp(word)));
 }
 
 /**

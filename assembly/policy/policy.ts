@@ -59,6 +59,15 @@ export function poolAfter(item: u32, policyState: u32): u32 {
   return policy == POLICY_TINYLFU ? tinylfuPool(policyState) : poolOfItem(item) & 1;
 }
 
+/**
+ * The pool for the head of an edited tree. A busy head is always in an active segment, where it is
+ * never promoted, and its nodes would take the whole share of the small pool.
+ */
+@inline
+export function poolAfterEdit(policyState: u32): u32 {
+  return policy == POLICY_TINYLFU ? tinylfuPool(policyState) : POOL_MAIN;
+}
+
 @inline
 export function initialPolicyState(): u32 {
   if (policy == POLICY_LRU) return stampAccess();

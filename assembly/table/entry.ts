@@ -16,12 +16,13 @@ import {
   segmentOfItem, shortKeyLength, shortValueLength,
 } from "../memory/item";
 import {
-  isCleared, isExpired, isExpiryTombstone, isPaged, isTombstone,
+  indirectBytes, isCleared, isExpired, isExpiryTombstone, isIndirect, isPaged, isTombstone,
 } from "../memory/itemStatus";
-import { chargePages, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
+import { chargePool, listSamePages, ownPages, pagedLength, retirePages } from "../memory/pages";
 import { chargeDatabase, chargeOverwrite, chargeSpecial } from "../memory/quota";
 import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
+import { headNodeBytes, isTree, markSeen, retireTree } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
 import { raiseWatermark } from "./evictionWatermark";
 import { joinRegion, leaveRegion } from "./regionCounts";
@@ -34,10 +35,10 @@ export function poolOfItem(item: u32): u32 {
   return wordPool(segmentWord(segmentOfItem(item)));
 }
 
-/** The length of a paged value minus the length of its page list. */
+/** The bytes of a tree's nodes, or the length of a paged value minus that of its page list. */
 @inline
-function extraPagedBytes(item: u32): u64 {
-  return u64(pagedLength(item)) - itemInlineLength(item);
+function extraBytes(item: u32): u64 {
+  return isTree(item) ? u64(headNodeBytes(item)) : u64(pagedLength(item)) - itemInlineLength(item);
 }
 
 /** Counts the removal of a cleared or expired item. */
@@ -75,22 +76,22 @@ function accountSpecialInsert(item: u32, samePages: bool): void {
   chargeSpecial(item, 1);
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_ADDED, COUNTER_DELETED_ADDED);
   if (isStub(item)) accountStubInsert(item);
-  if (!isPaged(item)) return;
-  countBy(COUNTER_BYTES_ADDED, extraPagedBytes(item));
-  if (!samePages) chargePages(itemInlineAt(item), poolOfItem(item));
-  ownPages(itemInlineAt(item));
+  if (!isIndirect(item)) return;
+  countBy(COUNTER_BYTES_ADDED, extraBytes(item));
+  if (!samePages || isTree(item)) chargePool(poolOfItem(item), i64(indirectBytes(item)));
+  if (isPaged(item)) ownPages(itemInlineAt(item));
 }
 
 /**
- * Records the paged item being removed (0 = done), so that lane recovery can retire its pages if
+ * Records the item being removed (0 = done), so that lane recovery can retire its pages or nodes if
  * this thread dies midway.
  */
 @inline
-function setRemoving(item: u32): void {
+export function setRemoving(item: u32): void {
   store<u32>(laneAt, item, L_REMOVING);
 }
 
-/** Accounts for an item that left the table, and retires its pages unless `keepPages`. */
+/** Accounts for an item that left the table, and retires its pages or nodes unless `keepPages`. */
 @inline
 function accountRemove(item: u32, keepPages: bool): void {
   if (itemFlags(item) & ITEM_SPECIAL_FLAGS) accountSpecialRemove(item, keepPages);
@@ -120,16 +121,20 @@ function accountSpecialRemove(item: u32, keepPages: bool): void {
   chargeSpecial(item, -1);
   if (isTombstone(item)) countTombstone(item, COUNTER_TOMBSTONES_REMOVED, COUNTER_DELETED_REMOVED);
   if (isStub(item)) accountStubRemove(item);
-  if (!isPaged(item)) return;
-  countBy(COUNTER_BYTES_REMOVED, extraPagedBytes(item));
-  if (!keepPages) retirePages(itemInlineAt(item), poolOfItem(item));
+  if (!isIndirect(item)) return;
+  countBy(COUNTER_BYTES_REMOVED, extraBytes(item));
+  if (isTree(item)) chargePool(poolOfItem(item), -i64(headNodeBytes(item)));
+  if (keepPages) return;
+  if (isTree(item)) retireTree(item);
+  else retirePages(itemInlineAt(item), poolOfItem(item));
 }
 
-/** Replaces `entry` with `item`. Pass `samePages` if both items reference the same pages. */
+/** Replaces `entry` with `item`. Pass `samePages` if the items share their pages or nodes. */
 export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePages: bool): bool {
   const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
   const old = entryItem(entry);
-  const retires = !samePages && isPaged(old);
+  const retires = !samePages && isIndirect(old);
+  if (isTree(old)) markSeen(old);
   if (retires) setRemoving(old);
   if (!swapEntry(at, entry, entryOf(hash, item))) {
     if (retires) setRemoving(0);
@@ -158,7 +163,8 @@ export function removeEntry(at: u32, entry: u64, hash: u64, version: u64): bool 
 export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   raiseFloor(hash, version);
   const item = entryItem(entry);
-  const retires = isPaged(item);
+  const retires = isIndirect(item);
+  if (isTree(item)) markSeen(item);
   if (retires) setRemoving(item);
   const removed = swapEntry(at, entry, 0);
   if (removed) accountRemove(item, false);
@@ -177,8 +183,9 @@ export function removeDead(at: u32, entry: u64, hash: u64): bool {
 /** Points an entry at a relocated copy of its item. */
 export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
   const policyState = u32(load<u8>(copy, ITEM_POLICY_STATE));
-  if (!swapEntry(at, entry, entryOf(hash, copy))) return false;
   const old = entryItem(entry);
+  if (isTree(old)) markSeen(old);
+  if (!swapEntry(at, entry, entryOf(hash, copy))) return false;
   if (hasRegions()) {
     joinRegion(policyState);
     leaveRegion(old);
@@ -196,6 +203,7 @@ export function recoverRemoval(n: u32): void {
   const item = load<u32>(laneBlock(n), L_REMOVING);
   if (item == 0) return;
   store<u32>(laneBlock(n), 0, L_REMOVING);
+  if (!isPaged(item)) return;
   if (find(hashOfItem(item), itemKeyAt(item), itemKeyLength(item))) {
     const stored = entryItem(foundEntry);
     if (isPaged(stored) && listSamePages(itemInlineAt(stored), itemInlineAt(item))) return;

@@ -11,6 +11,13 @@
  * The origin is 0 for a local write, and nonzero for one received from a peer, which is not
  * replicated again.
  *
+ * The edit of a tree has a record that applies only to the state that it names:
+ *
+ *   value    0 ticket u64 | 8 previous version u64 | 16 previous digest u64 | 24 operations
+ *
+ * Edits of one key may be in different feeds. Each takes its ticket between reserving its record
+ * and its compare-and-swap, so a key's tickets increase, and a consumer can restore their order.
+ *
  * Head and tail are byte positions that only grow, modulo 2^32; the ring size is a power of two.
  * Records never wrap: a FILLER record pads the end of the ring, also when an empty ring restarts at
  * its front.
@@ -21,21 +28,22 @@
  * the table shows the change, and dropped otherwise. A record's size stays 0 until it is complete,
  * because stale ring contents are client-controlled and could pass for a record.
  */
-import { copyBytes } from "../base/bytes";
+import { copyBytes, copyVectors } from "../base/bytes";
 import { COUNTER_FEED_DEFERRED, COUNTER_FEED_RECORDS, count } from "../base/counters";
 import {
-  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS,
+  FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_EDITED,
   L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES, feedAt_,
   feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
 import { holdsGate } from "../memory/exclusiveSection";
-import { hashKey } from "../memory/hash";
+import { hashKey, hashOfItem } from "../memory/hash";
 import {
   ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
+import { headBaseVersion, headDigest, isTree, wasSeen } from "../memory/treeNode";
 import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
-import { entryItem, find, foundEntry } from "./table";
+import { entryItem, find, findItem, foundEntry } from "./table";
 
 export const RECORD_FILLER: u32 = 0;
 export const RECORD_PUT: u32 = 1;
@@ -43,6 +51,13 @@ export const RECORD_REMOVE: u32 = 2;
 export const RECORD_CLEAR: u32 = 3;
 /** Cleanup dropped a key that this node no longer owns. Kind 4 occurs only in files. */
 export const RECORD_PURGE: u32 = 5;
+export const RECORD_EDIT: u32 = 7;
+
+export const EDIT_PREVIOUS_VERSION: u32 = 8;
+export const EDIT_PREVIOUS_DIGEST: u32 = 16;
+export const EDIT_HEADER_BYTES: u32 = 24;
+/** The origin of a record that repeats a value for the disk tier: see `checkpoint.ts`. */
+export const ORIGIN_CHECKPOINT: u32 = 1;
 
 /** An empty ring restarts at its front once its head is past this offset. */
 export const FEED_FRONT_BYTES: u32 = 1 << 20;
@@ -195,6 +210,27 @@ function prepareRecordOf(item: u32): bool {
   return true;
 }
 
+/** Writes the record of the edit that turns `old` into `head`; false if the ring is full. */
+export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationBytes: u32): bool {
+  if (!feedEnabled) return true;
+  const keyLength = itemKeyLength(head);
+  const length = EDIT_HEADER_BYTES + recordedLength(operationBytes);
+  const bytes = recordBytes(keyLength, length);
+  const at = reserveRecord(bytes);
+  if (at == 0) return false;
+  const expiry = itemExpiryMs(head);
+  writeRecordHeader(at, RECORD_EDIT, itemKind(head), keyLength, itemVersion(head), expiry, length);
+  copyVectors(at + RECORD_HEADER_BYTES, itemKeyAt(head), keyLength);
+  const valueAt = at + RECORD_HEADER_BYTES + keyLength;
+  store<u64>(valueAt, atomic.add<u64>(H_TICKET, 1));
+  store<u64>(valueAt, itemVersion(old), EDIT_PREVIOUS_VERSION);
+  store<u64>(valueAt, headDigest(old), EDIT_PREVIOUS_DIGEST);
+  copyVectors(valueAt + EDIT_HEADER_BYTES, operationsAt, length - EDIT_HEADER_BYTES);
+  store<u32>(laneAt, head, L_EDITED);
+  store<u32>(at, bytes);
+  return true;
+}
+
 /** Writes the record of an upcoming removal or purge; false if the ring is full. */
 export function prepareRemoval(
   keyAt: u32, keyLength: u32, version: u64, kind: u32 = RECORD_REMOVE,
@@ -245,7 +281,7 @@ export function recoverFeed(n: u32): void {
   while (i32(end - position) > 0) {
     const at = feedRing(n) + (position & (feedBytes_ - 1));
     const bytes = load<u32>(at);
-    if (bytes == 0 || !wasApplied(at)) break;
+    if (bytes == 0 || !wasApplied(n, at)) break;
     position += bytes;
     atomic.store<u32>(block, position, L_FEED_HEAD);
   }
@@ -255,10 +291,17 @@ export function recoverFeed(n: u32): void {
 /**
  * Whether the table reflects the record at `at` or a later write. The version of a failed write may
  * have been reused by another, so an item of the same version must also match in content.
+ *
+ * A later edit does not make a record harmless, as a later whole value does: a missing record and
+ * a false one both keep the edits after it from being applied.
  */
-function wasApplied(at: u32): bool {
+function wasApplied(n: u32, at: u32): bool {
   const kind = u32(load<u8>(at, RECORD_KIND));
   if (kind == RECORD_FILLER) return true;
+  if (kind == RECORD_EDIT) {
+    const head = load<u32>(laneBlock(n), L_EDITED);
+    return findItem(hashOfItem(head), head) || wasSeen(head);
+  }
   if (kind == RECORD_CLEAR) {
     const cleared = targetVersion(u32(load<u8>(at, RECORD_ENCODING)));
     // The thread may have died between the two steps of `clearUpTo`.
@@ -273,6 +316,7 @@ function wasApplied(at: u32): bool {
   if (!present) return kind != RECORD_PUT || floorVersion(hash) >= load<u64>(at, RECORD_VERSION);
   const item = entryItem(foundEntry);
   const version = load<u64>(at, RECORD_VERSION);
+  if (isTree(item) && headBaseVersion(item) < version) return false;
   if (itemVersion(item) != version) return itemVersion(item) > version;
   // A watcher may get a change twice, but must not miss one.
   return (atomic.load<u32>(H_FEED_CONSUMERS) & FEED_KEYS_ONLY) != 0 || matchesItem(at, item);

@@ -1,10 +1,9 @@
 /** Relocates an item: copies it to another segment and points its entry at the copy. */
 import { COUNTER_RELOCATED, count } from "../base/counters";
-import { pageShift } from "../base/layout";
 import { allocate, chargeCursor, commitItem, undoAllocation } from "../memory/allocator";
-import { ITEM_POLICY_STATE, itemBytes, itemExpiryMs, itemInlineAt } from "../memory/item";
-import { isPaged } from "../memory/itemStatus";
-import { movePageCharge, pagedLength, pagesFor } from "../memory/pages";
+import { ITEM_POLICY_STATE, itemBytes, itemExpiryMs } from "../memory/item";
+import { indirectBytes, isIndirect } from "../memory/itemStatus";
+import { moveCharge } from "../memory/pages";
 import { moveEntry, poolOfItem } from "./entry";
 
 /**
@@ -20,12 +19,12 @@ export function relocateItem(
   memory.copy(copy, item, bytes);
   store<u8>(copy, policyState, ITEM_POLICY_STATE);
   commitItem(cursor, itemExpiryMs(copy));
-  if (isPaged(copy)) chargeCursor(cursor, pagesFor(pagedLength(copy)) << pageShift);
+  if (isIndirect(copy)) chargeCursor(cursor, indirectBytes(copy));
   if (!moveEntry(at, entry, hash, copy)) {
     undoAllocation(cursor, copy);
     return true;
   }
   count(COUNTER_RELOCATED);
-  if (isPaged(copy)) movePageCharge(itemInlineAt(copy), poolOfItem(item), poolOfItem(copy));
+  if (isIndirect(copy)) moveCharge(indirectBytes(copy), poolOfItem(item), poolOfItem(copy));
   return true;
 }

@@ -84,6 +84,7 @@ function storeFamilies(snapshot: Snapshot): Family[] {
       ['overflow', segments.overflow],
       ['pages', segments.pages],
       ['stubs', segments.stubs],
+      ['nodes', segments.nodes],
     ]),
     ...arenaFamilies(snapshot),
     ...databaseFamilies(store, snapshot.quotas),

@@ -6,6 +6,7 @@
  */
 import { viewOf } from '../protocol/bytes.js';
 import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
+import { encodeOperations } from '../protocol/elements.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { countCommands, encodeLimits } from '../protocol/resp/call.js';
 import { responseMessage } from '../protocol/response.js';
@@ -15,6 +16,7 @@ import { validateStrongRequest } from '../protocol/transaction.js';
 import {
   NAMESPACE_STRONG,
   OP_CALL,
+  OP_EDIT,
   OP_PUBLISH,
   OP_SCAN,
   OP_TXN,
@@ -70,9 +72,11 @@ function checkEach(
   principal: ClientPrincipal,
 ): Uint8Array | undefined {
   const { privileges } = principal;
-  let hasCalls = false;
+  let needsLimits = false;
   const allowed = filter(session, frame, (request) => {
-    hasCalls ||= request.opcode === OP_CALL;
+    needsLimits ||=
+      request.opcode === OP_CALL ||
+      (request.opcode === OP_EDIT && privileges.editLimit !== undefined);
     const command = commandOf(request.opcode);
     // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
     const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
@@ -91,7 +95,7 @@ function checkEach(
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
-  return allowed && hasCalls ? withLimits(allowed, principal) : allowed;
+  return allowed && needsLimits ? withLimits(allowed, principal) : allowed;
 }
 
 /** A transaction counts as its commands in rate limits. */
@@ -107,17 +111,20 @@ function commandsIn(frame: Uint8Array, { opcode, valueAt, end }: RequestReader):
 const encodedLimits = new WeakMap<ClientPrincipal, Uint8Array>();
 const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
-/** Puts the principal's limits in front of the value of each CALL. */
+/** Puts the principal's limits in front of the value of each CALL and EDIT. */
 function withLimits(frame: Uint8Array, principal: ClientPrincipal): Uint8Array {
-  const prefix =
+  const bytes = principal.privileges.editLimit;
+  const editPrefix = bytes === undefined ? undefined : encodeOperations([{ kind: 'limit', bytes }]);
+  const callPrefix =
     encodedLimits.get(principal) ??
     encodeLimits(jsonOf(principal.callLimits), jsonOf(principal.origin));
-  encodedLimits.set(principal, prefix);
+  encodedLimits.set(principal, callPrefix);
   const parts: Uint8Array[] = [];
   let from = 0;
   for (const reader = new RequestReader(frame); reader.next(); ) {
     const { opcode, at, valueAt, end } = reader;
-    if (opcode !== OP_CALL) continue;
+    const prefix = opcode === OP_CALL ? callPrefix : opcode === OP_EDIT ? editPrefix : undefined;
+    if (prefix === undefined) continue;
     const head = Buffer.from(frame.subarray(at, valueAt));
     head.writeUInt32LE(end - at + prefix.length, SIZE_AT);
     parts.push(frame.subarray(from, at), head, prefix);

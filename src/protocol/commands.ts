@@ -7,6 +7,7 @@ import {
   FLAG_BEST_EFFORT,
   FLAG_CURSOR,
   FLAG_DELTA,
+  FLAG_EDIT_RECORD,
   FLAG_EXACT,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
@@ -29,6 +30,8 @@ import {
   OP_CHANNELS,
   OP_CLEAR,
   OP_DELETE,
+  OP_EDIT,
+  OP_ELEMENTS,
   OP_FILL,
   OP_GET,
   OP_HELLO,
@@ -79,8 +82,11 @@ export interface Command {
   readonly name: string;
   /** The part of a node that executes it. */
   readonly handler: 'handshake' | 'core' | 'service' | 'calls' | 'siblings' | 'strong';
-  /** Its effect on stored data. A write with a condition flag is a read-modify-write too. */
-  readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
+  /**
+   * Its effect on stored data. A write with a condition flag is a read-modify-write too. A
+   * `leader-read` is routed like one, because a quorum read can only compare whole values.
+   */
+  readonly access: 'none' | 'read' | 'leader-read' | 'write' | 'read-modify-write';
   /** Whether the coordinator sends it to the owners of its key. */
   readonly routed: boolean;
   /** The permission that a role needs; undefined if any authenticated client may send it. */
@@ -123,7 +129,8 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'read',
     permission: PERMISSION.get,
-    flags: FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION,
+    flags:
+      FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION | FLAG_CURSOR,
   }),
   command(OP_SET, 'set', {
     access: 'write',
@@ -158,7 +165,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'write',
     category: 'admin',
     permission: PERMISSION.merge,
-    flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_CURSOR,
+    flags: FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_CURSOR | FLAG_EDIT_RECORD,
     key: 'required',
     value: true,
   }),
@@ -216,6 +223,22 @@ export const COMMANDS: readonly Command[] = [
     category: 'write',
     permission: PERMISSION.set,
     flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_NO_VALUE,
+    value: true,
+  }),
+  command(OP_ELEMENTS, 'elements', {
+    access: 'leader-read',
+    routed: true,
+    category: 'read',
+    permission: PERMISSION.get,
+    flags: FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY,
+    value: true,
+  }),
+  command(OP_EDIT, 'edit', {
+    access: 'read-modify-write',
+    routed: true,
+    category: 'write',
+    permission: PERMISSION.set,
+    flags: EXPIRY_FLAGS | CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
     value: true,
   }),
   command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
@@ -324,14 +347,18 @@ export function isWrite(opcode: number): boolean {
   return access === 'write' || access === 'read-modify-write';
 }
 
-/** Whether it is a write to one key that gets its version from the executing node's clock. */
+/**
+ * Whether it is a write to one key that gets its version from the executing node's clock, or is
+ * routed like one.
+ */
 export function isRoutedWrite(opcode: number): boolean {
-  return isRouted(opcode) && isWrite(opcode);
+  return isRouted(opcode) && !isRead(opcode);
 }
 
 /** Whether the outcome depends on the stored item, so that a single owner has to execute it. */
 export function isReadModifyWrite(opcode: number, flags: number): boolean {
-  if (BY_OPCODE[opcode]?.access === 'read-modify-write') return true;
+  const access = BY_OPCODE[opcode]?.access;
+  if (access === 'read-modify-write' || access === 'leader-read') return true;
   return (flags & CONDITION_FLAGS) !== 0 && isRoutedWrite(opcode);
 }
 

@@ -201,6 +201,21 @@ export class TooManySiblingsError extends StatusError {
   override readonly name = 'TooManySiblingsError';
 }
 
+/** `BEHIND`: a replica could not apply an edit record. Only nodes get it. */
+export class BehindError extends StatusError {
+  override readonly name = 'BehindError';
+}
+
+/** `OUT_OF_RANGE`: the list has no element at the index. */
+export class OutOfRangeError extends StatusError {
+  override readonly name = 'OutOfRangeError';
+}
+
+/** `CORRUPT`: the stored collection is malformed. Deleting or replacing the key repairs it. */
+export class CorruptError extends StatusError {
+  override readonly name = 'CorruptError';
+}
+
 /** `BAD_CONTEXT`: the context is not one that `getSiblings` returned for this key. */
 export class BadContextError extends StatusError {
   override readonly name = 'BadContextError';
@@ -326,6 +341,9 @@ const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   OVERFLOW: CounterOverflowError,
   WRONG_TYPE: WrongTypeError,
   TOO_MANY_SIBLINGS: TooManySiblingsError,
+  BEHIND: BehindError,
+  OUT_OF_RANGE: OutOfRangeError,
+  CORRUPT: CorruptError,
   BAD_CONTEXT: BadContextError,
   WRONG_STRATEGY: WrongStrategyError,
   BAD_REQUEST: BadRequestError,

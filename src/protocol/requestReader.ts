@@ -5,6 +5,7 @@
  */
 import { CLEAR_TARGETS } from '../base/databases.js';
 import { copyBytes } from './bytes.js';
+import { collectionTypeOf } from './collections.js';
 import { type Command, commandOf } from './commands.js';
 import { STATUS } from './status.js';
 import {
@@ -13,6 +14,7 @@ import {
   FIELD_FLAGS,
   FLAG_CURSOR,
   FLAG_DELTA,
+  FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
@@ -33,6 +35,8 @@ import {
   MAX_TTL_MS,
   OP_CLEAR,
   OP_DELETE,
+  OP_EDIT,
+  OP_ELEMENTS,
   OP_FILL,
   OP_GET,
   OP_IDENTIFY,
@@ -61,6 +65,10 @@ type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
 
 /** The exact flags of the DELETE with which cleanup drops a key that the node no longer owns. */
 const CLEANUP_FLAGS = FLAG_PEEK | FLAG_VERSION;
+
+const EDIT_RECORD_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
+/** The ticket, previous version and previous digest. */
+const EDIT_RECORD_HEADER_BYTES = 24;
 
 const FIELD_BITS = 8;
 const MAX_U64 = 2n ** 64n - 1n;
@@ -206,8 +214,8 @@ export class RequestReader {
   /**
    * Returns `STATUS.OK` for a syntactically valid request, otherwise the error status. The checks
    * run in the same order as in the core. Those that need a clock or the hash table (an expiry too
-   * far ahead, an unknown cursor) are left to the core. For a command that the core does not
-   * implement, pass its `syntax` and `namespace`.
+   * far ahead, an unknown cursor) are left to the core, and so are queries and operations on
+   * elements. For a command that the core does not implement, pass its `syntax` and `namespace`.
    */
   validate(syntax: RequestSyntax | undefined = defaultSyntax(this.opcode), namespace = 0): number {
     if (syntax === undefined || this.level > LEVEL_ALL) return STATUS.UNSUPPORTED;
@@ -223,7 +231,10 @@ export class RequestReader {
   #isHeaderValid(syntax: RequestSyntax): boolean {
     const { opcode, encoding } = this;
     const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
+    const needsCollection = opcode === OP_ELEMENTS || opcode === OP_EDIT;
+    if (needsCollection && collectionTypeOf(encoding) === undefined) return false;
     const isTyped =
+      needsCollection ||
       (isType && (opcode === OP_GET || opcode === OP_MERGE)) ||
       (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));
     const maxEncoding = opcode === OP_CLEAR ? CLEAR_TARGETS - 1 : ENCODING_CUSTOM;
@@ -250,7 +261,16 @@ export class RequestReader {
   #isRecordValid(): boolean {
     const version = this.field(FLAG_VERSION);
     if (version === undefined) return this.opcode !== OP_MERGE;
+    if (this.flags & FLAG_EDIT_RECORD && !this.#isEditRecordValid()) return false;
     return version <= (this.opcode === OP_CLEAR ? MAX_CLEAR_VERSION : MAX_MERGE_VERSION);
+  }
+
+  #isEditRecordValid(): boolean {
+    return (
+      (this.flags & ~EDIT_RECORD_FLAGS) === 0 &&
+      collectionTypeOf(this.encoding) !== undefined &&
+      this.end - this.valueAt >= EDIT_RECORD_HEADER_BYTES
+    );
   }
 
   /** FILL names its lease, and a release has no value. */
@@ -262,7 +282,7 @@ export class RequestReader {
   #areFlagsCompatible(): boolean {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
-    if (opcode === OP_GET && flags & FLAG_VERSION && !isPeek) return false;
+    if (opcode === OP_GET && flags & (FLAG_VERSION | FLAG_CURSOR) && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
     if (opcode === OP_DELETE && isPeek) return flags === CLEANUP_FLAGS;
     if (hasMultipleBits(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;

@@ -54,6 +54,20 @@ export const STATUSES = [
     grpc: 'FAILED_PRECONDITION',
   },
   {
+    code: 8,
+    name: 'BEHIND',
+    message: 'the replica lacks the value that the edit record applies to',
+    http: 409,
+    grpc: 'FAILED_PRECONDITION',
+  },
+  {
+    code: 9,
+    name: 'OUT_OF_RANGE',
+    message: 'the list has no element at this index',
+    http: 409,
+    grpc: 'OUT_OF_RANGE',
+  },
+  {
     code: 16,
     name: 'BAD_REQUEST',
     message: 'the request is malformed',
@@ -199,6 +213,13 @@ export const STATUSES = [
     message: 'siblings need the multi-master replication strategy',
     http: 501,
     grpc: 'UNIMPLEMENTED',
+  },
+  {
+    code: 38,
+    name: 'CORRUPT',
+    message: 'the stored collection is corrupt',
+    http: 500,
+    grpc: 'DATA_LOSS',
   },
 ] as const satisfies readonly StatusRow[];
 

@@ -97,6 +97,10 @@ export const OP_JOIN_SIBLINGS = 0x1a;
 export const OP_LEASE = 0x1b;
 /** Stores a value in place of a lease, or releases the lease. */
 export const OP_FILL = 0x1c;
+/** Reads a part of a collection: see `elements.ts`. */
+export const OP_ELEMENTS = 0x1d;
+/** Changes elements of a collection atomically. */
+export const OP_EDIT = 0x1e;
 /** The longest lease, in milliseconds. */
 export const MAX_LEASE_MS = 3_600_000;
 
@@ -189,10 +193,12 @@ export const FLAG_EXACT = FLAG_IF_ABSENT;
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
-/** The same bit in a GET: return the absolute expiry along with the remaining TTL. */
+/** The same bit in GET and ELEMENTS: return the absolute expiry along with the remaining TTL. */
 export const FLAG_WITH_EXPIRY = FLAG_KEEP_TTL;
 /** Modifier: return the previous value. */
 export const FLAG_RETURN_OLD = 1 << 11;
+/** The same bit in a MERGE: the value is that of an edit record. */
+export const FLAG_EDIT_RECORD = FLAG_RETURN_OLD;
 /** Modifier: return the version and remaining TTL. */
 export const FLAG_WITH_META = 1 << 12;
 /** Modifier: the merged record is a tombstone. */
@@ -233,7 +239,7 @@ export const TYPE_SET = 0x40;
 export const TYPE_SORTED_SET = 0x50;
 /** The whole encoding byte of a tagged entry, and of a read that accepts one or a plain value. */
 export const TYPE_TAGGED = 0x60;
-/** The encoding byte of a GET for an item of any type. Rejected from the network. */
+/** The encoding byte of a GET or ELEMENTS for an item of any type. Rejected from the network. */
 export const TYPE_ANY = 0xf0;
 /** The value is opaque bytes. */
 export const ENCODING_RAW = 0;
@@ -247,6 +253,35 @@ export const ENCODING_JSON = 3;
 export const ENCODING_PROTOBUF = 4;
 /** The value is the name of an application's serializer and its output. The highest encoding. */
 export const ENCODING_CUSTOM = 5;
+
+/** The first byte of the value of ELEMENTS. */
+export const QUERY_COUNT = 0;
+export const QUERY_FIND = 1;
+export const QUERY_RANK = 2;
+export const QUERY_RANGE = 3;
+export const QUERY_BELOW = 4;
+export const QUERY_UP_TO = 5;
+export const QUERY_SCAN = 6;
+
+/** The first byte of each operation of an EDIT. */
+export const EDIT_PUT = 1;
+export const EDIT_REMOVE = 2;
+export const EDIT_INCREMENT = 3;
+export const EDIT_PUSH_LEFT = 4;
+export const EDIT_PUSH_RIGHT = 5;
+export const EDIT_DROP_LEFT = 6;
+export const EDIT_DROP_RIGHT = 7;
+export const EDIT_SET = 8;
+export const EDIT_LIMIT = 9;
+/** The most operations of an EDIT, besides its limits. */
+export const EDIT_OPERATIONS_MAX = 256;
+
+/** The size of the fields that start the body of a response to ELEMENTS or EDIT. */
+export const COLLECTION_HEADER_BYTES = 20;
+/** One of those fields: how the node holds the value. */
+export const FORM_PACKED = 0;
+export const FORM_TREE = 1;
+export const FORM_ON_DISK = 2;
 
 /** Maximum size of a stored key in bytes. */
 export const MAX_KEY_BYTES = 65_535;

@@ -22,6 +22,7 @@ import {
   OP_CALL,
   OP_CLEAR,
   OP_COMPARE,
+  OP_EDIT,
   OP_GET,
   OP_INCR,
   OP_LEASE,
@@ -55,6 +56,8 @@ const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
 const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
   lease: ['get', 'set'],
   fill: ['set'],
+  elements: ['get', 'call'],
+  edit: ['set', 'call'],
   lock: ['get', 'set'],
   unlock: ['delete'],
 };
@@ -118,6 +121,12 @@ export class Privileges {
     }
     // A call counts as its commands in rate limits, and has to be given limits.
     this.#keyScopes[OP_CALL] = undefined;
+    if (this.editLimit !== undefined) this.#keyScopes[OP_EDIT] = undefined;
+  }
+
+  /** The length to which its edits may grow a collection, if that is limited. */
+  get editLimit(): number | undefined {
+    return this.#maxValueBytes < NO_LIMIT ? this.#maxValueBytes : undefined;
   }
 
   callLimits(user: string): CallLimits {

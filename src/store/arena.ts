@@ -53,6 +53,16 @@ export interface TierOptions {
   readonly stubs: number;
 }
 
+/** Smaller trees than the default, for tests. All nodes of a cluster need the same `packedBytes`. */
+export interface TreeShape {
+  /** A longer collection becomes a tree: 4 to 4096. */
+  readonly packedBytes: number;
+  /** A larger leaf is split: at most 1024. */
+  readonly leafBytes: number;
+  /** A branch with more children is split: 4 to 32. */
+  readonly children: number;
+}
+
 export interface ArenaOptions extends GeometryOptions {
   readonly policy?: Policy | undefined;
   /** `s3fifo`: reads needed for promotion from the small pool to the main pool. Default 1. */
@@ -63,6 +73,7 @@ export interface ArenaOptions extends GeometryOptions {
   readonly quotas?: readonly Quota[] | undefined;
   /** Disabled by default. */
   readonly tier?: TierOptions | undefined;
+  readonly treeShape?: TreeShape | undefined;
   readonly build?: CoreBuild | undefined;
   /** 16-byte key of the hash function. Random by default, to prevent hash flooding. */
   readonly hashKey?: Uint8Array | undefined;
@@ -108,6 +119,7 @@ export class Arena {
     format(core, geometry, options);
     if (geometry.feedBytes > 0) placeEvictionWatermarks(core, handle);
     writeQuotas(core, handle);
+    if (options.treeShape) writeTreeShape(core, handle, options.treeShape);
     const arena = new Arena(handle, core);
     arena.enforceQuotas(true);
     return arena;
@@ -343,6 +355,13 @@ function writeQuotas(core: Core, { memory, geometry, quotas }: ArenaHandle): voi
   new Float32Array(memory.buffer)[at('H_QUOTA_SLACK')] = slack;
   words[at('H_QUOTAS_NOEVICTION')] = maskOfModes(quotas, 'noeviction');
   words[at('H_QUOTAS_VOLATILE')] = maskOfModes(quotas, 'volatile');
+}
+
+function writeTreeShape(core: Core, { memory }: ArenaHandle, shape: TreeShape): void {
+  const words = new Uint32Array(memory.buffer);
+  words[core.constant('H_PACKED_BYTES_MAX') / 4] = shape.packedBytes;
+  words[core.constant('H_LEAF_BYTES_MAX') / 4] = shape.leafBytes;
+  words[core.constant('H_CHILDREN_MAX') / 4] = shape.children;
 }
 
 /** Places the eviction watermarks, which only replication needs, after the lane buffers. */

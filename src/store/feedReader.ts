@@ -6,11 +6,14 @@
  *   record   0 size u32, padded to 8 | 4 kind u8 | 5 encoding u8 | 6 key length u16
  *            8 version u64 | 16 expiry u64, Unix ms, 0 = never | 24 value length u32
  *            28 origin u32, 0 = this node | 32 key | value
+ *   edit     the value: 0 ticket u64 | 8 previous version u64 | 16 previous digest u64
+ *            24 operations, as in an EDIT request; none for a touch, or if the feed omits values
  *
  *        tail                position             head
  *   ──────┴────────────────────┴────────────────────┴──────   byte positions, modulo 2^32
  *          read, not released    published, not read
  */
+import { u32At, u64Of } from '../protocol/bytes.js';
 import type { Core } from './core.js';
 import type { WasmMemory } from './wasm.js';
 
@@ -19,9 +22,10 @@ export type FeedConsumer = 'log' | 'peers' | 'watch';
 
 /**
  * `put` and `remove` write one key, `purge` drops a key this node no longer owns, and `clear`
- * removes all keys.
+ * removes all keys. An `edit` changes elements of a large collection; a MERGE with
+ * `FLAG_EDIT_RECORD` and the record's value applies it.
  */
-export type RecordKind = 'put' | 'remove' | 'clear' | 'purge';
+export type RecordKind = 'put' | 'remove' | 'clear' | 'purge' | 'edit';
 
 /** Size of a record's header; the key follows it. */
 export const RECORD_HEADER_BYTES = 32;
@@ -34,7 +38,10 @@ const KINDS: readonly (RecordKind | undefined)[] = [
   'clear',
   undefined,
   'purge',
+  undefined,
+  'edit',
 ];
+const ORIGIN_CHECKPOINT = 1;
 const TWO_32 = 2 ** 32;
 /** How many times `mark` polls for a record that is prepared but not yet published. */
 const MARK_SPINS = 1000;
@@ -51,8 +58,10 @@ export class FeedReader {
   encoding = 0;
   /** Unix milliseconds; 0 means no expiry. */
   expiryMs = 0;
-  /** Whether the write was replicated from a peer rather than sent by a client. */
+  /** Whether the write was replicated from a peer, or is a checkpoint, and so is not replicated. */
   fromPeer = false;
+  /** Whether it is a `put` that changes nothing, but repeats a large collection for the tier. */
+  isCheckpoint = false;
   keyAt = 0;
   keyLength = 0;
   valueAt = 0;
@@ -70,6 +79,7 @@ export class FeedReader {
   readonly #headWord: number;
   readonly #tailWord: number;
   readonly #preparedWord: number;
+  readonly #ticketWord: number;
   #at = 0;
   #position: number;
   /** The head position captured by the last `mark`. */
@@ -88,6 +98,7 @@ export class FeedReader {
     this.#tailWord = (tailAt(lane) >>> 0) / 4;
     const preparedBytes = core.constant('L_FEED_PREPARED') - core.constant('L_FEED_HEAD');
     this.#preparedWord = this.#headWord + preparedBytes / 4;
+    this.#ticketWord = core.constant('H_TICKET') / 8;
     this.#position = Atomics.load(this.#words, this.#tailWord);
     this.#marked = this.#position;
   }
@@ -116,6 +127,7 @@ export class FeedReader {
     this.encoding = (kindWord >>> 8) & 0xff;
     this.keyLength = kindWord >>> 16;
     this.fromPeer = (words[word + 7] ?? 0) !== 0;
+    this.isCheckpoint = words[word + 7] === ORIGIN_CHECKPOINT;
     this.expiryMs = (words[word + 4] ?? 0) + (words[word + 5] ?? 0) * TWO_32;
     this.valueLength = words[word + 6] ?? 0;
     this.keyAt = at + RECORD_HEADER_BYTES;
@@ -208,6 +220,21 @@ export class FeedReader {
   /** The version of the current record. */
   version(): bigint {
     return this.#versions[this.#at / 8 + 1] ?? 0n;
+  }
+
+  /** The ticket of the current `edit`. Those of one key increase, across all feeds of its arena. */
+  ticket(): number {
+    return u32At(this.memory, this.valueAt) + u32At(this.memory, this.valueAt + 4) * TWO_32;
+  }
+
+  /** The arena's next ticket. A later `mark` that succeeds covers all edits with a lower one. */
+  get nextTicket(): number {
+    return Number(Atomics.load(this.#versions, this.#ticketWord));
+  }
+
+  /** The version that the current `edit` applies to. */
+  previousVersion(): bigint {
+    return u64Of(u32At(this.memory, this.valueAt + 8), u32At(this.memory, this.valueAt + 12));
   }
 
   /** A view of the current record's key. */

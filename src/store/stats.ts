@@ -45,6 +45,8 @@ export interface SegmentCounts {
   readonly pages: number;
   /** Segments of stubs: items whose value is on disk only. */
   readonly stubs: number;
+  /** Segments of the nodes of large collections. */
+  readonly nodes: number;
   /** Size of one segment. */
   readonly bytes: number;
 }
@@ -104,6 +106,8 @@ export interface ArenaStats {
   readonly segmentsReclaimed: number;
   /** Live items copied by the cleaner. */
   readonly relocated: number;
+  /** Trees built for large collections, and their nodes that the cleaner has copied. */
+  readonly trees: { readonly built: number; readonly nodesMoved: number };
   /** Writes retried because the feed was full. */
   readonly feedDeferred: number;
   readonly segments: SegmentCounts;
@@ -157,6 +161,7 @@ function readSegments(gauge: Read): SegmentCounts {
     overflow: gauge('SEGMENTS_OVERFLOW'),
     pages: gauge('SEGMENTS_PAGES'),
     stubs: gauge('SEGMENTS_STUBS'),
+    nodes: gauge('SEGMENTS_NODES'),
     bytes: gauge('SEGMENT_BYTES'),
   };
 }
@@ -244,6 +249,7 @@ export function readStats(core: Core, words: BigUint64Array, lanes: number): Are
     busy: counter('BUSY'),
     segmentsReclaimed: counter('SEGMENTS_RECLAIMED'),
     relocated: counter('RELOCATED'),
+    trees: { built: counter('TREES_BUILT'), nodesMoved: counter('NODES_MOVED') },
     feedDeferred: counter('FEED_DEFERRED'),
     segments: readSegments(gauge),
     memory: readMemory(gauge),

@@ -6,6 +6,7 @@
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
+import { encodeOperations, encodeQuery } from '../../src/protocol/elements.js';
 import { encodeHello } from '../../src/protocol/hello.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import type { Request } from '../../src/protocol/request.js';
@@ -57,6 +58,9 @@ const NO_CONTEXT = Uint8Array.of(0, 0);
 /** It leaves no key behind. */
 const RENEWAL = { flags: wire.FLAG_TTL | wire.FLAG_IF_PRESENT, ttlMs: 1, value: 'owner' };
 
+const OF_LIST = { encoding: wire.TYPE_LIST };
+const DROP = { ...OF_LIST, value: encodeOperations([{ kind: 'dropLeft', count: 1 }]) };
+
 const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   hello: [{ needs: '' }],
   ping: [{ needs: '' }],
@@ -100,6 +104,11 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   join_siblings: [{ needs: 'admin', request: { value: NO_CONTEXT } }],
   lease: [{ needs: 'read write', request: { flags: wire.FLAG_TTL, ttlMs: 1 } }],
   fill: [{ needs: 'write', request: { flags: wire.FLAG_VERSION, version: 1n, value: '1' } }],
+  elements: [{ needs: 'read', request: { ...OF_LIST, value: encodeQuery({ kind: 'count' }) } }],
+  edit: [
+    { needs: 'write', request: DROP },
+    { needs: 'read write', request: { ...DROP, flags: wire.FLAG_RETURN_OLD } },
+  ],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],

@@ -1,4 +1,5 @@
 /** Decodes raw arena memory using the layout constants that the core exports. */
+import type { Arena } from '../../src/store/arena.js';
 
 /** Views of an arena's memory and access to its layout constants. */
 export interface ArenaMemory {
@@ -7,6 +8,17 @@ export interface ArenaMemory {
   readonly longs: BigUint64Array;
   readonly lanes: number;
   constant(name: string): number;
+}
+
+export function memoryOf(arena: Arena): ArenaMemory {
+  const { buffer } = arena.handle.memory;
+  return {
+    bytes: new Uint8Array(buffer),
+    words: new Uint32Array(buffer),
+    longs: new BigUint64Array(buffer),
+    lanes: arena.geometry.lanes,
+    constant: (name) => arena.constant(name),
+  };
 }
 
 export interface Item {
@@ -21,6 +33,9 @@ export interface Item {
   readonly segment: number;
   /** Offsets of the pages that hold its value. */
   readonly pages: readonly number[];
+  /** Offset of the head's fields if it is a tree, otherwise 0. */
+  readonly headAt: number;
+  readonly nodeBytes: number;
 }
 
 /** A non-empty table entry. */
@@ -104,13 +119,18 @@ export class ArenaMap {
     const paged = (flags & this.constant('ITEM_PAGED')) !== 0;
     const listAt = keyAt + keyLength;
     const valueLength = paged ? this.#unaligned(listAt) : inlineLength;
+    const headAt = flags & this.constant('ITEM_TREE') ? listAt : 0;
+    const nodeBytes = headAt && this.#unaligned(headAt + this.constant('HEAD_NODE_BYTES'));
+    const location = flags & this.constant('ITEM_LOCATED') ? this.constant('LOCATION_BYTES') : 0;
     return {
       at,
+      headAt,
+      nodeBytes,
       key: Buffer.from(this.#bytes.slice(keyAt, listAt)).toString('latin1'),
       state: stateByte & this.constant('STATE_MASK'),
       flags,
-      bytes: Math.ceil((headerBytes + keyLength + inlineLength) / align) * align,
-      weight: headerBytes + keyLength + valueLength,
+      bytes: Math.ceil((headerBytes + keyLength + inlineLength) / align) * align + location,
+      weight: headerBytes + keyLength + valueLength + nodeBytes,
       segment: Math.floor((at - this.header('H_STORE_AT')) / this.segmentBytes),
       pages: paged ? this.#pageList(listAt, valueLength) : [],
     };

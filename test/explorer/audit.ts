@@ -6,6 +6,7 @@
  * after a death. Memory ownership must be correct even then.
  */
 import { ArenaMap, type ArenaMemory, type Entry, type Item, type Segment } from './arenaMap.js';
+import { auditTrees } from './treeAudit.js';
 
 const PAGE_STATE_SHIFT = 62n;
 
@@ -35,7 +36,7 @@ class Audit {
     this.#checkSegments(entries, segments);
     this.#checkPages(entries, segments);
     this.#checkLanes();
-    return this.#problems;
+    return [...this.#problems, ...auditTrees(this.#memory, entries, segments, this.#deaths)];
   }
 
   #expect(label: string, actual: number, expected: number): void {
@@ -97,6 +98,7 @@ class Audit {
         this.#problems.push(`active segment ${segment.index} has no allocation cursor`);
       }
       if (!this.#is(segment.state, 'ACTIVE', 'SEALED', 'CLEANING')) continue;
+      if (segment.pool >= this.#map.constant('POOL_LEAF')) continue;
       let dead = 0;
       let referenced = 0;
       for (const item of this.#map.itemsOf(segment)) {
@@ -161,7 +163,10 @@ class Audit {
       const index = this.#map.constant(`POOL_${pool}`);
       const bytes = entries
         .filter(({ item }) => (isSinglePool ? main : segments[item.segment]?.pool) === index)
-        .reduce((sum, { item }) => sum + item.pages.length * this.#map.pageBytes, 0);
+        .reduce(
+          (sum, { item }) => sum + item.pages.length * this.#map.pageBytes + item.nodeBytes,
+          0,
+        );
       const counted = this.#map.long(this.#map.constant(`H_PAGE_BYTES_${pool}`));
       this.#expect(`page bytes (${pool})`, Number(BigInt.asIntN(64, counted)), bytes);
     }

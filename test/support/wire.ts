@@ -16,6 +16,8 @@ export const OP = {
   CLEAR: 0x17,
   LEASE: 0x1b,
   FILL: 0x1c,
+  ELEMENTS: 0x1d,
+  EDIT: 0x1e,
 } as const;
 
 export const STATUS = {
@@ -27,6 +29,8 @@ export const STATUS = {
   OVERFLOW: 5,
   WRONG_TYPE: 6,
   TOO_MANY_SIBLINGS: 7,
+  BEHIND: 8,
+  OUT_OF_RANGE: 9,
   BAD_REQUEST: 16,
   UNSUPPORTED: 17,
   TOO_LARGE: 18,
@@ -48,6 +52,7 @@ export const STATUS = {
   CROSS_SLOT: 34,
   BAD_CONTEXT: 36,
   WRONG_STRATEGY: 37,
+  CORRUPT: 38,
 } as const;
 
 export const FLAG = {
@@ -64,6 +69,7 @@ export const FLAG = {
   KEEP_TTL: 1 << 10,
   WITH_EXPIRY: 1 << 10,
   RETURN_OLD: 1 << 11,
+  EDIT_RECORD: 1 << 11,
   WITH_META: 1 << 12,
   TOMBSTONE: 1 << 13,
   NO_VALUE: 1 << 14,

@@ -7,8 +7,7 @@ import { expect } from 'vitest';
 import { evictions } from '../../../bench/lib/evictions.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Policy } from '../../../src/config/config.js';
-import type { Arena } from '../../../src/store/arena.js';
-import type { ArenaMemory } from '../../explorer/arenaMap.js';
+import { memoryOf } from '../../explorer/arenaMap.js';
 import { auditArena } from '../../explorer/audit.js';
 import { Rig } from '../../support/rig.js';
 import { seed } from '../../support/seed.js';
@@ -21,17 +20,6 @@ const FRAME_REQUESTS = 24;
 const KEYS = 2000;
 /** Statuses allowed for a request that gets no memory. */
 const REJECTIONS = new Set<number>([STATUS.NO_SPACE, STATUS.BUSY]);
-
-function memoryOf(arena: Arena): ArenaMemory {
-  const { buffer } = arena.handle.memory;
-  return {
-    bytes: new Uint8Array(buffer),
-    words: new Uint32Array(buffer),
-    longs: new BigUint64Array(buffer),
-    lanes: LANES,
-    constant: (name) => arena.constant(name),
-  };
-}
 
 /** A random request: mostly SET, occasionally with a paged value. */
 function anyRequest(random: Random): Request {

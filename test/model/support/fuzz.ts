@@ -6,6 +6,8 @@
  * valid frame from another connection in the same `execute` call must be served normally.
  */
 import { type Random, seededRandom } from '../../../src/base/random.js';
+import { TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
+import { edit, query } from '../../support/collections.js';
 import { ALL_PERMISSIONS, type Message, MIB, Rig, START_MS } from '../../support/rig.js';
 import {
   CLOSE_MALFORMED,
@@ -42,6 +44,12 @@ const SEEDS: readonly Request[] = [
   { op: OP.INCR, key: 'key', flags: FLAG.IF_PRESENT },
   { op: OP.MERGE, key: 'm', value: 'merged', version: (BigInt(START_MS) << 22n) + 9n },
   { op: OP.MERGE, key: 'm', version: BigInt(START_MS) << 22n, flags: FLAG.TOMBSTONE },
+  edit(TYPE_LIST, 'list', [{ kind: 'pushLeft', member: new Uint8Array(900) }]),
+  edit(TYPE_LIST, 'list', [{ kind: 'dropRight', count: 1 }], { flags: FLAG.RETURN_OLD }),
+  edit(TYPE_SORTED_SET, 'z', [{ kind: 'put', member: new Uint8Array(500), score: 1 }]),
+  query(TYPE_LIST, 'list', { kind: 'range', start: -2, limit: 2 }),
+  query(TYPE_SORTED_SET, 'z', { kind: 'scan', cursor: 0, limit: 2 }),
+  { op: OP.MERGE, key: 'z', encoding: TYPE_SORTED_SET, value: '\0\0\0\0', version: 2n ** 63n },
   { op: OP.SCAN },
   { op: OP.SCAN, key: 'k', cursor: 70_000n, limit: 7 },
   { op: OP.CLEAR },

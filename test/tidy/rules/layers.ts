@@ -16,6 +16,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['assembly/memory'],
   ['assembly/table'],
   ['assembly/policy'],
+  ['assembly/collection'],
   ['assembly/eviction'],
   ['assembly/commands'],
   ['assembly/exec'],

@@ -43,7 +43,7 @@ describe('the status table', () => {
       expect(error.name).toBe(error.constructor.name);
       classes.add(error.constructor);
     }
-    expect(classes.size).toBe(25);
+    expect(classes.size).toBe(28);
     expect(errors.errorOfStatus(99)).toMatchObject({ code: 'STATUS_99', outcome: 'unknown' });
   });
 });
@@ -73,10 +73,13 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         spec,
       );
       const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
-      // These two share a bit.
-      const otherName = command.name === 'get' ? 'KEEP_TTL' : 'WITH_EXPIRY';
+      // Each of these pairs shares a bit.
+      const otherNames = [
+        command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
+        command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
+      ];
       const known = flags
-        .filter(([name, mask]) => command.flags & mask && name !== otherName)
+        .filter(([name, mask]) => command.flags & mask && !otherNames.includes(name))
         .map(([name]) => name);
       expect([command.name, documented.sort()]).toEqual([command.name, known.sort()]);
     }

@@ -143,8 +143,9 @@ it('the fast path permits no frame that the check of each request refuses', () =
 });
 
 it.each([
-  ['set', ['set', 'lease', 'fill', 'lock']],
-  ['get', ['get', 'lease', 'lock']],
+  ['set', ['set', 'lease', 'fill', 'edit', 'lock']],
+  ['get', ['get', 'lease', 'elements', 'lock']],
+  ['call', ['call', 'elements', 'edit']],
   ['delete', ['delete', 'unlock']],
   ['lease', ['lease']],
 ])('denying %s denies %j', (name, expected) => {

@@ -4,7 +4,7 @@
  * frame is a concatenation of mutated vectors.
  *
  * The reference decoder has no clock or hash table, so either result is accepted for an expiry too
- * far ahead and for an unknown cursor.
+ * far ahead and for an unknown cursor. Nor does it parse queries and operations on elements.
  */
 import { expect } from 'vitest';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
@@ -18,6 +18,8 @@ import {
   FLAG_PEEK,
   FLAG_VERSION,
   OP_CLEAR,
+  OP_EDIT,
+  OP_ELEMENTS,
   OP_HELLO,
   OP_MERGE,
   OP_PING,
@@ -80,7 +82,9 @@ function predict(frame: Uint8Array): { expectations: Expectation[]; malformed: b
     const status = reader.opcode === OP_HELLO ? STATUS.BAD_REQUEST : valid;
     // A CLEAR with a version is a replicated clear, and its version may be too high.
     const isClear = reader.opcode === OP_CLEAR && (reader.flags & FLAG_VERSION) !== 0;
-    const mayBeBadRequest = isClear || (reader.flags & (FLAG_EXPIRY | FLAG_CURSOR)) !== 0;
+    const hasElements = reader.opcode === OP_ELEMENTS || reader.opcode === OP_EDIT;
+    const mayBeBadRequest =
+      isClear || hasElements || (reader.flags & (FLAG_EXPIRY | FLAG_CURSOR)) !== 0;
     const forbidden = status === STATUS.OK && isForPeers(reader);
     expectations.push({
       id: reader.id,
@@ -95,7 +99,7 @@ function predict(frame: Uint8Array): { expectations: Expectation[]; malformed: b
 }
 
 /** Statuses that the core may return for a valid request. */
-const OUTCOMES = new Set<number>([0, 1, 2, 3, 4, 5, 6, STATUS.TOO_LARGE, STATUS.NO_SPACE]);
+const OUTCOMES = new Set<number>([0, 1, 2, 3, 4, 5, 6, 9, STATUS.TOO_LARGE, STATUS.NO_SPACE]);
 
 function agrees(expectation: Expectation, status: number): boolean {
   if (expectation.mayBeBadRequest && status === STATUS.BAD_REQUEST) return true;

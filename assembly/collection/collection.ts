@@ -1,0 +1,91 @@
+/** The open collection: one interface to the open tree and the open packed collection. */
+import { itemInlineAt, itemKind } from "../memory/item";
+import { copyValue, isPaged, valueLength } from "../memory/itemStatus";
+import { PACKED_HEADER_BYTES, digestOf } from "../memory/packed";
+import { flattenRoot, isTree } from "../memory/treeNode";
+import {
+  findInPacked, movePacked, openPacked, packedAt, packedCount, packedElement, packedEnd, packedRank,
+  replaceInPacked, seekPacked, splicePacked,
+} from "./packedCollection";
+import {
+  countBefore, findInTree, openTree, rankInTree, rankRoot, replaceInTree, spliceTree, treeCount,
+  treeDigest, treeLength,
+} from "./tree";
+
+export let isTreeOpen: bool = false;
+let type: u32 = 0;
+
+/** Opens a resident item, and copies a paged value to `scratchAt`. False if it is damaged. */
+export function openCollection(item: u32, scratchAt: u32): bool {
+  type = itemKind(item);
+  isTreeOpen = isTree(item);
+  if (isTreeOpen) {
+    openTree(item);
+    return true;
+  }
+  if (!isPaged(item)) return openPacked(type, itemInlineAt(item), valueLength(item));
+  copyValue(scratchAt, item, valueLength(item));
+  return openPacked(type, scratchAt, valueLength(item));
+}
+
+export function openEmpty(kind: u32, scratchAt: u32): void {
+  type = kind;
+  isTreeOpen = false;
+  store<u32>(scratchAt, 0);
+  openPacked(kind, scratchAt, PACKED_HEADER_BYTES);
+}
+
+/** Continues with a packed copy at `scratchAt`, which can be changed. */
+export function packInScratch(scratchAt: u32): void {
+  if (!isTreeOpen) {
+    movePacked(scratchAt);
+    return;
+  }
+  isTreeOpen = false;
+  flattenRoot(type, rankRoot(), treeCount, scratchAt);
+  openPacked(type, scratchAt, treeLength);
+}
+
+@inline
+export function elementCount(): u32 {
+  return isTreeOpen ? treeCount : packedCount;
+}
+
+@inline
+export function packedLength(): u32 {
+  return isTreeOpen ? treeLength : packedEnd - packedAt;
+}
+
+export function collectionDigest(): u64 {
+  return isTreeOpen ? treeDigest : digestOf(type, packedAt, packedEnd - packedAt);
+}
+
+/** Returns the element of a member, or 0. */
+@inline
+export function findMember(at: u32, length: u32): u32 {
+  return isTreeOpen ? findInTree(at, length) : findInPacked(at, length);
+}
+
+/** The rank of the element that `findMember` has just returned. */
+export function rankOfFound(element: u32): u32 {
+  return isTreeOpen ? rankInTree(element) : packedRank;
+}
+
+/** In a sorted set: the number of elements before this sort key and member. */
+export function rankOfScore(key: u64, at: u32, length: u32): u32 {
+  if (isTreeOpen) return countBefore(rankRoot(), key, at, length);
+  seekPacked(key, at, length);
+  return packedRank;
+}
+
+/** See `replaceInTree`. */
+export function replaceFound(old: u32, element: u32, bytes: u32): void {
+  if (isTreeOpen) replaceInTree(old, element, bytes);
+  else replaceInPacked(old, element, bytes);
+}
+
+/** See `spliceTree`. */
+export function spliceList(rank: u32, removed: u32, element: u32, bytes: u32): void {
+  if (isTreeOpen) spliceTree(rank, removed, element, bytes);
+  else splicePacked(packedElement(rank), removed, element, bytes);
+}

@@ -1,0 +1,159 @@
+/**
+ * The operations of an edit: checks them, and applies them to the open collection. Each is a code
+ * of `wire.ts` and its operands, with elements and members in packed form.
+ */
+import {
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_LIMIT, EDIT_OPERATIONS_MAX, EDIT_PUSH_LEFT,
+  EDIT_PUSH_RIGHT, EDIT_PUT, EDIT_REMOVE, EDIT_SET, STATUS_OK, STATUS_OUT_OF_RANGE,
+  STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET,
+} from "../base/wire";
+import {
+  SCORE_BYTES, memberAt, memberLength, parseElement, parseString, parsedScore, readElement,
+  stringAt,
+} from "../memory/packed";
+import {
+  elementCount, findMember, isTreeOpen, packedLength, replaceFound, spliceList,
+} from "./collection";
+import { DRAFT_OK, draftStatus } from "./draft";
+import { packedElement } from "./packedCollection";
+
+/** The size of a count, an index or a limit. */
+const NUMBER_BYTES: u32 = 4;
+
+/** The operations that `readOperations` has checked, without their limits. */
+export let operationsAt: u32 = 0;
+export let operationsEnd: u32 = 0;
+export let operationCount: u32 = 0;
+export let hasIncrement: bool = false;
+/** The size of the largest element that they store. */
+export let largestOperand: u32 = 0;
+/** The lowest of their limits on the packed length. */
+export let lengthLimit: u32 = 0;
+let type: u32 = 0;
+
+/** The outcome of `applyOperations`. */
+export let added: u32 = 0;
+export let removed: u32 = 0;
+export let isChanged: bool = false;
+
+/** Returns false unless the bytes are valid operations on a collection of the type `kind`. */
+export function readOperations(kind: u32, at: u32, end: u32): bool {
+  type = kind;
+  lengthLimit = u32.MAX_VALUE;
+  for (; end - at > NUMBER_BYTES && u32(load<u8>(at)) == EDIT_LIMIT; at += 1 + NUMBER_BYTES) {
+    lengthLimit = min<u32>(lengthLimit, load<u32>(at, 1));
+  }
+  operationsAt = at;
+  operationsEnd = end;
+  operationCount = largestOperand = 0;
+  hasIncrement = false;
+  while (at != end) {
+    at = readOperands(u32(load<u8>(at)), at + 1, end);
+    if (at == 0 || ++operationCount > EDIT_OPERATIONS_MAX) return false;
+  }
+  return true;
+}
+
+/** Returns the end of the operands, or 0. */
+function readOperands(code: u32, at: u32, end: u32): u32 {
+  if (type == TYPE_LIST) {
+    if (code == EDIT_PUSH_LEFT || code == EDIT_PUSH_RIGHT) return readOperand(at, end);
+    if (end - at < NUMBER_BYTES) return 0;
+    if (code == EDIT_SET) return readOperand(at + NUMBER_BYTES, end);
+    return code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT ? at + NUMBER_BYTES : 0;
+  }
+  if (code == EDIT_REMOVE) return parseString(at, end);
+  if (code == EDIT_INCREMENT && type == TYPE_SORTED_SET) hasIncrement = true;
+  else if (code != EDIT_PUT) return 0;
+  return readOperand(at, end);
+}
+
+function readOperand(at: u32, end: u32): u32 {
+  const next = parseElement(type, at, end);
+  if (next == 0) return 0;
+  largestOperand = max<u32>(largestOperand, next - at);
+  // Like Redis, store a score of -0 as 0.
+  if (type == TYPE_SORTED_SET && parsedScore() == 0) store<u64>(memberAt - SCORE_BYTES, 0);
+  return next;
+}
+
+/**
+ * Applies the operations, among which must be no increment, and returns a status. A packed value
+ * has room for `capacity` bytes. In a tree, the draft may have failed instead.
+ */
+export function applyOperations(capacity: u32): u32 {
+  added = removed = 0;
+  isChanged = false;
+  for (let at = operationsAt; at != operationsEnd;) {
+    if (isTreeOpen && draftStatus != DRAFT_OK) break;
+    const code = u32(load<u8>(at++));
+    if (code == EDIT_REMOVE) {
+      at = removeMember(at);
+    } else if (code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT) {
+      drop(code == EDIT_DROP_LEFT, min<u32>(load<u32>(at), elementCount()));
+      at += NUMBER_BYTES;
+    } else {
+      const element = code == EDIT_SET ? at + NUMBER_BYTES : at;
+      const bytes = readElement(type, element);
+      const status = code == EDIT_PUT
+        ? put(element, bytes, capacity)
+        : putInList(code, at, element, bytes, capacity);
+      if (status != STATUS_OK) return status;
+      at = element + bytes;
+    }
+  }
+  return STATUS_OK;
+}
+
+/** The rank for an index that counts from the end if it is negative; none if it is too high. */
+@inline
+export function rankOfIndex(index: i32): u32 {
+  return index < 0 ? elementCount() + u32(index) : u32(index);
+}
+
+/** The element must have been parsed last. */
+function put(element: u32, bytes: u32, capacity: u32): u32 {
+  const score: f64 = type == TYPE_SORTED_SET ? parsedScore() : 0;
+  const old = findMember(memberAt, memberLength);
+  const oldBytes: u32 = old == 0 ? 0 : readElement(type, old);
+  if (old == 0) added++;
+  else if (type == TYPE_SET || (type == TYPE_SORTED_SET && parsedScore() == score)) {
+    return STATUS_OK;
+  }
+  if (packedLength() - oldBytes + bytes > capacity) return STATUS_TOO_LARGE;
+  isChanged = true;
+  replaceFound(old, element, bytes);
+  return STATUS_OK;
+}
+
+function removeMember(at: u32): u32 {
+  const next = parseString(at, operationsEnd);
+  const old = findMember(stringAt, next - stringAt);
+  if (old == 0) return next;
+  removed++;
+  isChanged = true;
+  replaceFound(old, 0, 0);
+  return next;
+}
+
+function putInList(code: u32, operandsAt: u32, element: u32, bytes: u32, capacity: u32): u32 {
+  let rank: u32 = code == EDIT_PUSH_LEFT ? 0 : elementCount();
+  let oldBytes: u32 = 0;
+  if (code == EDIT_SET) {
+    rank = rankOfIndex(load<i32>(operandsAt));
+    if (rank >= elementCount()) return STATUS_OUT_OF_RANGE;
+    if (!isTreeOpen) oldBytes = readElement(type, packedElement(rank));
+  }
+  if (packedLength() - oldBytes + bytes > capacity) return STATUS_TOO_LARGE;
+  added += u32(code != EDIT_SET);
+  isChanged = true;
+  spliceList(rank, u32(code == EDIT_SET), element, bytes);
+  return STATUS_OK;
+}
+
+function drop(isLeft: bool, count: u32): void {
+  if (count == 0) return;
+  removed += count;
+  isChanged = true;
+  spliceList(isLeft ? 0 : elementCount() - count, count, 0, 0);
+}

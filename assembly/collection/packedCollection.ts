@@ -1,0 +1,114 @@
+/**
+ * The open packed collection: a value whose lengths have been checked, and which is searched from
+ * its start. It can be changed once it is in scratch space.
+ */
+import { copyVectors, sameBytes } from "../base/bytes";
+import { TYPE_SORTED_SET } from "../base/wire";
+import { chargeBudget } from "../base/workBudget";
+import {
+  PACKED_HEADER_BYTES, compareMember, memberAt, memberLength, parseElement, parsedScore,
+  readElement, scoreKey, stringsOf,
+} from "../memory/packed";
+
+export let packedAt: u32 = 0;
+export let packedEnd: u32 = 0;
+export let packedCount: u32 = 0;
+/** The size of its largest element when it was opened. */
+export let largestElement: u32 = 0;
+/** The rank of the element that was found last. */
+export let packedRank: u32 = 0;
+let type: u32 = 0;
+
+/** The budget of work for one pass over the open collection. */
+@inline
+export function passCost(): u32 {
+  return (packedCount >> 5) + ((packedEnd - packedAt) >> 10);
+}
+
+/** Returns false if the value is damaged. */
+export function openPacked(kind: u32, at: u32, length: u32): bool {
+  if (length < PACKED_HEADER_BYTES) return false;
+  const end = at + length;
+  let count: u32 = 0;
+  let largest: u32 = 0;
+  let element = at + PACKED_HEADER_BYTES;
+  for (; element != end; count++) {
+    const next = parseElement(kind, element, end);
+    if (next == 0) break;
+    largest = max<u32>(largest, next - element);
+    element = next;
+  }
+  type = kind;
+  packedAt = at;
+  packedEnd = end;
+  packedCount = count;
+  largestElement = largest;
+  chargeBudget(passCost());
+  return element == end && load<u32>(at) == stringsOf(kind, count);
+}
+
+/** Continues with a copy at `to`, unless it is there already. */
+export function movePacked(to: u32): void {
+  if (packedAt == to) return;
+  copyVectors(to, packedAt, packedEnd - packedAt);
+  packedEnd += to - packedAt;
+  packedAt = to;
+}
+
+/** Returns the element of a member, or 0. */
+export function findInPacked(at: u32, length: u32): u32 {
+  let element = packedAt + PACKED_HEADER_BYTES;
+  for (let rank: u32 = 0; element != packedEnd; rank++) {
+    const bytes = readElement(type, element);
+    if (memberLength == length && sameBytes(memberAt, at, length)) {
+      packedRank = rank;
+      return element;
+    }
+    element += bytes;
+  }
+  return 0;
+}
+
+/** In a sorted set: the first element that is not before this sort key and member, or the end. */
+export function seekPacked(key: u64, at: u32, length: u32): u32 {
+  let element = packedAt + PACKED_HEADER_BYTES;
+  for (packedRank = 0; element != packedEnd; packedRank++) {
+    const bytes = readElement(type, element);
+    const own = scoreKey(parsedScore());
+    if (own > key || (own == key && compareMember(at, length) >= 0)) break;
+    element += bytes;
+  }
+  return element;
+}
+
+/** The element that is `count` after `element`, or the end. */
+export function skipElements(element: u32, count: u32): u32 {
+  for (; count != 0; count--) element += readElement(type, element);
+  return element;
+}
+
+/** The element at `rank`, which may be the count. */
+export function packedElement(rank: u32): u32 {
+  return rank == packedCount ? packedEnd : skipElements(packedAt + PACKED_HEADER_BYTES, rank);
+}
+
+/** Replaces `removed` elements from `at` on with one of `bytes`, unless that is 0. */
+export function splicePacked(at: u32, removed: u32, element: u32, bytes: u32): void {
+  const rest = skipElements(at, removed);
+  if (rest != packedEnd && rest != at + bytes) memory.copy(at + bytes, rest, packedEnd - rest);
+  copyVectors(at, element, bytes);
+  packedEnd += at + bytes - rest;
+  packedCount += u32(bytes != 0) - removed;
+  store<u32>(packedAt, stringsOf(type, packedCount));
+}
+
+/** Like `replaceInTree`. A new member of a hash or set goes to the end. */
+export function replaceInPacked(old: u32, element: u32, bytes: u32): void {
+  if (type != TYPE_SORTED_SET || bytes == 0) {
+    splicePacked(old != 0 ? old : packedEnd, u32(old != 0), element, bytes);
+    return;
+  }
+  if (old != 0) splicePacked(old, 1, 0, 0);
+  readElement(type, element);
+  splicePacked(seekPacked(scoreKey(parsedScore()), memberAt, memberLength), 0, element, bytes);
+}

@@ -1,0 +1,114 @@
+/** Makes changed copies of nodes in the draft. Each function returns 0 if it gets no memory. */
+import { copyVectors } from "../base/bytes";
+import { childrenMax, leafBytesMax } from "../base/layout";
+import {
+  CHILD_BYTES, CHILD_COUNT, CHILD_NODE, LEAF_ENTRY_BYTES, NODE_HEADER_BYTES, childCount, childSlot,
+  firstKey, leafElementsAt, leafEndsAt, leafKeyAt, leafOffset, nodeBytes, nodeEntries, nodeLevel,
+  nodeOrder,
+} from "../memory/treeNode";
+import { newNode } from "./draft";
+
+@inline
+export function newLeaf(order: u32, entries: u32, elementBytes: u32): u32 {
+  return newNode(0, order, entries, NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + elementBytes);
+}
+
+@inline
+export function newBranch(level: u32, order: u32, children: u32): u32 {
+  return newNode(level, order, children, NODE_HEADER_BYTES + children * CHILD_BYTES);
+}
+
+/** A copy in which the element of `bytes`, unless that is 0, replaces `removed` entries. */
+export function spliceLeaf(
+  leaf: u32, index: u32, removed: u32, key: u64, element: u32, bytes: u32,
+): u32 {
+  const entries = nodeEntries(leaf);
+  const added = u32(bytes != 0);
+  const rest = entries - index - removed;
+  const from = leafOffset(leaf, index);
+  const to = leafOffset(leaf, index + removed);
+  const restBytes = leafOffset(leaf, entries) - to;
+  const copy = newLeaf(nodeOrder(leaf), index + added + rest, from + bytes + restBytes);
+  if (copy == 0) return 0;
+  copyVectors(leafKeyAt(copy, 0), leafKeyAt(leaf, 0), index << 3);
+  copyVectors(leafKeyAt(copy, index + added), leafKeyAt(leaf, index + removed), rest << 3);
+  const ends = leafEndsAt(copy);
+  copyVectors(ends, leafEndsAt(leaf), index << 1);
+  const restEnds = leafEndsAt(leaf) + ((index + removed) << 1);
+  shiftEnds(ends + ((index + added) << 1), restEnds, rest, from + bytes - to);
+  const elements = leafElementsAt(copy);
+  copyVectors(elements, leafElementsAt(leaf), from);
+  copyVectors(elements + from + bytes, leafElementsAt(leaf) + to, restBytes);
+  if (added == 0) return copy;
+  store<u64>(leafKeyAt(copy, index), key);
+  store<u16>(ends + (index << 1), u16(from + bytes));
+  copyVectors(elements + from, element, bytes);
+  return copy;
+}
+
+@inline
+function shiftEnds(to: u32, from: u32, count: u32, by: u32): void {
+  for (let at: u32 = 0; at < count << 1; at += 2) {
+    store<u16>(to + at, u16(u32(load<u16>(from + at)) + by));
+  }
+}
+
+function countBelow(node: u32): u32 {
+  const entries = nodeEntries(node);
+  if (nodeLevel(node) == 0) return entries;
+  let count: u32 = 0;
+  for (let index: u32 = 0; index < entries; index++) count += childCount(node, index);
+  return count;
+}
+
+/** The branch must be part of the draft. */
+export function setChild(branch: u32, index: u32, child: u32): void {
+  const slot = childSlot(branch, index);
+  store<u64>(slot, firstKey(child));
+  store<u32>(slot, child, CHILD_NODE);
+  store<u32>(slot, countBelow(child), CHILD_COUNT);
+}
+
+/** A copy in which `added` slots, which the caller sets, replace `removed` children. */
+export function spliceBranch(branch: u32, index: u32, removed: u32, added: u32): u32 {
+  const rest = nodeEntries(branch) - index - removed;
+  const copy = newBranch(nodeLevel(branch), nodeOrder(branch), index + added + rest);
+  if (copy == 0) return 0;
+  copyVectors(childSlot(copy, 0), childSlot(branch, 0), index * CHILD_BYTES);
+  const restAt = childSlot(branch, index + removed);
+  copyVectors(childSlot(copy, index + added), restAt, rest * CHILD_BYTES);
+  return copy;
+}
+
+/** A copy without `removed` entries. */
+export function withoutEntries(node: u32, index: u32, removed: u32): u32 {
+  return nodeLevel(node) == 0
+    ? spliceLeaf(node, index, removed, 0, 0, 0)
+    : spliceBranch(node, index, removed, 0);
+}
+
+@inline
+export function isOverfull(node: u32): bool {
+  if (nodeLevel(node) != 0) return nodeEntries(node) > childrenMax;
+  return nodeBytes(node) > leafBytesMax && nodeEntries(node) > 1;
+}
+
+@inline
+function bytesBefore(leaf: u32, index: u32): u32 {
+  return leafOffset(leaf, index) + index * LEAF_ENTRY_BYTES;
+}
+
+/**
+ * The index at which to split a node most evenly. A leaf may stay overfull, but its entries then
+ * take at most twice the size of the largest one.
+ */
+export function middleOf(node: u32): u32 {
+  const entries = nodeEntries(node);
+  if (nodeLevel(node) != 0) return entries >> 1;
+  const bytes = bytesBefore(node, entries);
+  let middle: u32 = 1;
+  for (; middle < entries - 1; middle++) {
+    if (bytesBefore(node, middle) + bytesBefore(node, middle + 1) >= bytes) break;
+  }
+  return middle;
+}

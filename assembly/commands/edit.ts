@@ -1,0 +1,277 @@
+/**
+ * EDIT: changes elements of a collection atomically. It is counted as SET.
+ *
+ * A packed collection is changed in scratch space and written whole. A tree publishes an edit
+ * record, which names the exact state that it applies to. Peers and recovery apply such a record
+ * with the same code. It arrives as a MERGE, because an EDIT would be routed, and because a peer
+ * forwards the EDITs of clients with its own permissions.
+ */
+import {
+  COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_SET_ERROR, COUNTER_SET_MISS,
+  COUNTER_SET_OK, count,
+} from "../base/counters";
+import { databaseOf } from "../base/database";
+import { packedBytesMax } from "../base/layout";
+import {
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUT, FLAG_KEEP_TTL, FLAG_RETURN_OLD,
+  FLAG_VERSION, OP_MERGE, STATUS_BAD_REQUEST, STATUS_BEHIND, STATUS_CORRUPT, STATUS_EXISTS,
+  STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_OUT_OF_RANGE,
+  STATUS_TOO_LARGE, STATUS_VERSION_MISMATCH, TYPE_SORTED_SET,
+} from "../base/wire";
+import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
+import { survivorReserve } from "../memory/allocator";
+import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs, itemKind, itemVersion } from "../memory/item";
+import { valueLength as lengthOf } from "../memory/itemStatus";
+import { SCORE_BYTES, memberAt, memberLength, parsedScore, readElement } from "../memory/packed";
+import { isStub } from "../memory/stub";
+import { clearVersionOf, recordMerged } from "../memory/version";
+import { EDIT_HEADER_BYTES, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION } from "../table/feed";
+import { elementBytesMax, fitsAsTree } from "../collection/build";
+import {
+  collectionDigest, elementCount, findMember, isTreeOpen, openCollection, openEmpty, packInScratch,
+  packedLength,
+} from "../collection/collection";
+import {
+  DRAFT_NO_MEMORY, DRAFT_TOO_LARGE, abortDraft, beginDraft, draftGrowth, draftStatus,
+} from "../collection/draft";
+import {
+  added, applyOperations, hasIncrement, isChanged, largestOperand, lengthLimit, operationCount,
+  operationsAt, operationsEnd, readOperations, removed,
+} from "../collection/operations";
+import { packedAt, passCost } from "../collection/packedCollection";
+import { rankRoot } from "../collection/tree";
+import {
+  OPENED, REFUSED, deferDraft, describeOpen, openCurrent, respondElements, respondRanks, scratchEnd,
+} from "./collectionAccess";
+import { checkConditions, rejectWith, rejectWrongType } from "./condition";
+import { removeCurrent } from "./delete";
+import { DEFERRED, DONE } from "./outcome";
+import { awaitValue } from "./pendingReads";
+import {
+  expiryMs, field, has, keyAt, keyLength, kind, opcode, valueAt, valueLength,
+} from "./request";
+import { respondWrite, scratchAt } from "./response";
+import {
+  CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion,
+  present, write, writeTree, written,
+} from "./write";
+
+/** Each operation on a packed value is a pass over it. Several may cost at most this together. */
+const PACKED_COST_MAX: u64 = 64 * WORK_BUDGET;
+
+/** The key's item after the edit, or 0. */
+let edited: u32 = 0;
+/** The result of an increment. */
+let score: f64 = 0;
+
+@inline
+function isRecord(): bool {
+  return opcode() == OP_MERGE;
+}
+
+export function edit(hash: u64): u32 {
+  if (!readOperations(kind(), valueAt, valueAt + valueLength) || !isReturnValid()) {
+    return rejectWith(COUNTER_SET_ERROR, STATUS_BAD_REQUEST);
+  }
+  beginWrite();
+  let result = CONFLICT;
+  while (result == CONFLICT) {
+    lookUp(hash, keyAt, keyLength);
+    const status = checkConditions(current);
+    if (status != STATUS_OK) {
+      count(COUNTER_SET_MISS);
+      respondWrite(status, current, status == STATUS_VERSION_MISMATCH, 0);
+      return DONE;
+    }
+    if (current != 0 && itemKind(current) != kind()) return rejectWrongType(COUNTER_SET_ERROR);
+    if (current != 0 && isStub(current)) return awaitValue(current);
+    if (current == 0) openEmpty(kind(), scratchAt());
+    result = current == 0 ? OPENED : openCurrent(hash, false);
+    if (result == OPENED) result = hasIncrement ? increment(hash) : change(hash);
+  }
+  if (result != WRITTEN) return fail(result, COUNTER_SET_ERROR);
+  if (current == 0 && edited == 0) return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
+  count(COUNTER_SET_OK);
+  respondEdited();
+  return DONE;
+}
+
+/**
+ * An edit returns elements only with RETURN_OLD, for which a role needs the permission to read. It
+ * must then be one drop or one increment.
+ */
+function isReturnValid(): bool {
+  if (!has(FLAG_RETURN_OLD)) return !hasIncrement;
+  if (operationCount != 1) return false;
+  const code = u32(load<u8>(operationsAt));
+  return hasIncrement || code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT;
+}
+
+function fail(result: u32, counter: u32): u32 {
+  if (result == NO_MEMORY) return DEFERRED;
+  return rejectWith(counter, result == OVER_QUOTA ? STATUS_NO_SPACE : result - REFUSED);
+}
+
+function respondEdited(): void {
+  const result = u64(added) | (u64(removed) << 32);
+  describeOpen(edited);
+  if (hasIncrement) {
+    const bytes = operationsEnd - operationsAt - 1;
+    const element = respondElements(result, 1, bytes);
+    memory.copy(element, operationsAt + 1, bytes);
+    readElement(TYPE_SORTED_SET, element);
+    store<f64>(memberAt - SCORE_BYTES, score);
+  } else if (has(FLAG_RETURN_OLD)) {
+    // The replaced item stays readable while this lane is pinned.
+    openCollection(current, scratchAt());
+    const rank = u32(load<u8>(operationsAt)) == EDIT_DROP_LEFT ? 0 : elementCount() - removed;
+    respondRanks(result, rankRoot(), rank, removed);
+  } else {
+    respondElements(result, 0, 0);
+  }
+}
+
+/** Applies an edit record, if the key is in the state that it names. */
+export function mergeEdit(hash: u64): u32 {
+  if (!readOperations(kind(), valueAt + EDIT_HEADER_BYTES, valueAt + valueLength) || hasIncrement) {
+    return rejectWith(COUNTER_MERGE_ERROR, STATUS_BAD_REQUEST);
+  }
+  const version = field(FLAG_VERSION);
+  beginWrite();
+  let result = CONFLICT;
+  while (result == CONFLICT) {
+    lookUp(hash, keyAt, keyLength);
+    const stored = present == 0 ? 0 : itemVersion(present);
+    if (version <= max<u64>(stored, clearVersionOf(databaseOf(keyAt, keyLength)))) {
+      return rejectWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
+    }
+    const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
+      && itemKind(current) == kind() && !isStub(current);
+    result = isPrevious ? openCurrent(hash, true) : REFUSED | STATUS_BEHIND;
+    if (result == OPENED) result = hasPreviousDigest() ? change(hash) : REFUSED | STATUS_BEHIND;
+  }
+  if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);
+  const status = result - REFUSED;
+  // The whole value repairs each of these.
+  if (status == STATUS_BEHIND || status == STATUS_CORRUPT || status == STATUS_OUT_OF_RANGE) {
+    return rejectWith(COUNTER_MERGE_MISS, STATUS_BEHIND);
+  }
+  return fail(result, COUNTER_MERGE_ERROR);
+}
+
+/** Two nodes can give different values the same version. */
+function hasPreviousDigest(): bool {
+  return collectionDigest() == load<u64>(valueAt, EDIT_PREVIOUS_DIGEST);
+}
+
+/** Runs as a put of the sum, so that the record has the result. A retry needs the request back. */
+function increment(hash: u64): u32 {
+  readElement(TYPE_SORTED_SET, operationsAt + 1);
+  const scoreAt = memberAt - SCORE_BYTES;
+  const delta = parsedScore();
+  const old = findMember(memberAt, memberLength);
+  if (old != 0) readElement(TYPE_SORTED_SET, old);
+  score = old == 0 ? delta : parsedScore() + delta;
+  if (isNaN<f64>(score)) return REFUSED | STATUS_NOT_A_NUMBER;
+  store<u8>(operationsAt, u8(EDIT_PUT));
+  store<f64>(scoreAt, score);
+  const result = change(hash);
+  store<u8>(operationsAt, u8(EDIT_INCREMENT));
+  store<f64>(scoreAt, delta);
+  return result;
+}
+
+/** Applies the operations to the open collection and stores the result. */
+function change(hash: u64): u32 {
+  edited = current;
+  if (!isTreeOpen || !mayChangeTree()) return changePacked(hash);
+  beginDraft(hash, survivorReserve());
+  const status = applyOperations(u32.MAX_VALUE);
+  chargeBudget(operationCount * 4 + (u32(max<i32>(draftGrowth, 0)) >> 10));
+  if (draftStatus == DRAFT_TOO_LARGE) {
+    abortDraft();
+    openCollection(current, scratchAt());
+    return changePacked(hash);
+  }
+  if (draftStatus == DRAFT_NO_MEMORY) return abortWith(deferDraft());
+  if (status != STATUS_OK) return abortWith(REFUSED | status);
+  if (packedLength() > packedBytesMax) return storeTree(hash);
+  packInScratch(scratchAt());
+  abortDraft();
+  return storePacked(hash);
+}
+
+function abortWith(result: u32): u32 {
+  abortDraft();
+  return result;
+}
+
+/** Whether the elements fit in leaves, the record in the feed, and the tree in the arena. */
+function mayChangeTree(): bool {
+  return largestOperand <= elementBytesMax()
+    && checkFits(keyLength, EDIT_HEADER_BYTES + operationsEnd - operationsAt) == STATUS_OK
+    && fitsAsTree(kind(), keyLength, packedLength(), elementCount());
+}
+
+function changePacked(hash: u64): u32 {
+  packInScratch(scratchAt());
+  const cost = u64(operationCount) * passCost();
+  if (operationCount > 1 && cost > PACKED_COST_MAX) {
+    return REFUSED | (isRecord() ? STATUS_BEHIND : STATUS_TOO_LARGE);
+  }
+  chargeBudget(u32(cost) + operationCount);
+  const status = applyOperations(scratchEnd() - packedAt);
+  return status == STATUS_OK ? storePacked(hash) : REFUSED | status;
+}
+
+@inline
+function newExpiryMs(): u64 {
+  return has(FLAG_KEEP_TTL) && current != 0 ? itemExpiryMs(current) : expiryMs();
+}
+
+function needsWrite(): bool {
+  return isChanged || isRecord() || (current != 0 && newExpiryMs() != itemExpiryMs(current));
+}
+
+/** The status with which a value of the open collection's length is refused, or STATUS_OK. */
+function checkLength(): u32 {
+  const length = packedLength();
+  if (length > lengthLimit && (current == 0 || length > lengthOf(current))) return STATUS_TOO_LARGE;
+  return checkFits(keyLength, length);
+}
+
+function newVersion(hash: u64): u64 {
+  if (!isRecord()) return nextVersion(hash);
+  recordMerged(field(FLAG_VERSION));
+  return field(FLAG_VERSION);
+}
+
+function storeTree(hash: u64): u32 {
+  if (!needsWrite()) return abortWith(WRITTEN);
+  const status = checkLength();
+  if (status != STATUS_OK) return abortWith(REFUSED | status);
+  const result = writeTree(
+    hash, isRecord() ? ITEM_MERGED : 0, newVersion(hash), newExpiryMs(), operationsAt,
+    operationsEnd - operationsAt,
+  );
+  edited = written;
+  return result;
+}
+
+function storePacked(hash: u64): u32 {
+  if (!needsWrite()) return WRITTEN;
+  if (elementCount() == 0) {
+    edited = 0;
+    // The last element is removed with a record of its own.
+    if (isRecord()) return REFUSED | STATUS_BEHIND;
+    return current == 0 ? WRITTEN : removeCurrent(hash);
+  }
+  const status = checkLength();
+  if (status != STATUS_OK) return REFUSED | status;
+  const result = write(
+    hash, keyAt, keyLength, packedAt, packedLength(), kind(),
+    ITEM_LOCATED | (isRecord() ? ITEM_MERGED : 0), newVersion(hash), newExpiryMs(),
+  );
+  edited = written;
+  return result;
+}

@@ -1,0 +1,134 @@
+/** ELEMENTS: reads a part of a collection. It is counted as GET. */
+import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
+import { packedBytesMax } from "../base/layout";
+import {
+  FORM_ON_DISK, FORM_PACKED, FORM_TREE, QUERY_BELOW, QUERY_COUNT, QUERY_FIND, QUERY_RANGE,
+  QUERY_RANK, QUERY_SCAN, QUERY_UP_TO, STATUS_BAD_REQUEST, STATUS_NOT_FOUND, STATUS_OK,
+  STATUS_VERSION_MISMATCH, TYPE_ANY, TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET,
+} from "../base/wire";
+import { itemInlineAt, itemKind } from "../memory/item";
+import { copyValue, isPaged, valueLength as lengthOf } from "../memory/itemStatus";
+import { PAGE_LIST_HEADER } from "../memory/pages";
+import {
+  PACKED_HEADER_BYTES, SCORE_BYTES, isCollection, readElement, scoreKey,
+} from "../memory/packed";
+import { isStub, stubLength } from "../memory/stub";
+import { HEAD_COUNT, isTree } from "../memory/treeNode";
+import { onHit } from "../policy/policy";
+import {
+  elementCount, findMember, isTreeOpen, rankOfFound, rankOfScore,
+} from "../collection/collection";
+import { rankOfIndex } from "../collection/operations";
+import { countBefore, memberRoot, rankRoot, sortKeyAt } from "../collection/tree";
+import {
+  OPENED, REFUSED, describe, describeOpen, openCurrent, respondDescribed, respondElements,
+  respondRanks, respondRun,
+} from "./collectionAccess";
+import { checkConditions, rejectWith, rejectWrongType } from "./condition";
+import { DEFERRED, DONE } from "./outcome";
+import { awaitValue } from "./pendingReads";
+import { keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import { respondWrite } from "./response";
+import { CONFLICT, NO_MEMORY, current, lookUp } from "./write";
+
+/** A cursor is the top of a sort key, and small enough for a double. */
+const CURSOR_SHIFT: u64 = 12;
+const CURSOR_END: u64 = 1 << 52;
+
+export function elements(hash: u64): u32 {
+  if (!isQueryValid()) return rejectWith(COUNTER_GET_ERROR, STATUS_BAD_REQUEST);
+  let result = CONFLICT;
+  while (result == CONFLICT) {
+    lookUp(hash, keyAt, keyLength);
+    if (current == 0) return rejectWith(COUNTER_GET_MISS, STATUS_NOT_FOUND);
+    if (checkConditions(current) != STATUS_OK) {
+      count(COUNTER_GET_MISS);
+      respondWrite(STATUS_VERSION_MISMATCH, current, true, 0);
+      return DONE;
+    }
+    if (!isStub(current)) onHit(hash, current);
+    if (kind() == TYPE_ANY) return respondAnyItem(current);
+    if (itemKind(current) != kind()) return rejectWrongType(COUNTER_GET_ERROR);
+    if (isStub(current)) return awaitValue(current);
+    result = openCurrent(hash, false);
+  }
+  if (result == NO_MEMORY) return DEFERRED;
+  if (result != OPENED) return rejectWith(COUNTER_GET_ERROR, result - REFUSED);
+  count(COUNTER_GET_OK);
+  describeOpen(current);
+  runQuery(u32(load<u8>(valueAt)), valueAt + 1, valueLength - 1);
+  return DONE;
+}
+
+function isQueryValid(): bool {
+  if (valueLength == 0) return false;
+  const query = u32(load<u8>(valueAt));
+  const length = valueLength - 1;
+  if (query == QUERY_COUNT) return length == 0;
+  if (kind() == TYPE_ANY) return false;
+  if (query == QUERY_RANGE) return length == 8;
+  if (kind() == TYPE_LIST) return false;
+  if (query == QUERY_FIND || query == QUERY_RANK) return true;
+  if (query == QUERY_SCAN) return length == 12 && load<u32>(valueAt, 9) != 0;
+  if (kind() != TYPE_SORTED_SET || length < SCORE_BYTES || isNaN<f64>(load<f64>(valueAt, 1))) {
+    return false;
+  }
+  return query == QUERY_BELOW || (query == QUERY_UP_TO && length == SCORE_BYTES);
+}
+
+function runQuery(query: u32, at: u32, length: u32): void {
+  if (query == QUERY_FIND || query == QUERY_RANK) {
+    const element = findMember(at, length);
+    const rank = element != 0 && query == QUERY_RANK ? rankOfFound(element) : 0;
+    if (element == 0) respondElements(0, 0, 0);
+    else respondRun(rank, 1, element, readElement(kind(), element));
+  } else if (query == QUERY_RANGE) {
+    const rank = min<u32>(rankOfIndex(load<i32>(at)), elementCount());
+    respondRanks(rank, rankRoot(), rank, min<u32>(load<u32>(at, 4), elementCount() - rank));
+  } else if (query == QUERY_SCAN) {
+    if (isTreeOpen) respondPage(load<u64>(at), load<u32>(at, 8));
+    else respondRanks(0, 0, 0, elementCount());
+  } else if (query == QUERY_COUNT) {
+    respondElements(0, 0, 0);
+  } else {
+    const key = scoreKey(load<f64>(at)) + u64(query == QUERY_UP_TO);
+    respondElements(rankOfScore(key, at + SCORE_BYTES, length - SCORE_BYTES), 0, 0);
+  }
+}
+
+function rankOfCursor(cursor: u64): u32 {
+  if (cursor >= CURSOR_END) return elementCount();
+  return countBefore(memberRoot(), cursor << CURSOR_SHIFT, 0, 0);
+}
+
+/** A page has all elements with the cursor of its last one, so that none is skipped. */
+function respondPage(cursor: u64, limit: u32): void {
+  const from = rankOfCursor(cursor);
+  let to = from + min<u32>(limit, elementCount() - from);
+  if (to != elementCount()) {
+    cursor = (sortKeyAt(to - 1) >> CURSOR_SHIFT) + 1;
+    to = rankOfCursor(cursor);
+  }
+  respondRanks(to == elementCount() ? 0 : cursor, memberRoot(), from, to - from);
+}
+
+/** Describes an item of any type in constant time, with its value if that is small. */
+function respondAnyItem(item: u32): u32 {
+  count(COUNTER_GET_OK);
+  const length = isStub(item) ? stubLength(item) : lengthOf(item);
+  const form = isStub(item) ? FORM_ON_DISK : isTree(item) ? FORM_TREE : FORM_PACKED;
+  const hasValue = form == FORM_PACKED && length <= packedBytesMax;
+  describe(item, form == FORM_ON_DISK ? 0 : statedCount(item), length, form);
+  const at = respondDescribed(itemKind(item), 0, hasValue ? length : 0);
+  if (hasValue) copyValue(at, item, length);
+  return DONE;
+}
+
+/** The count of a collection, which is not checked against its elements; otherwise 0. */
+function statedCount(item: u32): u32 {
+  const at = itemInlineAt(item);
+  if (isTree(item)) return load<u32>(at, HEAD_COUNT);
+  if (!isCollection(itemKind(item)) || lengthOf(item) < PACKED_HEADER_BYTES) return 0;
+  const strings = load<u32>(isPaged(item) ? load<u32>(at, PAGE_LIST_HEADER) : at);
+  return strings >> u32(itemKind(item) == TYPE_HASH);
+}

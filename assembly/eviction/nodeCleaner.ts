@@ -1,0 +1,173 @@
+/**
+ * Cleans segments of tree nodes. Nodes are not in the table: a node has the hash of its collection's
+ * key, and is live if that key's head reaches it. It is moved like an edit that changes
+ * nothing, by copying its path and swapping the head.
+ *
+ * A move makes garbage of the path, so cleaning could feed itself. Segments are therefore compacted
+ * only when they are mostly dead, and branches, which are replaced far more often, later still. The
+ * same holds whether or not memory is low, so that edits do not fill free memory with garbage.
+ */
+import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../base/counters";
+import { L_CURSORS, L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
+import {
+  CURSORS, CURSOR_BYTES, CURSOR_COMMITTED, CURSOR_LEAF, CURSOR_SEGMENT, MOVE_SEGMENTS,
+} from "../memory/allocator";
+import { isCleared, isExpired } from "../memory/itemStatus";
+import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
+import {
+  POOL_LEAF, SEGMENT_SEALED, freeHint, isFilledBy, isNodePool, segmentBase, segmentDead,
+  segmentHeader, segmentUsed, segmentWord, wordPool, wordState,
+} from "../memory/segment";
+import {
+  NODE_BY_SCORE, childNode, headRoot, isNodeDead, isTree, markDead, nodeBytes, nodeEntries,
+  nodeHash, nodeLevel, nodeOrder,
+} from "../memory/treeNode";
+import { removeDead } from "../table/entry";
+import {
+  ENTRY_BYTES, bucketOf, entryItem, isCommitted, loadEntry, matchesIn, overflowOf, tagOf,
+} from "../table/table";
+import { DRAFT_OK, abortDraft, beginDraft, draftStatus } from "../collection/draft";
+import { seekNode } from "../collection/path";
+import { buildSameHead, moveNode, openTree, swapHead } from "../collection/tree";
+import { evictOrStub } from "./evictOrStub";
+
+/** The share of a segment that must be free of live nodes before it is compacted. */
+const LEAF_DEAD_PERCENT: u32 = 60;
+const BRANCH_DEAD_PERCENT: u32 = 95;
+/** The same for both, while a write waits and nothing else can be freed. */
+const LAST_RESORT_DEAD_PERCENT: u32 = 25;
+
+/** The segments that `findNodeVictim` considers. */
+export const NODES_DUE: u32 = 0;
+export const NODES_FRAGMENTED: u32 = 1;
+export const NODES_ANY: u32 = 2;
+
+/** Nodes that are moved with one swap of the head. More would often lose against its writers. */
+const MOVES_PER_SWAP: u32 = 8;
+
+/** The entry that `findHead` found. */
+let headAt: u32 = 0;
+let headEntry: u64 = 0;
+
+/** The sealed segment of nodes with the fewest live bytes among those of `scope`, or 0. */
+export function findNodeVictim(scope: u32): u32 {
+  const canMove = freeHint() >= MOVE_SEGMENTS;
+  let victim: u32 = 0;
+  let lowest = u32.MAX_VALUE;
+  for (let n: u32 = 0; n < segments && lowest != 0; n++) {
+    const header = segmentHeader(n);
+    const word = segmentWord(header);
+    if (!isNodePool(wordPool(word)) || wordState(word) != SEGMENT_SEALED) continue;
+    const used = segmentUsed(header);
+    const live = used - min<u32>(used, segmentDead(header));
+    const percent = scope == NODES_FRAGMENTED ? LAST_RESORT_DEAD_PERCENT
+      : wordPool(word) == POOL_LEAF ? LEAF_DEAD_PERCENT : BRANCH_DEAD_PERCENT;
+    const liveMax = canMove ? segmentBytes / 100 * (100 - percent) : 0;
+    if (live >= lowest || (live > liveMax && scope != NODES_ANY)) continue;
+    victim = header;
+    lowest = live;
+  }
+  return victim;
+}
+
+/** Returns the head whose key has `hash`, or 0. A head is never tentative. */
+function findHead(hash: u64): u32 {
+  let bucket = bucketOf(hash);
+  do {
+    for (let bits = matchesIn(bucket, tagOf(hash)); bits != 0; bits &= bits - 1) {
+      headAt = bucket + ctz(bits) * ENTRY_BYTES;
+      headEntry = loadEntry(headAt);
+      const item = entryItem(headEntry);
+      if (!isCommitted(headEntry) || !isTree(item)) continue;
+      if (nodeHash(headRoot(item, 0)) == hash) return item;
+    }
+    bucket = overflowOf(bucket);
+  } while (bucket);
+  return 0;
+}
+
+/** Returns the head in the table that reaches `node`, or 0. Then no head ever will again. */
+function ownerOf(node: u32): u32 {
+  const head = findHead(nodeHash(node));
+  const root = head == 0 ? 0 : headRoot(head, nodeOrder(node));
+  return root != 0 && seekNode(root, node) ? head : 0;
+}
+
+/**
+ * Frees the next nodes from `node` on that start before `stop`, by moving them or, with `evicts`,
+ * by evicting their collection. Returns the first node that is left, or 0 if memory ran out.
+ */
+export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
+  while (node < stop && (isNodeDead(node) || ownerOf(node) == 0)) node += nodeBytes(node);
+  if (node >= stop) return node;
+  const head = entryItem(headEntry);
+  if (isExpired(head) || isCleared(head)) {
+    removeDead(headAt, headEntry, nodeHash(node));
+    return node;
+  }
+  if (evicts) refreshQuotas();
+  if (!evicts || isProtectedByQuota(head)) return moveNodes(head, node, stop);
+  if (evictOrStub(headAt, headEntry, nodeHash(node), head)) count(COUNTER_EVICTED_FORCED);
+  return node;
+}
+
+/** Moves `first`, and the next nodes of the same collection. Returns like `cleanNodes`. */
+function moveNodes(head: u32, first: u32, stop: u32): u32 {
+  const hash = nodeHash(first);
+  beginDraft(hash, 0);
+  openTree(head);
+  let node = first;
+  let moved: u32 = 0;
+  for (; node < stop && moved < MOVES_PER_SWAP; node += nodeBytes(node)) {
+    if (isNodeDead(node)) continue;
+    if (nodeHash(node) != hash || draftStatus != DRAFT_OK) break;
+    moved += u32(moveNode(node));
+  }
+  const copy = draftStatus == DRAFT_OK ? buildSameHead(head, 0) : 0;
+  if (copy != 0 && swapHead(headAt, headEntry, hash, copy)) {
+    countBy(COUNTER_NODES_MOVED, moved);
+    return node;
+  }
+  abortDraft();
+  return copy == 0 ? 0 : first;
+}
+
+function reap(node: u32): void {
+  if (!isNodeDead(node) && ownerOf(node) == 0) markDead(node);
+}
+
+function reapBelow(node: u32): void {
+  const children: u32 = nodeLevel(node) == 0 ? 0 : nodeEntries(node);
+  for (let index: u32 = 0; index < children; index++) reapBelow(childNode(node, index));
+  reap(node);
+}
+
+/** The bytes of complete nodes in a segment that lane `n` was filling or holding. */
+function filledBytes(n: u32, header: u32): u32 {
+  for (let cursor = CURSOR_LEAF; cursor < CURSORS; cursor++) {
+    const at = laneBlock(n) + L_CURSORS + cursor * CURSOR_BYTES;
+    if (load<u32>(at, CURSOR_SEGMENT) != header) continue;
+    return load<u32>(at, CURSOR_COMMITTED) - segmentBase(header);
+  }
+  return segmentUsed(header);
+}
+
+/**
+ * Marks the nodes that dead lane `n` has left unreachable: those of the head that it was replacing,
+ * and those of its draft. Segments of nodes are chosen only by their dead bytes, so these would
+ * otherwise never be freed. The lane must still be pinned, which keeps the old tree readable.
+ */
+export function recoverNodes(n: u32): void {
+  const item = load<u32>(laneBlock(n), L_REMOVING);
+  if (item != 0 && isTree(item)) {
+    reapBelow(headRoot(item, 0));
+    if (headRoot(item, NODE_BY_SCORE) != 0) reapBelow(headRoot(item, NODE_BY_SCORE));
+  }
+  for (let segment: u32 = 0; segment < segments; segment++) {
+    const header = segmentHeader(segment);
+    const word = segmentWord(header);
+    if (!isFilledBy(word, n) || !isNodePool(wordPool(word))) continue;
+    const end = segmentBase(header) + filledBytes(n, header);
+    for (let node = segmentBase(header); node < end; node += nodeBytes(node)) reap(node);
+  }
+}

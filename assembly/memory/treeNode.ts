@@ -1,0 +1,230 @@
+/**
+ * The memory of a large collection: an immutable B+ tree that one item, its head, owns. An edit
+ * copies a leaf and its path, as in LMDB, and publishes a new head with one compare-and-swap.
+ *
+ *   head     the inline value of an item with ITEM_TREE
+ *            0 packed length u32 | 4 count u32 | 8 root u32 | 12 score root u32 | 16 digest u64
+ *            24 base version u64 | 32 node bytes u32 | 36 seen u32
+ *   node     0 bytes u32, padded to 8 | 4 entries u16 | 6 level u8 | 7 flags u8
+ *            8 hash of the collection's key u64
+ *   leaf     node | a sort key u64 per entry | an end offset u16 per entry | packed elements
+ *   branch   node | per child: first sort key u64, child u32, elements below it u32
+ *
+ * Entries are ordered by sort key and then by member. The sort key is the member's hash or, in a
+ * list, one of consecutive integers. A sorted set has a second tree, whose sort keys are scores.
+ *
+ * The base version is that of the key's last whole record in the feed.
+ *
+ * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
+ */
+import { copyVectors } from "../base/bytes";
+import { chargeBudget } from "../base/workBudget";
+import { ITEM_TREE, itemFlags, itemInlineAt, itemKind, segmentOfItem } from "./item";
+import { PACKED_HEADER_BYTES, stringsOf } from "./packed";
+import { addDead } from "./segment";
+
+export const HEAD_LENGTH: u32 = 0;
+export const HEAD_COUNT: u32 = 4;
+export const HEAD_ROOT: u32 = 8;
+export const HEAD_SCORE_ROOT: u32 = 12;
+export const HEAD_DIGEST: u32 = 16;
+export const HEAD_BASE_VERSION: u32 = 24;
+export const HEAD_NODE_BYTES: u32 = 32;
+export const HEAD_SEEN: u32 = 36;
+export const HEAD_BYTES: u32 = 40;
+
+export const NODE_ENTRIES: u32 = 4;
+export const NODE_LEVEL: u32 = 6;
+export const NODE_FLAGS: u32 = 7;
+export const NODE_HASH: u32 = 8;
+export const NODE_HEADER_BYTES: u32 = 16;
+export const NODE_ALIGN: u32 = 8;
+export const NODE_DEAD: u32 = 1;
+export const NODE_BY_SCORE: u32 = 2;
+
+/** A sort key and an end offset. */
+export const LEAF_ENTRY_BYTES: u32 = 10;
+export const CHILD_BYTES: u32 = 16;
+export const CHILD_NODE: u32 = 8;
+export const CHILD_COUNT: u32 = 12;
+
+@inline
+export function isTree(item: u32): bool {
+  return (itemFlags(item) & ITEM_TREE) != 0;
+}
+
+@inline
+export function headDigest(head: u32): u64 {
+  return load<u64>(itemInlineAt(head), HEAD_DIGEST);
+}
+
+@inline
+export function headBaseVersion(head: u32): u64 {
+  return load<u64>(itemInlineAt(head), HEAD_BASE_VERSION);
+}
+
+@inline
+export function headNodeBytes(head: u32): u32 {
+  return load<u32>(itemInlineAt(head), HEAD_NODE_BYTES);
+}
+
+/** The root of the tree by member or, with NODE_BY_SCORE in `order`, by score; 0 if it has none. */
+@inline
+export function headRoot(head: u32, order: u32): u32 {
+  return load<u32>(itemInlineAt(head) + (order == NODE_BY_SCORE ? HEAD_SCORE_ROOT : HEAD_ROOT));
+}
+
+/**
+ * Notes that a head has been in the table. Call before trying to replace or remove it, so that lane
+ * recovery can tell whether the edit that built it was applied.
+ */
+@inline
+export function markSeen(head: u32): void {
+  store<u8>(itemInlineAt(head), 1, HEAD_SEEN);
+}
+
+@inline
+export function wasSeen(head: u32): bool {
+  return atomic.load<u8>(itemInlineAt(head), HEAD_SEEN) != 0;
+}
+
+@inline
+export function nodeBytes(node: u32): u32 {
+  return load<u32>(node);
+}
+
+@inline
+export function nodeEntries(node: u32): u32 {
+  return u32(load<u16>(node, NODE_ENTRIES));
+}
+
+/** The height above the leaves. */
+@inline
+export function nodeLevel(node: u32): u32 {
+  return u32(load<u8>(node, NODE_LEVEL));
+}
+
+/** NODE_BY_SCORE or 0. */
+@inline
+export function nodeOrder(node: u32): u32 {
+  return u32(load<u8>(node, NODE_FLAGS)) & NODE_BY_SCORE;
+}
+
+@inline
+export function isNodeDead(node: u32): bool {
+  return (u32(load<u8>(node, NODE_FLAGS)) & NODE_DEAD) != 0;
+}
+
+@inline
+export function nodeHash(node: u32): u64 {
+  return load<u64>(node, NODE_HASH);
+}
+
+/** Leaves and branches both start with it. */
+@inline
+export function firstKey(node: u32): u64 {
+  return load<u64>(node, NODE_HEADER_BYTES);
+}
+
+@inline
+export function leafKeyAt(leaf: u32, index: u32): u32 {
+  return leaf + NODE_HEADER_BYTES + (index << 3);
+}
+
+@inline
+export function leafEndsAt(leaf: u32): u32 {
+  return leafKeyAt(leaf, nodeEntries(leaf));
+}
+
+@inline
+export function leafElementsAt(leaf: u32): u32 {
+  return leaf + NODE_HEADER_BYTES + nodeEntries(leaf) * LEAF_ENTRY_BYTES;
+}
+
+/** The bytes of the elements before `index`, which may be the number of entries. */
+@inline
+export function leafOffset(leaf: u32, index: u32): u32 {
+  return index == 0 ? 0 : u32(load<u16>(leafEndsAt(leaf) + ((index - 1) << 1)));
+}
+
+@inline
+export function leafElement(leaf: u32, index: u32): u32 {
+  return leafElementsAt(leaf) + leafOffset(leaf, index);
+}
+
+@inline
+export function childSlot(branch: u32, index: u32): u32 {
+  return branch + NODE_HEADER_BYTES + index * CHILD_BYTES;
+}
+
+@inline
+export function childKey(branch: u32, index: u32): u64 {
+  return load<u64>(childSlot(branch, index));
+}
+
+@inline
+export function childNode(branch: u32, index: u32): u32 {
+  return load<u32>(childSlot(branch, index), CHILD_NODE);
+}
+
+@inline
+export function childCount(branch: u32, index: u32): u32 {
+  return load<u32>(childSlot(branch, index), CHILD_COUNT);
+}
+
+/**
+ * Copies the elements of the ranks `from` up to but excluding `to` below `node` to `target`, unless
+ * that is 0. Returns their size.
+ */
+export function copyRanks(node: u32, from: u32, to: u32, target: u32): u32 {
+  if (nodeLevel(node) == 0) {
+    const bytes = leafOffset(node, to) - leafOffset(node, from);
+    if (target != 0) copyVectors(target, leafElement(node, from), bytes);
+    return bytes;
+  }
+  let bytes: u32 = 0;
+  for (let index: u32 = 0, first: u32 = 0; first < to; index++) {
+    const end = first + childCount(node, index);
+    if (end > from) {
+      const start = max<u32>(from, first) - first;
+      const at = target == 0 ? 0 : target + bytes;
+      bytes += copyRanks(childNode(node, index), start, min<u32>(to, end) - first, at);
+    }
+    first = end;
+  }
+  return bytes;
+}
+
+/** Writes the packed value of a tree of `count` elements to `target`. */
+export function flattenRoot(type: u32, root: u32, count: u32, target: u32): void {
+  store<u32>(target, stringsOf(type, count));
+  copyRanks(root, 0, count, target + PACKED_HEADER_BYTES);
+}
+
+export function flatten(head: u32, target: u32): void {
+  const byScore = headRoot(head, NODE_BY_SCORE);
+  const count = load<u32>(itemInlineAt(head), HEAD_COUNT);
+  flattenRoot(itemKind(head), byScore != 0 ? byScore : headRoot(head, 0), count, target);
+}
+
+/**
+ * Counts a node that no head in the table reaches as dead. Lane recovery may do the same
+ * concurrently; the flag is set first, so that the bytes are counted at most once.
+ */
+export function markDead(node: u32): void {
+  const flags = u32(atomic.or<u8>(node, u8(NODE_DEAD), NODE_FLAGS));
+  if ((flags & NODE_DEAD) == 0) addDead(segmentOfItem(node), nodeBytes(node));
+}
+
+function retireNodes(node: u32): void {
+  const children: u32 = nodeLevel(node) == 0 ? 0 : nodeEntries(node);
+  for (let index: u32 = 0; index < children; index++) retireNodes(childNode(node, index));
+  markDead(node);
+}
+
+/** Marks all nodes of a head that has left the table without a successor. */
+export function retireTree(head: u32): void {
+  retireNodes(headRoot(head, 0));
+  if (headRoot(head, NODE_BY_SCORE) != 0) retireNodes(headRoot(head, NODE_BY_SCORE));
+  chargeBudget(headNodeBytes(head) >> 12);
+}

@@ -1,0 +1,55 @@
+/** ELEMENTS, EDIT and edit records against a plain model, with an audit of the trees. */
+import { describe, expect, test } from 'vitest';
+import { POLICIES } from '../../src/config/config.js';
+import { TINY_TREES } from '../support/collections.js';
+import { effort, replayLine, seed } from '../support/seed.js';
+import { byTier, SLOW } from '../support/tier.js';
+import { CollectionRun, DATABASE, type RunOptions } from './support/collectionRun.js';
+
+const STEPS = Math.ceil(byTier({ quick: 1000, nightly: 30_000 }) * effort);
+const TINY = { treeShape: TINY_TREES };
+
+function play(options: Omit<RunOptions, 'steps'>, steps = STEPS): CollectionRun {
+  const run = new CollectionRun({ steps, ...options }, seed);
+  try {
+    run.play();
+  } catch (cause) {
+    throw new Error(replayLine('test/model/core-collections'), { cause });
+  }
+  return run;
+}
+
+describe('collections agree with the model', () => {
+  test.each(['debug', 'release'] as const)('with tiny leaves (%s)', (build) => {
+    const { rig, seen } = play({ store: { ...TINY, build }, members: 120 });
+    expect(seen.edits).toBeGreaterThan(STEPS / 5);
+    expect(rig.arena.stats().trees.nodesMoved).toBeGreaterThan(0);
+  });
+
+  test('while they change between packed values and trees', () => {
+    const { rig } = play({ store: TINY, members: 10 });
+    expect(rig.arena.stats().trees.built).toBeGreaterThan(10);
+  });
+
+  test('at sizes around 4 KiB, in several arenas', SLOW, () => {
+    const store = { arenas: 2, memoryBytes: 4_000_000 };
+    const { seen } = play({ store, members: 450 }, 3 * STEPS);
+    expect(seen.edits).toBeGreaterThan(0);
+  });
+});
+
+describe.each(POLICIES)('under %s, with a flood and failing allocations', SLOW, (policy) => {
+  const flooded = { members: 120, flood: 1000, faultOneIn: 20 };
+  const store = { ...TINY, policy, memoryBytes: 450_000 };
+
+  test('a collection is whole or absent', () => {
+    const { rig } = play({ ...flooded, store, mayEvict: true });
+    expect(rig.arena.stats().evicted.policy).toBeGreaterThan(0);
+  });
+
+  test('a quota protects its collections', () => {
+    const quotas = [{ database: DATABASE, bytes: 170_000, mode: 'evict' as const }];
+    const { rig } = play({ ...flooded, store: { ...store, quotas } });
+    expect(rig.arena.stats().evicted.policy).toBeGreaterThan(0);
+  });
+});
