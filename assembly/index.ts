@@ -44,7 +44,7 @@ export {
   L_PENDING_READS, H_TIER_MIN_BYTES, H_WATERMARKS_AT, VERSION_COUNTER_BITS,
   H_LOCAL_CLEAR_VERSION, H_OBSERVED_VERSION, H_CLEAR_VERSIONS, H_QUOTA_BYTES, H_QUOTAS,
   H_QUOTAS_NOEVICTION, H_QUOTAS_VOLATILE, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
-  H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
+  H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -58,7 +58,7 @@ export { rejectWrites } from "./base/readOnly";
 export { sipHash13 } from "./base/siphash";
 export {
   CURSOR_SMALL, CURSOR_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_MAIN, CURSOR_STUB,
-  CURSOR_COMPACT_STUB, CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT,
+  CURSOR_COMPACT_STUB, CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT, CURSOR_LEAF,
   CURSOR_COMMITTED,
 } from "./memory/allocator";
 export { closeGate, haveLanesLeft, openGate } from "./memory/exclusiveSection";
@@ -123,6 +123,10 @@ export {
 } from "./exec/attach";
 export { BATCH_SIZE } from "./exec/batch";
 export {
+  readItem, runRequest, DIRECT_DONE, DIRECT_ON_DISK, READ_ITEM_LENGTH, READ_ITEM_VERSION,
+  READ_ITEM_EXPIRY, READ_ITEM_VALUE,
+} from "./exec/callAccess";
+export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,
   DIRECT_FALLBACK,
 } from "./exec/directCalls";
@@ -138,6 +142,7 @@ export {
   GAUGE_SEGMENTS_STUBS, GAUGE_SEGMENTS_NODES, GAUGES,
 } from "./exec/gauges";
 export { recoverLane } from "./exec/laneRecovery";
+export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
 export {
   split, splitFormat, splitPrepare, splitPartsAt, splitStop, slotOf, SPLIT_ARENAS_MAX,

@@ -30,7 +30,7 @@ import {
 } from "../memory/segment";
 import { STUB_SHARE_PERCENT, tierIsFull } from "../memory/stub";
 import { nowMs } from "../memory/version";
-import { SMALL_SHARE_PERCENT } from "../policy/s3fifo";
+import { SMALL_SHARE_PERCENT, setCorrelatedPeriod } from "../policy/s3fifo";
 import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
 import { NODES_ANY, NODES_DUE, findNodeVictim } from "./nodeCleaner";
 
@@ -204,6 +204,7 @@ function choose(evicting: bool): bool {
   }
   if (!evicting) setPressure(false);
   if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
+  setCorrelatedPeriod(smallSegments, mainSegments);
   if (!evicting && selectNodes(NODES_DUE)) return true;
   const percent = u64(segments) * segmentBytes / 100;
   const limit = percent * (usesSampling() ? DEAD_PERCENT_SAMPLING : DEAD_PERCENT_MAX);

@@ -30,12 +30,14 @@ import {
 } from "../table/table";
 import { abandonCleaning } from "../eviction/cleaner";
 import { recoverNodes } from "../eviction/nodeCleaner";
+import { recoverMove } from "./shrink";
 
 /** Recovers lane `n`, whose thread must have exited. The lane can then be attached again. */
 export function recoverLane(n: u32, now: f64): void {
   setClock(u64(now));
   pin();
   readClearVersion();
+  recoverMove(n);
   recoverPages(n);
   recoverNodes(n);
   recoverRemoval(n);

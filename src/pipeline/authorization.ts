@@ -4,9 +4,9 @@
  * with the permissions of the forwarding node. The core checks the permission mask again for the
  * requests that it executes.
  */
+import { copyInto } from '../base/byteRanges.js';
 import { viewOf } from '../protocol/bytes.js';
 import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
-import { encodeOperations } from '../protocol/elements.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { countCommands, encodeLimits } from '../protocol/resp/call.js';
 import { responseMessage } from '../protocol/response.js';
@@ -72,11 +72,8 @@ function checkEach(
   principal: ClientPrincipal,
 ): Uint8Array | undefined {
   const { privileges } = principal;
-  let needsLimits = false;
+  let limited = 0;
   const allowed = filter(session, frame, (request) => {
-    needsLimits ||=
-      request.opcode === OP_CALL ||
-      (request.opcode === OP_EDIT && privileges.editLimit !== undefined);
     const command = commandOf(request.opcode);
     // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
     const isExempt = command?.handler === 'service' && request.opcode !== OP_PUBLISH;
@@ -91,11 +88,13 @@ function checkEach(
     // Logged now, because a client that disconnects gets no response although its request runs.
     if (command?.category === 'admin')
       principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
+    const isLimitedEdit = request.opcode === OP_EDIT && privileges.editLimit !== undefined;
+    if (request.opcode === OP_CALL || isLimitedEdit) limited++;
     if (request.opcode === OP_SCAN)
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
-  return allowed && needsLimits ? withLimits(allowed, principal) : allowed;
+  return allowed && limited > 0 ? withLimits(allowed, limited, principal) : allowed;
 }
 
 /** A transaction counts as its commands in rate limits. */
@@ -111,26 +110,27 @@ function commandsIn(frame: Uint8Array, { opcode, valueAt, end }: RequestReader):
 const encodedLimits = new WeakMap<ClientPrincipal, Uint8Array>();
 const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
-/** Puts the principal's limits in front of the value of each CALL and EDIT. */
-function withLimits(frame: Uint8Array, principal: ClientPrincipal): Uint8Array {
-  const bytes = principal.privileges.editLimit;
-  const editPrefix = bytes === undefined ? undefined : encodeOperations([{ kind: 'limit', bytes }]);
+/** Puts the principal's limits in front of the value of `count` CALLs and EDITs. */
+function withLimits(frame: Uint8Array, count: number, principal: ClientPrincipal): Uint8Array {
   const callPrefix =
     encodedLimits.get(principal) ??
     encodeLimits(jsonOf(principal.callLimits), jsonOf(principal.origin));
   encodedLimits.set(principal, callPrefix);
-  const parts: Uint8Array[] = [];
+  const { editLimit } = principal.privileges;
+  // The prefix of an edit is the shorter one.
+  const result = Buffer.allocUnsafe(frame.length + count * callPrefix.length);
   let from = 0;
+  let to = 0;
   for (const reader = new RequestReader(frame); reader.next(); ) {
     const { opcode, at, valueAt, end } = reader;
-    const prefix = opcode === OP_CALL ? callPrefix : opcode === OP_EDIT ? editPrefix : undefined;
+    const prefix = opcode === OP_CALL ? callPrefix : opcode === OP_EDIT ? editLimit : undefined;
     if (prefix === undefined) continue;
-    const head = Buffer.from(frame.subarray(at, valueAt));
-    head.writeUInt32LE(end - at + prefix.length, SIZE_AT);
-    parts.push(frame.subarray(from, at), head, prefix);
+    to = copyInto(result, to, frame, from, valueAt);
+    result.writeUInt32LE(end - at + prefix.length, to - (valueAt - at) + SIZE_AT);
+    to = copyInto(result, to, prefix, 0, prefix.length);
     from = valueAt;
   }
-  return Buffer.concat([...parts, frame.subarray(from)]);
+  return result.subarray(0, copyInto(result, to, frame, from, frame.length));
 }
 
 /** Responds to the requests for which `check` returns an error status, and returns the others. */

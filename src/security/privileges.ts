@@ -10,6 +10,7 @@ import {
   PERMISSION,
   requiredPermissions,
 } from '../protocol/commands.js';
+import { encodeOperations } from '../protocol/elements.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { hasLimits } from '../protocol/resp/call.js';
 import {
@@ -43,6 +44,7 @@ import type { Rule } from './audit.js';
 import { CallLimits, NATIVE_COMMANDS } from './callLimits.js';
 import type { FirewallRules } from './firewallFile.js';
 import { type KeyScope, type Roles, scopeOf } from './roles.js';
+import { temporaryViewOf } from './temporaryView.js';
 
 /** A command or an HTTP route. Without a category, any authenticated client may use it. */
 export interface Operation {
@@ -72,16 +74,6 @@ const NAMESPACE_AT = REQUEST_NAMESPACE_AT;
 const FLAGS_AT = REQUEST_FLAGS_AT;
 const KEY_LENGTH_AT = REQUEST_KEY_LENGTH_AT;
 
-const SCRATCH = new Uint8Array(2048);
-const SCRATCH_VIEW = viewOf(SCRATCH);
-
-/** Valid until the next call. Copying a small frame takes less time than creating a view. */
-function temporaryViewOf(frame: Uint8Array): DataView {
-  if (frame.length > SCRATCH.length) return viewOf(frame);
-  SCRATCH.set(frame);
-  return SCRATCH_VIEW;
-}
-
 export class Privileges {
   /** The mask of `PERMISSION` bits, which the core checks again. */
   readonly permissions: number;
@@ -89,6 +81,8 @@ export class Privileges {
   readonly roles: readonly string[];
   /** The budget of one request, if it is below the node's. */
   readonly maxWork: number;
+  /** The operation that keeps an EDIT from growing a collection beyond `max-value`, if any. */
+  readonly editLimit: Uint8Array | undefined;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -110,6 +104,8 @@ export class Privileges {
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
     this.maxWork = lowest('max-work');
+    const bytes = this.#maxValueBytes;
+    this.editLimit = bytes < NO_LIMIT ? encodeOperations([{ kind: 'limit', bytes }]) : undefined;
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
     this.permissions =
@@ -122,11 +118,6 @@ export class Privileges {
     // A call counts as its commands in rate limits, and has to be given limits.
     this.#keyScopes[OP_CALL] = undefined;
     if (this.editLimit !== undefined) this.#keyScopes[OP_EDIT] = undefined;
-  }
-
-  /** The length to which its edits may grow a collection, if that is limited. */
-  get editLimit(): number | undefined {
-    return this.#maxValueBytes < NO_LIMIT ? this.#maxValueBytes : undefined;
   }
 
   callLimits(user: string): CallLimits {

@@ -18,6 +18,7 @@ export interface CoreFunctions {
     policy: number,
     promotion: number,
     itemsMax: number,
+    itemBytes: number,
     tierLeast: number,
     tierMib: number,
     stubs: number,
@@ -38,6 +39,8 @@ export interface CoreFunctions {
   outboxEnd(): number;
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
+  readItem(keyLength: number, isPeek: number, maxCopyBytes: number, nowMs: number): number;
+  runRequest(permissions: number, nowMs: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;
   pendingConnection(): number;
@@ -50,7 +53,9 @@ export interface CoreFunctions {
   sweptExpiry(): number;
   changeCount(): number;
   recoverLane(lane: number, nowMs: number): void;
-  /** These two return 0 or 1. */
+  /** These four return 0 or 1. */
+  needsShrink(): number;
+  shrink(work: number): number;
   closeGate(): number;
   haveLanesLeft(): number;
   openGate(lane: number): void;

@@ -39,11 +39,12 @@ describe('collections agree with the model', () => {
 });
 
 describe.each(POLICIES)('under %s, with a flood and failing allocations', SLOW, (policy) => {
-  const flooded = { members: 120, flood: 1000, faultOneIn: 20 };
+  const flooded = { members: 120, flood: 4000, faultOneIn: 20 };
   const store = { ...TINY, policy, memoryBytes: 450_000 };
 
   test('a collection is whole or absent', () => {
     const { rig } = play({ ...flooded, store, mayEvict: true });
+    console.log(policy, rig.arena.stats().databases[1], rig.arena.stats().evicted);
     expect(rig.arena.stats().evicted.policy).toBeGreaterThan(0);
   });
 

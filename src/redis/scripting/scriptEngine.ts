@@ -1,5 +1,6 @@
 /** Compiles and runs scripts on one thread, within the budget of work and the limit on memory. */
 
+import { BytesMemo } from '../../base/bytesMemo.js';
 import type { Random } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
@@ -10,14 +11,14 @@ import { CallAborted, type Keyspace } from '../datatypes/keyspace.js';
 import { mapKeyOf } from '../datatypes/mapKey.js';
 import type { Arguments } from '../datatypes/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
-import { pushArray, ReplyReader } from './conversions.js';
+import { ReplyReader } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
 import { compileLua } from './luaModule.js';
 import { BOOLEAN, LuaVm, NUMBER, REGISTRY, STRING, TABLE, TYPE_NAMES } from './luaVm.js';
 import { openMessagePackLibrary } from './messagePackLibrary.js';
 import { openRedisLibrary, type Run } from './redisLibrary.js';
 import { BYTECODE_MARK, openSandbox } from './sandbox.js';
-import { parseScript, sha1Of } from './scriptSource.js';
+import { MAX_SCRIPT_BYTES, parseScript, sha1Of } from './scriptSource.js';
 
 /** Beyond any, the instance is replaced, and scripts are compiled again when they next run. */
 const MAX_COMPILED_SCRIPTS = 2000;
@@ -49,8 +50,11 @@ class Interpreter {
   /** References are those of Lua's registry. */
   readonly #globals: number;
   readonly #errorHandler: number;
+  readonly #keysName: number;
+  readonly #valuesName: number;
   /** By source. */
   readonly #scripts = new Map<string, CompiledScript>();
+  readonly #recentScripts = new BytesMemo<CompiledScript>(MAX_SCRIPT_BYTES);
   #scriptBytes = 0;
   #run: Run | undefined;
   /** Such as `user_script:1`. */
@@ -67,6 +71,10 @@ class Interpreter {
     this.#globals = openSandbox(vm, libraries, random.below(2 ** 31));
     vm.pushFunction(() => this.#recordErrorPosition());
     this.#errorHandler = vm.c.luaL_ref(vm.state, REGISTRY);
+    vm.pushString('KEYS');
+    this.#keysName = vm.c.luaL_ref(vm.state, REGISTRY);
+    vm.pushString('ARGV');
+    this.#valuesName = vm.c.luaL_ref(vm.state, REGISTRY);
   }
 
   get isTooLarge(): boolean {
@@ -81,6 +89,15 @@ class Interpreter {
 
   /** Throws `ReplyError`. */
   compile(script: Buffer): CompiledScript {
+    const recent = this.#recentScripts;
+    const { length } = script;
+    chargeWork(length * COST.byte);
+    return (
+      recent.get(script, 0, length) ?? recent.set(script, 0, length, this.#compileOnce(script))
+    );
+  }
+
+  #compileOnce(script: Buffer): CompiledScript {
     const source = mapKeyOf(script);
     const known = this.#scripts.get(source);
     if (known !== undefined) return known;
@@ -114,10 +131,8 @@ class Interpreter {
     this.#run = run;
     this.#errorPosition = '';
     c.lua_rawgeti(state, REGISTRY, this.#globals);
-    pushArray(vm, keys, 2);
-    vm.setField('KEYS');
-    pushArray(vm, values, 2);
-    vm.setField('ARGV');
+    this.#setArray(this.#keysName, keys);
+    this.#setArray(this.#valuesName, values);
     c.lua_rawgeti(state, REGISTRY, this.#errorHandler);
     c.lua_rawgeti(state, REGISTRY, reference);
     const hasFailed = c.lua_pcall(state, 0, 1, -2) !== 0;
@@ -125,6 +140,18 @@ class Interpreter {
     c.lua_settop(state, 0);
     this.#run = undefined;
     return reply;
+  }
+
+  /** Sets a field of the table on top. A new stack has room for the few values that this takes. */
+  #setArray(name: number, items: Arguments): void {
+    const vm = this.#vm;
+    vm.c.lua_rawgeti(vm.state, REGISTRY, name);
+    vm.pushTable(items.length);
+    for (let at = 0; at < items.length; at++) {
+      vm.pushString(items[at] as Buffer);
+      vm.setElement(at + 1);
+    }
+    vm.c.lua_rawset(vm.state, -3);
   }
 
   #recordErrorPosition(): number {
@@ -159,6 +186,7 @@ export class ScriptEngine {
   readonly #random: Random;
   /** By user, the most recently used one last. */
   readonly #interpreters = new Map<string, Interpreter>();
+  #lastUser: string | undefined;
 
   private constructor(module: WasmModule, random: Random) {
     this.#module = module;
@@ -188,7 +216,6 @@ export class ScriptEngine {
     const interpreter =
       known ?? withoutCharge(() => new Interpreter(new LuaVm(this.#module), this.#random));
     const knownBytes = known?.memoryBytes;
-    this.#interpreters.delete(user);
     let isUsable = true;
     try {
       return task(interpreter);
@@ -199,11 +226,15 @@ export class ScriptEngine {
       throw thrown;
     } finally {
       if (isUsable) this.#keep(user, interpreter, interpreter.memoryBytes !== knownBytes);
+      else this.#interpreters.delete(user);
     }
   }
 
   #keep(user: string, interpreter: Interpreter, hasGrown: boolean): void {
     const interpreters = this.#interpreters;
+    if (user === this.#lastUser && !hasGrown && !interpreter.isTooLarge) return;
+    this.#lastUser = user;
+    interpreters.delete(user);
     if (interpreter.isTooLarge) chargeWork(INSTANCE_COST);
     else interpreters.set(user, interpreter);
     if (!hasGrown) return;

@@ -34,6 +34,7 @@ import { FLAG, OP, type Request, type Response, STATUS } from '../../support/wir
 const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
 /** The database of the collections. Other writes go to database 0. */
 export const DATABASE = 1;
+const IDLE_STEPS = 250;
 const SCORES = [Number.NEGATIVE_INFINITY, -2.5, 0, 1, 1, 2, 3, 1e9, Number.POSITIVE_INFINITY];
 
 export interface RunOptions {
@@ -94,7 +95,9 @@ export class CollectionRun {
       if (faultOneIn) words[countdown] ||= 2 + this.#random.below(2 * faultOneIn);
       if (flood > 0)
         assert.equal(this.rig.set(`flood ${step}`, new Uint8Array(flood)).status, STATUS.OK);
-      this.#step(this.#pick(this.#collections));
+      // Under a flood, each collection in turn is left alone for long enough to be evicted.
+      const idle = flood > 0 ? Math.floor(step / IDLE_STEPS) % this.#collections.length : -1;
+      this.#step(this.#pick(this.#collections.filter((_, n) => n !== idle)));
       this.#replicate();
       if (step % 500 === 499) this.#audit();
     }

@@ -1,0 +1,125 @@
+/** Races on large collections, between writers, readers, the node cleaner and a dying thread. */
+import type { Operation } from '../../../src/protocol/elements.js';
+import { TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
+import { edit, pack, query } from '../../support/collections.js';
+import { START_MS } from '../../support/rig.js';
+import { OP, type Request } from '../../support/wire.js';
+import { ArenaMap } from '../arenaMap.js';
+import { checkEditRecords } from '../feed.js';
+import type { Fixture } from '../fixture.js';
+import { racingFiller, remove, set, taggedValue, touch } from '../requests.js';
+import { type CoverageGoal, type Scenario, sends } from '../scenario.js';
+import { deaths, survives } from './laneRecovery.js';
+
+const arena = {
+  memoryBytes: 310_000,
+  feedBytes: 4096,
+  treeShape: { packedBytes: 64, leafBytes: 128, children: 4 },
+};
+
+const memberOf = (name: string, bytes = 30): Buffer => Buffer.from(taggedValue(name, bytes));
+const MEMBERS = [...'abcd'].map((name) => ({ member: memberOf(name), score: 0 }));
+const ELEMENTS = MEMBERS.map(({ member }) => ({ member }));
+
+const read = (key: string, type = TYPE_LIST): Request =>
+  query(type, key, { kind: 'range', start: 0, limit: 100 });
+/** The model tells states apart by their length, so each writer pushes another. */
+const pushed = (bytes: number): Operation => ({ kind: 'pushRight', member: memberOf('p', bytes) });
+const push = (key: string, bytes: number): Request => edit(TYPE_LIST, key, [pushed(bytes)]);
+const put = (name: string, score: number): Request =>
+  edit(TYPE_SORTED_SET, 'z', [{ kind: 'put', member: memberOf(name), score }]);
+const setList = (key: string): Request =>
+  set(key, '', { encoding: TYPE_LIST, value: pack(TYPE_LIST, ELEMENTS) });
+const REPLACE_FIRST: Operation = { kind: 'set', index: 0, member: memberOf('first') };
+
+/** Its first leaf fits in the segment that `nearlyFill` leaves, and its last one does not. */
+const SPANNING_EDIT = edit(TYPE_LIST, 'c', [REPLACE_FIRST, pushed(21), pushed(22), pushed(23)]);
+
+function buildWithFeed(fixture: Fixture): void {
+  fixture.run(0, setList('k'));
+  fixture.world.first.exports.setFeedConsumers(1);
+  fixture.run(0, push('k', 20));
+}
+
+/** Leaves `k` in a mostly dead segment of lane 0 that is almost full, and `c` in one of lane 1. */
+function nearlyFill(fixture: Fixture): void {
+  const map = new ArenaMap(fixture.world);
+  const leaves =
+    map.constant('L_CURSORS') + map.constant('CURSOR_LEAF') * map.constant('CURSOR_BYTES');
+  const field = (name: string): number => map.word(map.laneBlock(0) + leaves + map.constant(name));
+  fixture.run(0, setList('k'), read('k'));
+  const list = pack(TYPE_LIST, ELEMENTS);
+  fixture.fillUntil(
+    0,
+    (n) =>
+      n === 0
+        ? { op: OP.SET, key: 'f', encoding: TYPE_LIST, value: list }
+        : edit(TYPE_LIST, 'f', [REPLACE_FIRST]),
+    () => field('CURSOR_END') - field('CURSOR_NEXT') < 128,
+  );
+  fixture.run(1, setList('c'), read('c'));
+}
+
+const checkRecords = (key: string) => (fixture: Fixture) =>
+  checkEditRecords(fixture.world, key, fixture.get(1, START_MS, key)?.version);
+
+const moved: CoverageGoal = (fixture) => fixture.countedSince('NODES_MOVED') > 0;
+
+export const WRITERS: Scenario = {
+  name: 'edit against edit, touch and read of a tree',
+  arena,
+  bound: 1,
+  setup: buildWithFeed,
+  actors: [sends(push('k', 21)), sends(push('k', 23), touch('k', 5000)), sends(read('k'))],
+  check: checkRecords('k'),
+};
+
+export const NODE_CLEANER: Scenario = {
+  name: 'node cleaner against edit and read',
+  arena,
+  bound: 1,
+  setup: nearlyFill,
+  actors: [sends(SPANNING_EDIT, racingFiller(0)), sends(read('k')), sends(push('k', 21))],
+  coverage: { 'nodes were moved': moved },
+};
+
+export const TREE_SCENARIOS: readonly Scenario[] = [
+  WRITERS,
+  NODE_CLEANER,
+  {
+    name: 'building a tree against building and delete',
+    arena,
+    bound: 1,
+    setup: (fixture) => {
+      const value = pack(TYPE_SORTED_SET, MEMBERS);
+      fixture.run(0, set('z', '', { encoding: TYPE_SORTED_SET, value }));
+    },
+    actors: [sends(put('b', 1)), sends(read('z', TYPE_SORTED_SET), remove('z'))],
+    coverage: { 'a tree was built': (fixture) => fixture.countedSince('TREES_BUILT') > 0 },
+  },
+  ...deaths([
+    {
+      name: 'death in an edit of a tree',
+      arena,
+      bound: 1,
+      setup: buildWithFeed,
+      actors: [sends(push('k', 21)), survives([push('k', 23)], [push('k', 27)])],
+      check: checkRecords('k'),
+    },
+    {
+      name: 'death while building and deleting a tree',
+      arena,
+      bound: 1,
+      setup: (fixture) => void fixture.run(0, setList('k')),
+      actors: [sends(read('k'), remove('k')), survives([push('k', 23)], [])],
+    },
+    {
+      name: 'death in a draft of two segments, and in the node cleaner',
+      arena,
+      bound: 1,
+      setup: nearlyFill,
+      actors: [sends(SPANNING_EDIT), survives([read('k')], [read('c')])],
+      coverage: { 'nodes were moved': moved },
+    },
+  ]),
+];

@@ -1,0 +1,322 @@
+/** Limits, damage and edit records of collections. `test/model` has their ordinary behavior. */
+import { expect, test } from 'vitest';
+import { storedKey } from '../../../src/base/databases.js';
+import { seededRandom } from '../../../src/base/random.js';
+import {
+  decodeElements,
+  decodeElementsResult,
+  type Element,
+  type Operation,
+} from '../../../src/protocol/elements.js';
+import * as wire from '../../../src/protocol/wire.js';
+import type { FeedReader } from '../../../src/store/feedReader.js';
+import { memoryOf } from '../../explorer/arenaMap.js';
+import { auditArena } from '../../explorer/audit.js';
+import { Disk } from '../../model/support/disk.js';
+import { describeBuilds } from '../../support/builds.js';
+import { canonical, edit, mergeOf, pack, query, TINY_TREES } from '../../support/collections.js';
+import { CLIENT_PERMISSIONS, MIB, type Rig, START_MS } from '../../support/rig.js';
+import { replayLine, seed } from '../../support/seed.js';
+import { bytesOf, FLAG, OP, type Request, STATUS } from '../../support/wire.js';
+
+const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, FORM_PACKED, FORM_TREE } = wire;
+const VERSION = BigInt(START_MS) << 22n;
+type Key = string | Uint8Array;
+
+const memberOf = (n: number, bytes = 20): Uint8Array => bytesOf(String(n).padStart(bytes, '0'));
+const members = (length: number, bytes = 20, from = 0): Element[] =>
+  Array.from({ length }, (_, n) => ({ member: memberOf(from + n, bytes) }));
+const put = (n: number, bytes = 20): Operation => ({ kind: 'put', member: memberOf(n, bytes) });
+const add = (n: number, key: Key = 'k'): Request => edit(TYPE_SET, key, [put(n)]);
+
+function store(rig: Rig, elements: readonly Element[], key: Key = 'k', type = TYPE_SET): void {
+  const value = pack(type, elements);
+  expect(rig.call({ op: OP.SET, key, encoding: type, value }).status).toBe(STATUS.OK);
+}
+
+function describeKey(rig: Rig, key: Key = 'k', type = TYPE_SET) {
+  const { status, body, version } = rig.call(query(type, key, { kind: 'count' }));
+  return { status, version, ...(status === STATUS.OK && decodeElementsResult(body)) };
+}
+
+function openFeed(rig: Rig, consumer: 'log' | 'watch' = 'log'): FeedReader {
+  rig.store.publish(true, consumer);
+  return rig.arena.openFeed(0, consumer);
+}
+
+function nextMerge(feed: FeedReader): Request {
+  expect(feed.next()).toBe(true);
+  return mergeOf(feed);
+}
+
+const problemsOf = (rig: Rig): string[] => auditArena(memoryOf(rig.arena), []);
+
+describeBuilds('a collection', (open) => {
+  test('becomes a tree above 4 KiB, with the same version and no record, and is packed again', () => {
+    const rig = open({ feedBytes: MIB });
+    store(rig, members(195));
+    const feed = openFeed(rig);
+    const before = describeKey(rig, 'k', wire.TYPE_ANY);
+    expect(before).toMatchObject({ count: 195, length: 4099, form: FORM_PACKED });
+    expect(describeKey(rig)).toMatchObject({ version: before.version, form: FORM_TREE });
+    expect(feed.next()).toBe(false);
+    rig.call(edit(TYPE_SET, 'k', [{ kind: 'remove', member: memberOf(0) }]));
+    expect(describeKey(rig)).toMatchObject({ count: 194, form: FORM_PACKED });
+    expect([feed.next(), feed.kind]).toEqual([true, 'put']);
+    expect(problemsOf(rig)).toEqual([]);
+  });
+
+  test('or any other item is described to the node itself, with a small value', () => {
+    const rig = open();
+    rig.set('k', 'text');
+    expect(describeKey(rig, 'k', wire.TYPE_ANY)).toMatchObject({ packed: bytesOf('text') });
+    expect(describeKey(rig).status).toBe(STATUS.WRONG_TYPE);
+    expect(rig.call(add(1)).status).toBe(STATUS.WRONG_TYPE);
+    rig.permissions = CLIENT_PERMISSIONS;
+    expect(describeKey(rig, 'k', wire.TYPE_ANY).status).toBe(STATUS.BAD_REQUEST);
+  });
+
+  test.each([10, 300])('of %i elements obeys conditions, limits and expiry', (count) => {
+    const rig = open({ maxValueBytes: 4 + 21 * (count + 2) });
+    store(rig, members(count));
+    const { version = 0n, length = 0 } = describeKey(rig);
+    const statusOf = (operations: Operation[], more: Partial<Request> = {}): number =>
+      rig.call(edit(TYPE_SET, 'k', operations, more)).status;
+    expect(statusOf([put(-1)], { version: version + 1n })).toBe(STATUS.VERSION_MISMATCH);
+    expect(rig.call(query(TYPE_SET, 'k', { kind: 'count' }, { version: 1n })).status).toBe(3);
+    expect(statusOf([put(-1), put(-2), put(-3)])).toBe(STATUS.TOO_LARGE);
+    expect(statusOf([{ kind: 'limit', bytes: length + 20 }, put(-1)])).toBe(STATUS.TOO_LARGE);
+    expect(statusOf([put(0), { kind: 'remove', member: memberOf(-1) }])).toBe(STATUS.OK);
+    expect(describeKey(rig)).toMatchObject({ count, version });
+    expect(statusOf([{ kind: 'limit', bytes: 1 }], { version, ttlMs: 50 })).toBe(STATUS.OK);
+    expect(rig.call(add(-1)).ttlMs).toBe(50);
+    rig.nowMs += 50;
+    expect(describeKey(rig).status).toBe(STATUS.NOT_FOUND);
+    rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+    expect(problemsOf(rig)).toEqual([]);
+  });
+
+  test.each<[string, number, number, number[], number?]>([
+    ['no query', OP.ELEMENTS, TYPE_SET, []],
+    ['a plain type', OP.ELEMENTS, 0, [0]],
+    ['a member of a list', OP.ELEMENTS, TYPE_LIST, [1, 65]],
+    ['a short range', OP.ELEMENTS, TYPE_LIST, [3, 0, 0, 0, 0]],
+    ['a scan of nothing', OP.ELEMENTS, TYPE_SET, [6, ...Array(12).fill(0)]],
+    ['a bound that is NaN', OP.ELEMENTS, TYPE_SORTED_SET, [4, ...Array(8).fill(255)]],
+    ['a push onto a set', OP.EDIT, TYPE_SET, [4, 0]],
+    ['a field without a value', OP.EDIT, TYPE_HASH, [1, 1, 65]],
+    ['a member beyond the end', OP.EDIT, TYPE_SET, [1, 2, 65]],
+    ['a score that is NaN', OP.EDIT, TYPE_SORTED_SET, [1, 8, ...Array(8).fill(255)]],
+    ['an increment without RETURN_OLD', OP.EDIT, TYPE_SORTED_SET, [3, 8, ...Array(8).fill(0)]],
+    ['a put with RETURN_OLD', OP.EDIT, TYPE_SET, [1, 0], FLAG.RETURN_OLD],
+    ['257 operations', OP.EDIT, TYPE_SET, Array(257).fill([1, 0]).flat()],
+  ])('refuses a request with %s', (_, op, encoding, bytes, flags = 0) => {
+    const request = { op, encoding, flags, key: 'k', value: Uint8Array.from(bytes) };
+    expect(open().call(request).status).toBe(STATUS.BAD_REQUEST);
+  });
+
+  test('that is damaged is refused and left alone, or else is well-formed', () => {
+    const rig = open({ treeShape: TINY_TREES });
+    const random = seededRandom(seed);
+    let refused = 0;
+    for (let round = 0; round < 400; round++) {
+      const type = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET][round % 4] as number;
+      const elements = members(1 + random.below(20), 3).map((element, score) => ({
+        ...element,
+        ...(type === TYPE_HASH && { value: memberOf(score, 2) }),
+        ...(type === TYPE_SORTED_SET && { score }),
+      }));
+      const whole = pack(type, elements);
+      whole[random.below(whole.length)] = random.below(256);
+      const value = whole.slice(0, random.below(4) === 0 ? random.below(whole.length) : undefined);
+      rig.call({ op: OP.SET, key: 'k', encoding: type, value });
+      const range = rig.call(query(type, 'k', { kind: 'range', start: 0, limit: 99 }));
+      if (range.status === STATUS.OK) {
+        const count = decodeElements(type, value).length;
+        expect(decodeElements(type, decodeElementsResult(range.body).packed)).toHaveLength(count);
+        continue;
+      }
+      refused++;
+      const statuses = [range.status, rig.call(edit(type, 'k', [], { ttlMs: 9 })).status];
+      expect(statuses, replayLine('collections')).toEqual([STATUS.CORRUPT, STATUS.CORRUPT]);
+      expect(rig.call({ op: OP.GET, key: 'k', encoding: type }).value).toEqual(value);
+    }
+    expect(refused).toBeGreaterThan(50);
+    expect(problemsOf(rig)).toEqual([]);
+  });
+
+  test('with repeated or unordered members does not become a tree', () => {
+    const rig = open();
+    store(rig, [...members(300), ...members(1)]);
+    const unordered = members(300).map((element, n) => ({ ...element, score: n % 299 }));
+    store(rig, unordered, 'z', TYPE_SORTED_SET);
+    expect(describeKey(rig).status).toBe(STATUS.CORRUPT);
+    expect(describeKey(rig, 'z', TYPE_SORTED_SET).status).toBe(STATUS.CORRUPT);
+    expect(problemsOf(rig)).toEqual([]);
+  });
+
+  test('near the maximum size is sorted in several passes, in a full arena', () => {
+    const rig = open({ maxValueBytes: 800_000 });
+    const fill = Array.from({ length: 200 }, (_, n) => n);
+    for (const n of fill) rig.set(`other ${n}`, new Uint8Array(100_000));
+    store(rig, members(100_000, 6));
+    // The response to the first request takes scratch space from the second.
+    const ping = { op: OP.PING, value: new Uint8Array(800_000) };
+    const [, found] = rig.run([
+      ping,
+      query(TYPE_SET, 'k', { kind: 'find', member: memberOf(7, 6) }),
+    ]);
+    expect(decodeElementsResult(found?.body as Uint8Array)).toMatchObject({
+      count: 100_000,
+      form: FORM_TREE,
+      packed: pack(TYPE_SET, members(1, 6, 7)),
+    });
+  });
+
+  test('with a huge element stays packed, and limits the work of an edit', () => {
+    const rig = open();
+    const value = Buffer.concat([pack(TYPE_LIST, members(1, 17_000)), Buffer.alloc(200_000)]);
+    value.writeUInt32LE(200_001);
+    rig.call({ op: OP.SET, key: 'k', encoding: TYPE_LIST, value });
+    const drops = (length: number): Operation[] =>
+      Array(length).fill({ kind: 'dropRight', count: 1 });
+    expect(rig.call(edit(TYPE_LIST, 'k', drops(256))).status).toBe(STATUS.TOO_LARGE);
+    expect(rig.call(edit(TYPE_LIST, 'k', drops(2))).status).toBe(STATUS.OK);
+    expect(describeKey(rig, 'k', TYPE_LIST)).toMatchObject({ count: 199_999, form: FORM_PACKED });
+  });
+
+  test('is charged twice for its nodes, and can shrink in a full database', () => {
+    const rig = open({ quotas: [{ database: 1, bytes: 50_000, mode: 'noeviction' }] });
+    const key = storedKey(1, bytesOf('k'));
+    let count = 0;
+    while (rig.call(add(count, key)).status === STATUS.OK) count++;
+    expect(rig.call(add(count, key)).status).toBe(STATUS.NO_SPACE);
+    const { databases, itemBytes } = rig.arena.stats();
+    expect(databases[1]?.bytes).toBeGreaterThan(Math.max(49_000, 2 * itemBytes - 100));
+    expect(databases[1]?.bytes).toBeLessThanOrEqual(50_000);
+    for (const { member } of members(count))
+      expect(rig.call(edit(TYPE_SET, key, [{ kind: 'remove', member }])).status).toBe(STATUS.OK);
+    expect(rig.arena.stats().databases[1]).toMatchObject({ bytes: 0, keys: 0 });
+  });
+
+  test('is evicted for a waiting write even if its head is in the segment of an idle lane', () => {
+    const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 32_768, lanes: 2 });
+    const idle = rig.onLane(1);
+    const keys = Array.from({ length: 24 }, (_, n) => `k${n}`);
+    for (const key of keys) {
+      store(rig, members(300, 300), key);
+      describeKey(rig, key);
+    }
+    for (const key of keys) idle.call(add(-1, key));
+    expect(rig.set('large', new Uint8Array(MIB)).status).toBe(STATUS.OK);
+    const left = keys.filter((key) => describeKey(rig, key).count === 301);
+    expect(left.length).toBeGreaterThan(8);
+    expect(left.length).toBeLessThan(keys.length);
+    expect(problemsOf(rig)).toEqual([]);
+  });
+});
+
+describeBuilds('an edit record', (open) => {
+  test('applies once, only to the state that it names, and is published again', () => {
+    const [rig, replica] = [open({ feedBytes: MIB }), open({ feedBytes: MIB })];
+    const [feed, log] = [openFeed(rig), openFeed(replica)];
+    store(rig, members(300));
+    rig.run([add(-1), { op: OP.TOUCH, key: 'k', ttlMs: 5000 }]);
+    const [whole, first] = [nextMerge(feed), nextMerge(feed)];
+    expect([feed.kind, feed.ticket(), feed.previousVersion()]).toEqual(['edit', 0, whole.version]);
+    expect(feed.valueLength).toBe(24 + 22);
+    const touch = nextMerge(feed);
+    expect([feed.kind, feed.ticket(), feed.nextTicket, feed.valueLength]).toEqual([
+      'edit',
+      1,
+      2,
+      24,
+    ]);
+    const other = { ...whole, value: pack(TYPE_SET, members(299)) };
+    const statuses = replica.run([first, other, first, whole, touch, first, first, touch]);
+    const { OK, BEHIND, EXISTS } = STATUS;
+    const expected = [BEHIND, OK, BEHIND, OK, BEHIND, OK, EXISTS, OK];
+    expect(statuses.map(({ status }) => status)).toEqual(expected);
+    expect([1, 2, 3, 4].map(() => nextMerge(log))).toEqual([other, whole, first, touch]);
+  });
+
+  test('has no operations in a feed that omits values', () => {
+    const rig = open({ feedBytes: 4096, keysOnlyFeeds: true });
+    store(rig, members(300));
+    const feed = openFeed(rig, 'watch');
+    rig.call(add(-1));
+    expect([feed.next(), feed.kind, feed.valueLength]).toEqual([true, 'edit', 24]);
+  });
+
+  test('makes compaction write the current value in place of the put that it depends on', () => {
+    const rig = open();
+    store(rig, members(300));
+    const [base = 0n, middle = 0n, last = 0n] = [[], [put(-1)], [put(-2)]].map(
+      (operations) => rig.call(edit(TYPE_SET, 'k', operations)).version,
+    );
+    const flags = FLAG.PEEK | FLAG.NO_VALUE;
+    const responses = rig.run(
+      [base - 1n, base, middle, last].map((cursor) => ({ op: OP.GET, key: 'k', flags, cursor })),
+    );
+    const length = 4 + 302 * 21;
+    expect(responses.map(({ value }) => value?.length)).toEqual([
+      undefined,
+      length,
+      length,
+      undefined,
+    ]);
+    expect(responses.map(({ version }) => version)).toEqual(Array(4).fill(last));
+  });
+
+  test('is followed by a checkpoint after a minute, from which the tier serves the value', () => {
+    const tier = { minValueBytes: 256, stubs: 1000 };
+    const rig = open({
+      memoryBytes: 2 * MIB,
+      segmentBytes: 16_384,
+      feedBytes: MIB,
+      policy: 'fifo',
+      tier,
+    });
+    const feed = openFeed(rig);
+    store(rig, members(300));
+    const { version } = rig.call(add(-1));
+    feed.skip();
+    const sweep = (): number => rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+    sweep();
+    expect([feed.next(), rig.lane.sweptExpiryMs()]).toEqual([false, rig.nowMs + 60_000]);
+    rig.nowMs += 60_000;
+    sweep();
+    sweep();
+    expect(nextMerge(feed).version).toBe(version);
+    expect([feed.kind, feed.isCheckpoint, feed.next()]).toEqual(['put', true, false]);
+    rig.disk = new Disk(256);
+    for (let n = 0; n < 600; n++) rig.set(`other ${n}`, new Uint8Array(4000));
+    expect(describeKey(rig, 'k', wire.TYPE_ANY).form).toBe(wire.FORM_ON_DISK);
+    expect(describeKey(rig)).toMatchObject({ count: 301, version, form: FORM_TREE });
+  });
+});
+
+describeBuilds('two large collections of the same version', (open) => {
+  test.each([
+    [TYPE_SET, members(300, 20, 1)],
+    [TYPE_LIST, members(300).reverse()],
+  ])('of type %i have one winner, whether or not it is a tree', (type, others) => {
+    const results = [false, true].flatMap((builds) =>
+      [
+        [members(300), others],
+        [others, members(300)],
+      ].map((values) => {
+        const rig = open();
+        for (const elements of values) {
+          const value = pack(type, elements);
+          rig.call({ op: OP.MERGE, key: 'k', encoding: type, value, version: VERSION });
+          if (builds) expect(describeKey(rig, 'k', type).form).toBe(FORM_TREE);
+        }
+        const { body } = rig.call({ op: OP.GET, key: 'k', encoding: type });
+        const fingerprints = rig.call({ op: OP.SCAN, flags: FLAG.PEEK }).body;
+        return Buffer.concat([canonical(type, body), fingerprints]).toString('hex');
+      }),
+    );
+    expect(new Set(results).size).toBe(1);
+  });
+});
