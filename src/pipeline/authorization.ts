@@ -16,6 +16,7 @@ import { validateStrongRequest } from '../protocol/transaction.js';
 import {
   NAMESPACE_STRONG,
   OP_CALL,
+  OP_EDIT,
   OP_PUBLISH,
   OP_SCAN,
   OP_TXN,
@@ -71,7 +72,7 @@ function checkEach(
   principal: ClientPrincipal,
 ): Uint8Array | undefined {
   const { privileges } = principal;
-  let callCount = 0;
+  let limited = 0;
   const allowed = filter(session, frame, (request) => {
     const command = commandOf(request.opcode);
     // Without the services a client cannot route, keep its consistency guarantees or resubscribe.
@@ -87,12 +88,13 @@ function checkEach(
     // Logged now, because a client that disconnects gets no response although its request runs.
     if (command?.category === 'admin')
       principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
-    if (request.opcode === OP_CALL) callCount++;
+    const isLimitedEdit = request.opcode === OP_EDIT && privileges.editLimit !== undefined;
+    if (request.opcode === OP_CALL || isLimitedEdit) limited++;
     if (request.opcode === OP_SCAN)
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
   });
-  return allowed && callCount > 0 ? withLimits(allowed, callCount, principal) : allowed;
+  return allowed && limited > 0 ? withLimits(allowed, limited, principal) : allowed;
 }
 
 /** A transaction counts as its commands in rate limits. */
@@ -108,18 +110,21 @@ function commandsIn(frame: Uint8Array, { opcode, valueAt, end }: RequestReader):
 const encodedLimits = new WeakMap<ClientPrincipal, Uint8Array>();
 const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
-/** Puts the principal's limits in front of the value of each CALL. */
-function withLimits(frame: Uint8Array, callCount: number, principal: ClientPrincipal): Uint8Array {
-  const prefix =
+/** Puts the principal's limits in front of the value of `count` CALLs and EDITs. */
+function withLimits(frame: Uint8Array, count: number, principal: ClientPrincipal): Uint8Array {
+  const callPrefix =
     encodedLimits.get(principal) ??
     encodeLimits(jsonOf(principal.callLimits), jsonOf(principal.origin));
-  encodedLimits.set(principal, prefix);
-  const result = Buffer.allocUnsafe(frame.length + callCount * prefix.length);
+  encodedLimits.set(principal, callPrefix);
+  const { editLimit } = principal.privileges;
+  // The prefix of an edit is the shorter one.
+  const result = Buffer.allocUnsafe(frame.length + count * callPrefix.length);
   let from = 0;
   let to = 0;
   for (const reader = new RequestReader(frame); reader.next(); ) {
     const { opcode, at, valueAt, end } = reader;
-    if (opcode !== OP_CALL) continue;
+    const prefix = opcode === OP_CALL ? callPrefix : opcode === OP_EDIT ? editLimit : undefined;
+    if (prefix === undefined) continue;
     to = copyInto(result, to, frame, from, valueAt);
     result.writeUInt32LE(end - at + prefix.length, to - (valueAt - at) + SIZE_AT);
     to = copyInto(result, to, prefix, 0, prefix.length);

@@ -2,10 +2,10 @@
 import type { Operation } from './history.js';
 import type { World } from './world.js';
 
-const KINDS = ['filler', 'put', 'remove', 'clear'] as const;
+const KINDS = { 0: 'filler', 1: 'put', 2: 'remove', 3: 'clear', 7: 'edit' } as const;
 
 interface FeedRecord {
-  readonly kind: (typeof KINDS)[number];
+  readonly kind: (typeof KINDS)[keyof typeof KINDS];
   readonly key: string;
   readonly version: bigint;
   readonly value: Buffer;
@@ -23,7 +23,7 @@ function recordsOf(world: World, lane: number): FeedRecord[] {
   ) {
     const at = position & (world.feedBytes - 1);
     const bytes = ring.readUInt32LE(at);
-    const kind = KINDS[ring.readUInt8(at + 4)];
+    const kind = KINDS[ring.readUInt8(at + 4) as keyof typeof KINDS];
     if (bytes === 0 || kind === undefined)
       throw new Error(`lane ${lane} published an invalid record`);
     if (kind !== 'filler') {
@@ -39,6 +39,18 @@ function recordsOf(world: World, lane: number): FeedRecord[] {
     position = (position + bytes) >>> 0;
   }
   return records;
+}
+
+/** Throws unless the edit records of a key lead to `version` without a gap, in ticket order. */
+export function checkEditRecords(world: World, key: string, version: bigint | undefined): void {
+  const edits = world.fibers
+    .flatMap((_, lane) => recordsOf(world, lane))
+    .filter((record) => record.key === key && record.kind === 'edit')
+    .sort((a, b) => Number(a.value.readBigUInt64LE(0) - b.value.readBigUInt64LE(0)));
+  const expected = [...edits.slice(1).map(({ value }) => value.readBigUInt64LE(8)), version];
+  const versions = edits.map((record) => record.version);
+  if (versions.join() !== expected.join())
+    throw new Error(`the edits of "${key}" have the versions ${versions}, not ${expected}`);
 }
 
 /**

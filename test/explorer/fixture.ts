@@ -1,4 +1,5 @@
 /** Test fixture around a `World`: sets up the arena before a race and inspects it afterwards. */
+import { TYPE_ANY } from '../../src/protocol/wire.js';
 import { FLAG, OP, type Request, type Response, textOf } from '../support/wire.js';
 import { Actor, type Script } from './actor.js';
 import { ArenaMap, type Entry } from './arenaMap.js';
@@ -15,6 +16,8 @@ const COUNTED = [
   'COMPACTED',
   'SEGMENTS_RECLAIMED',
   'TOMBSTONES_ADDED',
+  'TREES_BUILT',
+  'NODES_MOVED',
 ] as const;
 
 /** Maximum number of requests in `fillUntil`. */
@@ -66,7 +69,7 @@ export class Fixture {
     const actor = this.actor(lane, history);
     actor.nowMs = nowMs;
     for (const key of keys) {
-      this.play(actor, actor.run({ op: OP.GET, key, flags: FLAG.WITH_META }));
+      this.play(actor, actor.run({ op: OP.GET, key, encoding: TYPE_ANY, flags: FLAG.WITH_META }));
     }
     return history.operations;
   }

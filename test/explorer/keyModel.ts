@@ -1,5 +1,9 @@
 /** Sequential specification of a single key, for the linearizability check. */
-import { bytesOf, FLAG, OP, type Request, STATUS, textOf } from '../support/wire.js';
+
+import { collectionTypeOf } from '../../src/protocol/collections.js';
+import { decodeEditResult, decodeElements } from '../../src/protocol/elements.js';
+import { applyEdit, canonical, type EditRequest, pack } from '../support/collections.js';
+import { bytesOf, FLAG, OP, type Request, type Response, STATUS, textOf } from '../support/wire.js';
 import type { Operation } from './history.js';
 
 const VERSION_COUNTER_BITS = 22n;
@@ -42,6 +46,12 @@ export function stateId({ item, last, cleared }: KeyState): string {
 
 const same = (a: Uint8Array, b: Uint8Array | undefined): boolean =>
   b !== undefined && a.length === b.length && Buffer.compare(a, b) === 0;
+
+/** The value in a response to GET, or to ELEMENTS for all ranks. A collection's is canonical. */
+function valueShownBy({ op, status, encoding, value, body }: Response): Uint8Array | undefined {
+  if (status !== STATUS.OK || collectionTypeOf(encoding) === undefined) return value;
+  return canonical(encoding, op === OP.ELEMENTS ? decodeEditResult(body).packed : body);
+}
 
 const has = (request: Request, flag: number): boolean => ((request.flags ?? 0) & flag) !== 0;
 
@@ -109,7 +119,7 @@ class Transition {
   get(): KeyState[] {
     const item = this.#alive;
     if (item === undefined) return this.#unchanged(this.#hasStatus(STATUS.NOT_FOUND));
-    const shown = this.#response === undefined || same(item.value, this.#response.value);
+    const shown = this.#response === undefined || same(item.value, valueShownBy(this.#response));
     return this.#unchanged(this.#hasStatus(STATUS.OK) && shown && this.#meta(item));
   }
 
@@ -163,6 +173,17 @@ class Transition {
     return this.#written(value, item === undefined ? this.#expiry() : item.expiryMs);
   }
 
+  /** An edit that changes the collection, and leaves an element. */
+  edit(): KeyState[] {
+    const item = this.#alive;
+    const { encoding: type = 0, operations } = this.#request as EditRequest;
+    const { elements } = applyEdit(item ? decodeElements(type, item.value) : [], operations);
+    const response = this.#response;
+    if (response?.status === STATUS.OK && decodeEditResult(response.body).count !== elements.length)
+      return [];
+    return this.#written(pack(type, elements), item?.expiryMs ?? 0);
+  }
+
   merge(): KeyState[] {
     const { item, last, cleared } = this.#state;
     const version = this.#request.version ?? 0n;
@@ -188,7 +209,10 @@ class Transition {
 function judge(judge: Transition, op: number): KeyState[] {
   switch (op) {
     case OP.GET:
+    case OP.ELEMENTS:
       return judge.get();
+    case OP.EDIT:
+      return judge.edit();
     case OP.SET:
       return judge.set();
     case OP.DELETE:

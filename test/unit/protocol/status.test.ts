@@ -43,7 +43,7 @@ describe('the status table', () => {
       expect(error.name).toBe(error.constructor.name);
       classes.add(error.constructor);
     }
-    expect(classes.size).toBe(25);
+    expect(classes.size).toBe(28);
     expect(errors.errorOfStatus(99)).toMatchObject({ code: 'STATUS_99', outcome: 'unknown' });
   });
 });
@@ -75,7 +75,8 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
       const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
       // These share their bits with other flags.
       const otherNames = [
-        command.name === 'get' ? 'KEEP_TTL' : 'WITH_EXPIRY',
+        command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
+        command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
         ...(command.name === 'touch'
           ? ['IF_ABSENT', 'IF_PRESENT', 'TOMBSTONE']
           : ['IF_PERSISTENT', 'IF_EXPIRING', 'NO_SIBLINGS']),

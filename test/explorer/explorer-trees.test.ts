@@ -1,0 +1,136 @@
+/**
+ * Plants a bug against each invariant of trees (`docs/internals/concurrency.md`), and one in the
+ * check of an edit record's digest. All are compiled into one core, and a word of the arena's
+ * header selects one.
+ */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import asc from 'assemblyscript/asc';
+import { beforeAll, expect, test } from 'vitest';
+import { packageFile } from '../../src/base/packageRoot.js';
+import { TYPE_LIST } from '../../src/protocol/wire.js';
+import { edit, pack } from '../support/collections.js';
+import { FLAG, OP, STATUS } from '../support/wire.js';
+import { Explorer, Failure } from './explorer.js';
+import { Fixture } from './fixture.js';
+import { instrument } from './instrument.js';
+import { versionAt } from './requests.js';
+import type { Scenario } from './scenario.js';
+import { NODE_CLEANER, WRITERS } from './scenarios/trees.js';
+import { World } from './world.js';
+
+/** An unused word. */
+const SWITCH_AT = 8;
+
+interface Bug {
+  readonly name: string;
+  readonly file: string;
+  /** Source text, and its replacement, in which `PLANTED` is the condition. */
+  readonly patch: readonly [string, string];
+  readonly scenario?: Scenario;
+}
+
+const BUGS: readonly Bug[] = [
+  {
+    name: 'a published branch is changed in place',
+    file: 'collection/path.ts',
+    patch: ['isDraftBranch(branch);', '(PLANTED || isDraftBranch(branch));'],
+    scenario: WRITERS,
+  },
+  {
+    name: 'a head that has lost publishes replaced nodes again',
+    file: 'collection/tree.ts',
+    patch: ['  commitDraft();', 'commitDraft(); if (PLANTED) entry = atomic.load<u64>(at);'],
+    scenario: WRITERS,
+  },
+  {
+    name: 'a segment is sealed before its draft is published',
+    file: 'collection/draft.ts',
+    patch: ['  held = header;', 'if (PLANTED) sealSegment(header); else held = header;'],
+    scenario: NODE_CLEANER,
+  },
+  {
+    name: 'a reader uses nodes after it has unpinned',
+    file: 'commands/elements.ts',
+    patch: [
+      'function runQuery(query: u32, at: u32, length: u32): void {',
+      'import { unpin } from "../memory/epoch";\n$& if (PLANTED) unpin();',
+    ],
+    scenario: NODE_CLEANER,
+  },
+  {
+    name: 'dead bytes are counted twice',
+    file: 'memory/treeNode.ts',
+    patch: ['segmentOfItem(node), nodeBytes(node)', '$& << u32(PLANTED)'],
+    scenario: WRITERS,
+  },
+  {
+    name: 'the digest of an edit record is not checked',
+    file: 'commands/edit.ts',
+    patch: ['return collectionDigest()', 'return PLANTED || collectionDigest()'],
+  },
+];
+
+function readPatched(name: string, folder: string): string | null {
+  const path = resolve(folder, name);
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8');
+  } catch {
+    // The compiler tries several names for an import.
+    return null;
+  }
+  for (const [index, { file, patch }] of BUGS.entries()) {
+    if (path !== packageFile('assembly', file)) continue;
+    expect(text).toContain(patch[0]);
+    const condition = `(load<u32>(${SWITCH_AT}) == ${index + 1})`;
+    text = text.replace(patch[0], patch[1].replace('PLANTED', condition));
+  }
+  return text;
+}
+
+let core: WebAssembly.Module;
+
+beforeAll(async () => {
+  let text = '';
+  const args = ['assembly/index.ts', '--baseDir', packageFile(), '--target', 'debug'];
+  const { error, stderr } = await asc.main(args, {
+    readFile: readPatched,
+    writeFile: (name, contents) => {
+      if (name.endsWith('.wat')) text = String(contents);
+    },
+  });
+  if (error) throw new Error(String(stderr), { cause: error });
+  core = new WebAssembly.Module(instrument(text));
+});
+
+function plant({ world }: Fixture, bug: Bug | undefined): void {
+  world.words[SWITCH_AT >> 2] = bug === undefined ? 0 : BUGS.indexOf(bug) + 1;
+}
+
+test.each(BUGS.filter(({ scenario }) => scenario))('the explorer finds that $name', (bug) => {
+  const scenario = bug.scenario as Scenario;
+  const setup = (fixture: Fixture): void => {
+    scenario.setup?.(fixture);
+    plant(fixture, bug);
+  };
+  new Explorer(core, scenario).enumerate(0);
+  expect(() => new Explorer(core, { ...scenario, setup }).enumerate(1)).toThrow(Failure);
+});
+
+test('only the digest keeps an edit record from applying to another value of its version', () => {
+  const statusWith = (bug?: Bug): number | undefined => {
+    const fixture = new Fixture(new World(core, { lanes: 1 }));
+    plant(fixture, bug);
+    const member = Buffer.from('m');
+    const header = Buffer.alloc(24);
+    header.writeBigUInt64LE(versionAt(0), 8);
+    const operations = edit(TYPE_LIST, 'k', [{ kind: 'pushLeft', member }]).value as Uint8Array;
+    const merge = { op: OP.MERGE, key: 'k', encoding: TYPE_LIST };
+    fixture.run(0, { ...merge, version: versionAt(0), value: pack(TYPE_LIST, [{ member }]) });
+    const value = Buffer.concat([header, operations]);
+    const record = { ...merge, version: versionAt(1), flags: FLAG.EDIT_RECORD, value };
+    return fixture.run(0, record)[0]?.status;
+  };
+  expect([statusWith(), statusWith(BUGS.at(-1))]).toEqual([STATUS.BEHIND, STATUS.OK]);
+});
