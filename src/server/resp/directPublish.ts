@@ -5,8 +5,15 @@
 import type { Session } from '../../pipeline/session.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
+import {
+  appendArgument,
+  endOf,
+  endRequest,
+  lengthOf,
+  startOf,
+} from '../../protocol/resp/argumentRanges.js';
 import { error } from '../../protocol/resp/reply.js';
-import { copyRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -15,6 +22,7 @@ import {
   OP_PUBLISH,
   REQUEST_HEADER_BYTES,
 } from '../../protocol/wire.js';
+import { NameTable } from '../../redis/datatypes/nameTable.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { CommandParser } from './commandParser.js';
@@ -29,28 +37,21 @@ interface Publisher {
   readonly tracking: unknown;
 }
 
-const SHARDED_NAME = Buffer.from('spublish');
-const LOWER_CASE = 0x20;
+const COMMANDS = new NameTable([
+  { name: 'publish', flags: 0 },
+  { name: 'spublish', flags: FLAG_SHARDED },
+]);
 const COUNTS_AS = ['publish'];
 /** Messages on their way count against their thread's memory, so a connection has few. */
 const MAX_UNANSWERED_MESSAGES = 256;
 const MAX_UNANSWERED_BYTES = 32 * 1024;
 
-const lengthOf = ({ bounds }: CommandParser, n: number): number =>
-  (bounds[2 * n + 1] as number) - (bounds[2 * n] as number);
-
-function hasPublishName(parser: CommandParser): boolean {
-  const skipped = SHARDED_NAME.length - lengthOf(parser, 0);
-  if (skipped !== 0 && skipped !== 1) return false;
-  const at = (parser.bounds[0] as number) - skipped;
-  for (let n = skipped; n < SHARDED_NAME.length; n++)
-    if (((parser.bytes[at + n] as number) | LOWER_CASE) !== SHARDED_NAME[n]) return false;
-  return true;
-}
+const commandOf = (parser: CommandParser) =>
+  COMMANDS.find(parser.bytes, startOf(parser, 0), endOf(parser, 0));
 
 /** Whether the parser's current command takes this path. */
 export function isDirectPublish(client: Publisher, parser: CommandParser): boolean {
-  if (parser.count !== 3 || !hasPublishName(parser)) return false;
+  if (parser.count !== 3 || commandOf(parser) === undefined) return false;
   if (lengthOf(parser, 1) > MAX_KEY_BYTES || client.subscriptionCount > 0) return false;
   if (client.transaction.queued !== undefined || client.tracking !== undefined) return false;
   const { principal } = client.session;
@@ -65,20 +66,17 @@ export function hasRoomForPublish({ replies, session }: Publisher): boolean {
 
 /** Appends the request for a command that `isDirectPublish` has accepted. */
 export function encodePublish(frame: FrameWriter, parser: CommandParser, id: number): void {
-  const { view: source, bounds } = parser;
-  const channelBytes = lengthOf(parser, 1);
-  const size = REQUEST_HEADER_BYTES + channelBytes + lengthOf(parser, 2);
-  const flags = lengthOf(parser, 0) === SHARDED_NAME.length ? FLAG_SHARDED : 0;
-  frame.reserve(size);
+  const { flags = 0 } = commandOf(parser) ?? {};
+  frame.reserve(REQUEST_HEADER_BYTES);
   const { view, at } = frame;
-  view.setInt32(at, size, true);
-  view.setInt32(at + 4, id, true);
+  // Not `beginRequest`: a channel belongs to no database, so it never gets a prefix.
   view.setInt32(at + 8, OP_PUBLISH, true);
-  view.setInt32(at + 12, flags | (channelBytes << 16), true);
+  view.setInt32(at + 12, flags | (lengthOf(parser, 1) << 16), true);
   view.setInt32(at + 16, 0, true);
   frame.at = at + REQUEST_HEADER_BYTES;
-  copyRange(source, bounds[2] as number, bounds[3] as number, frame);
-  copyRange(source, bounds[4] as number, bounds[5] as number, frame);
+  appendArgument(frame, parser, 1);
+  appendArgument(frame, parser, 2);
+  endRequest(frame, at, id);
 }
 
 export function writePublishReply(writer: ReplyWriter, response: ResponseReader): void {
