@@ -8,6 +8,7 @@ import { ReplyError } from '../../protocol/resp/reply.js';
 import { MULTI_KEY_COMMANDS } from '../../redis/datatypes/multiKeyCommands.js';
 import { type Arguments, type KeySpec, keysOf } from '../../redis/datatypes/redisCommand.js';
 import { startSlotBySlot } from './acrossSlots.js';
+import { authorizeEachKey } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
 
@@ -45,7 +46,7 @@ export function routingKeyOf(client: ConnectionState, named: readonly Uint8Array
   return first;
 }
 
-/** Takes the next place among the replies, unless it throws `ReplyError`. */
+/** Takes the next place among the replies, unless it throws `ReplyError` or `StatusError`. */
 export function startKeyedCommand(
   client: ConnectionState,
   command: { readonly name: string; readonly keys: KeySpec },
@@ -55,6 +56,7 @@ export function startKeyedCommand(
   const row = keys.length > 1 ? SLOT_BY_SLOT.get(command.name) : undefined;
   if (row !== undefined && spansSlots(client, keys)) {
     for (const key of keys) checkKey(client, key);
+    authorizeEachKey(client, row.row, keys);
     const keyBytes = keys.reduce((longest, { length }) => Math.max(longest, length), 0);
     client.session.checkCallSize(keyBytes, {
       commandBytes: commandsSizeOf([args]),

@@ -182,6 +182,17 @@ describe('a role', () => {
       forms.map((form, n) => [form, refusalOf(queued[4 * n + 1]) || refusalOf(queued[4 * n + 3])]),
     );
   });
+
+  it.each([false, true])(
+    'refuses a whole write of several keys, with peers: %s',
+    async (hasPeers) => {
+      const grants = [{ allow: ['read'] }, { allow: ['write'], prefixes: ['L'] }];
+      const { send } = await start({ hasPeers, principal: await principalWith(grants, {}) });
+      await send('SET L 1');
+      for (const line of ['DEL L K', 'UNLINK K L {K}2', 'MSET L 2 K 2'])
+        expect(await send(line, 'GET L')).toEqual([expect.stringMatching(/^-NOPERM/), '$1 1']);
+    },
+  );
 });
 
 it('an error of one slot is the whole reply of a command on several', async () => {
