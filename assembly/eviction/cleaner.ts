@@ -31,8 +31,8 @@ import {
 } from "../base/layout";
 import { usesSampling } from "../base/policyKind";
 import {
-  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_MAIN, minFreeSegments,
-  pagedBytesMax, sealLane, survivorReserve, takeAllocated,
+  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_LEAF, CURSOR_MAIN,
+  minFreeSegments, pagedBytesMax, sealLane, survivorReserve, takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
@@ -261,8 +261,9 @@ function claimVictim(evicting: bool): bool {
   for (let tries: u32 = 0; tries < segments; tries++) {
     let header = nextVictim(evicting);
     if (header == 0 && !usesSampling()) {
-      // A few paged items, all in active segments, can fill the whole arena.
-      sealLane(lane);
+      // A few paged items, all in active segments, can fill the whole arena. A segment of nodes
+      // stays open, or it would be compacted into the next one again and again.
+      sealLane(lane, CURSOR_LEAF);
       header = nextVictim(evicting);
     }
     if (header == 0) return false;

@@ -21,7 +21,7 @@ import {
 } from "../base/layout";
 import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
 import {
-  CURSORS, CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
+  CURSOR_COMPACT_MAIN, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
 } from "../memory/allocator";
 import { pooledPageBytes } from "../memory/pages";
 import {
@@ -257,11 +257,10 @@ function selectItemSegments(): bool {
   return selectFrom(first, MODE_POLICY, keyMax) || selectFrom(first ^ 3, MODE_POLICY, keyMax);
 }
 
-/** Seals this lane's active segments except those for stubs; returns whether there were any. */
+/** Seals this lane's active segments of items, but not of stubs; returns whether there were any. */
 function sealItemSegments(): bool {
   let sealed = false;
-  for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
-    if (cursor == CURSOR_STUB || cursor == CURSOR_COMPACT_STUB) continue;
+  for (let cursor: u32 = 0; cursor < CURSOR_STUB; cursor++) {
     if (sealCursor(cursor)) sealed = true;
   }
   return sealed;

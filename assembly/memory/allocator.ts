@@ -213,12 +213,12 @@ export function resetCursor(at: u32): void {
 }
 
 /**
- * Seals all active segments of lane `n`. If the lane died while sealing, its cursor still names a
- * segment that may have been cleaned since. If it died while opening one, the cursor does not name
- * that segment yet.
+ * Seals the segments of the first `cursors` of lane `n`. If the lane died while sealing, its cursor
+ * still names a segment that may have been cleaned since. If it died while opening one, the cursor
+ * does not name that segment yet.
  */
-export function sealLane(n: u32): void {
-  for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
+export function sealLane(n: u32, cursors: u32 = CURSORS): void {
+  for (let cursor: u32 = 0; cursor < cursors; cursor++) {
     const at = laneBlock(n) + L_CURSORS + cursor * CURSOR_BYTES;
     const header = load<u32>(at, CURSOR_SEGMENT);
     if (header != 0 && isFilledBy(segmentWord(header), n)) sealAt(at);

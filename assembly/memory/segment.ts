@@ -30,7 +30,7 @@ import { COUNTER_SEGMENTS_RECLAIMED, count } from "../base/counters";
 import { shouldInjectFault } from "../base/faultInjection";
 import {
   H_FREE_EXTRA, H_FREE_HINT, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES, deadAt, lane,
-  lanes, segmentShift, segments, segmentsAt, storeAt,
+  lanes, segmentBytes, segmentShift, segments, segmentsAt, storeAt,
 } from "../base/layout";
 import { advanceEpoch, safeEpoch } from "./epoch";
 
@@ -251,9 +251,8 @@ function claim(header: u32, word: u64, state: u32, pool: u32, stamp: u64): bool 
   if (!swapWord(header, word, wordOf(SEGMENT_CLEANING, lane, pool, stamp))) return false;
   // The debug build poisons freed nodes, so that any use of one fails.
   if (!ASC_NO_ASSERT && isNodePool(wordPool(word))) {
-    memory.fill(segmentBase(header), POISON, segmentUsed(header));
+    memory.fill(segmentBase(header), POISON, segmentBytes);
   }
-  store<u32>(header, 0, SEGMENT_USED);
   store<u64>(header, 0, SEGMENT_EXPIRES_BY);
   store<u32>(header, 0, SEGMENT_WALKED);
   store<u32>(header, deadTotal(header), SEGMENT_DEAD_BASE);
@@ -316,6 +315,8 @@ export function sealSegment(header: u32): void {
  */
 export function retireSegment(header: u32): void {
   const pool = wordPool(segmentWord(header));
+  // If the next lane to claim it dies at once, its stale nodes or items must not be walked.
+  store<u32>(header, 0, SEGMENT_USED);
   const stamp = advanceEpoch();
   atomic.store<u64>(header, wordOf(SEGMENT_RETIRED, 0, pool, stamp), SEGMENT_WORD);
   count(COUNTER_SEGMENTS_RECLAIMED);

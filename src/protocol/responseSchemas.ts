@@ -162,7 +162,7 @@ export const Stats = z.object({
   databases: z
     .array(counts('database keys bytes quota_bytes evicted refused').extend({ mode: string }))
     .describe('Database 0, and the others that are in use or have a quota.'),
-  segments: counts('total free small main overflow pages stubs bytes reclaimed'),
+  segments: counts('total free small main overflow pages stubs nodes bytes reclaimed'),
   busy: int,
   connections: counts('open opened closed rejected frames_in messages_out bytes_in bytes_out'),
   http: counts('ok redirected client_errors server_errors'),

@@ -16,7 +16,7 @@ import { Fixture } from './fixture.js';
 import { instrument } from './instrument.js';
 import { versionAt } from './requests.js';
 import type { Scenario } from './scenario.js';
-import { NODE_CLEANER, WRITERS } from './scenarios/trees.js';
+import { CLEANER_AND_READER, CLEANER_AND_WRITER, WRITERS } from './scenarios/trees.js';
 import { World } from './world.js';
 
 /** An unused word. */
@@ -47,7 +47,7 @@ const BUGS: readonly Bug[] = [
     name: 'a segment is sealed before its draft is published',
     file: 'collection/draft.ts',
     patch: ['  held = header;', 'if (PLANTED) sealSegment(header); else held = header;'],
-    scenario: NODE_CLEANER,
+    scenario: CLEANER_AND_WRITER,
   },
   {
     name: 'a reader uses nodes after it has unpinned',
@@ -56,7 +56,7 @@ const BUGS: readonly Bug[] = [
       'function runQuery(query: u32, at: u32, length: u32): void {',
       'import { unpin } from "../memory/epoch";\n$& if (PLANTED) unpin();',
     ],
-    scenario: NODE_CLEANER,
+    scenario: CLEANER_AND_READER,
   },
   {
     name: 'dead bytes are counted twice',
@@ -101,7 +101,7 @@ beforeAll(async () => {
     },
   });
   if (error) throw new Error(String(stderr), { cause: error });
-  core = new WebAssembly.Module(instrument(text));
+  core = new WebAssembly.Module(instrument(text, false));
 });
 
 function plant({ world }: Fixture, bug: Bug | undefined): void {

@@ -129,15 +129,15 @@ function rewrite(text: string): string {
   return [...body, ...exported, ...helpers.values(), ')'].join('\n');
 }
 
-/** Compiles the core's WAT into an instrumented binary. */
-export function instrument(text: string): Uint8Array<ArrayBuffer> {
+/** Compiles the core's WAT into an instrumented binary. Optimizing pays only for many schedules. */
+export function instrument(text: string, optimizes = true): Uint8Array<ArrayBuffer> {
   const module = binaryen.parseText(rewrite(text));
   try {
     module.setFeatures(FEATURES);
     binaryen.setPassArgument('asyncify-imports', 'env.point');
-    binaryen.setOptimizeLevel(1);
+    binaryen.setOptimizeLevel(optimizes ? 1 : 0);
     module.runPasses(['asyncify']);
-    module.optimize();
+    if (optimizes) module.optimize();
     if (module.validate() !== 1) throw new Error('the instrumented core is not a valid module');
     return Uint8Array.from(module.emitBinary());
   } finally {

@@ -39,6 +39,8 @@ class TreeAudit {
   }
 
   addSegment({ index, from, to, dead }: Segment, hasDeaths: boolean): void {
+    // A lane that died while claiming it has left the count of its previous use.
+    if (from === to) return;
     let marked = 0;
     for (let node = from; node < to; node += this.#map.word(node) || to) {
       const flags = this.#bytes[node + this.#map.constant('NODE_FLAGS')] ?? 0;

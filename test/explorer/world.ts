@@ -86,8 +86,8 @@ export class World {
   #point(lane: number, address: number, bytes: number, writes: boolean): void {
     const from = address >>> 0;
     if (writes && from < this.sharedEnd) {
-      this.#dirty[from >> DIRTY_SHIFT] = 1;
-      this.#dirty[(from + bytes - 1) >> DIRTY_SHIFT] = 1;
+      const last = (from + bytes - 1) >> DIRTY_SHIFT;
+      for (let block = from >> DIRTY_SHIFT; block <= last; block++) this.#dirty[block] = 1;
     }
     this.onPoint(lane, from, bytes, writes);
   }

@@ -43,8 +43,9 @@ describe.each(POLICIES)('under %s, with a flood and failing allocations', SLOW, 
   const store = { ...TINY, policy, memoryBytes: 450_000 };
 
   test('a collection is whole or absent', () => {
-    const { rig } = play({ ...flooded, store, mayEvict: true });
-    console.log(policy, rig.arena.stats().databases[1], rig.arena.stats().evicted);
+    const { rig, seen } = play({ ...flooded, store, mayEvict: true });
+    // The other policies may keep a collection that was popular.
+    if (policy === 'fifo') expect(seen.evictions).toBeGreaterThan(0);
     expect(rig.arena.stats().evicted.policy).toBeGreaterThan(0);
   });
 

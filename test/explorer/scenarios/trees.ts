@@ -8,7 +8,7 @@ import { ArenaMap } from '../arenaMap.js';
 import { checkEditRecords } from '../feed.js';
 import type { Fixture } from '../fixture.js';
 import { racingFiller, remove, set, taggedValue, touch } from '../requests.js';
-import { type CoverageGoal, type Scenario, sends } from '../scenario.js';
+import { type CoverageGoal, type Scenario, sends, sendsAtOnce } from '../scenario.js';
 import { deaths, survives } from './laneRecovery.js';
 
 const arena = {
@@ -74,18 +74,34 @@ export const WRITERS: Scenario = {
   check: checkRecords('k'),
 };
 
-export const NODE_CLEANER: Scenario = {
-  name: 'node cleaner against edit and read',
+export const CLEANER_AND_WRITER: Scenario = {
+  name: 'node cleaner against an edit that spans two segments',
   arena,
   bound: 1,
   setup: nearlyFill,
-  actors: [sends(SPANNING_EDIT, racingFiller(0)), sends(read('k')), sends(push('k', 21))],
+  // A lane cleans in proportion to what it has allocated.
+  actors: [
+    sends(SPANNING_EDIT),
+    sends(),
+    sendsAtOnce(push('k', 21), racingFiller(1), racingFiller(2)),
+  ],
+  coverage: { 'nodes were moved': moved },
+};
+
+/** The last, paged filler claims the freed segment, which the debug build poisons. */
+export const CLEANER_AND_READER: Scenario = {
+  name: 'node cleaner against read',
+  arena,
+  bound: 1,
+  setup: nearlyFill,
+  actors: [sends(SPANNING_EDIT, racingFiller(0), racingFiller(1), racingFiller(2, 1100)), sends(read('k'))],
   coverage: { 'nodes were moved': moved },
 };
 
 export const TREE_SCENARIOS: readonly Scenario[] = [
   WRITERS,
-  NODE_CLEANER,
+  CLEANER_AND_WRITER,
+  CLEANER_AND_READER,
   {
     name: 'building a tree against building and delete',
     arena,

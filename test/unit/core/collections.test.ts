@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { storedKey } from '../../../src/base/databases.js';
 import { seededRandom } from '../../../src/base/random.js';
+import { POLICIES } from '../../../src/config/config.js';
 import {
   decodeElements,
   decodeElementsResult,
@@ -199,10 +200,10 @@ describeBuilds('a collection', (open) => {
     expect(rig.arena.stats().databases[1]).toMatchObject({ bytes: 0, keys: 0 });
   });
 
-  test('is evicted for a waiting write even if its head is in the segment of an idle lane', () => {
-    const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 32_768, lanes: 2 });
+  test.each(POLICIES)('is evicted by %s although its head is with an idle lane', (policy) => {
+    const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 32_768, lanes: 2, policy });
     const idle = rig.onLane(1);
-    const keys = Array.from({ length: 24 }, (_, n) => `k${n}`);
+    const keys = Array.from({ length: 30 }, (_, n) => `k${n}`);
     for (const key of keys) {
       store(rig, members(300, 300), key);
       describeKey(rig, key);
