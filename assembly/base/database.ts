@@ -5,8 +5,8 @@ export const DATABASES: u32 = 16;
 export const CLEAR_ALL: u32 = 0;
 export const CLEAR_TARGETS: u32 = DATABASES + 1;
 
-const PREFIX_MARK: u32 = 0xff;
-const PREFIX_BYTES: u32 = 2;
+export const PREFIX_MARK: u32 = 0xff;
+export const PREFIX_BYTES: u32 = 2;
 
 /** The length of the key's database prefix, or 0. */
 @inline

@@ -93,6 +93,7 @@ export function forwardedUserOf(frame: Uint8Array, at: number): string {
 export class CallLimits {
   readonly user: string;
   readonly maxWork: number;
+  readonly maxKeyBytes: number;
   readonly maxValueBytes: number;
   readonly #data: CallLimitsData;
   readonly readable: KeyScope;
@@ -102,6 +103,7 @@ export class CallLimits {
     this.#data = data;
     this.user = data.user;
     this.maxWork = data.maxWork;
+    this.maxKeyBytes = data.maxKeyBytes;
     this.maxValueBytes = data.maxValueBytes;
     this.readable = new KeyScope(data.read);
     this.#writable = new KeyScope(data.write);

@@ -410,6 +410,16 @@ export class Lane implements StoreLane {
     this.#core.openGate(this.index);
   }
 
+  /** See `assembly/exec/snapshot.ts`. No frames may be queued. Throws `LaneTrap`. */
+  readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number {
+    return this.#guard(() => this.#core.readKeys(keys, database, form, maxBytes, nowMs));
+  }
+
+  /** Like `readKeys`. */
+  areKeysUnchanged(keys: number, database: number, isNext: boolean): boolean {
+    return this.#guard(() => this.#core.areKeysUnchanged(keys, database, isNext ? 1 : 0)) !== 0;
+  }
+
   /** The status with which a SET of this size would be refused, or 0. */
   checkFits(keyLength: number, valueLength: number): number {
     return this.#core.checkFits(keyLength, valueLength);

@@ -69,6 +69,10 @@ export class PreparedCall implements KeyspaceCall {
   readonly loadable: KeyspaceCommand[] = [];
   isReadOnly = true;
   isExclusive = false;
+  /** It only reads, and names all its keys, so it can check their versions instead of excluding. */
+  isSnapshot = false;
+  /** Set if it has one command and watches nothing. */
+  onlyCommand: CallReader<Buffer> | undefined;
   isOverBudget = false;
   conflicts = 0;
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
@@ -139,7 +143,10 @@ export class PreparedCall implements KeyspaceCall {
     const reader = this.read();
     let first: Buffer | undefined;
     let isLocal = true;
+    let hasScript = false;
     const onKey = (bytes: Buffer, at: number, end: number): void => {
+      // Without peers, the only question is whether there is a second key.
+      if (this.isExclusive && !this.hasPeers) return;
       if (first !== undefined && equalsRange(first, bytes, at, end)) return;
       const isOwn = equalsRange(this.#key, bytes, at, end);
       this.isExclusive = first !== undefined;
@@ -152,11 +159,15 @@ export class PreparedCall implements KeyspaceCall {
       const command = validCommandIn(reader);
       if (command === undefined) continue;
       this.isReadOnly &&= command.category === 'read';
+      hasScript ||= command.group === 'scripting';
       this.#hasRestore ||= command === RESTORE_COLLECTION_COMMAND;
       if (command.load && !this.loadable.includes(command)) this.loadable.push(command);
       visitKeys(command, reader, onKey);
     }
     if (reader.isMalformed) return STATUS.BAD_REQUEST;
+    this.isSnapshot = this.isExclusive && this.isReadOnly && !hasScript;
+    if (this.isSnapshot) this.isExclusive = false;
+    if (this.commandCount === 1 && reader.watched.length === 0) this.onlyCommand = reader;
     return isLocal ? undefined : STATUS.CROSS_SLOT;
   }
 

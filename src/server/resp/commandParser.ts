@@ -77,6 +77,8 @@ export class CommandParser {
   #start = 0;
   #at = 0;
   #end = 0;
+  /** The offset of the current command. */
+  #currentAt = 0;
   /** The number of arguments of a partial command, of which `count` are parsed; otherwise 0. */
   #expected = 0;
   /** Set by `#readLength`. */
@@ -97,9 +99,10 @@ export class CommandParser {
     return this.#input.length + (this.bounds.length > KEPT_BOUNDS ? this.bounds.byteLength : 0);
   }
 
-  /** Adds input. The chunk must stay unchanged until `release`. */
-  push(chunk: Uint8Array): void {
+  /** Adds input. The chunk must stay unchanged until `release`. `view` starts with it. */
+  push(chunk: Uint8Array, view?: DataView): void {
     if (this.#start === this.#end) {
+      if (view !== undefined) this.#show(chunk, view);
       this.#input = chunk;
       this.#isBorrowed = true;
       this.#start = 0;
@@ -148,6 +151,7 @@ export class CommandParser {
 
   /** Advances to the next command; false if it is incomplete. Throws `RespProtocolError`. */
   next(): boolean {
+    this.#currentAt = this.#start;
     while (this.#at < this.#end) {
       if (this.#expected === 0) {
         if (this.#readShortCommand()) return true;
@@ -160,6 +164,12 @@ export class CommandParser {
       return this.#readArguments();
     }
     return false;
+  }
+
+  /** Undoes the `next` that has just returned true. */
+  unread(): void {
+    this.#start = this.#currentAt;
+    this.#at = this.#currentAt;
   }
 
   /** Copies of the current command's arguments. */
@@ -260,10 +270,10 @@ export class CommandParser {
     return true;
   }
 
-  #show(bytes: Uint8Array): void {
+  #show(bytes: Uint8Array, view?: DataView): void {
     if (bytes === this.bytes) return;
     this.bytes = bytes;
-    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.view = view ?? new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   #checkBulk(type: number, length: number): void {

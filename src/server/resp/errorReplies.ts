@@ -8,6 +8,7 @@ import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
+export const NO_CHANNEL_PERMISSION = 'NOPERM No permissions to access a channel';
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";
 
 /** The statuses that have an equivalent in Redis. */
@@ -48,4 +49,9 @@ export function errorReplyOf(thrown: unknown): Reply {
 
 export function noPermissionError(principal: Principal, command: string): string {
   return `NOPERM User ${userOf(principal)} has no permissions to run the '${command}' command`;
+}
+
+/** The errors that clients retry promise that nothing ran, but other slots may have. */
+export function partialError(text: string): string {
+  return `ERR the batch may have run in part; a slot failed with: ${text}`;
 }

@@ -11,6 +11,7 @@
 
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
+import { ignore } from '../../base/ignore.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
@@ -26,10 +27,12 @@ import { DirectSocket } from '../../sockets/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
+import { startAcrossSlots } from './acrossSlots.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
+import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
-import type { NativeRequest } from './nativeCommands.js';
+import { type NativeCommand, type NativeRequest, nativeCommandOf } from './nativeCommands.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
@@ -73,6 +76,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** Starts the command that waits for the replies to earlier ones. */
   #waiting: (() => void) | undefined;
   #holds = 0;
+  /** The latest command was a PUBLISH on the fast path. */
+  #isPublishing = false;
   /** The memory of a long command that has not finished. */
   #argumentBytes = 0;
   #commands = 0;
@@ -82,6 +87,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** The last pass stopped for another reason than a lack of input. */
   #isStalled = false;
   #isPaused = false;
+  /** All commands without a reply arrived in the latest read. */
+  #isOneRead = false;
   #hasInputEnded = false;
   #isClosing = false;
   /** The progress at the last check, and the number of checks without any while some was due. */
@@ -105,7 +112,9 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.replies = new ReplyQueue(socket, thread.counters, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
-    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
+    // Without a login, the first command could not take the fast path.
+    if (!thread.access?.requiresCredentials) this.isAuthenticated();
+    if (socket instanceof DirectSocket) socket.reader = (bytes, view) => this.#onData(bytes, view);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
       this.#onData(new Uint8Array(buffer, byteOffset, length)),
     );
@@ -208,11 +217,12 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return true;
   }
 
-  #onData(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array, view?: DataView): void {
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
-    this.#parser.push(bytes);
+    this.#isOneRead = this.replies.length === 0;
+    this.#parser.push(bytes, view);
     this.#process();
     if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
   }
@@ -228,10 +238,17 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#isProcessing = false;
     if (this.#isClosing) this.#parser.clear();
     else this.#parser.release();
-    this.replies.flush();
+    if (this.#awaitsPeers) this.replies.flushLater(this.#thread.timers);
+    else this.replies.flush();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput);
     if (this.#isClosing && this.replies.length === 0 && this.#holds === 0) this.socket.end();
+  }
+
+  /** Commands that arrived together get their replies in one write, not in one for each node. */
+  get #awaitsPeers(): boolean {
+    if (this.session.forwardedBytes === 0 || this.replies.length === 0) return false;
+    return this.#isOneRead && !this.#isStalled;
   }
 
   /** Some clients send a whole pipeline before they read, so unread replies allow more input. */
@@ -268,11 +285,33 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
         if (this.#parser.unreadBytes === 0) this.batch++;
         return;
       }
+      if (this.#takePublish()) continue;
       this.#commands++;
       if (this.#startNative()) continue;
       if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
       else dispatch(this, this.#parser);
     }
+  }
+
+  /**
+   * Messages take another way than other requests. To keep their order, a run of them waits for the
+   * replies before it, and the next command for its replies. Returns false if the current command
+   * is another one, and may start.
+   */
+  #takePublish(): boolean {
+    const isPublish = isDirectPublish(this, this.#parser);
+    if (!isPublish && !this.#isPublishing) return false;
+    const continuesRun = isPublish && this.#isPublishing && hasRoomForPublish(this);
+    if (!continuesRun && this.replies.length > 0) {
+      this.#parser.unread();
+      this.#waiting = ignore;
+      return true;
+    }
+    this.#isPublishing = isPublish;
+    if (!isPublish) return false;
+    this.#commands++;
+    this.session.addPublish(this.#parser);
+    return true;
   }
 
   async #startLong(): Promise<void> {
@@ -312,18 +351,25 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
 
   /** A command that would be refused, queued or tracked is left to `dispatch`. */
   #startNative(): boolean {
-    const parser = this.#parser;
-    const { nativeRequest } = this.host;
-    const command = nativeRequest.translate(parser);
-    if (command === undefined || (this.session.principal.permissions & command.permission) === 0)
-      return false;
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
     if (this.tracking !== undefined) return false;
-    const { bytes, bounds } = parser;
-    if (this.redirect?.(bytes, bounds[2] as number, bounds[3] as number) !== undefined)
+    const parser = this.#parser;
+    const command = nativeCommandOf(parser);
+    if (command !== undefined && this.#startOnOneKey(command)) return true;
+    const maySpanSlots = parser.count <= MAX_UNCHARGED_ARGUMENTS && this.host.hasPeers;
+    return maySpanSlots && startAcrossSlots(this, parser);
+  }
+
+  #startOnOneKey(command: NativeCommand): boolean {
+    const parser = this.#parser;
+    const { principal } = this.session;
+    if ((command.permissions & ~principal.permissions) !== 0) return false;
+    const keyAt = parser.bounds[2] as number;
+    const keyEnd = parser.bounds[3] as number;
+    if (principal instanceof ClientPrincipal && keyEnd - keyAt > principal.callLimits.maxKeyBytes)
       return false;
-    this.session.addNative(nativeRequest, parser, command);
-    return true;
+    if (this.redirect?.(parser.bytes, keyAt, keyEnd) !== undefined) return false;
+    return this.session.addNative(this.host.nativeRequest, parser, command);
   }
 
   isAuthenticated(): boolean {
@@ -419,6 +465,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const { replies } = this;
     if (replies.length === 0) replies.flush();
     else if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
+    else if (this.#awaitsPeers) replies.flushLater(this.#thread.timers);
     else replies.flushSoon();
     if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
   }

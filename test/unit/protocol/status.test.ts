@@ -73,10 +73,13 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         spec,
       );
       const documented = [...(row?.[1] ?? 'missing').matchAll(/`(\w+)`/g)].map((match) => match[1]);
-      // Each of these pairs shares a bit.
+      // These share their bits with other flags.
       const otherNames = [
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
+        ...(command.name === 'touch'
+          ? ['IF_ABSENT', 'IF_PRESENT', 'TOMBSTONE']
+          : ['IF_PERSISTENT', 'IF_EXPIRING', 'NO_SIBLINGS']),
       ];
       const known = flags
         .filter(([name, mask]) => command.flags & mask && !otherNames.includes(name))
