@@ -28,7 +28,7 @@ export const DRAFT_NO_MEMORY: u32 = 1;
 export const DRAFT_TOO_LARGE: u32 = 2;
 
 /** Once it is not DRAFT_OK, the roots are invalid and the draft must be aborted. */
-export let draftStatus: u32 = DRAFT_OK;
+export let draftStatus: u32 = 0;
 /** The bytes of the new nodes minus those of the replaced ones. */
 export let draftGrowth: i32 = 0;
 /** The segments that the draft has opened. */

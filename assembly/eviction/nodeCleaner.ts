@@ -1,7 +1,7 @@
 /**
- * Cleans segments of tree nodes. Nodes are not in the table: a node has the hash of its collection's
- * key, and is live if that key's head reaches it. It is moved like an edit that changes
- * nothing, by copying its path and swapping the head.
+ * Cleans segments of tree nodes. Nodes are not in the table: a node has the hash of its
+ * collection's key, and is live if that key's head reaches it. It is moved like an edit that
+ * changes nothing, by copying its path and swapping the head.
  *
  * A move makes garbage of the path, so cleaning could feed itself. Segments are therefore compacted
  * only when they are mostly dead, and branches, which are replaced far more often, later still. The

@@ -53,7 +53,7 @@ export interface TierOptions {
   readonly stubs: number;
 }
 
-/** Smaller trees than the default, for tests. All nodes of a cluster need the same `packedBytes`. */
+/** Smaller trees than the default, for tests. A cluster's nodes need the same `packedBytes`. */
 export interface TreeShape {
   /** A longer collection becomes a tree: 4 to 4096. */
   readonly packedBytes: number;

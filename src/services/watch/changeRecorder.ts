@@ -19,7 +19,13 @@ export interface ChangeRecorderDeps extends Runtime {
 }
 
 /** A purge is no change: the key has moved to another node. A lease is a `remove`. */
-const KINDS = { put: CHANGE_SET, edit: CHANGE_SET, remove: CHANGE_DELETE, clear: CHANGE_CLEAR, purge: undefined };
+const KINDS = {
+  put: CHANGE_SET,
+  edit: CHANGE_SET,
+  remove: CHANGE_DELETE,
+  clear: CHANGE_CLEAR,
+  purge: undefined,
+};
 /** The delay after a tick that found work. It lets changes accumulate into one message. */
 const BUSY_MS = 5;
 /** Bounds the delay of a write whose thread died before it could wake the recorder. */

@@ -94,7 +94,10 @@ export const CLEANER_AND_READER: Scenario = {
   arena,
   bound: 1,
   setup: nearlyFill,
-  actors: [sends(SPANNING_EDIT, racingFiller(0), racingFiller(1), racingFiller(2, 1100)), sends(read('k'))],
+  actors: [
+    sends(SPANNING_EDIT, racingFiller(0), racingFiller(1), racingFiller(2, 1100)),
+    sends(read('k')),
+  ],
   coverage: { 'nodes were moved': moved },
 };
 

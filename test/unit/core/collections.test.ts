@@ -53,7 +53,7 @@ function nextMerge(feed: FeedReader): Request {
 const problemsOf = (rig: Rig): string[] => auditArena(memoryOf(rig.arena), []);
 
 describeBuilds('a collection', (open) => {
-  test('becomes a tree above 4 KiB, with the same version and no record, and is packed again', () => {
+  test('is a tree only above 4 KiB, which is built without a new version or a record', () => {
     const rig = open({ feedBytes: MIB });
     store(rig, members(195));
     const feed = openFeed(rig);

@@ -47,7 +47,7 @@ test.each([
   expect(ids.map((id) => cluster.call(id, { ...COUNT, level }))).toEqual([4, 4, 4, 4]);
 });
 
-test("a role's max-value limits the whole collection, also when the edit is forwarded", async () => {
+test("a role's max-value limits the whole collection, also in a forwarded edit", async () => {
   const cluster = new Cluster('multi-master', 1);
   const writer = await principalWith([{ allow: ['write'] }], {
     roles: { own: { 'max-value': '10b' } },
