@@ -277,6 +277,8 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
           : /^(?!FORB|UNAUTH)/;
         // On a busy machine, an election can interrupt a strong request that was permitted.
         const runs = request.namespace ? /^(OK|NOT_FOUND|UNAVAILABLE|OUTCOME_UNKNOWN)$/ : cacheRuns;
+        // The cases share their keys, so a request on a list may find a plain value.
+        if (isAllowed && request.encoding === wire.TYPE_LIST && status === 'WRONG_TYPE') continue;
         expect(status, label).toMatch(isAllowed ? runs : /^FORBIDDEN$/);
       }
       await socket.close();
