@@ -77,7 +77,7 @@ export async function benchForwarding(settings: Settings): Promise<Row[]> {
   if (redis === undefined) return [];
   const stops: (() => unknown)[] = [];
   const defer: Defer = (stop) => stops.unshift(stop);
-  const comparison = new CpuComparison(settings);
+  const comparison = new CpuComparison('forwarding', settings);
   try {
     const targets: (Deployment & { readonly driver: DriverProcess })[] = [];
     for (const binary of [ORLOP, ...settings.baseline.map(baselineAt), redis]) {
@@ -93,7 +93,7 @@ export async function benchForwarding(settings: Settings): Promise<Row[]> {
       targets.push({ ...deployment, driver });
     }
     for (const depth of DEPTHS) {
-      const name = `forwarding, depth ${depth}`;
+      const name = `depth ${depth}`;
       if (!isSelected(settings, name)) continue;
       const load = { keys: KEYS, setShare: SET_SHARE, depth, perFrame: 1, warmMs: 0 };
       const sides = targets.map((target) => ({

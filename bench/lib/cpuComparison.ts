@@ -32,11 +32,14 @@ async function measure(side: Side, ms: number): Promise<number> {
 /** Collects workloads for one table. In each, the last side is the one that the others face. */
 export class CpuComparison {
   readonly rows: Row[] = [];
+  readonly #bench: string;
   readonly #settings: Settings;
   readonly #lines: string[][] = [];
   #names: readonly string[] = [];
 
-  constructor(settings: Settings) {
+  /** The scenario of each row starts with `bench`. */
+  constructor(bench: string, settings: Settings) {
+    this.#bench = bench;
     this.#settings = settings;
   }
 
@@ -47,8 +50,10 @@ export class CpuComparison {
     const series = sides.map((side) => ({ side, micros: [] as number[] }));
     for (let round = 0; round < rounds; round++)
       for (const { side, micros } of series) micros.push(await measure(side, measuredMs));
-    for (const { side, micros } of series)
-      this.rows.push({ ...cpuRow(side.id, workload, median(micros) * 1000), server: side.name });
+    for (const { side, micros } of series) {
+      const row = cpuRow(side.id, `${this.#bench} ${workload}`, median(micros) * 1000);
+      this.rows.push({ ...row, server: side.name });
+    }
     const peer = series.at(-1)?.micros ?? [];
     const ratios = series.slice(0, -1).map(({ micros }) => medianRatio(micros, peer).toFixed(2));
     this.#names = sides.map(({ name }) => name);

@@ -133,7 +133,7 @@ export async function benchCommands(settings: Settings): Promise<Row[]> {
   const program = join(dirname(redis.path ?? ''), 'redis-benchmark');
   const closers: (() => Promise<unknown>)[] = [];
   const defer: Context['defer'] = (close) => closers.unshift(close);
-  const comparison = new CpuComparison(settings);
+  const comparison = new CpuComparison('commands', settings);
   try {
     const targets: (RespServer & Context)[] = [];
     for (const binary of [ORLOP, ...settings.baseline.map(baselineAt), redis]) {

@@ -52,6 +52,20 @@ const peers: View = () => {
   return withCaption('peers', markdownTable(head, lines));
 };
 
+/** The server CPU time of Orlop and of one peer for each workload of a benchmark. */
+function cpuView(name: string): View {
+  return () => {
+    const { rows } = readPublished<Row>(name);
+    const lines = [...new Set(rows.map(({ scenario }) => scenario))].map((scenario) => {
+      const [ours, theirs] = rows.filter((row) => row.scenario === scenario);
+      const ratio = times(ours?.cpuUsPerOp ?? Number.NaN, theirs?.cpuUsPerOp ?? Number.NaN);
+      return [scenario.slice(name.length + 1), cpuText(ours), cpuText(theirs), ratio];
+    });
+    const head = ['server CPU per operation', ...serversOf(rows), 'ratio'];
+    return withCaption(name, markdownTable(head, lines));
+  };
+}
+
 const SCALE = /^scale (.*), frames of (\d+), (\d+) threads?$/;
 
 /** Throughput on one and two threads, with 64 requests per frame. */
@@ -241,6 +255,8 @@ const tracePeers: View = () => {
 
 const VIEWS: Readonly<Record<string, View>> = {
   peers,
+  commands: cpuView('commands'),
+  forwarding: cpuView('forwarding'),
   scale,
   http: latencyView('http'),
   load: latencyView('load'),
