@@ -58,7 +58,7 @@ export const GHOST_ITEM_PERCENT: u32 = 121;
 export const GHOST_SEGMENTS_MAX: u32 = 128;
 
 /** A larger collection becomes a tree (`treeNode.ts`), and a larger leaf or branch is split. */
-const PACKED_BYTES_MAX: u32 = 4096;
+export const PACKED_BYTES_MAX: u32 = 4096;
 const LEAF_BYTES_MAX: u32 = 1024;
 export const CHILDREN_MAX: u32 = 32;
 

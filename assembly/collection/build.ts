@@ -28,7 +28,7 @@ import { packedAt, packedCount, packedEnd } from "./packedCollection";
 import { newBranch, newLeaf, setChild } from "./splice";
 import { LIST_FIRST_KEY, openBuiltTree } from "./tree";
 
-const ELEMENT_BYTES_MAX: u32 = 16 << 10;
+export const ELEMENT_BYTES_MAX: u32 = 16 << 10;
 /** One tree may take this fraction of all segments: with its dead space, it must not fill them. */
 const ARENA_SHARE: u32 = 4;
 /** `segmentsNeeded` of `initArena.ts`, with two more active segments per lane. */

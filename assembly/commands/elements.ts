@@ -1,9 +1,9 @@
-/** ELEMENTS: reads a part of a collection. It is counted as GET. */
+/** ELEMENTS: reads a part of a collection. It is counted as GET, unless it is a peek. */
 import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import { packedBytesMax } from "../base/layout";
 import {
-  FORM_ON_DISK, FORM_PACKED, FORM_TREE, QUERY_BELOW, QUERY_COUNT, QUERY_FIND, QUERY_RANGE,
-  QUERY_RANK, QUERY_SCAN, QUERY_UP_TO, STATUS_BAD_REQUEST, STATUS_NOT_FOUND, STATUS_OK,
+  FLAG_PEEK, FORM_ON_DISK, FORM_PACKED, FORM_TREE, QUERY_BELOW, QUERY_COUNT, QUERY_FIND,
+  QUERY_RANGE, QUERY_RANK, QUERY_SCAN, QUERY_UP_TO, STATUS_BAD_REQUEST, STATUS_NOT_FOUND, STATUS_OK,
   STATUS_VERSION_MISMATCH, TYPE_ANY, TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET,
 } from "../base/wire";
 import { itemInlineAt, itemKind } from "../memory/item";
@@ -27,8 +27,8 @@ import {
 import { checkConditions, rejectWith, rejectWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
-import { keyAt, keyLength, kind, valueAt, valueLength } from "./request";
-import { respondWrite } from "./response";
+import { has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import { respondStatus, respondWrite } from "./response";
 import { CONFLICT, NO_MEMORY, current, lookUp } from "./write";
 
 /** A cursor is the top of a sort key, and small enough for a double. */
@@ -40,13 +40,13 @@ export function elements(hash: u64): u32 {
   let result = CONFLICT;
   while (result == CONFLICT) {
     lookUp(hash, keyAt, keyLength);
-    if (current == 0) return rejectWith(COUNTER_GET_MISS, STATUS_NOT_FOUND);
-    if (checkConditions(current) != STATUS_OK) {
-      count(COUNTER_GET_MISS);
-      respondWrite(STATUS_VERSION_MISMATCH, current, true, 0);
+    if (current == 0 || checkConditions(current) != STATUS_OK) {
+      countRead(COUNTER_GET_MISS);
+      if (current == 0) respondStatus(STATUS_NOT_FOUND);
+      else respondWrite(STATUS_VERSION_MISMATCH, current, true, 0);
       return DONE;
     }
-    if (!isStub(current)) onHit(hash, current);
+    if (!isStub(current) && !has(FLAG_PEEK)) onHit(hash, current);
     if (kind() == TYPE_ANY) return respondAnyItem(current);
     if (itemKind(current) != kind()) return rejectWrongType(COUNTER_GET_ERROR);
     if (isStub(current)) return awaitValue(current);
@@ -54,10 +54,15 @@ export function elements(hash: u64): u32 {
   }
   if (result == NO_MEMORY) return DEFERRED;
   if (result != OPENED) return rejectWith(COUNTER_GET_ERROR, result - REFUSED);
-  count(COUNTER_GET_OK);
+  countRead(COUNTER_GET_OK);
   describeOpen(current);
   runQuery(u32(load<u8>(valueAt)), valueAt + 1, valueLength - 1);
   return DONE;
+}
+
+@inline
+function countRead(counter: u32): void {
+  if (!has(FLAG_PEEK)) count(counter);
 }
 
 function isQueryValid(): bool {
@@ -114,7 +119,7 @@ function respondPage(cursor: u64, limit: u32): void {
 
 /** Describes an item of any type in constant time, with its value if that is small. */
 function respondAnyItem(item: u32): u32 {
-  count(COUNTER_GET_OK);
+  countRead(COUNTER_GET_OK);
   const length = isStub(item) ? stubLength(item) : lengthOf(item);
   const form = isStub(item) ? FORM_ON_DISK : isTree(item) ? FORM_TREE : FORM_PACKED;
   const hasValue = form == FORM_PACKED && length <= packedBytesMax;

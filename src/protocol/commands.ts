@@ -235,7 +235,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'read',
     permission: PERMISSION.get,
-    flags: FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY,
+    flags: FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_PEEK,
     value: true,
   }),
   command(OP_EDIT, 'edit', {

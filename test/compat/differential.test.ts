@@ -8,7 +8,7 @@ import { RespClient, type RespCommand, type RespFrame } from '../support/respCli
 import { effort, replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { Comparison, nameOf } from './differential/comparison.js';
-import { Draw } from './differential/draw.js';
+import { Draw, LargeDraw } from './differential/draw.js';
 import { drawCommands } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
@@ -27,17 +27,25 @@ function show(command: RespCommand): string {
   return JSON.stringify(command.map(text)).replace(/x{20,}/g, ({ length }) => `<${length} x>`);
 }
 
-it.each([2, 3] as const)('replies like Redis to random commands in RESP%i', async (version) => {
+const RUNS = [
+  { version: 2, sizes: 'small', count: COMMANDS },
+  { version: 3, sizes: 'small', count: COMMANDS },
+  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 4 },
+] as const;
+
+it.each(RUNS)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
+  const { version, sizes, count } = run;
+  const hasTrees = sizes !== 'small';
   const redis = await startRedis(COMPACT);
   onTestFinished(() => redis.stop());
   const node = await startServer({ flags: ['--resp-port', '0'] });
   onTestFinished(async () => void (await node.stop('SIGKILL')));
   const orlop = await RespClient.connect(node.respPort, version);
   const reference = await RespClient.connect(redis.port, version);
-  const draw = new Draw(seededRandom(seed + version));
-  const comparison = new Comparison();
+  const draw = new (hasTrees ? LargeDraw : Draw)(seededRandom(seed + version));
+  const comparison = new Comparison(hasTrees);
   const succeeded = new Set<string>();
-  for (let sent = 0; sent < COMMANDS; ) {
+  for (let sent = 0; sent < count; ) {
     const commands = drawCommands(draw, draw.between(1, MAX_PIPELINE));
     const startMs = Date.now();
     const [actual, expected] = await Promise.all([

@@ -180,7 +180,6 @@ describe('orlop import', () => {
     ]);
     expect(warnings).toEqual([
       'the administrative command CONFIG RESETSTAT is not supported (1 call)',
-      '1 collection with more than 1000 elements would be slow',
     ]);
     expect(result.code).toBe(1);
     expect(await source.call('INFO', 'commandstats')).not.toMatch(/cmdstat_(get|smembers):/);

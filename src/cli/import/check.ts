@@ -30,8 +30,6 @@ export interface CheckReport {
   readonly warnings: readonly string[];
 }
 
-/** Every command on a collection takes time in proportion to its size. */
-const SLOW_ELEMENTS = 1000;
 /** Sent by an import or by resharding. An application that needs HPTTL also sets an expiry. */
 const NOT_FROM_APPLICATIONS = new Set(['hpttl', 'asking', 'restore-asking']);
 
@@ -46,7 +44,6 @@ class KeyCensus {
   readonly groups = new Map<string, KeyGroup>();
   /** The number of keys that an import would skip, by reason. */
   readonly skipped = new Map<string, number>();
-  slowCollections = 0;
   readonly #options: CheckOptions;
 
   constructor(options: CheckOptions) {
@@ -70,12 +67,10 @@ class KeyCensus {
     if (info.type !== 'none') this.#addToGroup(page, info);
     const reason = reasonToSkip(info, page.target, maxBytes);
     if (reason !== undefined) return reason;
-    const length = await page.source.length(info);
-    if (info.type === 'string') return length > maxValueBytes ? TOO_LARGE : undefined;
+    if (info.type === 'string')
+      return (await page.source.stringLength(info)) > maxValueBytes ? TOO_LARGE : undefined;
     // The size of a collection in Orlop is known only from its elements.
-    if (info.bytes > maxValueBytes) return `probably ${TOO_LARGE}`;
-    if (length > SLOW_ELEMENTS) this.slowCollections++;
-    return undefined;
+    return info.bytes > maxValueBytes ? `probably ${TOO_LARGE}` : undefined;
   }
 
   #addToGroup({ database, target }: Page, { type, bytes }: KeyInfo): void {
@@ -120,10 +115,6 @@ export async function checkSource(
     await Promise.all(page.keys.map((key) => census.count(page, key)));
   for (const [reason, keys] of [...census.skipped].sort())
     problems.push(`an import would skip ${counted(keys, 'key')} ${reason}`);
-  if (census.slowCollections > 0) {
-    const collections = counted(census.slowCollections, 'collection');
-    warnings.push(`${collections} with more than ${SLOW_ELEMENTS} elements would be slow`);
-  }
   const keys = [...census.groups.values()].sort(
     (a, b) => a.database - b.database || a.type.localeCompare(b.type),
   );

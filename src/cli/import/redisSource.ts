@@ -58,14 +58,13 @@ interface CollectionCommands {
   /** Reads all elements; with its arguments after the key. */
   readonly read: readonly string[];
   readonly add: string;
-  readonly count: string;
 }
 
 const COLLECTIONS: ReadonlyMap<string, CollectionCommands> = new Map([
-  ['hash', { read: ['HGETALL'], add: 'HSET', count: 'HLEN' }],
-  ['list', { read: ['LRANGE', '0', '-1'], add: 'RPUSH', count: 'LLEN' }],
-  ['set', { read: ['SMEMBERS'], add: 'SADD', count: 'SCARD' }],
-  ['zset', { read: ['ZRANGE', '0', '-1', 'WITHSCORES'], add: 'ZADD', count: 'ZCARD' }],
+  ['hash', { read: ['HGETALL'], add: 'HSET' }],
+  ['list', { read: ['LRANGE', '0', '-1'], add: 'RPUSH' }],
+  ['set', { read: ['SMEMBERS'], add: 'SADD' }],
+  ['zset', { read: ['ZRANGE', '0', '-1', 'WITHSCORES'], add: 'ZADD' }],
 ]);
 
 export const isSupportedType = (type: string): boolean =>
@@ -239,9 +238,8 @@ export class RedisSource {
     return { key, type, bytes: bytes ?? 0 };
   }
 
-  /** The bytes of a string, or the elements of a collection. */
-  length({ key, type }: KeyInfo): Promise<number> {
-    return this.#sendForKey([COLLECTIONS.get(type)?.count ?? 'STRLEN', key]);
+  stringLength({ key }: KeyInfo): Promise<number> {
+    return this.#sendForKey(['STRLEN', key]);
   }
 
   /** Resolves to undefined if the key no longer exists. */

@@ -1,16 +1,20 @@
-/** One attempt at a call: reads each key from the store once, and buffers the writes. */
+/** One attempt at a call: reads each key from the store at one version, and buffers the writes. */
 
 import { equalsRange } from '../../base/byteRanges.js';
 import { storedKey } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { viewOf } from '../../protocol/bytes.js';
+import type { Query } from '../../protocol/elements.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import { MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import { STATUS } from '../../protocol/status.js';
+import { FORM_TREE, MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { INVALID_CURSOR } from '../../redis/datatypes/keyScan.js';
 import type { Access, Item, KeyPage, Keyspace } from '../../redis/datatypes/keyspace.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
+import { Overlay, type Tree } from '../../redis/datatypes/overlay.js';
+import { CORRUPT } from '../../redis/datatypes/packed.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import type { CallGuard } from './callGuard.js';
 import {
@@ -22,6 +26,7 @@ import {
 import {
   type FetchedItem,
   MUST_WAIT,
+  type QueryResult,
   type StoreAccess,
   type StoredItem,
   type Write,
@@ -29,7 +34,7 @@ import {
 
 /**
  * Why an attempt has to be repeated: the core had to wait, a value is only on disk, a second key
- * was used outside the exclusive section, or an item changed before its value was copied.
+ * was used outside the exclusive section, or an item changed while it was being read.
  */
 export type Interruption = 'wait' | 'disk' | 'exclusive' | 'conflict';
 
@@ -67,37 +72,56 @@ export interface Entry extends Write {
   /** Of the stored item: 0n if there is none, undefined if the key was written without a read. */
   version: bigint | undefined;
   isWritten: boolean;
+  /** Set once the stored item has been opened as a tree. */
+  tree: Tree | undefined;
 }
 
 const ENTRY_OVERHEAD_BYTES = 256;
 /** The work of counting a channel's subscribers, and of passing a message to threads and peers. */
 const MESSAGE_COST = 50;
+/** The work of finding a place in a tree, and of decoding the response. */
+const QUERY_COST = 2;
 const NO_CLUSTER_SCAN =
   "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's keys";
 
-/** A stored item whose value is copied when it is first used. */
+/** A stored item whose value is copied, or whose tree is opened, when it is first used. */
 class LazyItem implements Item {
   readonly kind: number;
   readonly expiryMs: number | undefined;
   readonly stored: StoredItem;
   readonly #copy: () => Uint8Array;
+  /** Undefined after its only call. */
+  #open: (() => Overlay | undefined) | undefined;
+  #overlay: Overlay | undefined;
 
-  constructor(stored: StoredItem, copy: () => Uint8Array) {
+  constructor(stored: StoredItem, copy: () => Uint8Array, open: () => Overlay | undefined) {
     this.kind = stored.kind;
     this.expiryMs = stored.expiryMs;
     this.stored = stored;
     this.#copy = copy;
+    this.#open = open;
   }
 
   get value(): Uint8Array {
     this.stored.copy ??= this.#copy();
     return this.stored.copy;
   }
+
+  openTree(): Overlay | undefined {
+    this.#overlay ??= this.#open?.();
+    this.#open = undefined;
+    return this.#overlay;
+  }
 }
 
 /** The bytes of an item that are held. */
-const sizeOf = (item: Item | undefined): number =>
-  (item instanceof LazyItem ? item.stored.copy?.length : item?.value.length) ?? 0;
+function sizeOf(item: Item | undefined): number {
+  if (item instanceof Overlay) return item.operationBytes;
+  return (item instanceof LazyItem ? item.stored.copy : item?.value)?.length ?? 0;
+}
+
+const commitOrderOf = ({ item }: Entry): number =>
+  item === undefined ? 2 : item instanceof Overlay ? 0 : 1;
 
 export class BufferedKeyspace implements Keyspace {
   readonly user: string;
@@ -135,13 +159,14 @@ export class BufferedKeyspace implements Keyspace {
 
   /**
    * Charges for storing them, which must not stop halfway. Deletes come last, so that a RENAME
-   * which is cut short leaves a copy rather than nothing.
+   * which is cut short leaves a copy rather than nothing. Edits come first, before other writes
+   * can evict their trees.
    */
   takeWrites(): Entry[] {
     const writes = this.#onlyEntry?.isWritten ? [this.#onlyEntry] : [];
     if (this.#entries !== undefined) {
       for (const entry of this.#entries.values()) if (entry.isWritten) writes.push(entry);
-      writes.sort((a, b) => Number(a.item === undefined) - Number(b.item === undefined));
+      writes.sort((a, b) => commitOrderOf(a) - commitOrderOf(b));
     }
     for (const { item } of writes) chargeWork(COST.key + 2 * sizeOf(item) * COST.byte);
     return writes;
@@ -165,8 +190,11 @@ export class BufferedKeyspace implements Keyspace {
 
   set(key: Buffer, item: Item): void {
     this.#authorize(key, 'write');
-    const { kind, value, expiryMs } = item;
-    if (value.length > this.maxValueBytes)
+    const { kind, expiryMs } = item;
+    // The tree of another key, as in RENAME, is copied.
+    const isEdit = item instanceof Overlay && item.tree === this.#entryOf(key).tree;
+    const content = isEdit ? item : item.value;
+    if (content.length > this.maxValueBytes)
       this.#fail(`ERR the value exceeds the size limit of ${this.maxValueBytes} bytes`);
     // Their contexts are valid for one key only.
     if (kind === TYPE_SIBLINGS) this.#fail(WRONG_TYPE);
@@ -174,7 +202,11 @@ export class BufferedKeyspace implements Keyspace {
     if (expiryMs !== undefined && expiryMs <= this.nowMs) this.delete(key);
     else {
       const limitedMs = expiryMs === undefined ? undefined : Math.min(expiryMs, latestMs);
-      this.#write(this.#entryOf(key), { kind, value, expiryMs: limitedMs });
+      const written =
+        content instanceof Overlay
+          ? content.withExpiry(limitedMs)
+          : { kind, value: content, expiryMs: limitedMs };
+      this.#write(this.#entryOf(key), written);
     }
   }
 
@@ -292,6 +324,7 @@ export class BufferedKeyspace implements Keyspace {
       stored: undefined,
       version: undefined,
       isWritten: false,
+      tree: undefined,
     };
   }
 
@@ -301,16 +334,20 @@ export class BufferedKeyspace implements Keyspace {
     const stored = this.#deps.access.read(this.database, key, !this.#call.isReadOnly, this.nowMs);
     if (stored === MUST_WAIT) this.#interrupt('wait');
     chargeWork(COST.key);
-    entry.item = stored && this.#itemOf(key, stored);
+    entry.item = stored && this.#itemOf(entry, stored);
     entry.stored = stored;
     entry.version = stored?.version ?? 0n;
     return entry;
   }
 
-  #itemOf(key: Buffer, stored: StoredItem): Item {
+  #itemOf(entry: Entry, stored: StoredItem): Item {
+    const { key } = entry;
     if (stored.isOnDisk) stored.copy = this.#fetchedValue(key, stored);
     const { kind, copy, expiryMs } = stored;
-    if (copy === undefined) return new LazyItem(stored, () => this.#copyValue(key, stored));
+    if (copy === undefined) {
+      const open = () => this.#openTree(entry, stored);
+      return new LazyItem(stored, () => this.#copyValue(key, stored), open);
+    }
     this.#chargeCopy(stored);
     return { kind, value: copy, expiryMs };
   }
@@ -329,6 +366,35 @@ export class BufferedKeyspace implements Keyspace {
     const value = this.#deps.access.readValue(this.database, key, stored, this.nowMs);
     if (value === MUST_WAIT) this.#interrupt('wait');
     return value ?? this.#interrupt('conflict');
+  }
+
+  #openTree(entry: Entry, stored: StoredItem): Overlay | undefined {
+    const { access } = this.#deps;
+    if (!access.mayBeTree(stored)) return undefined;
+    const { form, count, length } = this.#query(entry.key, stored, { kind: 'count' });
+    if (form !== FORM_TREE) return undefined;
+    const query = (asked: Query): QueryResult => {
+      const result = this.#query(entry.key, stored, asked);
+      // A packed value has other ranks.
+      return result.form === form && result.count === count ? result : this.#interrupt('conflict');
+    };
+    entry.tree = {
+      kind: stored.kind,
+      count,
+      length,
+      maxElementBytes: access.maxElementBytes,
+      query,
+    };
+    return new Overlay(entry.tree, stored.expiryMs);
+  }
+
+  #query(key: Buffer, stored: StoredItem, query: Query): QueryResult {
+    if (this.interruption !== undefined) this.#interrupt(this.interruption);
+    const result = this.#deps.access.query(this.database, key, stored, query, this.nowMs);
+    if (result === STATUS.CORRUPT) this.#fail(CORRUPT);
+    if (typeof result === 'number') this.#interrupt(result === MUST_WAIT ? 'wait' : 'conflict');
+    chargeWork(QUERY_COST + 2 * result.packed.length * COST.byte);
+    return result;
   }
 
   /** The core copies the value, and so does this thread. */

@@ -415,13 +415,22 @@ export class CallRunner {
   /** A write can still fail if the disk fails or memory runs out while the others are stored. */
   #commitAll(writes: readonly Entry[], nowMs: number): Outcome {
     for (const [n, write] of writes.entries()) {
-      let status = this.#access.write(write, undefined, nowMs);
+      let status = this.#writeInSection(write, n === 0 ? 1 : COMMIT_ATTEMPTS, nowMs);
+      if (n === 0 && status === STATUS.VERSION_MISMATCH) return 'again';
       if (n === 0 && status !== STATUS.OK) return status === MUST_WAIT ? 'stalled' : status;
-      for (let attempt = 1; status === MUST_WAIT && attempt < COMMIT_ATTEMPTS; attempt++)
-        status = this.#access.write(write, undefined, nowMs);
+      // An earlier write has evicted the tree. The log and the replicas must not keep it unedited.
+      if (status === STATUS.VERSION_MISMATCH)
+        status = this.#writeInSection({ ...write, item: undefined }, COMMIT_ATTEMPTS, nowMs);
       if (status !== STATUS.OK) return STATUS.OUTCOME_UNKNOWN;
     }
     return STATUS.OK;
+  }
+
+  #writeInSection(write: Entry, attempts: number, nowMs: number): number {
+    let status: number = MUST_WAIT;
+    for (let left = attempts; status === MUST_WAIT && left > 0; left--)
+      status = this.#access.write(write, undefined, nowMs);
+    return status;
   }
 
   /** The call keeps the values, because they may be evicted again before it runs. */

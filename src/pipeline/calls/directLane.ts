@@ -22,8 +22,8 @@ const CONNECTION = 0xffff_ffff;
 const SHORT_VALUE_BYTES = 512;
 const TWO_32 = 2 ** 32;
 
-/** A SET, DELETE or MERGE. The flags select the fields that are used. */
-export type WriteRequest = Required<
+/** A request with a key. The flags select the fields that are used. */
+export type KeyedRequest = Required<
   Pick<Request, 'opcode' | 'flags' | 'encoding' | 'version' | 'cursor' | 'expiryMs'>
 > & { readonly database: number; readonly key: Uint8Array; value: Uint8Array };
 
@@ -72,12 +72,15 @@ export class DirectLane {
 
   /** Only for a value of at most `maxCopyBytes`. */
   copyValue(): Buffer {
-    const { length } = this;
-    const end = ITEM_AT.value + length;
-    if (length < SHORT_VALUE_BYTES) return pooledCopy(this.#outbox, ITEM_AT.value, end);
-    const value = Buffer.allocUnsafe(length);
-    copyShared(value, 0, this.#outbox.subarray(ITEM_AT.value, end));
-    return value;
+    return this.copyOutput(ITEM_AT.value, ITEM_AT.value + this.length);
+  }
+
+  /** A copy of these bytes of the outbox. */
+  copyOutput(at: number, end: number): Buffer {
+    if (end - at < SHORT_VALUE_BYTES) return pooledCopy(this.#outbox, at, end);
+    const copy = Buffer.allocUnsafe(end - at);
+    copyShared(copy, 0, this.#outbox.subarray(at, end));
+    return copy;
   }
 
   /** Returns the end of the stored key. */
@@ -88,7 +91,7 @@ export class DirectLane {
   }
 
   /** Like `execute`, and builds no frame unless the core first has to make room. */
-  write(request: WriteRequest, nowMs: number): ResponseReader | undefined {
+  run(request: KeyedRequest, nowMs: number): ResponseReader | undefined {
     const size = this.#encode(request);
     if (this.lane.runRequest(LOCAL_WRITER.permissions, nowMs) !== HAS_RUN)
       return this.execute(copyBytes(this.#inbox, 0, size), nowMs);
@@ -96,7 +99,7 @@ export class DirectLane {
   }
 
   /** Returns the size of the request. */
-  #encode(request: WriteRequest): number {
+  #encode(request: KeyedRequest): number {
     const { flags, value, expiryMs } = request;
     const view = this.#inboxView;
     let at = wire.REQUEST_HEADER_BYTES;
@@ -135,6 +138,8 @@ export class DirectLane {
     for (let result = lane.execute(nowMs); result !== DONE; result = lane.execute(nowMs)) {
       if (result !== WAIT) continue;
       lane.takeUnexecuted(nowMs);
+      // A call fetches values from disk by itself, when its next attempt finds the stub.
+      lane.clearPendingReads();
       return undefined;
     }
     lane.next();

@@ -3,16 +3,26 @@ import { maskOfModes, nameOf, needsPrefix, PREFIX_BYTES, storedKey } from '../..
 import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
-import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
+import {
+  decodeElementsResult,
+  type ElementsResult,
+  type Query,
+  writeOperation,
+  writeQuery,
+} from '../../protocol/elements.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
+import { ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
 import type { Item, KeyPage } from '../../redis/datatypes/keyspace.js';
+import { Overlay, type Tree } from '../../redis/datatypes/overlay.js';
 import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Store } from '../../store/store.js';
-import { DirectLane, READ, type WriteRequest } from './directLane.js';
+import { DirectLane, type KeyedRequest, READ } from './directLane.js';
 
 export type AccessedStore = Pick<
   Store,
@@ -20,7 +30,7 @@ export type AccessedStore = Pick<
 >;
 
 /** An item whose value was read from disk. */
-export interface FetchedItem extends Item {
+export interface FetchedItem extends Omit<Item, 'openTree'> {
   readonly version: bigint;
 }
 
@@ -36,11 +46,13 @@ export interface Write {
   readonly database: number;
   /** The key's name. */
   readonly key: Buffer;
-  /** Undefined deletes the key. */
+  /** Undefined deletes the key. An `Overlay` must be that of the key's `stored` item. */
   readonly item: Item | undefined;
   /** The item that was read from the store, if any. */
   readonly stored?: StoredItem | undefined;
 }
+
+export type QueryResult = ElementsResult & { readonly packed: Buffer };
 
 /** The core had to wait for memory, the feed or the gate, and did nothing. */
 export const MUST_WAIT = -1;
@@ -50,6 +62,7 @@ const EAGER_COPY_BYTES = 1024;
 const NO_VALUE = Buffer.alloc(0);
 /** The header of a feed record, and the most padding. */
 const RECORD_OVERHEAD_BYTES = 32 + 7;
+const SCRATCH_BYTES = 16 * 1024;
 
 /** The work for the items of one cache line of the table. */
 const LINE_COST = 0.05;
@@ -63,7 +76,24 @@ export function itemOf(response: ResponseReader): FetchedItem {
   return { kind: encoding, value, expiryMs, version: response.version() ?? 0n };
 }
 
+/** A request without fields and a value. */
+function keyedRequest(opcode: number, database: number, key: Buffer): KeyedRequest {
+  return {
+    opcode,
+    flags: 0,
+    encoding: 0,
+    version: 0n,
+    cursor: 0n,
+    expiryMs: 0,
+    database,
+    key,
+    value: NO_VALUE,
+  };
+}
+
 export class StoreAccess {
+  /** The size of the largest element that a tree can have. */
+  readonly maxElementBytes: number;
   /** If set, each successful write is appended to it. A delete has the version 0. */
   changes: FrameWriter | undefined;
   readonly #lanes: readonly DirectLane[];
@@ -71,12 +101,17 @@ export class StoreAccess {
   /** The mask of the databases whose quota can refuse a write. */
   readonly #limited: number;
   readonly #itemCharge: number;
+  readonly #maxPackedBytes: number;
+  /** The value of a query or an edit. */
+  readonly #scratch = new FrameWriter(SCRATCH_BYTES);
 
   constructor({ arenaLanes }: StoreLane, store: AccessedStore) {
     this.#lanes = arenaLanes.map((lane) => new DirectLane(lane));
     this.#store = store;
     this.#limited = maskOfModes(store.quotas, 'noeviction', 'volatile');
     this.#itemCharge = store.constant('ITEM_CHARGE');
+    this.#maxPackedBytes = store.constant('PACKED_BYTES_MAX');
+    this.maxElementBytes = store.constant('ELEMENT_BYTES_MAX');
   }
 
   /** A name has the same slot, and so the same arena, in every database. */
@@ -120,23 +155,48 @@ export class StoreAccess {
     return isSame ? lane.copyValue() : undefined;
   }
 
+  /** Whether the first `query` on the item may make it a tree, if it is none yet. */
+  mayBeTree({ kind, length, isOnDisk }: StoredItem): boolean {
+    return length > this.#maxPackedBytes && !isOnDisk && collectionTypeOf(kind) !== undefined;
+  }
+
+  /**
+   * Reads a part of a collection that `read` has returned. If that fails, it returns `MUST_WAIT`,
+   * CORRUPT, or another status if the item is no longer there.
+   */
+  query(
+    database: number,
+    key: Buffer,
+    stored: StoredItem,
+    query: Query,
+    nowMs: number,
+  ): QueryResult | number {
+    const lane = this.#laneOf(key);
+    const request = keyedRequest(wire.OP_ELEMENTS, database, key);
+    this.#scratch.clear(SCRATCH_BYTES);
+    writeQuery(this.#scratch, query);
+    // The access has been counted by `read`.
+    request.flags = wire.FLAG_VERSION | wire.FLAG_PEEK;
+    request.encoding = stored.kind;
+    request.version = stored.version;
+    request.value = this.#scratch.frame();
+    const response = lane.run(request, nowMs);
+    if (response?.status !== STATUS.OK) return response?.status ?? MUST_WAIT;
+    const body = lane.copyOutput(response.bodyAt, response.bodyEnd);
+    const result = decodeElementsResult(body) as QueryResult;
+    // Two nodes can give different values the same version.
+    return result.length === stored.length ? result : STATUS.VERSION_MISMATCH;
+  }
+
   /**
    * Returns the status or `MUST_WAIT`. With a `version`, 0n for an absent key, it returns
-   * VERSION_MISMATCH if the key has changed.
+   * VERSION_MISMATCH if the key has changed. It always does so for an `Overlay`.
    */
   write(write: Write, version: bigint | undefined, nowMs: number): number {
     const { database, key, item, stored } = write;
-    const request: WriteRequest = {
-      opcode: wire.OP_DELETE,
-      flags: 0,
-      encoding: 0,
-      version: version ?? 0n,
-      cursor: 0n,
-      expiryMs: 0,
-      database,
-      key,
-      value: NO_VALUE,
-    };
+    if (item instanceof Overlay) return this.#writeOverlay(write, item, nowMs);
+    const request = keyedRequest(wire.OP_DELETE, database, key);
+    request.version = version ?? 0n;
     let flags = version === undefined ? 0 : wire.FLAG_VERSION;
     if (item !== undefined) {
       if (version === 0n) flags = wire.FLAG_IF_ABSENT;
@@ -161,7 +221,7 @@ export class StoreAccess {
     }
     const { changes } = this;
     request.flags = changes && request.opcode === wire.OP_SET ? flags | wire.FLAG_WITH_META : flags;
-    const response = this.#laneOf(key).write(request, nowMs);
+    const response = this.#laneOf(key).run(request, nowMs);
     if (response === undefined) return MUST_WAIT;
     const { status } = response;
     if (changes && (status === STATUS.OK || (status === STATUS.NOT_FOUND && !version && !item))) {
@@ -170,6 +230,47 @@ export class StoreAccess {
     }
     if (status === STATUS.NOT_FOUND) return version ? STATUS.VERSION_MISMATCH : STATUS.OK;
     return status === STATUS.EXISTS ? STATUS.VERSION_MISMATCH : status;
+  }
+
+  #writeOverlay(write: Write, overlay: Overlay, nowMs: number): number {
+    const { database, key, stored } = write;
+    const { kind, expiryMs, operations } = overlay;
+    const { changes } = this;
+    const request = keyedRequest(wire.OP_TOUCH, database, key);
+    request.flags = wire.FLAG_VERSION | (changes ? wire.FLAG_WITH_META : 0);
+    request.version = stored?.version ?? 0n;
+    if (expiryMs !== undefined) request.flags |= wire.FLAG_EXPIRY;
+    request.expiryMs = expiryMs ?? 0;
+    if (operations.length > 0) {
+      this.#scratch.clear(SCRATCH_BYTES);
+      for (const operation of operations) writeOperation(this.#scratch, operation);
+      request.opcode = wire.OP_EDIT;
+      request.encoding = kind;
+      request.value = this.#scratch.frame();
+    }
+    const response = this.#laneOf(key).run(request, nowMs);
+    if (response === undefined) {
+      // An item that has moved to disk would be waited for in vain.
+      const item = this.read(database, key, true, nowMs);
+      return typeof item === 'object' && item.isOnDisk ? STATUS.VERSION_MISMATCH : MUST_WAIT;
+    }
+    const { status } = response;
+    if (status === STATUS.OK && changes)
+      writeChange(changes, CHANGE_SET, response.version() ?? 0n, storedKey(database, key));
+    if (status === STATUS.TOO_LARGE) return this.#writeWhole(write, overlay, nowMs);
+    // The statuses below the errors say that the key is absent or has another value.
+    return status !== STATUS.OK && status < FIRST_ERROR ? STATUS.VERSION_MISMATCH : status;
+  }
+
+  /** The core refuses many operations on a collection that has outgrown the room for its tree. */
+  #writeWhole(write: Write, overlay: Overlay, nowMs: number): number {
+    try {
+      const item = { kind: overlay.kind, value: overlay.value, expiryMs: overlay.expiryMs };
+      return this.write({ ...write, item }, write.stored?.version, nowMs);
+    } catch (thrown) {
+      if (thrown instanceof ReplyError) return STATUS.VERSION_MISMATCH;
+      throw thrown;
+    }
   }
 
   /**
@@ -209,15 +310,15 @@ export class StoreAccess {
    * budget for the items that it has to read.
    */
   checkRoom(writes: readonly Write[], nowMs: number): number {
-    const { feedBytes, keysOnlyFeeds } = this.#store.geometry;
+    const { feedBytes } = this.#store.geometry;
     const records = new Map<Lane, { total: number; largest: number }>();
     for (const { database, key, item } of writes) {
       const { lane } = this.#laneOf(key);
-      const valueBytes = item?.value.length ?? 0;
+      const valueBytes = (item instanceof Overlay ? item : item?.value)?.length ?? 0;
       const keyBytes = key.length + (needsPrefix(database, key) ? PREFIX_BYTES : 0);
       const status = item === undefined ? STATUS.OK : lane.checkFits(keyBytes, valueBytes);
       if (status !== STATUS.OK) return status;
-      const bytes = RECORD_OVERHEAD_BYTES + keyBytes + (keysOnlyFeeds ? 0 : valueBytes);
+      const bytes = RECORD_OVERHEAD_BYTES + keyBytes + this.#recordedBytes(item);
       const { total = 0, largest = 0 } = records.get(lane) ?? {};
       records.set(lane, { total: total + bytes, largest: Math.max(largest, bytes) });
     }
@@ -229,6 +330,22 @@ export class StoreAccess {
       status = MUST_WAIT;
     }
     return status === STATUS.OK ? this.#checkQuota(writes, nowMs) : status;
+  }
+
+  /** The size of the value in the feed's record of a write. */
+  #recordedBytes(item: Item | undefined): number {
+    const isOmitted = this.#store.geometry.keysOnlyFeeds;
+    if (!(item instanceof Overlay)) return isOmitted ? 0 : (item?.value.length ?? 0);
+    // A collection that has become small is recorded whole.
+    const bytes = item.length > this.#maxPackedBytes ? item.operationBytes : item.length;
+    return this.#store.constant('EDIT_HEADER_BYTES') + (isOmitted ? 0 : bytes);
+  }
+
+  /** About the bytes that a quota charges for the nodes of a tree. A sorted set has two. */
+  #treeCharge({ kind, count, length }: Tree | Overlay): number {
+    const store = this.#store;
+    const leaves = length + count * store.constant('LEAF_ENTRY_BYTES');
+    return leaves * store.constant('NODE_CHARGE_FACTOR') * (kind === wire.TYPE_SORTED_SET ? 2 : 1);
   }
 
   /** The writes of a call are all in one database. */
@@ -249,6 +366,11 @@ export class StoreAccess {
         change.bytes += bytes;
         if (expiryMs === undefined) change.persistentBytes += bytes;
       };
+      if (item instanceof Overlay) {
+        add(1, this.#treeCharge(item), item.expiryMs);
+        add(-1, this.#treeCharge(item.tree), old?.expiryMs);
+        continue;
+      }
       if (item !== undefined) add(1, item.value.length, item.expiryMs);
       // A value that was fetched for the call is back in memory.
       if (old && (!old.isOnDisk || old.copy !== undefined)) add(-1, old.length, old.expiryMs);

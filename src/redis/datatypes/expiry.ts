@@ -1,7 +1,7 @@
 /** The commands that set and read a key's expiry, and the expiry options of other commands. */
 import { type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { argument, INT64_MAX, INT64_MIN, keyword, parseInt64 } from './arguments.js';
-import type { Keyspace } from './keyspace.js';
+import { type Keyspace, withExpiry } from './keyspace.js';
 import {
   type Arguments,
   commandsOfGroup,
@@ -79,7 +79,7 @@ function expireCommand(name: string, option: TimeOption, summary: string): Keysp
     if (conditions.has(currentMs === Infinity ? 'XX' : 'NX')) return 0;
     if (conditions.has('GT') && expiryMs <= currentMs) return 0;
     if (conditions.has('LT') && expiryMs >= currentMs) return 0;
-    keyspace.set(key, { kind: item.kind, value: item.value, expiryMs });
+    keyspace.set(key, withExpiry(item, expiryMs));
     return 1;
   };
   return countedAs(['touch'], write(name, -3, run, summary));
@@ -100,7 +100,7 @@ function persist(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 1);
   const item = keyspace.get(key, 'write');
   if (item?.expiryMs === undefined) return 0;
-  keyspace.set(key, { kind: item.kind, value: item.value, expiryMs: undefined });
+  keyspace.set(key, withExpiry(item, undefined));
   return 1;
 }
 

@@ -1,71 +1,21 @@
-/** The commands on hashes. Fields and values alternate, in the order of the fields' creation. */
+/** The commands on hashes. */
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import { TYPE_HASH } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseInt64 } from './arguments.js';
+import { readElements, readWhole, removeMembers, writeElements } from './collection.js';
 import { addFloats, addIntegers } from './counters.js';
-import {
-  checkScanCursor,
-  lookUp,
-  parseSampleCount,
-  parseScanFilter,
-  sample,
-  scanReply,
-} from './elements.js';
+import { scanOf } from './elementScan.js';
+import type { Elements, Put } from './elements.js';
 import type { Access, Keyspace } from './keyspace.js';
 import { isInfinite, parseLongDouble, ZERO } from './longDouble.js';
 import { mapKeyOf } from './mapKey.js';
-import {
-  applyEdits,
-  boundsOf,
-  CORRUPT,
-  type Collection,
-  Cursor,
-  countOf,
-  type Edit,
-  elementsReply,
-  readCollection,
-  splice,
-  writeCollection,
-} from './packed.js';
+import { boundsOf, Cursor, elementsReply } from './packed.js';
 import { type Arguments, arityError, commandsOfGroup } from './redisCommand.js';
 import { boundedReply } from './replyLimit.js';
+import { parseSampleCount, randomMember, sample } from './sampling.js';
 
-/** A field and its value, which lie between the byte offsets `from` and `to`. */
-interface Entry {
-  readonly from: number;
-  readonly to: number;
-  readonly value: Buffer;
-}
-
-/** Stops only at fields. */
-class FieldCursor extends Cursor {
-  override next(): boolean {
-    if (this.index % 2 === 0) super.next();
-    return super.next();
-  }
-
-  /** Moves from a field to its value. */
-  entry(): Entry {
-    const from = this.offset;
-    super.next();
-    return { from, to: this.end, value: this.bytes() };
-  }
-}
-
-function readHash(keyspace: Keyspace, args: Arguments, access?: Access): Collection {
-  const hash = readCollection(keyspace, argument(args, 1), TYPE_HASH, access);
-  if (countOf(hash.value) % 2 !== 0) throw new ReplyError(CORRUPT);
-  return hash;
-}
-
-function entriesOf(hash: Collection, fields: readonly Buffer[]): (Entry | undefined)[] {
-  return lookUp(new FieldCursor(hash.value), fields, (cursor) => cursor.entry());
-}
-
-/** The entry of the field at position 2. */
-function entryOf(hash: Collection, args: Arguments): Entry | undefined {
-  const cursor = new FieldCursor(hash.value);
-  return cursor.find(argument(args, 2)) ? cursor.entry() : undefined;
+function readHash(keyspace: Keyspace, args: Arguments, access?: Access, changes = 0): Elements {
+  return readElements(keyspace, argument(args, 1), TYPE_HASH, access, changes);
 }
 
 const isField = ({ index }: Cursor): boolean => index % 2 === 0;
@@ -74,17 +24,9 @@ const isValue = ({ index }: Cursor): boolean => index % 2 === 1;
 /** The command that lists the fields and values that `keep` accepts. */
 function listing(shape: 'array' | 'map', keep?: (cursor: Cursor) => boolean) {
   return (keyspace: Keyspace, args: Arguments): Reply => {
-    const cursor = new Cursor(readHash(keyspace, args).value);
+    const cursor = new Cursor(readWhole(keyspace, argument(args, 1), TYPE_HASH).value);
     return elementsReply(shape, cursor.packed, boundsOf(cursor, cursor.count, keep));
   };
-}
-
-const byOffset = (a: Edit, b: Edit): number => a.from - b.from;
-
-/** Replaces `entry`, or appends to the hash if there is none. */
-function editOf({ value }: Collection, entry: Entry | undefined, inserted: Buffer[]): Edit {
-  if (entry === undefined) return { from: value.length, to: value.length, removed: 0, inserted };
-  return { from: entry.from, to: entry.to, removed: 2, inserted };
 }
 
 /** Sets the field at position 2 to the result of `update`, unless that is undefined. */
@@ -95,34 +37,28 @@ function updateField(
   access?: Access,
 ): Buffer | undefined {
   const hash = readHash(keyspace, args, access);
-  const entry = entryOf(hash, args);
-  const value = update(entry?.value);
-  if (value === undefined) return undefined;
-  const { from, to, removed, inserted } = editOf(hash, entry, [argument(args, 2), value]);
-  writeCollection(
-    keyspace,
-    argument(args, 1),
-    hash,
-    splice(hash.value, from, to, removed, inserted),
-  );
+  const member = argument(args, 2);
+  const [old] = hash.find([member]);
+  const value = update(old?.value);
+  if (value !== undefined)
+    writeElements(keyspace, argument(args, 1), hash.put([{ member, value, old }]));
   return value;
 }
 
 /** Returns the number of new fields. */
 function setFields(keyspace: Keyspace, args: Arguments, name: string): number {
   if (args.length % 2 !== 0) throw new ReplyError(arityError({ name }));
-  const hash = readHash(keyspace, args, 'write');
   const fields = args.filter((_, at) => at >= 2 && at % 2 === 0);
+  const hash = readHash(keyspace, args, 'write', fields.length);
   // A field that is named twice keeps its first position and its last value.
-  const edits = new Map<Entry | string, Edit>();
-  for (const [n, entry] of entriesOf(hash, fields).entries()) {
-    const field = argument(fields, n);
-    const edit = editOf(hash, entry, [field, argument(args, 3 + 2 * n)]);
-    edits.set(entry ?? mapKeyOf(field), edit);
+  const puts = new Map<number | string, Put>();
+  for (const [n, old] of hash.find(fields).entries()) {
+    const member = argument(fields, n);
+    puts.set(old?.rank ?? mapKeyOf(member), { member, value: argument(args, 3 + 2 * n), old });
   }
-  const packed = applyEdits(hash.value, [...edits.values()].sort(byOffset));
-  writeCollection(keyspace, argument(args, 1), hash, packed);
-  return (countOf(packed) - countOf(hash.value)) / 2;
+  const changed = hash.put([...puts.values()]);
+  writeElements(keyspace, argument(args, 1), changed);
+  return changed.count - hash.count;
 }
 
 function hset(keyspace: Keyspace, args: Arguments): Reply {
@@ -160,29 +96,9 @@ function hincrByFloat(keyspace: Keyspace, args: Arguments): Reply {
   return sum ?? null;
 }
 
-/** Returns the removed values: null for a field that is absent or was already named. */
-function removeFields(
-  keyspace: Keyspace,
-  args: Arguments,
-  hash: Collection,
-  fields: readonly Buffer[],
-): (Buffer | null)[] {
-  const edits = new Map<Entry, Edit>();
-  const values = entriesOf(hash, fields).map((entry) => {
-    if (entry === undefined || edits.has(entry)) return null;
-    edits.set(entry, editOf(hash, entry, []));
-    return entry.value;
-  });
-  if (edits.size > 0) {
-    const packed = applyEdits(hash.value, [...edits.values()].sort(byOffset));
-    writeCollection(keyspace, argument(args, 1), hash, packed);
-  }
-  return values;
-}
-
 function hdel(keyspace: Keyspace, args: Arguments): Reply {
-  const values = removeFields(keyspace, args, readHash(keyspace, args, 'write'), args.slice(2));
-  return values.filter((value) => value !== null).length;
+  const hash = readHash(keyspace, args, 'write');
+  return removeMembers(keyspace, argument(args, 1), hash, args.slice(2));
 }
 
 function hgetDel(keyspace: Keyspace, args: Arguments): Reply {
@@ -198,15 +114,24 @@ function hgetDel(keyspace: Keyspace, args: Arguments): Reply {
   if (count !== args.length - 4) {
     throw new ReplyError('ERR The `numfields` parameter must match the number of arguments');
   }
-  return removeFields(keyspace, args, hash, args.slice(4));
+  const fields = args.slice(4);
+  // A field that is named again is already gone.
+  const returned = new Set<number>();
+  const values = hash.find(fields).map((found) => {
+    if (found === undefined || returned.has(found.rank)) return null;
+    returned.add(found.rank);
+    return found.value ?? null;
+  });
+  removeMembers(keyspace, argument(args, 1), hash, fields);
+  return values;
 }
 
 function hget(keyspace: Keyspace, args: Arguments): Buffer | null {
-  return entryOf(readHash(keyspace, args), args)?.value ?? null;
+  return readHash(keyspace, args).find([argument(args, 2)])[0]?.value ?? null;
 }
 
 function hmget(keyspace: Keyspace, args: Arguments): Reply {
-  const entries = entriesOf(readHash(keyspace, args), args.slice(2));
+  const entries = readHash(keyspace, args).find(args.slice(2));
   const values = entries.map((entry) => entry?.value ?? null);
   return boundedReply(keyspace, values);
 }
@@ -220,40 +145,14 @@ function hstrlen(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function hlen(keyspace: Keyspace, args: Arguments): Reply {
-  return countOf(readHash(keyspace, args).value) / 2;
+  return readHash(keyspace, args).count;
 }
 
 function hrandField(keyspace: Keyspace, args: Arguments): Reply {
-  if (args.length === 2) {
-    const cursor = new Cursor(readHash(keyspace, args).value);
-    if (cursor.count === 0) return null;
-    return cursor.seek(2 * keyspace.random.below(cursor.count / 2)).bytes();
-  }
+  if (args.length === 2) return randomMember(keyspace, readHash(keyspace, args));
   const [count, withValues] = parseSampleCount(args, 'WITHVALUES');
-  const cursor = new Cursor(readHash(keyspace, args).value);
-  const bounds = boundsOf(cursor, cursor.count, withValues ? undefined : isField);
-  const picked = sample(keyspace, bounds, count, withValues ? 2 : 1);
-  return elementsReply(withValues ? 'pairs' : 'array', cursor.packed, picked);
-}
-
-function hscan(keyspace: Keyspace, args: Arguments): Reply {
-  checkScanCursor(argument(args, 2));
-  const cursor = new Cursor(readHash(keyspace, args).value);
-  // Redis ignores the options if the key is missing.
-  if (cursor.count === 0) return scanReply([]);
-  // NOVALUES is the only option without an operand.
-  const shared = args.slice(0, 3);
-  for (let at = 3; at < args.length; at++) {
-    if (keyword(args[at]) !== 'NOVALUES') shared.push(...args.slice(at, ++at + 1));
-  }
-  const matches = parseScanFilter(shared);
-  const withValues = shared.length === args.length;
-  let isMatch = false;
-  const bounds = boundsOf(cursor, cursor.count, () => {
-    isMatch = isField(cursor) ? matches(cursor) : isMatch && withValues;
-    return isMatch;
-  });
-  return scanReply(elementsReply('array', cursor.packed, bounds));
+  const [packed, bounds] = sample(keyspace, readHash(keyspace, args), count, withValues);
+  return elementsReply(withValues ? 'pairs' : 'array', packed, bounds);
 }
 
 const { read, write } = commandsOfGroup('hash');
@@ -275,5 +174,5 @@ export const HASH_COMMANDS = [
   read('hkeys', 2, listing('array', isField), 'Returns all fields.'),
   read('hvals', 2, listing('array', isValue), 'Returns all values.'),
   read('hrandfield', -2, hrandField, 'Returns random fields.'),
-  read('hscan', -3, hscan, 'Returns all matching fields in one page.'),
+  read('hscan', -3, scanOf(TYPE_HASH), 'Returns a page of fields and values.'),
 ];

@@ -8,7 +8,7 @@ import type { Arguments } from './redisCommand.js';
 
 export const INVALID_CURSOR = 'ERR invalid cursor';
 export const MAX_SCAN_COUNT = 1000;
-const DEFAULT_COUNT = 10;
+export const DEFAULT_SCAN_COUNT = 10;
 const TYPES = Array.from({ length: 16 }, (_, nibble) => (nibble << 4) & TYPE_MASK);
 
 export interface ScanFilter {
@@ -29,7 +29,7 @@ export function parseScan(args: Arguments): [cursor: number, filter: ScanFilter]
   const text = argument(args, 1).toString('latin1', 0, 32);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
     throw new ReplyError(INVALID_CURSOR);
-  let filter: ScanFilter = { limit: DEFAULT_COUNT };
+  let filter: ScanFilter = { limit: DEFAULT_SCAN_COUNT };
   for (let at = 2; at < args.length; at += 2) {
     const [option, value] = [keyword(args[at]), args[at + 1]];
     if (value === undefined) throw new ReplyError(SYNTAX_ERROR);

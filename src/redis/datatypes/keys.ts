@@ -97,7 +97,8 @@ function memoryUsage(keyspace: Keyspace, args: Arguments): Reply {
   }
   const key = argument(args, 2);
   const item = keyspace.get(key);
-  return item === undefined ? null : ITEM_HEADER_BYTES + key.length + item.value.length;
+  if (item === undefined) return null;
+  return ITEM_HEADER_BYTES + key.length + (item.openTree?.() ?? item.value).length;
 }
 
 const { read, write } = commandsOfGroup('generic');

@@ -1,5 +1,6 @@
 /** The view of the store that Redis commands run on. */
 import type { Random } from '../../base/random.js';
+import type { Elements } from './elements.js';
 
 /** Ends the whole call, so that none of its writes is stored. The message is the error reply. */
 export class CallAborted extends Error {
@@ -19,6 +20,15 @@ export interface Item {
   readonly value: Uint8Array;
   /** Unix milliseconds; undefined if the item does not expire. */
   readonly expiryMs: number | undefined;
+  /** The elements of a collection that the store holds, or can now hold, as a tree. May throw. */
+  openTree?(): Elements | undefined;
+}
+
+/** The item with another expiry. It does not copy a tree. */
+export function withExpiry(item: Item, expiryMs: number | undefined): Item {
+  return (
+    item.openTree?.()?.withExpiry(expiryMs) ?? { kind: item.kind, value: item.value, expiryMs }
+  );
 }
 
 export interface KeyPage {

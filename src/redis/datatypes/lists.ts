@@ -18,24 +18,12 @@ import {
   parseMultiPop,
   parseNegatable,
 } from './arguments.js';
+import { readElements, readWhole, writeElements } from './collection.js';
+import type { Elements } from './elements.js';
 import { NO_SUCH_KEY } from './keys.js';
 import type { Access, Keyspace } from './keyspace.js';
-import {
-  applyEdits,
-  boundsOf,
-  type Collection,
-  Cursor,
-  countOf,
-  type Edit,
-  EMPTY_PACKED,
-  elementsReply,
-  HEADER_BYTES,
-  readCollection,
-  reverseBounds,
-  slice,
-  splice,
-  writeCollection,
-} from './packed.js';
+import { applyEdits, boundsOf, Cursor, type Edit, elementsReply, reverseBounds } from './packed.js';
+import { memberAt, PackedElements } from './packedElements.js';
 import { type Arguments, arityError, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
 
 type End = 'LEFT' | 'RIGHT';
@@ -44,11 +32,9 @@ const ZERO_RANK =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
   'or use negative to start from the end of the list';
 
-function readList(keyspace: Keyspace, key: Buffer, access?: Access): Collection {
-  return readCollection(keyspace, key, TYPE_LIST, access);
+function readList(keyspace: Keyspace, key: Buffer, access?: Access, changes = 0): Elements {
+  return readElements(keyspace, key, TYPE_LIST, access, changes);
 }
-
-const isMissing = (list: Collection): boolean => list.value === EMPTY_PACKED;
 
 function parseEnd(bytes: Buffer | undefined): End {
   const end = keyword(bytes);
@@ -56,20 +42,19 @@ function parseEnd(bytes: Buffer | undefined): End {
   return end;
 }
 
-function pushed(packed: Buffer, end: End, elements: Uint8Array[]): Buffer {
-  if (end === 'RIGHT') return splice(packed, packed.length, packed.length, 0, elements);
-  return splice(packed, HEADER_BYTES, HEADER_BYTES, 0, elements.reverse());
+function pushed(list: Elements, end: End, elements: Buffer[]): Elements {
+  if (end === 'RIGHT') return list.splice(list.count, list.count, elements);
+  return list.splice(0, 0, elements.reverse());
 }
 
 /** Up to `limit` elements in the order of their removal, and the rest of the list. */
-function popped(packed: Buffer, end: End, limit: number): [elements: Ranges, rest: Buffer] {
-  const cursor = new Cursor(packed);
-  const count = Math.min(limit, cursor.count);
-  if (end === 'RIGHT') cursor.seek(cursor.count - count - 1);
-  const from = cursor.end;
-  const bounds = boundsOf(cursor, count);
+function popped(list: Elements, end: End, limit: number): [elements: Ranges, rest: Elements] {
+  const count = Math.min(limit, list.count);
+  const from = end === 'LEFT' ? 0 : list.count - count;
+  const packed = list.range(from, from + count);
+  const bounds = boundsOf(new Cursor(packed));
   const elements = elementsReply('array', packed, end === 'LEFT' ? bounds : reverseBounds(bounds));
-  return [elements, splice(packed, from, cursor.end, count)];
+  return [elements, list.splice(from, from + count)];
 }
 
 function firstOf(elements: Ranges | undefined): Uint8Array | null {
@@ -79,20 +64,20 @@ function firstOf(elements: Ranges | undefined): Uint8Array | null {
 /** Returns undefined if the list does not exist. */
 function popFrom(keyspace: Keyspace, key: Buffer, end: End, limit: number): Ranges | undefined {
   const list = readList(keyspace, key);
-  if (isMissing(list)) return undefined;
-  const [elements, rest] = popped(list.value, end, limit);
-  if (elements.bounds.length > 0) writeCollection(keyspace, key, list, rest);
+  if (list.count === 0) return undefined;
+  const [elements, rest] = popped(list, end, limit);
+  if (elements.bounds.length > 0) writeElements(keyspace, key, rest);
   return elements;
 }
 
 function push(end: End, { creates }: { creates: boolean }) {
   return (keyspace: Keyspace, args: Arguments): Reply => {
     const key = argument(args, 1);
-    const list = readList(keyspace, key, 'write');
-    if (!creates && isMissing(list)) return 0;
-    const packed = pushed(list.value, end, args.slice(2));
-    writeCollection(keyspace, key, list, packed);
-    return countOf(packed);
+    const list = readList(keyspace, key, 'write', args.length - 2);
+    if (!creates && list.count === 0) return 0;
+    const longer = pushed(list, end, args.slice(2));
+    writeElements(keyspace, key, longer);
+    return longer.count;
   };
 }
 
@@ -118,17 +103,17 @@ function move(keyspace: Keyspace, args: Arguments, from: End, to: End): Reply {
   const sourceKey = argument(args, 1);
   const targetKey = argument(args, 2);
   const source = readList(keyspace, sourceKey);
-  if (isMissing(source)) return null;
-  const [moved, rest] = popped(source.value, from, 1);
-  const element = firstOf(moved);
-  if (element === null) return null;
+  if (source.count === 0) return null;
+  const rank = from === 'LEFT' ? 0 : source.count - 1;
+  const element = memberAt(source, rank);
+  const rest = source.splice(rank, rank + 1);
   if (sourceKey.equals(targetKey)) {
-    writeCollection(keyspace, sourceKey, source, pushed(rest, to, [element]));
+    writeElements(keyspace, sourceKey, pushed(rest, to, [element]));
   } else {
     // The target is first, because it can be refused as too large.
     const target = readList(keyspace, targetKey, 'write');
-    writeCollection(keyspace, targetKey, target, pushed(target.value, to, [element]));
-    writeCollection(keyspace, sourceKey, source, rest);
+    writeElements(keyspace, targetKey, pushed(target, to, [element]));
+    writeElements(keyspace, sourceKey, rest);
   }
   return element;
 }
@@ -142,30 +127,29 @@ function rpoplpush(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function llen(keyspace: Keyspace, args: Arguments): Reply {
-  return countOf(readList(keyspace, argument(args, 1)).value);
+  return readList(keyspace, argument(args, 1)).count;
 }
 
-/** A cursor on the element at an index, which counts from the right if negative. */
-function cursorAt(packed: Buffer, bytes: Buffer): Cursor | undefined {
+/** The rank for an index, which counts from the right if negative. */
+function parseRank({ count }: Elements, bytes: Buffer): number | undefined {
   const index = parseInteger(bytes);
-  const cursor = new Cursor(packed);
-  if (index < -cursor.count || index >= cursor.count) return undefined;
-  return cursor.seek(index < 0 ? cursor.count + index : index);
+  if (index < -count || index >= count) return undefined;
+  return index < 0 ? count + index : index;
 }
 
 function lindex(keyspace: Keyspace, args: Arguments): Reply {
   const list = readList(keyspace, argument(args, 1));
-  return isMissing(list) ? null : (cursorAt(list.value, argument(args, 2))?.bytes() ?? null);
+  const rank = list.count === 0 ? undefined : parseRank(list, argument(args, 2));
+  return rank === undefined ? null : memberAt(list, rank);
 }
 
 function lset(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 1);
   const list = readList(keyspace, key, 'write');
-  if (isMissing(list)) throw new ReplyError(NO_SUCH_KEY);
-  const cursor = cursorAt(list.value, argument(args, 2));
-  if (cursor === undefined) throw new ReplyError('ERR index out of range');
-  const packed = splice(list.value, cursor.offset, cursor.end, 1, [argument(args, 3)]);
-  writeCollection(keyspace, key, list, packed);
+  if (list.count === 0) throw new ReplyError(NO_SUCH_KEY);
+  const rank = parseRank(list, argument(args, 2));
+  if (rank === undefined) throw new ReplyError('ERR index out of range');
+  writeElements(keyspace, key, list.splice(rank, rank + 1, [argument(args, 3)]));
   return OK;
 }
 
@@ -173,12 +157,12 @@ function linsert(keyspace: Keyspace, args: Arguments): Reply {
   const side = keyword(args[2]);
   if (side !== 'BEFORE' && side !== 'AFTER') throw new ReplyError(SYNTAX_ERROR);
   const key = argument(args, 1);
-  const list = readList(keyspace, key);
-  if (isMissing(list)) return 0;
+  const list = readWhole(keyspace, key, TYPE_LIST);
+  if (list.count === 0) return 0;
   const cursor = new Cursor(list.value);
   if (!cursor.find(argument(args, 3))) return -1;
-  const at = side === 'BEFORE' ? cursor.offset : cursor.end;
-  writeCollection(keyspace, key, list, splice(list.value, at, at, 0, [argument(args, 4)]));
+  const rank = cursor.index + Number(side === 'AFTER');
+  writeElements(keyspace, key, list.splice(rank, rank, [argument(args, 4)]));
   return cursor.count + 1;
 }
 
@@ -186,30 +170,31 @@ function readRange(
   keyspace: Keyspace,
   args: Arguments,
   access?: Access,
-): [Collection, from: number, to: number] {
+): [Elements, from: number, to: number] {
   const start = parseInteger(argument(args, 2));
   const stop = parseInteger(argument(args, 3));
   const list = readList(keyspace, argument(args, 1), access);
-  return [list, ...indexRange(start, stop, countOf(list.value))];
+  return [list, ...indexRange(start, stop, list.count)];
 }
 
 function lrange(keyspace: Keyspace, args: Arguments): Reply {
   const [list, from, to] = readRange(keyspace, args);
-  const bounds = boundsOf(new Cursor(list.value).seek(from - 1), to - from);
-  return elementsReply('array', list.value, bounds);
+  const packed = list.range(from, to);
+  return elementsReply('array', packed, boundsOf(new Cursor(packed)));
 }
 
 function ltrim(keyspace: Keyspace, args: Arguments): Reply {
   const [list, from, to] = readRange(keyspace, args, 'write');
-  if (to - from < countOf(list.value))
-    writeCollection(keyspace, argument(args, 1), list, slice(list.value, from, to));
+  let rest = to < list.count ? list.splice(to, list.count) : list;
+  if (from > 0) rest = rest.splice(0, from);
+  if (rest !== list) writeElements(keyspace, argument(args, 1), rest);
   return OK;
 }
 
 function lrem(keyspace: Keyspace, args: Arguments): Reply {
   const count = parseNegatable(argument(args, 2));
   const key = argument(args, 1);
-  const list = readList(keyspace, key);
+  const list = readWhole(keyspace, key, TYPE_LIST);
   const cursor = new Cursor(list.value);
   const matches: Edit[] = [];
   while ((count <= 0 || matches.length < count) && cursor.find(argument(args, 3))) {
@@ -217,7 +202,9 @@ function lrem(keyspace: Keyspace, args: Arguments): Reply {
     matches.push({ from: cursor.offset, to: cursor.end, removed: 1, inserted: [] });
   }
   const edits = count < 0 ? matches.slice(count) : matches;
-  if (edits.length > 0) writeCollection(keyspace, key, list, applyEdits(list.value, edits));
+  if (edits.length === 0) return 0;
+  const rest = new PackedElements(TYPE_LIST, applyEdits(list.value, edits), list.expiryMs);
+  writeElements(keyspace, key, rest);
   return edits.length;
 }
 
@@ -242,16 +229,17 @@ function parsePositionOptions(args: Arguments) {
 
 function lpos(keyspace: Keyspace, args: Arguments): Reply {
   const { rank, count, maxLength } = parsePositionOptions(args);
-  const cursor = new Cursor(readList(keyspace, argument(args, 1)).value);
-  const compared = Math.min(maxLength || Infinity, cursor.count);
+  const list = readList(keyspace, argument(args, 1));
+  const compared = Math.min(maxLength || Infinity, list.count);
+  const first = rank < 0 ? list.count - compared : 0;
+  const cursor = new Cursor(list.range(first, first + compared));
   const skipped = Math.abs(rank) - 1;
   const wanted = skipped + (count === 0 ? Infinity : (count ?? 1));
   const matches: number[] = [];
-  if (rank < 0) cursor.seek(cursor.count - compared - 1);
   for (let n = 0; n < compared && (rank < 0 || matches.length < wanted); n++) {
     if (!cursor.advance().equals(argument(args, 2))) continue;
     chargeObjects(1);
-    matches.push(cursor.index);
+    matches.push(first + n);
   }
   const positions = (rank < 0 ? matches.reverse() : matches).slice(skipped, wanted);
   return count === undefined ? (positions[0] ?? null) : positions;

@@ -7,10 +7,9 @@
  * Every step and every copy is charged to the running budget of work.
  */
 
-import { asBuffer } from '../../base/asBuffer.js';
+import { copyInto } from '../../base/byteRanges.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
-import { type Ranges, ReplyError, ranges, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import type { Access, Item, Keyspace } from './keyspace.js';
+import { type Ranges, ReplyError, ranges } from '../../protocol/resp/reply.js';
 import { mapKeyOf } from './mapKey.js';
 
 /** The offset of the first element. */
@@ -168,10 +167,25 @@ export function slice(packed: Buffer, from: number, to: number): Buffer {
   const cursor = new Cursor(packed);
   const start = cursor.seek(from).offset;
   const end = cursor.seek(to).offset;
-  return applyEdits(packed, [
-    { from: HEADER_BYTES, to: start, removed: from, inserted: [] },
-    { from: end, to: packed.length, removed: cursor.count - to, inserted: [] },
-  ]);
+  chargeWork(COST.object + (end - start) * COST.byte);
+  const result = Buffer.allocUnsafe(HEADER_BYTES + end - start);
+  copyInto(result, result.writeUInt32LE(to - from, 0), packed, start, end);
+  return result;
+}
+
+/** The elements of all `parts` in one value. A single part is not copied. */
+export function concatenate(parts: readonly Buffer[]): Buffer {
+  if (parts.length <= 1) return parts[0] ?? EMPTY_PACKED;
+  const size = parts.reduce((sum, { length }) => sum + length - HEADER_BYTES, HEADER_BYTES);
+  chargeWork(parts.length * COST.object + size * COST.byte);
+  const result = Buffer.allocUnsafe(size);
+  let [count, at] = [0, HEADER_BYTES];
+  for (const part of parts) {
+    count += countOf(part);
+    at = copyInto(result, at, part, HEADER_BYTES, part.length);
+  }
+  result.writeUInt32LE(count, 0);
+  return result;
 }
 
 export function pack(elements: readonly Uint8Array[]): Buffer {
@@ -235,35 +249,4 @@ function writeElement(target: Buffer, offset: number, element: Uint8Array): numb
   target[at++] = rest;
   target.set(element, at);
   return at + element.length;
-}
-
-export interface Collection extends Item {
-  readonly value: Buffer;
-}
-
-/**
- * The collection of the type `kind` under `key`. A missing key reads as an empty collection whose
- * value is `EMPTY_PACKED`. Throws WRONGTYPE for an item of another type.
- */
-export function readCollection(
-  keyspace: Keyspace,
-  key: Buffer,
-  kind: number,
-  access?: Access,
-): Collection {
-  const item = keyspace.get(key, access);
-  if (item === undefined) return { kind, value: EMPTY_PACKED, expiryMs: undefined };
-  if (item.kind !== kind) throw new ReplyError(WRONG_TYPE);
-  return { kind, value: asBuffer(item.value), expiryMs: item.expiryMs };
-}
-
-/** Stores `packed` with the type and expiry of `previous`, or deletes the key if it is empty. */
-export function writeCollection(
-  keyspace: Keyspace,
-  key: Buffer,
-  previous: Pick<Item, 'kind' | 'expiryMs'>,
-  packed: Buffer,
-): void {
-  if (countOf(packed) === 0) keyspace.delete(key);
-  else keyspace.set(key, { kind: previous.kind, value: packed, expiryMs: previous.expiryMs });
 }

@@ -6,8 +6,9 @@ import { chargeObjects } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR, set } from '../../protocol/resp/reply.js';
 import { TYPE_SET, TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseDouble, parseInteger } from './arguments.js';
+import { readWhole, storePacked } from './collection.js';
 import type { Keyspace } from './keyspace.js';
-import { boundsOf, Cursor, countOf, pack, readCollection, writeCollection } from './packed.js';
+import { Cursor, countOf, pack } from './packed.js';
 import { ALL_KEYS, type Arguments, type KeyspaceCommand } from './redisCommand.js';
 import { compareEntries, EntryCursor, entriesReply, packEntries } from './sortedSetEntries.js';
 
@@ -40,7 +41,7 @@ interface Result {
 }
 
 function readInput(keyspace: Keyspace, key: Buffer, kind: number): Input {
-  return { kind, value: readCollection(keyspace, key, kind).value, weight: 1 };
+  return { kind, value: readWhole(keyspace, key, kind).value, weight: 1 };
 }
 
 function combine(operation: Operation, inputs: readonly Input[], aggregate: Aggregate): Result[] {
@@ -79,8 +80,7 @@ function combineSets(keyspace: Keyspace, operation: Operation, keys: Arguments):
 }
 
 function store(keyspace: Keyspace, args: Arguments, kind: number, packed: Buffer): Reply {
-  writeCollection(keyspace, argument(args, 1), { kind, expiryMs: undefined }, packed);
-  return countOf(packed);
+  return storePacked(keyspace, argument(args, 1), kind, packed);
 }
 
 /** Parses any number of `LIMIT n`, where 0 means none. */
@@ -140,7 +140,7 @@ function combineSortedSets(
   }
   const packed = packEntries(combine(operation, inputs, aggregate).sort(compareEntries), isStore);
   if (isStore) return store(keyspace, args, TYPE_SORTED_SET, packed);
-  return entriesReply(packed, boundsOf(new EntryCursor(packed)), withScores);
+  return entriesReply(packed, withScores);
 }
 
 function zintercard(keyspace: Keyspace, args: Arguments): Reply {

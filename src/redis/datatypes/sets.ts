@@ -1,116 +1,88 @@
-/** Sets. Each element is a member, and they are in the order in which they were added. */
+/** The commands on the members of sets. */
 import { chargeObjects } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR, set } from '../../protocol/resp/reply.js';
 import { TYPE_SET } from '../../protocol/wire.js';
 import { argument, parseAtLeast, parseNegatable } from './arguments.js';
-import {
-  checkScanCursor,
-  lookUp,
-  parseScanFilter,
-  sample,
-  scanReply,
-  withoutMembers,
-} from './elements.js';
+import { readElements, readWhole, removeMembers, writeElements } from './collection.js';
+import { scanOf } from './elementScan.js';
+import type { Elements, Put } from './elements.js';
 import type { Access, Keyspace } from './keyspace.js';
 import { mapKeyOf } from './mapKey.js';
-import {
-  boundsOf,
-  type Collection,
-  Cursor,
-  countOf,
-  elementsReply,
-  readCollection,
-  splice,
-  writeCollection,
-} from './packed.js';
+import { boundsOf, Cursor, elementsReply } from './packed.js';
 import { type Arguments, commandsOfGroup, TWO_KEYS } from './redisCommand.js';
+import { randomMember, sample } from './sampling.js';
 
-function readSet(keyspace: Keyspace, args: Arguments, at = 1, access?: Access): Collection {
-  return readCollection(keyspace, argument(args, at), TYPE_SET, access);
+function readSet(keyspace: Keyspace, args: Arguments, at = 1, access?: Access): Elements {
+  return readElements(keyspace, argument(args, at), TYPE_SET, access);
 }
 
-const append = (packed: Buffer, members: readonly Buffer[]): Buffer =>
-  splice(packed, packed.length, packed.length, 0, members);
+/** Returns how many of `members` were new. */
+function add(keyspace: Keyspace, key: Buffer, stored: Elements, members: Arguments): number {
+  const puts = new Map<string, Put>();
+  for (const [at, old] of stored.find(members).entries()) {
+    const member = argument(members, at);
+    if (old === undefined) puts.set(mapKeyOf(member), { member, old });
+  }
+  if (puts.size > 0) writeElements(keyspace, key, stored.put([...puts.values()]));
+  return puts.size;
+}
 
 function sadd(keyspace: Keyspace, args: Arguments): Reply {
-  const stored = readSet(keyspace, args, 1, 'write');
-  const members = args.slice(2);
-  const isPresent = lookUp(new Cursor(stored.value), members, () => true);
-  const added = new Map<string, Buffer>();
-  for (const [at, member] of members.entries()) {
-    if (!isPresent[at]) added.set(mapKeyOf(member), member);
-  }
-  if (added.size > 0) {
-    writeCollection(keyspace, argument(args, 1), stored, append(stored.value, [...added.values()]));
-  }
-  return added.size;
-}
-
-/** Returns how many of `members` were in the set at position 1. */
-function remove(keyspace: Keyspace, args: Arguments, members: readonly Buffer[]): number {
-  const stored = readSet(keyspace, args, 1, 'write');
-  const rest = withoutMembers(new Cursor(stored.value), members);
-  if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
-  return countOf(stored.value) - countOf(rest);
+  const [key, members] = [argument(args, 1), args.slice(2)];
+  const stored = readElements(keyspace, key, TYPE_SET, 'write', members.length);
+  return add(keyspace, key, stored, members);
 }
 
 function srem(keyspace: Keyspace, args: Arguments): Reply {
-  return remove(keyspace, args, args.slice(2));
+  const stored = readSet(keyspace, args, 1, 'write');
+  return removeMembers(keyspace, argument(args, 1), stored, args.slice(2));
 }
 
 function smove(keyspace: Keyspace, args: Arguments): Reply {
   const source = readSet(keyspace, args);
-  if (countOf(source.value) === 0) return 0;
+  if (source.count === 0) return 0;
   const target = readSet(keyspace, args, 2, 'write');
-  const member = argument(args, 3);
-  if (!new Cursor(source.value).find(member)) return 0;
+  const members = args.slice(3);
+  const rest = source.remove(members);
+  if (rest.count === source.count) return 0;
   if (argument(args, 1).equals(argument(args, 2))) return 1;
   // The destination is written first: if it would grow too large, the member is not lost.
-  if (!new Cursor(target.value).find(member)) {
-    writeCollection(keyspace, argument(args, 2), target, append(target.value, [member]));
-  }
-  return remove(keyspace, args, [member]);
-}
-
-/** Moves to a random element; undefined if there is none. */
-function seekRandom({ random }: Keyspace, packed: Buffer): Cursor | undefined {
-  const cursor = new Cursor(packed);
-  return cursor.count === 0 ? undefined : cursor.seek(random.below(cursor.count));
+  add(keyspace, argument(args, 2), target, members);
+  writeElements(keyspace, argument(args, 1), rest);
+  return 1;
 }
 
 function spop(keyspace: Keyspace, args: Arguments): Reply {
   if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
-  if (args.length === 2) {
-    const member = seekRandom(keyspace, readSet(keyspace, args).value)?.bytes();
-    if (member !== undefined) remove(keyspace, args, [member]);
-    return member ?? null;
+  const count = args.length === 3 ? parseAtLeast(argument(args, 2), 0) : undefined;
+  const stored = readSet(keyspace, args);
+  if (count === undefined) {
+    const member = randomMember(keyspace, stored);
+    if (member !== null) removeMembers(keyspace, argument(args, 1), stored, [member]);
+    return member;
   }
-  const count = parseAtLeast(argument(args, 2), 0);
-  const { value } = readSet(keyspace, args);
-  const bounds = sample(keyspace, boundsOf(new Cursor(value)), count);
+  const [packed, bounds] = sample(keyspace, stored, count);
   chargeObjects(bounds.length / 2);
   const members = Array.from({ length: bounds.length / 2 }, (_, n) =>
-    value.subarray(bounds[2 * n], bounds[2 * n + 1]),
+    packed.subarray(bounds[2 * n], bounds[2 * n + 1]),
   );
-  remove(keyspace, args, members);
+  removeMembers(keyspace, argument(args, 1), stored, members);
   return set(members);
 }
 
 function srandmember(keyspace: Keyspace, args: Arguments): Reply {
   if (args.length > 3) throw new ReplyError(SYNTAX_ERROR);
-  if (args.length === 2)
-    return seekRandom(keyspace, readSet(keyspace, args).value)?.bytes() ?? null;
+  if (args.length === 2) return randomMember(keyspace, readSet(keyspace, args));
   const count = parseNegatable(argument(args, 2));
-  const { value } = readSet(keyspace, args);
-  return elementsReply('array', value, sample(keyspace, boundsOf(new Cursor(value)), count));
+  return elementsReply('array', ...sample(keyspace, readSet(keyspace, args), count));
 }
 
 function scard(keyspace: Keyspace, args: Arguments): Reply {
-  return countOf(readSet(keyspace, args).value);
+  return readSet(keyspace, args).count;
 }
 
 function smembers(keyspace: Keyspace, args: Arguments): Reply {
-  const { value } = readSet(keyspace, args);
+  const { value } = readWhole(keyspace, argument(args, 1), TYPE_SET);
   return elementsReply('set', value, boundsOf(new Cursor(value)));
 }
 
@@ -119,17 +91,8 @@ function sismember(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function smismember(keyspace: Keyspace, args: Arguments): number[] {
-  const cursor = new Cursor(readSet(keyspace, args).value);
-  return lookUp(cursor, args.slice(2), () => 1).map((found) => found ?? 0);
-}
-
-function sscan(keyspace: Keyspace, args: Arguments): Reply {
-  checkScanCursor(argument(args, 2));
-  const cursor = new Cursor(readSet(keyspace, args).value);
-  // Redis ignores the options if the key is missing.
-  if (cursor.count === 0) return scanReply([]);
-  const bounds = boundsOf(cursor, cursor.count, parseScanFilter(args));
-  return scanReply(elementsReply('array', cursor.packed, bounds));
+  const found = readSet(keyspace, args).find(args.slice(2));
+  return found.map((element) => Number(element !== undefined));
 }
 
 const { read, write } = commandsOfGroup('set');
@@ -144,5 +107,5 @@ export const SET_COMMANDS = [
   read('smembers', 2, smembers, 'Returns all members.'),
   read('sismember', 3, sismember, 'Tells whether a set has a member.'),
   read('smismember', -3, smismember, 'Tells which of several members a set has.'),
-  read('sscan', -3, sscan, 'Returns all matching members in one page.'),
+  read('sscan', -3, scanOf(TYPE_SET), 'Returns a page of members.'),
 ];

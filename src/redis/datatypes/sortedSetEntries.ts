@@ -73,17 +73,6 @@ export function packEntries(entries: readonly Entry[], isStored = true): Buffer 
   return pack(entries.map((entry) => encodeEntry(entry, isStored)));
 }
 
-/** The `boundsOf` the members at the ranks `from` up to but excluding `to`. */
-export function boundsOfRanks(
-  packed: Buffer,
-  from: number,
-  to: number,
-  isReversed: boolean,
-): Uint32Array {
-  const bounds = boundsOf(new EntryCursor(packed).seek(from - 1), to - from);
-  return isReversed ? reverseBounds(bounds) : bounds;
-}
-
 /** A copy without the elements at the offsets `removed`, and with `added` at their ranks. */
 export function replaceEntries(
   packed: Buffer,
@@ -113,6 +102,9 @@ export function replaceEntries(
   return applyEdits(packed, edits);
 }
 
-export function entriesReply(packed: Buffer, bounds: Uint32Array, withScores: boolean): Ranges {
+/** The reply with all elements of `packed`. */
+export function entriesReply(packed: Buffer, withScores: boolean, isReversed = false): Ranges {
+  const bounds = boundsOf(new EntryCursor(packed));
+  if (isReversed) reverseBounds(bounds);
   return elementsReply(withScores ? 'pairs' : 'array', packed, bounds, withScores);
 }

@@ -3,21 +3,18 @@ import { COST, chargeWork } from '../../base/workBudget.js';
 import { type Reply, ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, indexRange, keyword, parseInteger, toDouble } from './arguments.js';
+import { readElements, storePacked, writeElements } from './collection.js';
+import type { Bound, Elements } from './elements.js';
 import type { Keyspace } from './keyspace.js';
-import { Cursor, countOf, readCollection, slice, splice, writeCollection } from './packed.js';
 import { type Arguments, commandsOfGroup, type KeyspaceCommand, TWO_KEYS } from './redisCommand.js';
-import { boundsOfRanks, EntryCursor, entriesReply } from './sortedSetEntries.js';
+import { entriesReply } from './sortedSetEntries.js';
 
 type RangeKind = 'rank' | 'score' | 'lex';
 /** The ranks `from` up to but excluding `to`. */
 type Ranks = readonly [from: number, to: number];
-type Range = (packed: Buffer) => Ranks;
+type Range = (elements: Elements) => Ranks;
 
-interface Bound {
-  readonly isExclusive: boolean;
-  /** Negative if the current entry is below the bound, and 0 if it is at the bound. */
-  readonly compare: (cursor: EntryCursor) => number;
-}
+const ZERO_BYTE = Buffer.alloc(1);
 
 /** Redis reads a bound as a C string. */
 function cString(bytes: Buffer): string {
@@ -26,7 +23,7 @@ function cString(bytes: Buffer): string {
 }
 
 /** Unlike a score, a bound may be empty, start with spaces, and overflow or underflow. */
-function parseScoreBound(bytes: Buffer): Bound {
+function parseScoreBound(bytes: Buffer, isMax: boolean): Bound {
   chargeWork(bytes.length * COST.step);
   const text = cString(bytes);
   const isExclusive = text.startsWith('(');
@@ -36,22 +33,20 @@ function parseScoreBound(bytes: Buffer): Bound {
   if (bound === undefined || Number.isNaN(bound)) {
     throw new ReplyError('ERR min or max is not a float');
   }
-  const compare = (cursor: EntryCursor): number => {
-    const score = cursor.score();
-    return score === bound ? 0 : score - bound;
-  };
-  return { isExclusive, compare };
+  return { score: bound, isAfter: isExclusive !== isMax };
 }
 
-function parseLexBound(bytes: Buffer): Bound {
+function parseLexBound(bytes: Buffer, isMax: boolean): Bound {
   const text = cString(bytes.subarray(0, 2));
-  if (text === '-') return { isExclusive: true, compare: () => 1 };
-  if (text === '+') return { isExclusive: true, compare: () => -1 };
+  if (text === '-') return { score: -Infinity, isAfter: false };
+  if (text === '+') return { score: Infinity, isAfter: true };
   if (text[0] !== '(' && text[0] !== '[') {
     throw new ReplyError('ERR min or max not valid string range item');
   }
   const member = bytes.subarray(1);
-  return { isExclusive: text[0] === '(', compare: (cursor) => cursor.compareMember(member) };
+  const isAfter = (text[0] === '(') !== isMax;
+  // No string lies between a member and that member with a zero byte.
+  return { member: isAfter ? Buffer.concat([member, ZERO_BYTE]) : member };
 }
 
 /**
@@ -61,26 +56,18 @@ function parseRange(kind: RangeKind, args: Arguments, at: number, isReversed = f
   const [first, second] = [argument(args, at), argument(args, at + 1)];
   if (kind === 'rank') {
     const [start, stop] = [parseInteger(first), parseInteger(second)];
-    return (packed) => {
-      const count = countOf(packed);
+    return ({ count }) => {
       const [from, to] = indexRange(start, stop, count);
       return isReversed ? [count - to, count - from] : [from, to];
     };
   }
   const parseBound = kind === 'score' ? parseScoreBound : parseLexBound;
-  const min = parseBound(isReversed ? second : first);
-  const max = parseBound(isReversed ? first : second);
-  return (packed) => {
-    const cursor = new EntryCursor(packed);
-    while (cursor.next() && isOutside(-min.compare(cursor), min));
-    const from = cursor.index;
-    while (cursor.index < cursor.count && !isOutside(max.compare(cursor), max)) cursor.next();
-    return [from, cursor.index];
+  const min = parseBound(isReversed ? second : first, false);
+  const max = parseBound(isReversed ? first : second, true);
+  return (elements) => {
+    const from = elements.rankOf(min, 0);
+    return [from, elements.rankOf(max, from)];
   };
-}
-
-function isOutside(excess: number, { isExclusive }: Bound): boolean {
-  return isExclusive ? excess >= 0 : excess > 0;
 }
 
 interface Query {
@@ -126,27 +113,18 @@ function applyLimit([from, to]: Ranks, { offset, limit, isReversed }: Query): Ra
   return isReversed ? [to - offset - count, to - offset] : [from + offset, from + offset + count];
 }
 
-/** The sorted set, and the selected ranks. */
-function select(keyspace: Keyspace, args: Arguments, keyAt: number, query: Query) {
+/** The selected elements, packed. */
+function select(keyspace: Keyspace, args: Arguments, keyAt: number, query: Query): Buffer {
   const { kind = 'rank', isReversed } = query;
   const range = parseRange(kind, args, keyAt + 1, isReversed);
-  const { value } = readCollection(keyspace, argument(args, keyAt), TYPE_SORTED_SET);
-  const ranks = range(value);
-  return [value, ...(kind === 'rank' ? ranks : applyLimit(ranks, query))] as const;
+  const elements = readElements(keyspace, argument(args, keyAt), TYPE_SORTED_SET);
+  const ranks = range(elements);
+  return elements.range(...(kind === 'rank' ? ranks : applyLimit(ranks, query)));
 }
 
 function store(keyspace: Keyspace, args: Arguments): Reply {
-  const [packed, from, to] = select(keyspace, args, 2, parseQuery(args, 5, {}, true));
-  const created = { kind: TYPE_SORTED_SET, expiryMs: undefined };
-  writeCollection(keyspace, argument(args, 1), created, slice(packed, from, to));
-  return to - from;
-}
-
-/** A copy without the elements at these ranks. */
-export function removeRanks(packed: Buffer, from: number, to: number): Buffer {
-  const cursor = new Cursor(packed).seek(from);
-  const start = cursor.offset;
-  return splice(packed, start, cursor.seek(to).offset, to - from);
+  const packed = select(keyspace, args, 2, parseQuery(args, 5, {}, true));
+  return storePacked(keyspace, argument(args, 1), TYPE_SORTED_SET, packed);
 }
 
 const { read, write } = commandsOfGroup('sorted-set');
@@ -154,9 +132,7 @@ const { read, write } = commandsOfGroup('sorted-set');
 function rangeCommand(name: string, form: Form, summary: string): KeyspaceCommand {
   const run = (keyspace: Keyspace, args: Arguments): Reply => {
     const query = parseQuery(args, 4, form, false);
-    const [packed, from, to] = select(keyspace, args, 1, query);
-    const bounds = boundsOfRanks(packed, from, to, query.isReversed === true);
-    return entriesReply(packed, bounds, query.withScores);
+    return entriesReply(select(keyspace, args, 1, query), query.withScores, query.isReversed);
   };
   return read(name, -4, run, summary);
 }
@@ -164,7 +140,7 @@ function rangeCommand(name: string, form: Form, summary: string): KeyspaceComman
 function countCommand(name: string, kind: RangeKind, summary: string): KeyspaceCommand {
   const run = (keyspace: Keyspace, args: Arguments): Reply => {
     const range = parseRange(kind, args, 2);
-    const [from, to] = range(readCollection(keyspace, argument(args, 1), TYPE_SORTED_SET).value);
+    const [from, to] = range(readElements(keyspace, argument(args, 1), TYPE_SORTED_SET));
     return to - from;
   };
   return read(name, 4, run, summary);
@@ -174,9 +150,9 @@ function removeCommand(name: string, kind: RangeKind, summary: string): Keyspace
   const run = (keyspace: Keyspace, args: Arguments): Reply => {
     const key = argument(args, 1);
     const range = parseRange(kind, args, 2);
-    const stored = readCollection(keyspace, key, TYPE_SORTED_SET);
-    const [from, to] = range(stored.value);
-    if (to > from) writeCollection(keyspace, key, stored, removeRanks(stored.value, from, to));
+    const stored = readElements(keyspace, key, TYPE_SORTED_SET);
+    const [from, to] = range(stored);
+    if (to > from) writeElements(keyspace, key, stored.splice(from, to));
     return to - from;
   };
   return write(name, 4, run, summary);

@@ -11,46 +11,32 @@ import {
 import { expandRanges } from '../../protocol/resp/replyWriter.js';
 import { TYPE_SORTED_SET } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseDouble, parseMultiPop } from './arguments.js';
-import {
-  checkScanCursor,
-  lookUp,
-  parseSampleCount,
-  parseScanFilter,
-  sample,
-  scanReply,
-  withoutMembers,
-} from './elements.js';
+import { readElements, removeMembers, writeElements } from './collection.js';
+import { scanOf } from './elementScan.js';
+import type { Elements, Put } from './elements.js';
 import type { Access, Keyspace } from './keyspace.js';
 import { mapKeyOf } from './mapKey.js';
-import {
-  boundsOf,
-  type Collection,
-  countOf,
-  elementsReply,
-  readCollection,
-  writeCollection,
-} from './packed.js';
+import { elementsReply } from './packed.js';
 import {
   type Arguments,
   arityError,
   commandsOfGroup,
   type KeyspaceCommand,
 } from './redisCommand.js';
-import {
-  boundsOfRanks,
-  type Entry,
-  EntryCursor,
-  entriesReply,
-  replaceEntries,
-} from './sortedSetEntries.js';
-import { removeRanks } from './sortedSetRanges.js';
+import { parseSampleCount, randomMember, sample } from './sampling.js';
+import { type Entry, entriesReply } from './sortedSetEntries.js';
 
 const ADD_OPTIONS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
 /** With these, the outcome of ZADD depends on the stored scores. */
 const READING_OPTIONS = ['GT', 'LT', 'CH', 'INCR'];
 
-function readSortedSet(keyspace: Keyspace, args: Arguments, access?: Access): Collection {
-  return readCollection(keyspace, argument(args, 1), TYPE_SORTED_SET, access);
+function readSortedSet(
+  keyspace: Keyspace,
+  args: Arguments,
+  access?: Access,
+  changes = 0,
+): Elements {
+  return readElements(keyspace, argument(args, 1), TYPE_SORTED_SET, access, changes);
 }
 
 /** Adds the options of ZADD to `options`, and returns the entries that follow them. */
@@ -89,14 +75,9 @@ function nextScore(options: Set<string>, old: number | undefined, given: number)
 function add(keyspace: Keyspace, args: Arguments, options: Set<string>): Reply {
   const entries = parseAdd(args, options);
   const readsScores = READING_OPTIONS.some((option) => options.has(option));
-  const stored = readSortedSet(keyspace, args, readsScores ? 'read' : 'write');
-  const found = lookUp(
-    new EntryCursor(stored.value),
-    entries.map(({ member }) => member),
-    (cursor) => ({ offset: cursor.offset, score: cursor.score() }),
-  );
-  const written = new Map<string, Entry>();
-  const replaced = new Set<number>();
+  const stored = readSortedSet(keyspace, args, readsScores ? 'read' : 'write', entries.length);
+  const found = stored.find(entries.map(({ member }) => member));
+  const written = new Map<string, Put>();
   let counted = 0;
   let score: number | undefined;
   for (const [at, { member, score: given }] of entries.entries()) {
@@ -107,49 +88,43 @@ function add(keyspace: Keyspace, args: Arguments, options: Set<string>): Reply {
     score = nextScore(options, old, given);
     if (score === undefined || score === old) continue;
     if (old === undefined || options.has('CH')) counted++;
-    if (current !== undefined) replaced.add(current.offset);
-    written.set(name, { member, score });
+    written.set(name, { member, score, old: current });
   }
-  if (written.size > 0) {
-    const packed = replaceEntries(stored.value, replaced, [...written.values()]);
-    writeCollection(keyspace, argument(args, 1), stored, packed);
-  }
+  if (written.size > 0)
+    writeElements(keyspace, argument(args, 1), stored.put([...written.values()]));
   if (!options.has('INCR')) return counted;
   return score === undefined ? null : double(score);
 }
 
 function zrem(keyspace: Keyspace, args: Arguments): Reply {
   const stored = readSortedSet(keyspace, args, 'write');
-  const rest = withoutMembers(new EntryCursor(stored.value), args.slice(2));
-  if (rest !== stored.value) writeCollection(keyspace, argument(args, 1), stored, rest);
-  return countOf(stored.value) - countOf(rest);
+  return removeMembers(keyspace, argument(args, 1), stored, args.slice(2));
 }
 
 function zmscore(keyspace: Keyspace, args: Arguments): Reply[] {
-  const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
-  return lookUp(cursor, args.slice(2), () => double(cursor.score())).map((score) => score ?? null);
+  const found = readSortedSet(keyspace, args).find(args.slice(2));
+  return found.map((entry) => (entry === undefined ? null : double(entry.score)));
 }
 
 function rank(keyspace: Keyspace, args: Arguments, isReversed: boolean): Reply {
   if (args.length > 4) throw new ReplyError(arityError({ name: keyword(args[0]).toLowerCase() }));
   const withScore = args.length === 4;
   if (withScore && keyword(args[3]) !== 'WITHSCORE') throw new ReplyError(SYNTAX_ERROR);
-  const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
-  if (!cursor.find(argument(args, 2))) return withScore ? NULL_ARRAY : null;
-  const position = isReversed ? cursor.count - 1 - cursor.index : cursor.index;
-  return withScore ? [position, double(cursor.score())] : position;
+  const stored = readSortedSet(keyspace, args);
+  const [found] = stored.find([argument(args, 2)]);
+  if (found === undefined) return withScore ? NULL_ARRAY : null;
+  const position = isReversed ? stored.count - 1 - found.rank : found.rank;
+  return withScore ? [position, double(found.score)] : position;
 }
 
 /** Returns the members with their scores, as `pairs`. */
 function popEntries(keyspace: Keyspace, key: Buffer, count: number, isMax: boolean): Ranges {
-  const stored = readCollection(keyspace, key, TYPE_SORTED_SET);
-  const size = countOf(stored.value);
-  const popped = Math.min(size, count);
-  const from = isMax ? size - popped : 0;
-  const bounds = boundsOfRanks(stored.value, from, from + popped, isMax);
-  if (popped > 0)
-    writeCollection(keyspace, key, stored, removeRanks(stored.value, from, from + popped));
-  return entriesReply(stored.value, bounds, true);
+  const stored = readElements(keyspace, key, TYPE_SORTED_SET);
+  const popped = Math.min(stored.count, count);
+  const from = isMax ? stored.count - popped : 0;
+  const entries = entriesReply(stored.range(from, from + popped), true, isMax);
+  if (popped > 0) writeElements(keyspace, key, stored.splice(from, from + popped));
+  return entries;
 }
 
 function pop(keyspace: Keyspace, args: Arguments, isMax: boolean): Reply {
@@ -171,29 +146,17 @@ function zmpop(keyspace: Keyspace, args: Arguments): Reply {
 }
 
 function zrandmember(keyspace: Keyspace, args: Arguments): Reply {
-  if (args.length === 2) {
-    const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
-    return cursor.count === 0 ? null : cursor.seek(keyspace.random.below(cursor.count)).bytes();
-  }
+  if (args.length === 2) return randomMember(keyspace, readSortedSet(keyspace, args));
   const [count, withScores] = parseSampleCount(args, 'WITHSCORES');
-  const { value } = readSortedSet(keyspace, args);
-  return entriesReply(value, sample(keyspace, boundsOf(new EntryCursor(value)), count), withScores);
-}
-
-function zscan(keyspace: Keyspace, args: Arguments): Reply {
-  checkScanCursor(argument(args, 2));
-  const cursor = new EntryCursor(readSortedSet(keyspace, args).value);
-  // Redis ignores the options if the key is missing.
-  if (cursor.count === 0) return scanReply([]);
-  const bounds = boundsOf(cursor, cursor.count, parseScanFilter(args));
-  return scanReply(elementsReply('array', cursor.packed, bounds, true));
+  const [packed, bounds] = sample(keyspace, readSortedSet(keyspace, args), count);
+  return elementsReply(withScores ? 'pairs' : 'array', packed, bounds, withScores);
 }
 
 type Run = KeyspaceCommand['run'];
 
 const zadd: Run = (keyspace, args) => add(keyspace, args, new Set());
 const zincrby: Run = (keyspace, args) => add(keyspace, args, new Set(['INCR']));
-const zcard: Run = (keyspace, args) => countOf(readSortedSet(keyspace, args).value);
+const zcard: Run = (keyspace, args) => readSortedSet(keyspace, args).count;
 const zscore: Run = (keyspace, args) => zmscore(keyspace, args)[0] ?? null;
 const zrank: Run = (keyspace, args) => rank(keyspace, args, false);
 const zrevrank: Run = (keyspace, args) => rank(keyspace, args, true);
@@ -217,5 +180,5 @@ export const SORTED_SET_COMMANDS = [
     countAt: 1,
   }),
   read('zrandmember', -2, zrandmember, 'Returns random members.'),
-  read('zscan', -3, zscan, 'Returns all matching members and their scores in one page.'),
+  read('zscan', -3, scanOf(TYPE_SORTED_SET), 'Returns a page of members and their scores.'),
 ];

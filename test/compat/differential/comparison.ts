@@ -2,6 +2,7 @@
  * Compares the replies of Orlop and Redis. They must be equal byte for byte, except that:
  *
  * - the elements of sets and hashes may come in any order;
+ * - so may those of a scan, if collections can be trees;
  * - of random elements, only the number and the types are compared;
  * - a score may have fewer digits, because Redis does not always find the shortest form;
  * - MEMORY USAGE measures each server's own layout;
@@ -43,6 +44,17 @@ function sorted(frame: RespFrame, stride: number): string {
   return headerOf(frame) + groups.sort().join('');
 }
 
+/** The reply of a scan with its groups of `stride` elements in the order of their members. */
+function sortedPage(frame: RespFrame, stride: number): RespFrame {
+  const [cursor, page] = frame.items ?? [];
+  if (cursor === undefined || page?.items === undefined) return frame;
+  const groups: RespFrame[][] = [];
+  for (let at = 0; at < page.items.length; at += stride)
+    groups.push(page.items.slice(at, at + stride));
+  groups.sort(([a], [b]) => (String(a?.raw) < String(b?.raw) ? -1 : 1));
+  return { ...frame, items: [cursor, { ...page, items: groups.flat() }] };
+}
+
 function shapeOf(frame: RespFrame): string {
   if (frame.items !== undefined) return headerOf(frame) + frame.items.map(shapeOf).join('');
   return frame.text !== null && '$,'.includes(frame.type) ? frame.type : frame.raw;
@@ -77,6 +89,11 @@ export class Comparison {
   /** The longest time between the two servers' runs of any one command so far. */
   skewMs = 0;
   #queued: RespCommand[] = [];
+  readonly #hasTrees: boolean;
+
+  constructor(hasTrees = false) {
+    this.#hasTrees = hasTrees;
+  }
 
   isEqual(command: RespCommand, actual: RespFrame, expected: RespFrame): boolean {
     const name = nameOf(command);
@@ -86,6 +103,10 @@ export class Comparison {
     if (name === 'exec') return this.#isTransactionEqual(actual, expected);
     if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
     if (name === 'memory') return actual.type === ':' && expected.type === ':';
+    if (this.#hasTrees && (name === 'hscan' || name === 'zscan')) {
+      const stride = command.includes('NOVALUES') ? 1 : 2;
+      return hasSameScores(sortedPage(actual, stride), sortedPage(expected, stride));
+    }
     if (name.startsWith('z')) return hasSameScores(actual, expected);
     const [stride, unitMs] = [UNORDERED[name], TIMES[name]];
     if (stride !== undefined) return sorted(actual, stride) === sorted(expected, stride);

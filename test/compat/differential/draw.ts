@@ -18,6 +18,8 @@ const ELEMENTS: readonly RespArgument[] = [
   ...['a\r\nb', 'x'.repeat(127), 'x'.repeat(200)],
   ...[Uint8Array.of(0), Uint8Array.of(0xff), Uint8Array.of(0xfe), Uint8Array.of(0x61, 0, 0x62)],
 ];
+/** Half of them make a collection a tree. With all, Redis still uses its compact encodings. */
+const LONG_ELEMENTS = Array.from({ length: 80 }, (_, n) => `${n}`.padEnd(100, 'x'));
 const BAD_INTEGERS = ['', 'x', '1.5', '+1', '01', '-0', ' 1', '9223372036854775808'];
 const LARGE_INTEGERS = ['9223372036854775807', '-9223372036854775808', '4294967296', '-2147483649'];
 const PATTERNS = ['*', 'a*', '?', '[a-c]', '[^a]*', '*b', '\\a', '', '[', 'x*x', '??'];
@@ -94,6 +96,37 @@ export class Draw {
     const match = ['MATCH', this.pick(PATTERNS)];
     const rare = this.options(['NOVALUES', ['TYPE', 'set']], 0.05);
     return [cursor, this.options([match, ['COUNT', this.integer(0, 20)]], 0.5), rare];
+  }
+}
+
+/** Draws for collections on both sides of the size at which they become trees. */
+export class LargeDraw extends Draw {
+  override element(): RespArgument {
+    return this.chance(0.5) ? this.pick(LONG_ELEMENTS) : super.element();
+  }
+
+  override integer(min = -8, max = 8): RespArgument {
+    return this.chance(0.2) ? super.integer(8 * min, 8 * max) : super.integer(min, max);
+  }
+
+  /** Only a scan that has one page can be compared. */
+  override scan(): Nested[] {
+    return [0, super.scan().slice(1), 'COUNT', 1000];
+  }
+
+  /** A command that adds about 3 KiB to a collection. */
+  fill(): RespCommand {
+    const members = this.some(() => this.pick(LONG_ELEMENTS), 25, 50);
+    const scored = (score: () => number) => members.map((member) => [score(), member]);
+    return flatten(
+      this.pick([
+        ['hset', this.key('hash'), members.map((member) => [member, this.between(0, 9)])],
+        ['rpush', this.key('list'), members],
+        ['sadd', this.key('set'), members],
+        ['zadd', this.key('zset'), scored(() => this.between(-8, 8) / 2)],
+        ['zadd', `lex:${this.between(0, 1)}`, scored(() => 0)],
+      ]),
+    );
   }
 }
 

@@ -16,12 +16,18 @@ function hgetdel(draw: Draw): Nested[] {
   return [hash(draw), 'FIELDS', count, names];
 }
 
+function hincrbyfloat(draw: Draw): Nested[] {
+  const amount = float(draw);
+  // Its 4,933 digits make a hash a tree, whose scan has another order and several pages.
+  return [amount === '1e4932' ? 'digits' : hash(draw), draw.element(), amount];
+}
+
 export const HASH_GENERATORS: Generators = {
   hset,
   hmset: hset,
   hsetnx: (draw) => [field(draw), value(draw)],
   hincrby: (draw) => [field(draw), draw.integer()],
-  hincrbyfloat: (draw) => [field(draw), float(draw)],
+  hincrbyfloat,
   hdel: (draw) => [hash(draw), fields(draw)],
   hgetdel,
   hget: field,

@@ -2,7 +2,7 @@
 import { keyspaceCommandOf } from '../../../src/redis/datatypes/commandTable.js';
 import { hasValidArity, keysOf } from '../../../src/redis/datatypes/redisCommand.js';
 import type { RespCommand } from '../../support/respClient.js';
-import { type Draw, flatten, type Generator, type Generators } from './draw.js';
+import { type Draw, flatten, type Generator, type Generators, LargeDraw } from './draw.js';
 import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';
 import { SET_GENERATORS } from './setGenerators.js';
 import { afterRelativeExpiry, STRING_GENERATORS } from './stringGenerators.js';
@@ -39,16 +39,19 @@ function keysIn(command: RespCommand): readonly Uint8Array[] {
 }
 
 /** A command, followed by any that make the two servers' states equal again. */
-function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
+export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   // Keys that have got another type would otherwise keep it for long.
   if (draw.chance(0.02)) return [['del', draw.key()]];
+  if (draw instanceof LargeDraw && draw.chance(0.15)) return [draw.fill()];
   const name = draw.pick(draw.chance(0.2) ? FILLERS : NAMES);
   const generate = GENERATORS[name] as Generator;
   const spelled = draw.chance(0.5) ? name.toUpperCase() : name;
   const valid = flatten([spelled.split('|'), generate(draw)]);
   // Redis sends two replies to SET with GET and a digest of the wrong length.
   const mayCorrupt = name !== 'set' || !valid.some((it) => /^get$/i.test(String(it)));
-  const command = mayCorrupt && draw.chance(0.06) ? corrupt(draw, valid) : valid;
+  // Without its COUNT, the scan of a tree would have several pages.
+  const needsCount = draw instanceof LargeDraw && name.endsWith('scan');
+  const command = mayCorrupt && !needsCount && draw.chance(0.06) ? corrupt(draw, valid) : valid;
   const [, key = JUNK] = command;
   if (name === 'spop') return [command, ['scard', key], ['del', key]];
   if (name === 'expire' || name === 'pexpire') return [command, ...afterRelativeExpiry(key)];

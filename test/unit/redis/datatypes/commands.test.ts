@@ -10,8 +10,8 @@ import {
   TYPE_SIBLINGS,
   TYPE_SORTED_SET,
 } from '../../../../src/protocol/wire.js';
-import { REPLY_TOO_LARGE } from '../../../../src/redis/datatypes/elements.js';
 import { CORRUPT, Cursor, pack, TOO_LARGE } from '../../../../src/redis/datatypes/packed.js';
+import { REPLY_TOO_LARGE } from '../../../../src/redis/datatypes/sampling.js';
 import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 import { checkProperty } from '../../../support/seed.js';
 
