@@ -25,7 +25,9 @@ import { valueLength as lengthOf } from "../memory/itemStatus";
 import { SCORE_BYTES, memberAt, memberLength, parsedScore, readElement } from "../memory/packed";
 import { isStub } from "../memory/stub";
 import { clearVersionOf, recordMerged } from "../memory/version";
-import { EDIT_HEADER_BYTES, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION } from "../table/feed";
+import {
+  EDIT_HEADER_BYTES, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, isFeedEnabled,
+} from "../table/feed";
 import { elementBytesMax, fitsAsTree } from "../collection/build";
 import {
   collectionDigest, elementCount, findMember, isTreeOpen, openCollection, openEmpty, packInScratch,
@@ -148,7 +150,7 @@ export function mergeEdit(hash: u64): u32 {
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
     result = isPrevious ? openCurrent(hash, true) : REFUSED | STATUS_BEHIND;
-    if (result == OPENED) result = hasPreviousDigest() ? change(hash) : REFUSED | STATUS_BEHIND;
+    if (result == OPENED) result = acceptsRecord() ? change(hash) : REFUSED | STATUS_BEHIND;
   }
   if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);
   const status = result - REFUSED;
@@ -159,8 +161,14 @@ export function mergeEdit(hash: u64): u32 {
   return fail(result, COUNTER_MERGE_ERROR);
 }
 
-/** Two nodes can give different values the same version. */
-function hasPreviousDigest(): bool {
+/**
+ * Two nodes can give different values the same version, so the digest must match too.
+ *
+ * Recovery, which has no feed, edits only trees. A packed value would be copied for each record,
+ * and would then lack the whole record that compaction expects.
+ */
+function acceptsRecord(): bool {
+  if (!isTreeOpen && !isFeedEnabled()) return false;
   return collectionDigest() == load<u64>(valueAt, EDIT_PREVIOUS_DIGEST);
 }
 

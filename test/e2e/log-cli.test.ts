@@ -17,8 +17,8 @@ describe('orlop log', () => {
   it('lists the files of a log without printing keys or values', async () => {
     const { code, stdout } = await orlop(['log', 'inspect', folder]);
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^0000000001\.orlop +feed +1024 +3 +4 +0 +0 .* intact$/m);
-    expect(stdout).toMatch(/^0000000002\.orlop +feed +20504 +3 +4 +1 +1 .* intact, no footer$/m);
+    expect(stdout).toMatch(/^0000000001\.orlop +feed +1032 +3 +4 +0 +0 +0 .* intact$/m);
+    expect(stdout).toMatch(/^0000000002\.orlop +feed +20576 +3 +4 +1 +1 +1 .* intact, no footer$/m);
     expect(stdout).not.toMatch(/key|value/);
   });
 
@@ -29,7 +29,7 @@ describe('orlop log', () => {
     expect(orphans).toEqual([]);
     expect(files).toMatchObject([
       { name: '0000000001.orlop', condition: 'intact', puts: 4, records: 4 },
-      { name: '0000000002.orlop', condition: 'torn', problem: '', removes: 1, clears: 1 },
+      { name: '0000000002.orlop', condition: 'torn', problem: '', edits: 1, removes: 1, clears: 1 },
     ]);
   });
 

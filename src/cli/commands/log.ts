@@ -45,7 +45,18 @@ function openDevice({ dataKeyFile }: LogFlags): Device {
   return encryptedDevice(new DataKeys(readKeyFile(dataKeyFile)));
 }
 
-const HEADINGS = ['FILE', 'PURPOSE', 'BYTES', 'BLOCKS', 'PUTS', 'REMOVES', 'CLEARS', 'FROM', 'TO'];
+const HEADINGS = [
+  'FILE',
+  'PURPOSE',
+  'BYTES',
+  'BLOCKS',
+  'PUTS',
+  'EDITS',
+  'REMOVES',
+  'CLEARS',
+  'FROM',
+  'TO',
+];
 
 function formatVersionTime(version: bigint): string {
   return version === 0n ? '-' : new Date(versionTimeMs(version)).toISOString();
@@ -53,7 +64,7 @@ function formatVersionTime(version: bigint): string {
 
 function toRow(file: FileReport): string[] {
   const { footer } = file;
-  const counts = [footer.puts, footer.removes, footer.clears].map(String);
+  const counts = [footer.puts, footer.edits, footer.removes, footer.clears].map(String);
   const times = [formatVersionTime(footer.minVersion), formatVersionTime(footer.maxVersion)];
   const sizes = [String(file.fileBytes), String(file.blocks)];
   return [file.name, file.purpose ?? '?', ...sizes, ...counts, ...times, describeCondition(file)];
@@ -62,13 +73,13 @@ function toRow(file: FileReport): string[] {
 function toJson(file: FileReport): object {
   const { footer, trailingBlocks, name, purpose, condition, fileBytes, end, problem, blocks } =
     file;
-  const { records, puts, removes, clears, bytes } = footer;
+  const { records, puts, edits, removes, clears, bytes } = footer;
   const versions = {
     lowest: String(footer.minVersion),
     highest: String(footer.maxVersion),
     cleared: String(footer.clearVersions.reduce(higherVersion)),
   };
-  const counts = { blocks, records, puts, removes, clears, bytes };
+  const counts = { blocks, records, puts, edits, removes, clears, bytes };
   return {
     name,
     purpose,

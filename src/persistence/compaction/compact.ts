@@ -11,25 +11,28 @@
  * A remove record is live only in a cluster, while the store keeps its tombstone: a replica that
  * was down may still have the key.
  *
+ * Edits are never copied. A put that only edits have followed is replaced by the key's current
+ * value and version. A copy of the put would be placed after newer files, and so outlive their
+ * edits.
+ *
  * Clears are the exception. A slower thread may log a write after the clear that removed it, so the
  * highest clear of each target is always copied.
  */
 
 import type { Clock } from '../../base/clock.js';
 import type { ClearVersions } from '../../base/databases.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
+  FLAG_CURSOR,
   FLAG_NO_VALUE,
   FLAG_PEEK,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
-  ID_AT,
   OP_GET,
-  RESPONSE_FLAGS_AT,
-  RESPONSE_HEADER_BYTES,
-  RESPONSE_STATUS_AT,
-  RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import type { StoreLane } from '../../store/lane.js';
 import { DONE } from '../../store/lane.js';
@@ -48,6 +51,9 @@ import type { LoadFile } from '../recovery/load.js';
 /** The output is synced in steps of this size, so that a WAL sync never waits for a large one. */
 const SYNC_BYTES = 4 << 20;
 const WRITE_BYTES = 256 * 1024;
+const LOOKUP_FLAGS = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
+/** The response then has the current value, if it is the result of edits to this version. */
+const COLLECTION_FLAGS = LOOKUP_FLAGS | FLAG_CURSOR | FLAG_WITH_EXPIRY;
 const EMPTY = new Uint8Array(0);
 
 export interface CompactTask {
@@ -166,10 +172,9 @@ class Compaction {
   }
 
   #copyBlock(scan: FileScan, cursor: RecordCursor): void {
-    const live = this.#liveness.findLive(scan.bytes, cursor);
-    for (const { at, size } of live) {
-      this.#file.add(scan.bytes.subarray(at, at + size));
-      this.#unsynced += size;
+    for (const record of this.#liveness.findLive(scan.bytes, cursor)) {
+      this.#file.add(record);
+      this.#unsynced += record.length;
     }
     if (this.#file.pendingBytes >= WRITE_BYTES) this.#file.flush();
     if (this.#unsynced < SYNC_BYTES) return;
@@ -179,12 +184,11 @@ class Compaction {
   }
 }
 
-/** A record to check, with its position in the block and its version. */
+/** A record to check, as views of its block. */
 interface Candidate {
-  readonly at: number;
-  readonly size: number;
-  readonly high: number;
-  readonly low: number;
+  readonly record: Uint8Array;
+  readonly key: Uint8Array;
+  readonly version: bigint;
   /** The response status that the store returns if the record is live. */
   readonly status: number;
 }
@@ -195,8 +199,9 @@ class LivenessFilter {
   readonly #permissions: number;
   readonly #deps: CompactDeps;
   readonly #frame = new FrameWriter(1 << 16);
+  readonly #response = new ResponseReader();
   #candidates: Candidate[] = [];
-  #live: Candidate[] = [];
+  #live: Uint8Array[] = [];
 
   constructor(lane: StoreLane, permissions: number, deps: CompactDeps) {
     this.#lane = lane;
@@ -204,8 +209,8 @@ class LivenessFilter {
     this.#deps = deps;
   }
 
-  /** Returns the cursor's remaining records whose version the store still holds. */
-  findLive(bytes: Uint8Array, cursor: RecordCursor): readonly Candidate[] {
+  /** Returns the records to write in place of the cursor's remaining ones. */
+  findLive(bytes: Uint8Array, cursor: RecordCursor): readonly Uint8Array[] {
     this.#candidates = [];
     this.#live = [];
     this.#frame.clear();
@@ -221,20 +226,16 @@ class LivenessFilter {
   }
 
   #addLookup(bytes: Uint8Array, cursor: RecordCursor, status: number): void {
-    const { at, size, keyAt, keyLength } = cursor;
+    const { at, size, encoding } = cursor;
+    const [key, version] = [cursor.key(), cursor.version()];
     encodeRequest(this.#frame, {
       id: this.#candidates.length,
       opcode: OP_GET,
-      flags: FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META,
-      key: bytes.subarray(keyAt, keyAt + keyLength),
+      flags: collectionTypeOf(encoding) === undefined ? LOOKUP_FLAGS : COLLECTION_FLAGS,
+      cursor: version,
+      key,
     });
-    this.#candidates.push({
-      at,
-      size,
-      high: cursor.versionHigh(),
-      low: cursor.versionLow(),
-      status,
-    });
+    this.#candidates.push({ record: bytes.subarray(at, at + size), key, version, status });
   }
 
   #execute(): void {
@@ -250,14 +251,20 @@ class LivenessFilter {
 
   #readResponses(): void {
     const { memory, messageAt, messageLength } = this.#lane;
-    const view = new DataView(memory.buffer, messageAt, messageLength);
-    for (let at = 0; at < messageLength; at += view.getUint32(at, true)) {
-      const candidate = this.#candidates[view.getUint32(at + ID_AT, true)];
-      if (candidate?.status !== view.getUint8(at + RESPONSE_STATUS_AT)) continue;
-      if ((view.getUint8(at + RESPONSE_FLAGS_AT) & RESPONSE_VERSION) === 0) continue;
-      const low = view.getUint32(at + RESPONSE_HEADER_BYTES, true);
-      const high = view.getUint32(at + RESPONSE_HEADER_BYTES + 4, true);
-      if (candidate.low === low && candidate.high === high) this.#live.push(candidate);
+    const response = this.#response;
+    response.reset(memory, messageAt, messageLength);
+    while (response.next()) {
+      const candidate = this.#candidates[response.id];
+      if (candidate?.status !== response.status) continue;
+      if (response.hasValue) this.#live.push(putOf(candidate.key, response));
+      else if (response.version() === candidate.version) this.#live.push(candidate.record);
     }
   }
+}
+
+/** Encodes the item in a GET response as a record. */
+function putOf(key: Uint8Array, response: ResponseReader): Uint8Array {
+  const { encoding, bytes, bodyAt, bodyEnd } = response;
+  const fields = { encoding, version: response.version() ?? 0n, expiryMs: response.expiryMs() };
+  return encodeRecord({ kind: 'put', ...fields, key, value: bytes.subarray(bodyAt, bodyEnd) });
 }

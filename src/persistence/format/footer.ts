@@ -3,11 +3,14 @@
  * scanning the file. It is stored as the only record of the last block.
  *
  *    0 records u32       4 puts u32          8 removes u32       12 clears u32
- *   16 bytes of puts and removes u64        24 lowest version of a put or remove u64, 0 = none
+ *   16 bytes of writes u64                  24 lowest version of a write u64, 0 = none
  *   32 highest version u64
  *   40 age histogram: base u64, Unix ms     48 bucket width u64, ms
  *   56 bytes per bucket, 64 × u32
  *  312 highest version of a clear, for each target, 17 × u64, 0 = none
+ *  448 edits u32       452 zeros
+ *
+ * The writes are the puts, removes and edits.
  */
 import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js';
 import { u64Of } from '../../protocol/bytes.js';
@@ -16,15 +19,17 @@ import type { RecordCursor } from './record.js';
 
 const BUCKETS_AT = 56;
 const CLEARS_AT = BUCKETS_AT + AGE_BUCKETS * 4;
-export const FOOTER_BYTES = CLEARS_AT + CLEAR_TARGETS * 8;
+const EDITS_AT = CLEARS_AT + CLEAR_TARGETS * 8;
+export const FOOTER_BYTES = EDITS_AT + 8;
 const U32_MAX = 2 ** 32 - 1;
 
 export class Footer {
   records = 0;
   puts = 0;
   removes = 0;
+  edits = 0;
   clears = 0;
-  /** Total size of the put and remove records, including headers. */
+  /** Total size of the writes, including headers. */
   bytes = 0;
   clearVersions = NO_CLEARS;
   readonly ages = new AgeHistogram();
@@ -34,14 +39,18 @@ export class Footer {
   #maxHigh = 0;
   #maxLow = 0;
 
-  /** Not stored: derived from the other counts. */
-  get purges(): number {
-    return this.records - this.puts - this.removes - this.clears;
+  get writes(): number {
+    return this.puts + this.removes + this.edits;
   }
 
-  /** The lowest version of a put or remove, or 0 if there is none. */
+  /** Not stored: derived from the other counts. */
+  get purges(): number {
+    return this.records - this.writes - this.clears;
+  }
+
+  /** The lowest version of a write, or 0 if there is none. */
   get minVersion(): bigint {
-    return this.puts + this.removes === 0 ? 0n : u64Of(this.#minLow, this.#minHigh);
+    return this.writes === 0 ? 0n : u64Of(this.#minLow, this.#minHigh);
   }
 
   /** The highest version of any record, or 0 if there is none. */
@@ -66,6 +75,7 @@ export class Footer {
       return;
     }
     if (kind === 'put' || kind === 'strongPut') this.puts++;
+    else if (kind === 'edit') this.edits++;
     else this.removes++;
     this.#updateMin(high, low);
     this.bytes += cursor.size;
@@ -102,6 +112,7 @@ export class Footer {
     this.clearVersions.forEach((version, target) => {
       view.setBigUint64(CLEARS_AT + target * 8, version, true);
     });
+    view.setUint32(EDITS_AT, this.edits, true);
     return bytes;
   }
 
@@ -116,8 +127,9 @@ export class Footer {
     footer.puts = word(4);
     footer.removes = word(8);
     footer.clears = word(12);
+    footer.edits = word(EDITS_AT);
     footer.bytes = long(16);
-    if (footer.puts + footer.removes > 0) footer.#updateMin(word(28), word(24));
+    if (footer.writes > 0) footer.#updateMin(word(28), word(24));
     footer.#updateMax(word(36), word(32));
     footer.clearVersions = NO_CLEARS.map((_, n) => view.getBigUint64(CLEARS_AT + n * 8, true));
     const buckets = Array.from({ length: AGE_BUCKETS }, (_, bucket) =>

@@ -1,21 +1,33 @@
 /**
- * Record format. A record holds the new state of one key. The layout is identical to that of the
- * change feed, so the log appends records with a single copy; a test compares the two.
+ * Record format. A record holds the new state of one key, or an edit of a large collection. The
+ * layout is identical to that of the change feed, so the log appends records with a single copy; a
+ * test compares the two.
  *
  *    0 size u32, a multiple of 8     4 kind u8     5 encoding u8     6 key length u16
  *    8 version u64                  16 expiry u64, Unix ms, 0 = never
  *   24 value length u32             28 origin u32, 0 = this node
  *   32 key, value, zero padding
+ *
+ *   value of an edit   0 ticket u64 | 8 previous version u64 | 16 previous digest u64 | operations
  */
 
 export const RECORD_HEADER_BYTES = 32;
 export const RECORD_ALIGN_BYTES = 8;
+export const EDIT_PREVIOUS_VERSION_AT = 8;
 
 /**
  * Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. Only a backup
  * has `strongPut`, a key of the strong keyspace.
  */
-export const KIND = { put: 1, remove: 2, clear: 3, footer: 4, purge: 5, strongPut: 6 } as const;
+export const KIND = {
+  put: 1,
+  remove: 2,
+  clear: 3,
+  footer: 4,
+  purge: 5,
+  strongPut: 6,
+  edit: 7,
+} as const;
 export type RecordKind = keyof typeof KIND;
 
 const KIND_NAMES: readonly (RecordKind | undefined)[] = [
@@ -26,6 +38,7 @@ const KIND_NAMES: readonly (RecordKind | undefined)[] = [
   'footer',
   'purge',
   'strongPut',
+  'edit',
 ];
 
 /** A decoded record. */

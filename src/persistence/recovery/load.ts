@@ -1,6 +1,7 @@
 /**
  * One loader thread of recovery. Several loaders replay different files of the log into the same
- * store in parallel. Order does not matter, because every record is merged by version.
+ * store in parallel. Order does not matter, because every record is merged by version. Edits are
+ * the exception, and have a pass of their own with one loader.
  */
 import { type ClearVersions, clearVersionOf, DATABASES, databaseOf } from '../../base/databases.js';
 import { Store, type StoreHandle } from '../../store/store.js';
@@ -22,10 +23,19 @@ import { Replayer } from './replayer.js';
  * - `values`: load values (no disk tier).
  * - `located`: load values, and the locations of large ones.
  * - `stubs`: load only the locations of large values.
- * - `keys`: load nothing; add the keys of puts to the hot-key filter.
+ * - `keys`: load nothing; add the keys of puts and edits to the hot-key filter.
  * - `purges`: load nothing; build the purge index.
  */
 export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges';
+
+/**
+ * How a pass treats the keys that are loaded together with their edits:
+ * - `collect`: load nothing; add the keys of the selected edits to them.
+ * - `whole`: load all their puts and removes, and nothing else.
+ * - `edits`: apply all their edits, and nothing else.
+ * - `skip`: load only other keys.
+ */
+export type EditedStep = 'collect' | 'whole' | 'edits' | 'skip';
 
 /** A log file, and its length if the manifest records one. */
 export interface LoadFile {
@@ -49,6 +59,8 @@ export interface LoadTask {
   readonly thread: number;
   /** Buffer of a `HotKeyFilter`. Matching records are loaded regardless of age. */
   readonly hotKeys: SharedArrayBuffer | undefined;
+  /** `keys` is the buffer of a `HotKeyFilter`. */
+  readonly edited?: { readonly keys: SharedArrayBuffer; readonly step: EditedStep } | undefined;
   /** Buffer of a `PurgeIndex`. Purged records are skipped. */
   readonly purges: SharedArrayBuffer | undefined;
   /** Other records are loaded if their version time is in [sinceMs, beforeMs), in Unix ms. */
@@ -58,7 +70,7 @@ export interface LoadTask {
   readonly tombstones?: boolean;
   /** A mask of databases whose records are loaded regardless of age. */
   readonly databases?: number;
-  /** Whether the mode `keys` skips the puts that have an expiry. */
+  /** Whether the mode `keys` skips the records that have an expiry. */
   readonly skipsExpiring?: boolean;
   readonly clearVersions: ClearVersions;
   readonly mode: LoadMode;
@@ -99,6 +111,10 @@ class Loader {
   /** By database, the halves of its clear version. */
   readonly #cleared: readonly { readonly high: number; readonly low: number }[];
   readonly #hotKeys: HotKeyFilter | undefined;
+  readonly #editedKeys: HotKeyFilter | undefined;
+  readonly #step: EditedStep | undefined;
+  /** Whether this pass loads the edited keys. */
+  readonly #loadsEdited: boolean;
   readonly #purges: PurgeIndex | undefined;
   readonly #maxValueBytes: number;
   #file: OrderedFile = { number: 0, order: 0, end: 0 };
@@ -107,11 +123,15 @@ class Loader {
     this.#task = task;
     this.#deps = deps;
     this.#progress = progress;
+    this.#editedKeys = task.edited && new HotKeyFilter(task.edited.keys);
+    this.#step = task.edited?.step;
+    this.#loadsEdited = this.#step === 'whole' || this.#step === 'edits';
     const store = Store.attach(task.store);
     this.#replayer = new Replayer({
       lane: store.openLane(task.lane),
       permissions: store.constant('PERMISSIONS_ALL'),
       nowMs: task.nowMs,
+      keepsExpired: this.#loadsEdited,
       pause: deps.pause,
     });
     this.#cleared = Array.from({ length: DATABASES }, (_, database) => {
@@ -131,7 +151,8 @@ class Loader {
     const scan = new FileScan(this.#deps.device, logPath(folder, number), end);
     try {
       scanBlocks(scan, (cursor) => this.#loadBlock(scan, cursor));
-      this.#replayer.flush();
+      if (this.#step === 'edits') this.#replayer.finishEdits();
+      else this.#replayer.flush();
       this.#report();
       if (classifyFile(scan, false, end !== undefined) === 'intact') return undefined;
       const reason = scan.problem || 'the footer is missing';
@@ -167,42 +188,58 @@ class Loader {
   #loadRecord({ bytes, offset }: FileScan, cursor: RecordCursor): void {
     const { mode, nowMs } = this.#task;
     const { kind, expiryMs } = cursor;
-    if (mode === 'keys') {
-      const isSkipped = kind !== 'put' || (this.#task.skipsExpiring && expiryMs !== 0);
+    const isExpired = expiryMs !== 0 && expiryMs <= nowMs;
+    if (this.#step === 'collect') {
+      if (kind === 'edit' && !isExpired) this.#collectEdited(bytes, cursor);
+    } else if (mode === 'keys') {
+      const isSkipped = kind === 'remove' || (this.#task.skipsExpiring && expiryMs !== 0);
       if (!isSkipped) this.#hotKeys?.add(bytes, cursor.keyAt, cursor.valueAt);
     } else if (kind === 'remove') {
       this.#replayer.remove(bytes, cursor);
-    } else if (expiryMs !== 0 && expiryMs <= nowMs) {
-      // An expired value must still shadow older versions of its key.
+    } else if (!this.#loadsEdited && (isExpired || kind === 'edit')) {
+      // An expired value must still shadow older versions of its key, and so must an unused edit.
       this.#replayer.shadow(bytes, cursor);
-    } else this.#loadPut(bytes, cursor, offset);
+    } else this.#loadValue(bytes, cursor, offset);
   }
 
-  #loadPut(bytes: Uint8Array, cursor: RecordCursor, offset: number): void {
+  #collectEdited(bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): void {
+    this.#editedKeys?.add(bytes, keyAt, valueAt);
+    // The filter may take only a sample.
+    if (this.#editedKeys?.has(bytes, keyAt, valueAt))
+      this.#progress.add(this.#task.thread, 'collected', 1);
+  }
+
+  #loadValue(bytes: Uint8Array, cursor: RecordCursor, offset: number): void {
     const { mode } = this.#task;
     const { valueLength } = cursor;
     const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
     const location = isTiered ? { file: this.#file.number, offset } : undefined;
     const fits = valueLength <= this.#maxValueBytes;
     if (!fits) this.#replayer.rejected++;
-    if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location);
+    if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
+    else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location);
     else if (fits && location !== undefined) this.#replayer.putStub(bytes, cursor, location);
     // A value that is not loaded must still shadow older versions.
     else this.#replayer.shadow(bytes, cursor);
   }
 
   #shouldLoad(scan: FileScan, cursor: RecordCursor): boolean {
-    if (
-      cursor.kind === 'clear' ||
-      cursor.kind === 'purge' ||
-      !this.#isSelected(scan.bytes, cursor)
-    ) {
+    const { kind } = cursor;
+    if (kind === 'clear' || kind === 'purge' || !this.#belongsToPass(scan.bytes, cursor))
       return false;
-    }
     const purges = this.#purges;
     return (
       purges === undefined || !purges.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor))
     );
+  }
+
+  /**
+   * Clears do not apply to edited keys yet: an edit may be newer than a clear that its put is not.
+   */
+  #belongsToPass(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    const isEdited = this.#editedKeys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;
+    if (!this.#loadsEdited) return !isEdited && this.#isSelected(bytes, cursor);
+    return isEdited && (cursor.kind === 'edit') === (this.#step === 'edits');
   }
 
   /** Applies the clears, the databases, the time range and the hot-key filter. */

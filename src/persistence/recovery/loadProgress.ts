@@ -1,15 +1,18 @@
 /**
  * Shared-memory work queue and progress counters for the loader threads.
  *
- *    0 next file i32 | 4 stop i32 | 64 per thread: bytes, records, applied, rejected, f64 each
+ *    0 next file i32 | 4 stop i32 | 64 per thread: the counters, f64 each
  */
 
 const NEXT = 0;
 const STOP = 1;
 const HEADER_BYTES = 64;
 
-export const LOAD_COUNTERS = ['bytes', 'records', 'applied', 'rejected'] as const;
-/** Bytes read, records read, records applied, and records that the store cannot hold. */
+export const LOAD_COUNTERS = ['bytes', 'records', 'applied', 'rejected', 'collected'] as const;
+/**
+ * Bytes read, records read, records applied, records that the store cannot hold, and keys added to
+ * the edited keys.
+ */
 export type LoadCounter = (typeof LOAD_COUNTERS)[number];
 
 /** Each thread constructs its own view over the shared buffer. */

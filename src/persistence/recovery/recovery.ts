@@ -22,6 +22,12 @@
  * The keys that a quota never lets be evicted are loaded first, regardless of age. Quotas are not
  * enforced meanwhile: a database may exceed its quota until the deletes in the log are replayed.
  *
+ * An edited collection needs its last put, however old, and all edits since. Such keys are loaded
+ * before the others, in three passes: one collects them, one loads their puts and removes, and one
+ * applies their edits on a single thread. If they take too much memory, the next attempt instead
+ * loads each just before the pass that selects one of its edits, so that its age is that of its
+ * last edit. Any other edit only shadows the older versions of its key.
+ *
  * Version times may not separate records: after the clock was ahead, all versions share one
  * millisecond until it catches up. Recovery then selects the keys of the newest files instead.
  *
@@ -47,7 +53,7 @@ import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { Store } from '../../store/store.js';
 import { LogDamageError } from '../format/damage.js';
 import { HotKeyFilter } from './hotKeyFilter.js';
-import type { LoadMode, LoadResult, LoadTask } from './load.js';
+import type { EditedStep, LoadMode, LoadResult, LoadTask } from './load.js';
 import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeIndex } from './purgeIndex.js';
@@ -78,6 +84,10 @@ const STUB_BYTES = 112;
 const TOMBSTONES_SHARE = 0.2;
 /** The budget shrinks by this factor after an attempt that caused an eviction. */
 const RETRY_FILL_FACTOR = 0.7;
+/** Edited keys may take this share of the budget regardless of age, if other keys are left out. */
+const EDITED_SHARE = 0.5;
+/** After so many attempts in which edited keys did not fit, each further one halves them. */
+const OVERFLOWS_BEFORE_SAMPLING = 3;
 const MAX_ATTEMPTS = 12;
 const PROGRESS_MS = 1000;
 
@@ -128,10 +138,10 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
   const purges = totals.purges > 0 ? PurgeIndex.create(totals.purges) : undefined;
   const reserved: Reserved[] = ['databases', 'persistent'];
-  let [tries, fill] = [0, INITIAL_FILL];
+  let [tries, fill, overflows] = [0, INITIAL_FILL, 0];
   let needsPurges = purges !== undefined;
   while (tries < MAX_ATTEMPTS) {
-    const attempt = new Attempt(deps, totals, fill, purges);
+    const attempt = new Attempt(deps, totals, { fill, overflows }, purges);
     if (needsPurges) await attempt.indexPurges();
     needsPurges = false;
     if (!(await attempt.loadReserved(reserved[0]))) {
@@ -140,6 +150,7 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
     }
     const isLoaded = await attempt.run(tries++ === 0);
     fill *= RETRY_FILL_FACTOR;
+    if (attempt.hasOverflowed) overflows++;
     if (!isLoaded) continue;
     attempt.store.enforceQuotas(true);
     const { floor } = deps.opened.manifest;
@@ -189,12 +200,25 @@ interface HotKeySet {
 
 const NO_HOT_KEYS: HotKeySet = { hotKeys: undefined, bytes: 0 };
 
-/** One recovery attempt, which uses the share `fill` of the estimated free memory. */
+interface Limits {
+  /** The share of the estimated free memory to use. */
+  readonly fill: number;
+  /** The number of earlier attempts in which the edited keys took too much memory. */
+  readonly overflows: number;
+}
+
+/** One recovery attempt. */
 class Attempt {
   readonly store: Store;
+  /** Whether the edited keys took too much memory. */
+  hasOverflowed = false;
   readonly #deps: RecoveryDeps;
   readonly #totals: Totals;
   readonly #fill: number;
+  readonly #overflows: number;
+  /** The keys that have been loaded together with their edits, if the log has any. */
+  readonly #editedKeys: HotKeyFilter | undefined;
+  #hasAllEditedKeys = false;
   /** Built by the first attempt and reused by later ones. */
   readonly #purges: PurgeIndex | undefined;
   /** Frozen, because an entry that expired during recovery would let an older version in. */
@@ -207,10 +231,13 @@ class Attempt {
   #applied = 0;
   #rejected = 0;
 
-  constructor(deps: RecoveryDeps, totals: Totals, fill: number, purges: PurgeIndex | undefined) {
+  constructor(deps: RecoveryDeps, totals: Totals, limits: Limits, purges: PurgeIndex | undefined) {
     this.#deps = deps;
     this.#totals = totals;
-    this.#fill = fill;
+    this.#fill = limits.fill;
+    this.#overflows = limits.overflows;
+    const share = Math.min(1, 0.5 ** (limits.overflows - OVERFLOWS_BEFORE_SAMPLING));
+    this.#editedKeys = totals.edits > 0 ? HotKeyFilter.create(totals.edits, share) : undefined;
     this.#purges = purges;
     this.store = deps.makeStore();
     this.store.enforceQuotas(false);
@@ -240,11 +267,23 @@ class Attempt {
     return !this.#hasEvicted();
   }
 
+  /** Returns false if the store must be discarded. */
+  async run(isFirst: boolean): Promise<boolean> {
+    if (this.#overflows > 0) return this.#loadByAge(isFirst);
+    const budgetBytes = loadBudget(this.store, 1);
+    await this.#loadEdited({ ...FULL_RANGE, mode: this.#deps.tier ? 'located' : 'values' });
+    this.#hasAllEditedKeys = true;
+    const isLarge = loadBudget(this.store, 1) < budgetBytes * (1 - EDITED_SHARE);
+    if (this.hasOverflowed || !(await this.#loadByAge(isFirst))) return false;
+    this.hasOverflowed = isLarge && this.#sinceMs > 0;
+    return !this.hasOverflowed;
+  }
+
   /**
    * Returns false if anything was evicted. Hot keys may have been the cause, so only the first
    * attempt loads them.
    */
-  async run(isFirst: boolean): Promise<boolean> {
+  async #loadByAge(isFirst: boolean): Promise<boolean> {
     const { bytes, ages } = this.#totals;
     const budgetBytes = loadBudget(this.store, this.#fill);
     const valueBudget =
@@ -374,16 +413,43 @@ class Attempt {
     return policy + chain + forced + tier.dropped > 0;
   }
 
-  /** Runs one parallel pass over the records in `range` and all records of `hotKeys`. */
+  /** Loads the records in `range` and all records of `hotKeys`, or collects their keys. */
   async #load(
     range: PassFilter,
     hotKeys?: HotKeyFilter,
-    candidates = this.#deps.opened.files,
+    files = this.#deps.opened.files,
   ): Promise<void> {
-    const { opened, lanes, load, timers, onProgress } = this.#deps;
+    const { mode } = range;
+    if (mode === 'values' || mode === 'located') await this.#loadEdited(range, hotKeys);
+    if (this.hasOverflowed) return;
+    await this.#runPass(range, files, mode === 'keys' ? undefined : 'skip', hotKeys);
+  }
+
+  /** Loads the keys that have an edit among the same records as `#load` selects. */
+  async #loadEdited(range: PassFilter, hotKeys?: HotKeyFilter): Promise<void> {
+    if (this.#hasAllEditedKeys) return;
+    const { files } = this.#deps.opened;
+    const withEdits = files.filter(({ footer }) => footer.edits > 0);
+    withEdits.sort((a, b) => a.order - b.order);
+    if ((await this.#runPass(range, withEdits, 'collect', hotKeys)) === 0) return;
+    const all = { ...FULL_RANGE, mode: range.mode };
+    await this.#runPass(all, files, 'whole');
+    if (!this.#hasEvicted()) await this.#runPass(all, withEdits, 'edits');
+    this.hasOverflowed = this.#hasEvicted();
+  }
+
+  /** Reads the files that `range` and `hotKeys` concern. Returns the number of collected keys. */
+  async #runPass(
+    range: PassFilter,
+    candidates: readonly OpenedFile[],
+    step: EditedStep | undefined,
+    hotKeys?: HotKeyFilter,
+  ): Promise<number> {
+    const { opened, load, timers, onProgress } = this.#deps;
+    const lanes = step === 'edits' ? this.#deps.lanes.slice(0, 1) : this.#deps.lanes;
     const wanted = hotKeys || range.databases ? { ...range, ...FULL_RANGE } : range;
     const files = candidates.filter((file) => mayContain(file, wanted));
-    if (files.length === 0) return;
+    if (files.length === 0) return 0;
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
     const progress = LoadProgress.create(lanes.length);
     const ticker = timers.every(PROGRESS_MS, () => {
@@ -401,7 +467,8 @@ class Attempt {
       clearVersions,
       nowMs: this.#nowMs,
     };
-    const filter = { ...range, hotKeys: hotKeys?.buffer, purges: this.#purges?.buffer };
+    const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
+    const filter = { ...range, edited, hotKeys: hotKeys?.buffer, purges: this.#purges?.buffer };
     try {
       const tasks = lanes.map((lane, thread) => load({ ...shared, ...filter, lane, thread }));
       throwOnDamage(await Promise.all(tasks));
@@ -414,6 +481,7 @@ class Attempt {
     this.#records += progress.sum('records');
     this.#applied += progress.sum('applied');
     this.#rejected += progress.sum('rejected');
+    return progress.sum('collected');
   }
 
   result(): Omit<RecoveryResult, 'tookMs'> {
@@ -435,7 +503,7 @@ function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
   const { sinceMs, beforeMs, mode, tombstones } = range;
   if (mode === 'purges') return footer.purges > 0;
   if (tombstones && footer.removes > 0) return true;
-  if (footer.puts + footer.removes === 0) return false;
+  if (footer.writes === 0) return false;
   return versionTimeMs(footer.maxVersion) >= sinceMs && versionTimeMs(footer.minVersion) < beforeMs;
 }
 

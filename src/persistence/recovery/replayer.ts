@@ -2,26 +2,36 @@
  * Replays log records into the store. Each record becomes a MERGE request, and requests are batched
  * into large frames so that the core can overlap their memory accesses. A request's id is its
  * offset in the frame.
+ *
+ * An edit applies only to the state that it names. The log has the edits of one key out of order if
+ * several threads made them, so those that come too early are kept and retried by version.
  */
 
-import { requestFrame } from '../../protocol/request.js';
+import { viewOf } from '../../protocol/bytes.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest, requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import {
+  FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
   FLAG_LOCATION,
   FLAG_NO_VALUE,
+  FLAG_PEEK,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
+  FLAG_WITH_META,
   ID_AT,
+  MAX_TTL_MS,
+  OP_GET,
   OP_MERGE,
   REQUEST_HEADER_BYTES,
-  RESPONSE_STATUS_AT,
 } from '../../protocol/wire.js';
 import type { StoreLane } from '../../store/lane.js';
 import { DONE, WAIT } from '../../store/lane.js';
 import type { BlockLocation } from '../format/location.js';
-import type { RecordCursor } from '../format/record.js';
+import { EDIT_PREVIOUS_VERSION_AT, type RecordCursor } from '../format/record.js';
 
 /** A frame is executed when it reaches this size. */
 const FRAME_BYTES = 128 * 1024;
@@ -37,6 +47,10 @@ const REJECTION_STATUSES: readonly number[] = [
   STATUS.NO_SPACE,
   STATUS.BAD_REQUEST,
 ];
+/** Early edits are retried when there are this many, and twice as many as the last retry left. */
+const RETRY_EDITS = 10_000;
+/** The store rounds an expiry up by less than this. */
+const EXPIRY_ROUNDING_MS = 1000;
 const TWO_32 = 2 ** 32;
 
 export interface ReplayerDeps {
@@ -45,8 +59,19 @@ export interface ReplayerDeps {
   readonly permissions: number;
   /** Unix ms, frozen for the duration of the replay. */
   readonly nowMs: number;
+  /**
+   * Whether expired values stay alive for this replayer, because an edit may have extended their
+   * TTL. They get an expiry just before `nowMs`, and the store is given an even earlier clock.
+   */
+  readonly keepsExpired?: boolean;
   /** Blocks the thread. */
   readonly pause: (ms: number) => void;
+}
+
+/** An edit whose previous state the store did not have. */
+interface EarlyEdit {
+  readonly version: bigint;
+  readonly request: Uint8Array;
 }
 
 export class Replayer {
@@ -59,17 +84,37 @@ export class Replayer {
   #frame = new Uint8Array(2 * FRAME_BYTES);
   #view = new DataView(this.#frame.buffer);
   #end = 0;
+  readonly #clockMs: number;
+  readonly #responses = new ResponseReader();
+  #early: EarlyEdit[] = [];
+  #retryAt = RETRY_EDITS;
 
   constructor(deps: ReplayerDeps) {
     this.#deps = deps;
     this.#tombstoneMs = deps.nowMs + TOMBSTONE_MS;
+    this.#clockMs = deps.nowMs - (deps.keepsExpired ? 2 * EXPIRY_ROUNDING_MS : 0);
   }
 
   /** Replays the cursor's current put, with its log location if one is given. */
   put(bytes: Uint8Array, cursor: RecordCursor, location?: BlockLocation): void {
-    const { keyLength, valueLength, expiryMs, encoding } = cursor;
-    const expires = expiryMs === 0 ? 0 : FLAG_EXPIRY;
-    const flags = FLAG_VERSION | expires | (location === undefined ? 0 : FLAG_LOCATION);
+    this.#addValue(bytes, cursor, location === undefined ? 0 : FLAG_LOCATION, location);
+  }
+
+  /** Replays the cursor's current edit. Call `finishEdits` after the last one of a file. */
+  edit(bytes: Uint8Array, cursor: RecordCursor): void {
+    this.#addValue(bytes, cursor, FLAG_EDIT_RECORD);
+    if (this.#early.length >= this.#retryAt) this.#retryEdits();
+  }
+
+  #addValue(
+    bytes: Uint8Array,
+    cursor: RecordCursor,
+    modifiers: number,
+    location?: BlockLocation,
+  ): void {
+    const { keyLength, valueLength, encoding } = cursor;
+    const expiryMs = this.#expiryOf(cursor);
+    const flags = FLAG_VERSION | modifiers | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
     const at = this.#beginRequest(
       cursor,
       flags,
@@ -80,6 +125,12 @@ export class Replayer {
     );
     this.#frame.set(bytes.subarray(cursor.keyAt, cursor.keyAt + keyLength + valueLength), at);
     this.#flushIfFull();
+  }
+
+  #expiryOf({ expiryMs }: RecordCursor): number {
+    const { keepsExpired, nowMs } = this.#deps;
+    if (expiryMs === 0 || !keepsExpired) return expiryMs;
+    return Math.min(Math.max(expiryMs, nowMs - EXPIRY_ROUNDING_MS), this.#clockMs + MAX_TTL_MS);
   }
 
   /** Replays the cursor's current put as a stub, leaving the value on disk. */
@@ -103,8 +154,9 @@ export class Replayer {
   }
 
   /**
-   * Shadows all older versions of a put that is not loaded itself. The tombstone is one version
-   * below the put, because it may be replicated and must not delete that put on other replicas.
+   * Shadows all older versions of a put or edit that is not loaded itself. The tombstone is one
+   * version below it, because it may be replicated and must not delete that write on other
+   * replicas.
    */
   shadow(bytes: Uint8Array, cursor: RecordCursor): void {
     const versionAt = this.#end + REQUEST_HEADER_BYTES;
@@ -130,8 +182,7 @@ export class Replayer {
     const expires = (flags & FLAG_EXPIRY) !== 0;
     const fieldBytes = 8 + (expires ? 8 : 0) + (location === undefined ? 0 : 8);
     const size = REQUEST_HEADER_BYTES + fieldBytes + bodyBytes;
-    const at = this.#end;
-    if (at + size > this.#frame.length) this.#grow(at + size);
+    const at = this.#reserve(size);
     const view = this.#view;
     view.setUint32(at, size, true);
     view.setUint32(at + ID_AT, at, true);
@@ -149,8 +200,15 @@ export class Replayer {
       view.setUint32(at + 28, expiryMs % TWO_32, true);
       view.setUint32(at + 32, Math.floor(expiryMs / TWO_32), true);
     }
-    this.#end = at + size;
     return at + REQUEST_HEADER_BYTES + fieldBytes;
+  }
+
+  /** Extends the frame, and returns the offset of the new bytes. */
+  #reserve(bytes: number): number {
+    const at = this.#end;
+    if (at + bytes > this.#frame.length) this.#grow(at + bytes);
+    this.#end = at + bytes;
+    return at;
   }
 
   #grow(need: number): void {
@@ -169,36 +227,93 @@ export class Replayer {
     if (this.#end === 0) return;
     const frame = this.#frame.subarray(0, this.#end);
     this.#end = 0;
-    const rejected = this.#execute(frame);
-    this.rejected += rejected.length;
-    for (const at of rejected) this.#execute(this.#shadowRequest(frame.subarray(at)));
+    this.#merge(frame);
+  }
+
+  #merge(frame: Uint8Array): void {
+    const rejected: Uint8Array[] = [];
+    this.#execute(frame, ({ id, status }) => {
+      if (status === STATUS.OK) this.applied++;
+      else if (status === STATUS.BEHIND) this.#early.push(earlyEditOf(frame.subarray(id)));
+      else if (REJECTION_STATUSES.includes(status)) rejected.push(frame.subarray(id));
+      else if (status !== STATUS.EXISTS)
+        throw new Error(`log replay failed: MERGE returned ${statusName(status)}`);
+    });
+    this.#reject(rejected);
+  }
+
+  #reject(requests: readonly Uint8Array[]): void {
+    this.rejected += requests.length;
+    for (const request of requests) this.#execute(this.#shadowRequest(request), () => undefined);
+  }
+
+  #retryEdits(): void {
+    this.flush();
+    const edits = this.#early.sort((a, b) => (a.version < b.version ? -1 : 1));
+    this.#early = [];
+    for (const { request } of edits) {
+      const at = this.#reserve(request.length);
+      this.#frame.set(request, at);
+      this.#view.setUint32(at + ID_AT, at, true);
+      this.#flushIfFull();
+    }
+    this.flush();
+    this.#retryAt = Math.max(RETRY_EDITS, 2 * this.#early.length);
+  }
+
+  /**
+   * Drops the edits that still do not apply. Their predecessors cannot be in a later file, unless
+   * that repeats them too (`RotationOverlap`).
+   *
+   * An edit that follows a gap was never acknowledged, so its key keeps the value before the gap.
+   * Otherwise the stored value is stale, and is shadowed: it is damaged, or only on disk, or the
+   * edit was made to another copy.
+   */
+  finishEdits(): void {
+    this.#retryEdits();
+    const stale: Uint8Array[] = [];
+    const lookups = new FrameWriter();
+    const edits = this.#early.splice(0);
+    for (const [id, { request }] of edits.entries()) {
+      const flags = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
+      encodeRequest(lookups, { id, opcode: OP_GET, flags, key: keyOf(request) });
+      if (lookups.at < FRAME_BYTES && id < edits.length - 1) continue;
+      this.#execute(lookups.frame(), (response) => {
+        const edit = (edits[response.id] as EarlyEdit).request;
+        const stored = response.status === STATUS.OK ? response.version() : undefined;
+        if (stored !== undefined && stored >= previousVersionOf(edit)) stale.push(edit);
+      });
+      lookups.clear();
+    }
+    this.#reject(stale);
   }
 
   /** Builds the equivalent of `shadow` for the first request in `requests`. */
   #shadowRequest(requests: Uint8Array): Uint8Array {
-    const request = new RequestReader(requests);
-    request.next();
     return requestFrame({
       id: 0,
       opcode: OP_MERGE,
       flags: TOMBSTONE_FLAGS,
-      key: requests.subarray(request.keyAt, request.valueAt),
-      version: (request.field(FLAG_VERSION) ?? 1n) - 1n,
+      key: keyOf(requests),
+      version: (readFirst(requests).field(FLAG_VERSION) ?? 1n) - 1n,
       expiryMs: this.#tombstoneMs,
     });
   }
 
-  /** Returns the ids of the rejected requests. */
-  #execute(frame: Uint8Array): number[] {
-    const { lane, permissions, nowMs, pause } = this.#deps;
+  #execute(frame: Uint8Array, onResponse: (response: ResponseReader) => void): void {
+    const { lane, permissions, pause } = this.#deps;
+    const nowMs = this.#clockMs;
+    const responses = this.#responses;
     if (!lane.push(0, permissions, nowMs, frame))
       throw new Error('replayed records do not fit in one request frame');
-    const rejected: number[] = [];
     let waitedMs = 0;
     for (;;) {
       const result = lane.execute(nowMs);
-      while (lane.next()) this.#readResponses(rejected);
-      if (result === DONE) return rejected;
+      while (lane.next()) {
+        responses.reset(lane.memory, lane.messageAt, lane.messageLength);
+        while (responses.next()) onResponse(responses);
+      }
+      if (result === DONE) return;
       if (result !== WAIT) continue;
       if (waitedMs >= MEMORY_TIMEOUT_MS)
         throw new Error('log replay timed out waiting for free memory');
@@ -206,16 +321,26 @@ export class Replayer {
       waitedMs += PAUSE_MS;
     }
   }
+}
 
-  #readResponses(rejected: number[]): void {
-    const { memory, messageAt, messageLength } = this.#deps.lane;
-    const view = new DataView(memory.buffer, messageAt, messageLength);
-    for (let at = 0; at < messageLength; at += view.getUint32(at, true)) {
-      const status = view.getUint8(at + RESPONSE_STATUS_AT);
-      if (status === STATUS.OK) this.applied++;
-      else if (REJECTION_STATUSES.includes(status)) rejected.push(view.getUint32(at + ID_AT, true));
-      else if (status !== STATUS.EXISTS)
-        throw new Error(`log replay failed: MERGE returned ${statusName(status)}`);
-    }
-  }
+function readFirst(requests: Uint8Array): RequestReader {
+  const request = new RequestReader(requests);
+  request.next();
+  return request;
+}
+
+function keyOf(requests: Uint8Array): Uint8Array {
+  const { keyAt, valueAt } = readFirst(requests);
+  return requests.subarray(keyAt, valueAt);
+}
+
+/** Copies the first request in `requests`. */
+function earlyEditOf(requests: Uint8Array): EarlyEdit {
+  const request = readFirst(requests);
+  return { version: request.field(FLAG_VERSION) ?? 0n, request: requests.slice(0, request.end) };
+}
+
+/** The store has checked the length of an edit that it found to be early. */
+function previousVersionOf(edit: Uint8Array): bigint {
+  return viewOf(edit).getBigUint64(readFirst(edit).valueAt + EDIT_PREVIOUS_VERSION_AT, true);
 }

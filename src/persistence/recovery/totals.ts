@@ -47,11 +47,11 @@ function bucketsOf({ ages, minVersion }: Footer): Bucket[] {
 }
 
 export interface Totals {
-  /** Total size of the put and remove records. */
+  /** Total size of the writes: puts, removes and edits. */
   readonly bytes: number;
-  /** Number of put and remove records. */
   readonly writes: number;
   readonly removes: number;
+  readonly edits: number;
   readonly purges: number;
   readonly maxVersion: bigint;
   readonly clearVersions: ClearVersions;
@@ -61,8 +61,9 @@ export interface Totals {
 export function sumFooters(footers: readonly Footer[]): Totals {
   return {
     bytes: footers.reduce((sum, { bytes }) => sum + bytes, 0),
-    writes: footers.reduce((sum, { puts, removes }) => sum + puts + removes, 0),
+    writes: footers.reduce((sum, { writes }) => sum + writes, 0),
     removes: footers.reduce((sum, { removes }) => sum + removes, 0),
+    edits: footers.reduce((sum, { edits }) => sum + edits, 0),
     purges: footers.reduce((sum, { purges }) => sum + purges, 0),
     maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),
     clearVersions: footers.map(({ clearVersions }) => clearVersions).reduce(mergeClears, NO_CLEARS),

@@ -3,6 +3,7 @@
  * the other commands rely on its format, so this one checks the format first. Sending the elements
  * as arguments instead would make a large collection too large for one request.
  */
+import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
@@ -67,13 +68,24 @@ function isSameName({ packed, start, end }: Cursor, other: Cursor): boolean {
 }
 
 /** May throw `ReplyError` instead of returning false. */
-function isWellFormed({ random }: Keyspace, kind: number, packed: Buffer): boolean {
+function isWellFormed(random: Random, kind: number, packed: Buffer): boolean {
   const type = collectionTypeOf(kind);
   const cursor = type === 'zset' ? new EntryCursor(packed) : new Cursor(packed);
   if (type === undefined || cursor.count === 0) return false;
   if (type === 'list') return !cursor.seek(cursor.count - 1).next();
   if (!hasDistinctNames(cursor, type === 'hash' ? 2 : 1, random.below(2 ** 31))) return false;
   return type !== 'zset' || isSorted(packed);
+}
+
+/** The same check for a backup that is merged, and so does not use the command. */
+export function isDamagedCollection(random: Random, kind: number, value: Uint8Array): boolean {
+  if (collectionTypeOf(kind) === undefined) return false;
+  try {
+    return !isWellFormed(random, kind, Buffer.from(value.buffer, value.byteOffset, value.length));
+  } catch (error) {
+    if (error instanceof ReplyError) return true;
+    throw error;
+  }
 }
 
 /**
@@ -84,7 +96,7 @@ function restore(keyspace: Keyspace, args: Arguments): Reply {
   const kind = parseInteger(argument(args, 2));
   const expiryMs = parseAtLeast(argument(args, 3), 0) || undefined;
   const value = argument(args, 4);
-  if (!isWellFormed(keyspace, kind, value)) throw new ReplyError(CORRUPT);
+  if (!isWellFormed(keyspace.random, kind, value)) throw new ReplyError(CORRUPT);
   keyspace.set(argument(args, 1), { kind, value, expiryMs });
   return OK;
 }

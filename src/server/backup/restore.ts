@@ -22,6 +22,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { codeOf, messageOf } from '../../base/errors.js';
+import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
@@ -50,6 +51,7 @@ import {
   OP_SET,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
+import { isDamagedCollection } from '../../redis/datatypes/restoreCollection.js';
 import { BACKUP } from '../../security/principal.js';
 import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
 import type { FlowControl } from './streams.js';
@@ -111,6 +113,7 @@ export interface RestoreDeps {
   readonly checkMerge: () => string | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly random: Random;
   readonly maxFrameBytes: number;
   /** Candidate keys for decrypting the backup. */
   readonly keys: DataKeys;
@@ -250,7 +253,7 @@ export class Restore extends Session {
       return;
     }
     const isStrong = record.kind === 'strongPut';
-    if (merge && !isStrong && this.#hasFutureTimestamp(record)) {
+    if (merge && !isStrong && !this.#mayMerge(record)) {
       this.#refused++;
       return;
     }
@@ -269,6 +272,12 @@ export class Restore extends Session {
     }
     this.#requestsInWriter++;
     if (this.#writer.at >= FRAME_BYTES) this.#finishFrame();
+  }
+
+  /** A MERGE stores any version and any bytes. */
+  #mayMerge(record: RecordCursor): boolean {
+    if (this.#hasFutureTimestamp(record)) return false;
+    return !isDamagedCollection(this.#deps.random, record.encoding, record.value());
   }
 
   /**

@@ -202,7 +202,7 @@ export class BackupRoutes {
 
   #restore(exchange: HttpExchange, transfer: Transfer, merge: boolean): void {
     const { pipeline, limits, clock, timers, reply } = this.#deps;
-    const { progress, cluster } = this.#deps;
+    const { progress, cluster, random } = this.#deps;
     const restore = new Restore({
       pipeline,
       merge,
@@ -210,6 +210,7 @@ export class BackupRoutes {
       checkMerge: () => mergeRejectionReason(progress, cluster),
       clock,
       timers,
+      random,
       maxFrameBytes: limits.maxFrameBytes,
       keys: this.#keys,
       buffers: this.#buffers,

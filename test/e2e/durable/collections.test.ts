@@ -1,9 +1,13 @@
 /** Hashes, lists, sets and sorted sets are items like any other. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { encodeOperations } from '../../../src/protocol/elements.js';
+import { STATUS } from '../../../src/protocol/status.js';
+import { OP_EDIT, TYPE_LIST } from '../../../src/protocol/wire.js';
 import { RespClient, type RespValue } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
+import { RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -111,6 +115,11 @@ it('recovers them from the log after a crash, and from a backup', async () => {
   await before.call('SREM', 'emptied', 'a');
   // This list is exactly as large as a value may be.
   for (let n = 0; n < 6; n++) await before.call('RPUSH', 'full', ...Array(5461).fill('x'));
+  const socket = await RawSocket.connect(crashed.url);
+  const value = encodeOperations([{ kind: 'set', index: 1, member: Buffer.from('y') }]);
+  const edit = { id: 1, opcode: OP_EDIT, encoding: TYPE_LIST, key: 'full', value };
+  expect((await socket.request(edit)).status).toBe(STATUS.OK);
+  await socket.close();
   await crashed.stop('SIGKILL');
   const [server, redis] = await start(...flags);
   await expectFilled(redis);
@@ -124,6 +133,7 @@ it('recovers them from the log after a crash, and from a backup', async () => {
   expect(await orlop(['restore', file, '--url', server.url])).toMatchObject({ code: 0 });
   await expectFilled(redis);
   expect(await redis.call('LLEN', 'full')).toBe(6 * 5461);
+  expect(await redis.call('LRANGE', 'full', 0, 2)).toEqual(['x', 'y', 'x']);
 
   const [small, merged] = await start('--max-value', '32kb');
   for (const mode of [['--merge'], []]) {

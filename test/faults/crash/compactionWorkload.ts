@@ -4,7 +4,8 @@
  *   single writes ─▶ a burst of them ─▶ compaction ─▶ backup │ writes ─▶ SIGTERM
  *
  * The log stays below its size limit until the burst and exceeds it afterwards, so compaction
- * starts at the same point in every run, regardless of timing.
+ * starts at the same point in every run, regardless of timing. Each single write follows an edit
+ * of a large list, whose only put is in the first file.
  */
 import { messageOf } from '../../../src/base/errors.js';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
@@ -13,6 +14,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { OP_DELETE, OP_SET } from '../../../src/protocol/wire.js';
 import { RawSocket } from '../../e2e/support/rawSocket.js';
 import type { TestServer } from '../../e2e/support/server.js';
+import { isList } from './lists.js';
 import { pause } from './node.js';
 import {
   type KeyOracle,
@@ -21,10 +23,13 @@ import {
   recordFailure,
   type State,
 } from './oracle.js';
+import { sendListEdit, stateOf } from './writers.js';
 
 export interface CompactionWorkload {
   readonly flags: readonly string[];
   readonly keys: number;
+  /** Further keys, which hold lists. */
+  readonly lists: number;
   readonly valueBytes: number;
   /** Write counts: before the burst, in the burst, and during the backup. */
   readonly single: number;
@@ -94,10 +99,14 @@ class WorkloadRunner {
 
   async run(): Promise<FinalStats> {
     const { single, burst, duringBackup } = this.#workload;
-    for (let n = 0; n < single; n++) await this.#write(1, n % DELETE_EVERY === DELETE_EVERY - 1);
+    for (let n = 0; n < single; n++) {
+      await this.#edit();
+      await this.#write(1, n % DELETE_EVERY === DELETE_EVERY - 1);
+    }
     for (let left = burst; left > 0; left -= PIPELINE_DEPTH)
       await this.#write(Math.min(left, PIPELINE_DEPTH), false);
     const { log } = await this.#awaitCompaction();
+    await this.#edit();
     const before = this.#keys.map(({ state }) => state);
     const backup = this.#backUp();
     // Avoids an unhandled rejection if a write fails before the backup is awaited.
@@ -108,12 +117,22 @@ class WorkloadRunner {
     return { compactions: log.compactions, tierHits: tier?.hits ?? 0 };
   }
 
+  async #edit(): Promise<void> {
+    for (const list of this.#keys.filter(({ key }) => isList(key))) {
+      const { request, sent } = sendListEdit(list, String(this.#step));
+      const { status } = await this.#socket.request({ ...request, id: 0 });
+      if (status === STATUS.OK) sent.acknowledge();
+      else if (status === STATUS.BUSY) sent.reject();
+      else throw new Error(`an edit returned status ${status}`);
+    }
+  }
+
   /** Writes the next `count` keys and waits for all responses. */
   async #write(count: number, remove: boolean): Promise<void> {
     const waiting = new Map<number, PendingWrite>();
     const requests = Array.from({ length: count }, (): Request => {
       const id = ++this.#step;
-      const key = this.#keys[id % this.#keys.length] as KeyOracle;
+      const key = this.#keys[id % this.#workload.keys] as KeyOracle;
       const value = `step ${id} `.padEnd(this.#workload.valueBytes, 'x');
       waiting.set(id, key.send(remove ? undefined : value));
       const base = { id, key: key.key };
@@ -148,8 +167,7 @@ class WorkloadRunner {
   async #backUp(): Promise<Map<string, string>> {
     const values = new Map<string, string>();
     const reader = new BackupReader(Number.POSITIVE_INFINITY, (walk) => {
-      const [key, value] = [walk.key(), walk.value()].map((bytes) => Buffer.from(bytes).toString());
-      values.set(key ?? '', value ?? '');
+      values.set(Buffer.from(walk.key()).toString(), stateOf(walk.encoding, walk.value()));
     });
     const reply = await fetch(`${this.#server.httpUrl}/cache/backup`, { method: 'POST' });
     reader.push(new Uint8Array(await reply.arrayBuffer()));

@@ -1,14 +1,25 @@
 /** Writers that load a node until it dies and record every write in the oracle. */
 import { type Random, seededRandom } from '../../../src/base/random.js';
+import { encodeOperations } from '../../../src/protocol/elements.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { FLAG_IF_ABSENT, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../../src/protocol/wire.js';
+import {
+  FLAG_IF_ABSENT,
+  OP_DELETE,
+  OP_EDIT,
+  OP_GET,
+  OP_INCR,
+  OP_SET,
+  TYPE_LIST,
+} from '../../../src/protocol/wire.js';
 import { type DecodedResponse, RawSocket } from '../../e2e/support/rawSocket.js';
+import { isList, LARGE_ELEMENT_BYTES, listState, nextListEdit } from './lists.js';
 import { KeyOracle, type PendingWrite, type Results, recordFailure, type State } from './oracle.js';
 
-/** Keys per writer. The first `COUNTERS` of them are counters. */
+/** Keys per writer. The first `COUNTERS` of them are counters, and the last `LISTS` are lists. */
 const KEYS = 60;
 const COUNTERS = 6;
+const LISTS = 6;
 
 export interface WriterOptions {
   readonly seed: number;
@@ -18,7 +29,7 @@ export interface WriterOptions {
   readonly valueBytes: number;
   /** The disk may fail, leaving the outcome of some writes unknown. */
   readonly diskFails?: boolean;
-  /** Keys may be absent through eviction, so counters are not used. */
+  /** Keys may be absent through eviction, so counters and lists are not used. */
   readonly mayEvict?: boolean;
   readonly results: Results;
 }
@@ -28,6 +39,9 @@ type RequestFields = Omit<Request, 'id'>;
 type ResponseHandler = (response: DecodedResponse) => string | undefined;
 
 const textOf = (body: Uint8Array): string => Buffer.from(body).toString();
+
+export const stateOf = (encoding: number, value: Uint8Array): string =>
+  encoding === TYPE_LIST ? listState(value) : textOf(value);
 
 /** A connection that matches responses to requests. */
 class Connection {
@@ -73,8 +87,8 @@ export class Writer {
     this.#random = seededRandom(options.seed * 31 + name);
     this.#options = options;
     this.keys = Array.from({ length: KEYS }, (_, n) => {
-      const counts = n < COUNTERS && options.mayEvict !== true;
-      return new KeyOracle(counts ? `n ${name} ${n}` : `key ${name} ${n}`);
+      const prefix = n < COUNTERS ? 'n' : n < KEYS - LISTS ? 'key' : 'list';
+      return new KeyOracle(`${options.mayEvict ? 'key' : prefix} ${name} ${n}`);
     });
   }
 
@@ -104,6 +118,8 @@ export class Writer {
       if (key === undefined) return;
       const draw = this.#random.below(100);
       if (key.key.startsWith('n')) this.#increment(connection, key);
+      else if (isList(key.key) && (key.state === undefined || draw >= 5))
+        this.#edit(connection, key);
       else if (key.state === undefined && draw < 50) this.#race(connection, rival, key);
       else if (key.state !== undefined && draw < 15) this.#remove(connection, key);
       else this.#set(connection, key, this.#value());
@@ -155,6 +171,11 @@ export class Writer {
     });
   }
 
+  #edit(connection: Connection, key: KeyOracle): void {
+    const { request, sent } = sendListEdit(key, String(this.#sequence++));
+    this.#send(connection, key, request, sent, expectOk(key, sent));
+  }
+
   #increment(connection: Connection, key: KeyOracle): void {
     const state = String(Number(key.state ?? 0) + 1);
     const sent = key.send(state);
@@ -186,6 +207,17 @@ export class Writer {
   }
 }
 
+/** Records the next edit of a large list in its oracle, and returns the request to send. */
+export function sendListEdit(
+  list: KeyOracle,
+  name: string,
+): { request: RequestFields; sent: PendingWrite } {
+  const { operations, state } = nextListEdit(list.state, name, LARGE_ELEMENT_BYTES);
+  const value = encodeOperations(operations);
+  const request = { opcode: OP_EDIT, encoding: TYPE_LIST, key: list.key, value };
+  return { request, sent: list.send(state) };
+}
+
 /** A handler that requires OK and acknowledges the write. */
 function expectOk(
   key: KeyOracle,
@@ -201,14 +233,17 @@ function expectOk(
 /** Reads the current state of the keys. */
 export async function readBack(url: string, keys: readonly KeyOracle[]): Promise<State[]> {
   const socket = await RawSocket.connect(url);
-  socket.send(...keys.map(({ key }, n): Request => ({ id: n + 1, opcode: OP_GET, key })));
+  const read = ({ key }: KeyOracle, n: number): Request => {
+    return { id: n + 1, opcode: OP_GET, key, encoding: isList(key) ? TYPE_LIST : 0 };
+  };
+  socket.send(...keys.map(read));
   const responses = await socket.take(keys.length);
   await socket.close();
   const states: State[] = [];
-  for (const { id, status, body } of responses) {
+  for (const { id, status, encoding, body } of responses) {
     if (status !== STATUS.OK && status !== STATUS.NOT_FOUND)
       throw new Error(`GET returned status ${status}`);
-    states[id - 1] = status === STATUS.OK ? textOf(body) : undefined;
+    states[id - 1] = status === STATUS.OK ? stateOf(encoding, body) : undefined;
   }
   return states;
 }

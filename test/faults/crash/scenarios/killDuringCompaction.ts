@@ -28,6 +28,7 @@ const TRIES = 40;
 const PLAIN: CompactionWorkload = {
   flags: [],
   keys: 6,
+  lists: 1,
   valueBytes: 120_000,
   single: 22,
   burst: 8,
@@ -41,6 +42,8 @@ const PLAIN: CompactionWorkload = {
 const TIERED: CompactionWorkload = {
   flags: ['--tier', 'ssd:16mb', '--memory', '8mb'],
   keys: 60,
+  // A list that is evicted soon after an edit is absent.
+  lists: 0,
   valueBytes: 200_000,
   single: 120,
   burst: 60,
@@ -70,8 +73,11 @@ export function killWhileCompacting({
   }, IN_MEMORY);
 }
 
-const keysOf = ({ keys }: CompactionWorkload): KeyOracle[] =>
-  Array.from({ length: keys }, (_, n) => new KeyOracle(`key ${n}`));
+const keysOf = ({ keys, lists }: CompactionWorkload): KeyOracle[] =>
+  Array.from(
+    { length: keys + lists },
+    (_, n) => new KeyOracle(`${n < keys ? 'key' : 'list'} ${n}`),
+  );
 
 /** Traces a fault-free run and checks that it exercised the features under test. */
 async function callsOf(

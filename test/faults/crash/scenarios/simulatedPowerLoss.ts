@@ -1,15 +1,19 @@
 /**
  * Simulates a power loss or a kill at each device call in turn, in a run that rotates, compacts and
  * reopens the log. The device is in memory, so every call can be tried with many patterns of lost
- * unsynced data. Recovery must succeed and restore every acknowledged write.
+ * unsynced data. Recovery must succeed and restore every acknowledged write, of a plain value or
+ * of an element of a large list.
  */
 import { seededRandom } from '../../../../src/base/random.js';
 import type { FsyncPolicy } from '../../../../src/config/config.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
+import { TYPE_LIST } from '../../../../src/protocol/wire.js';
+import { edit, TINY_TREES } from '../../../support/collections.js';
 import { MIB, Rig } from '../../../support/rig.js';
-import { STATUS } from '../../../support/wire.js';
+import { OP, STATUS } from '../../../support/wire.js';
 import { recoverUnlocked } from '../../../unit/persistence/support/recoveryRig.js';
 import { InlineLog } from '../inlineLog.js';
+import { isList, listState, nextListEdit } from '../lists.js';
 import { MemoryDevice, PowerLossError } from '../memoryDevice.js';
 import {
   emptyResults,
@@ -18,6 +22,7 @@ import {
   type Results,
   recordFailure,
   recordVerdict,
+  type State,
 } from '../oracle.js';
 
 export interface SimulatedPowerLossOptions {
@@ -32,6 +37,9 @@ export interface SimulatedPowerLossOptions {
 
 const FOLDER = '/log';
 const KEYS = 7;
+/** Further keys, one of which is edited in every step. */
+const LISTS = 2;
+const ELEMENT_BYTES = 40;
 const BOOTS = 2;
 const STEPS = 30;
 const FILE_BYTES = 2000;
@@ -87,8 +95,12 @@ async function runWorkloadOnDevice(
   const device = new MemoryDevice();
   device.syncWorks = syncWorks;
   device.powerLossAt = powerLossAt;
-  const keys = Array.from({ length: KEYS }, (_, n) => new KeyOracle(`key ${n}`));
-  const rig = new Rig({ lanes: 2, feedBytes: MIB, memoryBytes: MEMORY_BYTES, build: 'release' });
+  const keys = Array.from(
+    { length: KEYS + LISTS },
+    (_, n) => new KeyOracle(n < KEYS ? `key ${n}` : `list ${n}`),
+  );
+  const sizes = { lanes: 2, feedBytes: MIB, memoryBytes: MEMORY_BYTES };
+  const rig = new Rig({ ...sizes, treeShape: TINY_TREES, build: 'release' });
   try {
     for (let boot = 0; boot < BOOTS; boot++) {
       const { manifest } = openLockedFolder({ device, random: seededRandom(boot + 1) }, FOLDER);
@@ -114,7 +126,9 @@ async function writeSteps(
   for (let step = 0; step < STEPS && !writer.failed; step++) {
     const key = keys[step % KEYS] as KeyOracle;
     const sent = write(rig, key, `${boot} ${step} `.repeat(20), step % 9 === 8);
-    waiting.push({ sent, sequence: walState.syncSequence() });
+    const edited = editList(rig, keys[KEYS + (step % LISTS)] as KeyOracle, `${boot} ${step}`);
+    const sequence = walState.syncSequence();
+    waiting.push({ sent, sequence }, { sent: edited, sequence });
     log.clockMs += STEP_MS;
     writer.commit();
     if (step % 10 === 5) await log.compact();
@@ -133,6 +147,19 @@ function write(rig: Rig, key: KeyOracle, value: string, remove: boolean): Pendin
   throw new Error(`a write returned status ${status}`);
 }
 
+function editList(rig: Rig, list: KeyOracle, name: string): PendingWrite {
+  const { operations, state } = nextListEdit(list.state, name, ELEMENT_BYTES);
+  const { status } = rig.call(edit(TYPE_LIST, list.key, operations));
+  if (status === STATUS.OK) return list.send(state);
+  throw new Error(`an edit returned status ${status}`);
+}
+
+function read(rig: Rig, key: string): State {
+  if (!isList(key)) return rig.get(key);
+  const { value } = rig.call({ op: OP.GET, key, encoding: TYPE_LIST });
+  return value && listState(value);
+}
+
 /** Recovers from `device` and checks every key. */
 async function checkRecovery(
   run: Run,
@@ -144,12 +171,12 @@ async function checkRecovery(
   results.checks++;
   try {
     const config = { folder: FOLDER, memoryBytes: MEMORY_BYTES, nowMs: run.nowMs, device };
-    const { rig } = await recoverUnlocked(config);
+    const { rig } = await recoverUnlocked({ ...config, treeShape: TINY_TREES });
     for (const oracle of run.keys) {
       recordVerdict(
         results,
         oracle.key,
-        oracle.copy().check(rig.get(oracle.key)),
+        oracle.copy().check(read(rig, oracle.key)),
         performance.now(),
         0,
       );

@@ -119,6 +119,7 @@ test("record constants match the core's change feed", () => {
   expect(core.constant('RECORD_REMOVE')).toBe(KIND.remove);
   expect(core.constant('RECORD_CLEAR')).toBe(KIND.clear);
   expect(core.constant('RECORD_PURGE')).toBe(KIND.purge);
+  expect(core.constant('RECORD_EDIT')).toBe(KIND.edit);
   expect(core.constant('RECORD_FILLER')).toBe(0);
 });
 
@@ -180,24 +181,31 @@ test('the footer counts records and has the documented layout', () => {
   const removal = { ...putRecord(4, 0), kind: 'remove' } as const;
   const purge = { ...putRecord(1, 0), kind: 'purge' } as const;
   const file = fileOf(folder, 1, [
-    [putRecord(2), putRecord(7)],
+    [putRecord(2), putRecord(7), { ...putRecord(8), kind: 'edit' }],
     [removal, clear, purge],
   ]);
   const { footer } = file;
   const encoded = footer.encode();
   expect(encoded.length).toBe(FOOTER_BYTES);
   for (const each of [footer, Footer.decode(encoded)]) {
-    expect(each).toMatchObject({ records: 5, puts: 2, removes: 1, clears: 1, bytes: 168 });
+    expect(each).toMatchObject({
+      records: 6,
+      puts: 2,
+      removes: 1,
+      edits: 1,
+      clears: 1,
+      bytes: 232,
+    });
     expect(each?.purges).toBe(1);
     expect(each?.minVersion).toBe(versionAt(START_MS + 2));
     expect(each?.maxVersion).toBe(versionAt(START_MS + 9));
     expect(each?.clearVersions[clear.encoding]).toBe(versionAt(START_MS + 9));
-    expect(each?.ages.bytes.reduce((sum, bytes) => sum + bytes, 0)).toBe(168);
+    expect(each?.ages.bytes.reduce((sum, bytes) => sum + bytes, 0)).toBe(232);
   }
   expect(Footer.decode(encoded.subarray(1))).toBeUndefined();
   const view = new DataView(encoded.buffer);
-  expect([0, 4, 8, 12].map((at) => view.getUint32(at, true))).toEqual([5, 2, 1, 1]);
-  expect(view.getBigUint64(16, true)).toBe(168n);
+  expect([0, 4, 8, 12, 448].map((at) => view.getUint32(at, true))).toEqual([6, 2, 1, 1, 1]);
+  expect(view.getBigUint64(16, true)).toBe(232n);
   expect(view.getBigUint64(24, true)).toBe(versionAt(START_MS + 2));
   expect(view.getBigUint64(32, true)).toBe(versionAt(START_MS + 9));
   expect(Number(view.getBigUint64(40, true))).toBe(START_MS + 2);

@@ -28,6 +28,12 @@ export function putRecord(n: number, valueBytes = 20, timeMs = START_MS + n): Lo
   return { kind: 'put', encoding: 1, version: versionAt(timeMs), expiryMs: 0, key, value };
 }
 
+/** The value of an edit record, with a ticket of 0. */
+export function editValue(previous: bigint, digest: bigint, operations: readonly number[]): Buffer {
+  const header = new Uint8Array(BigUint64Array.of(0n, previous, digest).buffer);
+  return Buffer.concat([header, Uint8Array.from(operations)]);
+}
+
 /** A deterministic file header. */
 export function headerOf(number: number, purpose: Purpose = 'feed'): FileHeader {
   const node = Uint8Array.from({ length: 16 }, (_, index) => index);

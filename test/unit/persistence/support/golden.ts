@@ -9,7 +9,8 @@ import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.j
 import { logFileName, MANIFEST } from '../../../../src/persistence/disk/fileNames.js';
 import { replaceManifest } from '../../../../src/persistence/format/manifest.js';
 import type { LogRecord } from '../../../../src/persistence/format/record.js';
-import { fileOf, headerOf, putRecord, START_MS, versionAt } from './files.js';
+import { EDIT_PUT, TYPE_SET } from '../../../../src/protocol/wire.js';
+import { editValue, fileOf, headerOf, putRecord, START_MS, versionAt } from './files.js';
 
 const clearAt = (timeMs: number): LogRecord => ({
   kind: 'clear',
@@ -29,6 +30,14 @@ const SPECIAL: readonly LogRecord[] = [
   putRecord(6002, 20_000),
 ];
 
+/** Adds the member `m` to a set. */
+const EDIT: LogRecord = {
+  ...putRecord(7001),
+  kind: 'edit',
+  encoding: TYPE_SET,
+  value: editValue(versionAt(START_MS + 7000), 0x0123456789abcdefn, [EDIT_PUT, 1, 0x6d]),
+};
+
 const BLOCKS = [[putRecord(1), putRecord(2, 100), putRecord(3)], [putRecord(4, 7)]];
 
 export const GOLDEN_KEY = Uint8Array.from({ length: 32 }, (_, index) => index * 5 + 1);
@@ -43,7 +52,7 @@ export function makeGolden(folder: string, device: Device = systemDevice): strin
   const ended = fileOf(folder, 1, BLOCKS, device);
   ended.finish();
   ended.close();
-  const open = fileOf(folder, 2, [SPECIAL, [putRecord(7000)]], device);
+  const open = fileOf(folder, 2, [SPECIAL, [putRecord(7000), EDIT]], device);
   open.sync();
   open.close();
   const { node } = headerOf(1);

@@ -38,7 +38,7 @@ export class LogRig {
   readonly folder: string;
   readonly walState = WalState.create();
   readonly events: WalEvent[] = [];
-  /** One per lane. */
+  /** One per lane and arena. */
   readonly feeds: readonly FeedReader[];
   readonly writer: WalWriter;
   /** The writer's clock, for other components that work on the same log. */
@@ -50,11 +50,13 @@ export class LogRig {
     this.rig = options.rig ?? freshRig(options, lanes);
     const others = Array.from({ length: lanes - 1 }, (_, n) => this.rig.onLane(n + 1));
     this.rigs = [this.rig, ...others];
-    this.rig.arena.publish(true);
+    this.rig.store.publish(true);
     this.folder = options.folder ?? newFolder();
     const clock: Clock = { nowMs: () => this.rig.nowMs, monotonicMs: () => this.clockMs };
     this.clock = clock;
-    this.feeds = this.rigs.map((_, lane) => this.rig.arena.openFeed(lane));
+    this.feeds = this.rig.store.arenas.flatMap((arena) =>
+      this.rigs.map((_, lane) => arena.openFeed(lane)),
+    );
     this.writer = new WalWriter(
       {
         device: options.device ?? systemDevice,

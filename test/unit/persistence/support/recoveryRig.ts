@@ -12,7 +12,7 @@ import {
   openLockedFolder,
 } from '../../../../src/persistence/recovery/open.js';
 import { type RecoveryResult, recover } from '../../../../src/persistence/recovery/recovery.js';
-import type { TierOptions } from '../../../../src/store/arena.js';
+import type { TierOptions, TreeShape } from '../../../../src/store/arena.js';
 import { Store } from '../../../../src/store/store.js';
 import { HASH_KEY, Rig } from '../../../support/rig.js';
 
@@ -23,6 +23,8 @@ export interface RecoverOptions {
   /** Time by which the clock advances per load task. Default 0. */
   readonly loadMs?: number;
   readonly tier?: TierOptions | undefined;
+  readonly treeShape?: TreeShape;
+  readonly arenas?: number;
   readonly lanes?: number;
   readonly feedBytes?: number;
   readonly maxValueBytes?: number;
@@ -79,6 +81,8 @@ async function recoverOpened(
         policy: options.policy,
         quotas: options.quotas,
         tier: options.tier,
+        treeShape: options.treeShape,
+        arenas: options.arenas,
         hashKey: HASH_KEY,
       });
     },
@@ -93,9 +97,7 @@ async function recoverOpened(
     timers: systemTimers,
     onProgress: () => undefined,
   });
-  const arena = recovered.store.arenas[0];
-  if (arena === undefined) throw new Error('the recovered store has no arena');
-  const rig = new Rig({}, 0, arena);
+  const rig = new Rig({}, 0, recovered.store);
   rig.nowMs = nowMs;
   return { rig, recovered, stores };
 }

@@ -1,9 +1,11 @@
 import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { seededRandom } from '../../../../src/base/random.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
 import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import {
   Restore,
   type RestoreFailure,
@@ -15,7 +17,11 @@ import { PipelineHarness } from '../../../support/pipelineHarness.js';
 const MAX_SKEW_MS = 500;
 
 /** Builds a backup with one item per version timestamp. */
-function backupOf(timesMs: readonly number[]): Uint8Array {
+function backupOf(
+  timesMs: readonly number[],
+  encoding = 0,
+  value = Buffer.from('value'),
+): Uint8Array {
   const chunks: Uint8Array[] = [];
   const writer = new BackupWriter(
     new Uint8Array(32),
@@ -25,11 +31,11 @@ function backupOf(timesMs: readonly number[]): Uint8Array {
   for (const [n, timeMs] of timesMs.entries()) {
     const fields = {
       kind: 'put',
-      encoding: 0,
+      encoding,
       version: firstVersionAt(timeMs),
       expiryMs: 0,
     } as const;
-    writer.put(fields, Buffer.from(`key ${n}`), Buffer.from('value'));
+    writer.put(fields, Buffer.from(`key ${n}`), value);
   }
   writer.finish();
   return Buffer.concat(chunks);
@@ -43,6 +49,7 @@ function setUp(merge = false) {
     pipeline,
     timers,
     clock: timers,
+    random: seededRandom(1),
     merge,
     maxSkewMs: MAX_SKEW_MS,
     checkMerge: () => undefined,
@@ -64,6 +71,17 @@ test.each([
   restore.push(backupOf(skews.map((skewMs) => nowMs + skewMs)), true);
   timers.runUntilIdle();
   expect(results).toEqual([{ items: 4, restored, older: 0, expired: 0, refused }]);
+});
+
+test.each([
+  ['intact', [2, 0, 0, 0, 1, 97, 1, 98], 0],
+  ['truncated', [2, 0, 0, 0, 1, 97, 2, 98], 1],
+  ['repeating a member', [2, 0, 0, 0, 1, 97, 1, 97], 1],
+])('a merge checks a set that is %s', (_, bytes, refused) => {
+  const { restore, timers, results } = setUp(true);
+  restore.push(backupOf([timers.nowMs()], TYPE_SET, Buffer.from(bytes)), true);
+  timers.runUntilIdle();
+  expect(results).toMatchObject([{ restored: 1 - refused, refused }]);
 });
 
 describe('an interrupted restore', () => {
