@@ -13,7 +13,6 @@
 import { coalesce } from '../base/coalesce.js';
 import { maskOfModes } from '../base/databases.js';
 import { sleep, type Timer } from '../base/timers.js';
-import type { ResponseCallback } from '../pipeline/localClient.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
@@ -40,8 +39,6 @@ export interface ReplicatorDeps
   readonly store: Store;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
-  /** Sends a request to the local store. */
-  readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
   readonly callLocalFrame: CallLocalFrame;
   /** Called before the records of a feed are freed, for the change stream. */
   readonly beforeRelease?: (feedIndex: number) => void;
@@ -112,6 +109,7 @@ export class Replicator {
     this.#fanOut = new FanOut({
       remotes: this.remotes,
       feeds: this.#feeds,
+      arenas: store.arenas.length,
       view,
       progress,
       clock,
@@ -153,7 +151,7 @@ export class Replicator {
       clocks: this.#clockMonitor,
       hints: this.#hints,
       peers: this.#peers,
-      pump: () => this.#fanOut.pump(),
+      fanOut: this.#fanOut,
     });
     this.cleanup = this.#createCleanup(sendLocalBatch);
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
@@ -372,6 +370,7 @@ export class Replicator {
     const { clock, timers } = this.#deps;
     const endMs = clock.monotonicMs() + drainMs;
     const busy = (): boolean =>
+      this.#fanOut.isBlocked ||
       this.remotes?.isSending === true ||
       [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
     while (clock.monotonicMs() < endMs) {

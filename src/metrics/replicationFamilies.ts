@@ -37,9 +37,9 @@ export function clockFamilies(clocks: NonNullable<MetricSources['clocks']>): Fam
 
 export function replicationFamilies(peers: PeersSource): Family[] {
   const all = peers.lags();
-  const gauge = (name: string, help: string, read: (lag: PeerLag) => number): Family =>
+  const byPeer = (name: string, help: string, read: (lag: PeerLag) => number): Family =>
     labelled(
-      'gauge',
+      name.endsWith('_total') ? 'counter' : 'gauge',
       `orlop_replication_${name}`,
       help,
       'peer',
@@ -50,11 +50,13 @@ export function replicationFamilies(peers: PeersSource): Family[] {
   const counter = (name: string, help: string, value: number): Family =>
     scalar('counter', `orlop_repair_${name}_total`, help, value);
   return [
-    gauge('lag_records', 'Writes that the peer has not acknowledged', ({ records }) => records),
-    gauge('lag_seconds', 'Age of the oldest unacknowledged write', ({ ageMs }) => ageMs / MS_PER_S),
-    gauge('connected', '1 if the peer is connected', ({ connected }) => +connected),
-    gauge('hints', 'Hints stored for the peer', ({ hints }) => hints),
-    gauge('hint_bytes', 'Bytes of hints stored for the peer', ({ hintBytes }) => hintBytes),
+    byPeer('lag_records', 'Writes that the peer has not acknowledged', ({ records }) => records),
+    byPeer('lag_seconds', 'Age of the oldest unacknowledged write', ({ ageMs }) => ageMs / MS_PER_S),
+    byPeer('connected', '1 if the peer is connected', ({ connected }) => +connected),
+    byPeer('hints', 'Hints stored for the peer', ({ hints }) => hints),
+    byPeer('hint_bytes', 'Bytes of hints stored for the peer', ({ hintBytes }) => hintBytes),
+    byPeer('edits_total', 'Edits of large collections sent to the peer', (it) => it.sentEdits),
+    byPeer('whole_values_total', 'Collections sent in place of edits', (it) => it.sentWholeValues),
     counter('runs', 'Anti-entropy repair sessions completed', runs),
     counter('equal', 'Repair sessions that found no differences', equal),
     counter('slots', 'Slots that differed during repair', slots),

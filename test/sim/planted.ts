@@ -207,7 +207,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'no-tombstone': {
     scenario: 'replication',
     file: 'src/cluster/replication/replicatedWrite.js',
-    find: '(isRemoval ? FLAG_TOMBSTONE : 0)',
+    find: 'isRemoval ? FLAG_TOMBSTONE : 0',
     replace: '0',
     description: 'a delete is replicated as an empty value',
   },

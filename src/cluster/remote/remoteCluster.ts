@@ -48,6 +48,7 @@ export interface RemoteReport {
   readonly lagMs: number;
   /** Totals since the node started. */
   readonly sentWrites: number;
+  readonly sentWholeValues: number;
   readonly rejectedWrites: number;
   readonly resyncs: number;
   readonly resyncedItems: number;
@@ -78,6 +79,8 @@ export class RemoteCluster {
   /** The monotonic time of the oldest write that is queued for no member. */
   #behindSinceMs: number | undefined;
   #sentWrites = 0;
+  /** The whole values that were sent to former members. */
+  #formerWholeValues = 0;
   #rejectedWrites = 0;
   #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
   #wasSeparated = false;
@@ -132,6 +135,7 @@ export class RemoteCluster {
         continue;
       }
       this.#inheritLag(known);
+      this.#formerWholeValues += known.sender.sentWholeValues;
       known.stop();
       this.#topologyWatch.remove(known);
       this.#members.delete(id);
@@ -281,6 +285,10 @@ export class RemoteCluster {
       lagRecords: Math.max(0, ...members.map(({ lagRecords }) => lagRecords)),
       lagMs: Math.max(behindMs, resyncLagMs, ...members.map((member) => member.lagMs(nowMs))),
       sentWrites: this.#sentWrites,
+      sentWholeValues: members.reduce(
+        (sum, { sender }) => sum + sender.sentWholeValues,
+        this.#formerWholeValues,
+      ),
       rejectedWrites: this.#rejectedWrites,
       resyncs: this.#resync.stats.runs,
       resyncedItems: this.#resync.stats.items,

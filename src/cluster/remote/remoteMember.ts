@@ -113,7 +113,7 @@ export class RemoteMember extends MemberStream {
     while (!this.isStopped && responses.next()) {
       const { id, opcode, status } = responses;
       if (opcode === OP_WATCH_TOPOLOGY) this.#deps.topologyWatch.onResponse(this, responses);
-      else if (opcode !== OP_RESYNC) this.sender.onResponse(id, status, nowMs, responses.version());
+      else if (opcode !== OP_RESYNC) this.sender.receive(responses, nowMs);
       else if (id !== RESYNC_CHECK_ID) this.#settleResync(status === STATUS.OK);
       else if (status === STATUS.OK) this.#nextCheckMs = undefined;
     }

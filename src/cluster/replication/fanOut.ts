@@ -5,7 +5,7 @@
  * Replication must never block writers: records are copied into the senders' frames and the feed is
  * released at once, however slow the peers are. A full sender drops its oldest frames. Writes
  * received from a peer are skipped, because the node that accepts a write replicates it to all
- * owners.
+ * owners. Edits are read in the order in which they were made (`ticketOrder.ts`).
  *
  * A round ends when everything published before its start has been read. A peer has acknowledged a
  * round once it has applied all records queued for it up to that point. Only one round per peer is
@@ -18,10 +18,12 @@ import type { FeedReader } from '../../store/feedReader.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 import type { Sender } from './sender.js';
+import { TicketOrder } from './ticketOrder.js';
 
 export interface FanOutDeps {
   /** Ordered by lane, then by arena. */
   readonly feeds: readonly FeedReader[];
+  readonly arenas: number;
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
   readonly clock: Clock;
@@ -32,8 +34,6 @@ export interface FanOutDeps {
   readonly remotes?: { put(feed: FeedReader, nowMs: number): void } | undefined;
 }
 
-/** Maximum bytes read from one feed per pump, so that no feed starves the others. */
-const PUMP_MAX_BYTES = 256 * 1024;
 /** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
 const LAG_MAX_BYTES = 2 ** 30;
 
@@ -50,10 +50,25 @@ export class FanOut {
   readonly #awaited = new Map<Sender, number>();
   /** The stream generation in which a peer's positions were last fast-forwarded. */
   readonly #fastForwards = new WeakMap<Sender, number>();
+  /** One per arena, because each has its own tickets. */
+  readonly #orders: readonly TicketOrder[];
   #cluster: string | undefined;
+  /** The Unix time of the current pump. */
+  #nowMs = 0;
+  #hasWithheld = false;
 
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
+    const { feeds, arenas } = deps;
+    this.#orders = Array.from({ length: arenas }, (_, arena) => {
+      const ofArena = feeds.filter((_, feedIndex) => feedIndex % arenas === arena);
+      return new TicketOrder(ofArena, (feed) => this.#dispatch(feed));
+    });
+  }
+
+  /** Whether the last pump left edits in the feeds, for a thread to finish its write first. */
+  get isBlocked(): boolean {
+    return this.#orders.some(({ isBlocked }) => isBlocked);
   }
 
   /**
@@ -79,10 +94,7 @@ export class FanOut {
       number: this.#deps.progress.beginRound(),
       heads: feeds.map(({ head }) => head),
     };
-    let more = false;
-    for (const [feedIndex, feed] of this.#deps.feeds.entries()) {
-      if (this.#drain(feedIndex, feed)) more = true;
-    }
+    const more = this.#drain();
     const { number, heads } = this.#round;
     if (feeds.every(({ position }, n) => ((position - (heads[n] ?? 0)) | 0) >= 0)) {
       this.#completedRound = number;
@@ -114,28 +126,29 @@ export class FanOut {
     });
   }
 
-  #drain(feedIndex: number, feed: FeedReader): boolean {
-    const { clock, view } = this.#deps;
-    const nowMs = clock.nowMs();
-    let bytes = 0;
-    let isWithheld = false;
-    while (bytes < PUMP_MAX_BYTES && feed.next()) {
-      bytes += feed.keyLength + feed.valueLength;
-      if (feed.fromPeer) continue;
-      // A demoted primary must not replicate writes that its successors do not have.
-      if (view.isDemoted) isWithheld = true;
-      else this.#dispatch(feed, nowMs);
-    }
-    if (feed.pendingBytes > 0) {
-      if (isWithheld) this.#markAllDropped();
+  #drain(): boolean {
+    const { clock, feeds } = this.#deps;
+    this.#nowMs = clock.nowMs();
+    this.#hasWithheld = false;
+    let more = false;
+    for (const order of this.#orders) if (order.read()) more = true;
+    if (this.#hasWithheld) this.#markAllDropped();
+    for (const [feedIndex, feed] of feeds.entries()) {
+      if (feed.pendingBytes === 0) continue;
       this.#trackPosition(feedIndex, feed.position);
       // Release last: the lane may switch to another ring afterwards.
       feed.release();
     }
-    return bytes >= PUMP_MAX_BYTES;
+    return more;
   }
 
-  #dispatch(feed: FeedReader, nowMs: number): void {
+  #dispatch(feed: FeedReader): void {
+    const nowMs = this.#nowMs;
+    // A demoted primary must not replicate writes that its successors do not have.
+    if (this.#deps.view.isDemoted) {
+      this.#hasWithheld = true;
+      return;
+    }
     if (feed.kind === 'clear') {
       for (const [, sender] of this.#deps.senders()) sender.put(feed, nowMs);
       return;

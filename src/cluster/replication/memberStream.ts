@@ -12,8 +12,9 @@ import type { ClockMonitor } from './clockMonitor.js';
 import { HintDispatcher } from './hints/hintDispatcher.js';
 import type { HintStore } from './hints/hintedHandoff.js';
 import { Sender, type SenderDeps } from './sender.js';
+import type { LocalStore } from './wholeValues.js';
 
-export interface MemberStreamDeps extends Runtime {
+export interface MemberStreamDeps extends Runtime, Pick<SenderDeps, 'sendLocal'> {
   /** This node's credentials. */
   readonly credentials: PeerCredentials;
   readonly hintStore: HintStore;
@@ -27,7 +28,7 @@ interface MemberStreamOptions {
   readonly hintWindowBytes: number;
   readonly makeLink: LinkFactory;
   readonly link: Pick<PeerLinkDeps, 'name' | 'expected' | 'onWrongPeer' | 'onKeyRejected'>;
-  readonly sender: Omit<SenderDeps, 'onDropped' | 'onFutureTimestamp'>;
+  readonly sender: Omit<SenderDeps, 'onDropped' | 'onFutureTimestamp' | keyof LocalStore>;
 }
 
 export abstract class MemberStream {
@@ -43,13 +44,15 @@ export abstract class MemberStream {
   protected isStopped = false;
 
   constructor(deps: MemberStreamDeps, member: Member, options: MemberStreamOptions) {
-    const { clock, timers, random, credentials, hintStore, clocks } = deps;
+    const { clock, timers, random, credentials, hintStore, clocks, sendLocal } = deps;
     this.#deps = deps;
     this.member = member;
     this.#ackTimeoutMs = options.ackTimeoutMs;
     this.#lastResponseMs = clock.monotonicMs();
     this.sender = new Sender({
       ...options.sender,
+      clock,
+      sendLocal,
       onDropped: (frames) => {
         this.hintDispatcher.abandonBatch();
         this.onDropped(frames);

@@ -11,6 +11,9 @@ export interface PeerLag {
   readonly ageMs: number;
   readonly hints: number;
   readonly hintBytes: number;
+  /** Totals: the edits of large collections, and the whole values sent in place of edits. */
+  readonly sentEdits: number;
+  readonly sentWholeValues: number;
 }
 
 /** The age of the oldest write that a connected peer has not acknowledged. */
@@ -32,5 +35,7 @@ export function lagsOf(
     records: sender.lag + hints.countFor(id),
     hints: hints.countFor(id),
     hintBytes: hints.bytesFor(id),
+    sentEdits: sender.sentEdits,
+    sentWholeValues: sender.sentWholeValues,
   }));
 }

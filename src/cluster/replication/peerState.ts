@@ -130,9 +130,7 @@ export class PeerState extends MemberStream {
 
   protected onResponses(responses: ResponseReader, nowMs: number): void {
     this.#deps.progress.batchAcks(() => {
-      while (responses.next()) {
-        this.sender.onResponse(responses.id, responses.status, nowMs, responses.version());
-      }
+      while (responses.next()) this.sender.receive(responses, nowMs);
     });
   }
 

@@ -101,15 +101,17 @@ export function versionIn(body: Uint8Array): bigint | undefined {
  */
 export function mergeRequest(key: Uint8Array, replica: ReplicaResponse, nowMs: number): Uint8Array {
   const version = replica.version ?? 0n;
-  const base = { id: 0, opcode: OP_MERGE, key, version };
-  if (replica.tombstone) {
-    const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
-    const flags = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
-    return requestFrame({ ...base, flags, expiryMs });
-  }
+  if (replica.tombstone) return tombstoneRequest(key, version, nowMs);
   const { expiryMs, encoding, value } = replica;
   const flags = FLAG_VERSION | (expiryMs === 0 ? 0 : FLAG_EXPIRY);
-  return requestFrame({ ...base, flags, expiryMs, encoding, value });
+  return requestFrame({ id: 0, opcode: OP_MERGE, key, version, flags, expiryMs, encoding, value });
+}
+
+/** Builds the MERGE of a tombstone whose grace period starts at `nowMs`. */
+export function tombstoneRequest(key: Uint8Array, version: bigint, nowMs: number): Uint8Array {
+  const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
+  const flags = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
+  return requestFrame({ id: 0, opcode: OP_MERGE, key, version, flags, expiryMs });
 }
 
 /** Whether the target of a merge now has that version or a newer one. */

@@ -6,6 +6,7 @@
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   FIELD_BYTES,
+  FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
@@ -54,7 +55,8 @@ export function encodeReplicatedWrite(
   const expiryMs =
     isRemoval && record.expiryMs === 0 ? nowMs + TOMBSTONE_GRACE_MS : record.expiryMs;
   const hasExpiry = !isClear && expiryMs !== 0;
-  const flags = FLAG_VERSION | (hasExpiry ? FLAG_EXPIRY : 0) | (isRemoval ? FLAG_TOMBSTONE : 0);
+  const kindFlag = record.kind === 'edit' ? FLAG_EDIT_RECORD : isRemoval ? FLAG_TOMBSTONE : 0;
+  const flags = FLAG_VERSION | (hasExpiry ? FLAG_EXPIRY : 0) | kindFlag;
   const dataBytes = isClear ? 0 : record.keyLength + record.valueLength;
   const fieldBytes = hasExpiry ? 2 * FIELD_BYTES : FIELD_BYTES;
   const size = REQUEST_HEADER_BYTES + fieldBytes + dataBytes;

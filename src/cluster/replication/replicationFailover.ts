@@ -11,6 +11,7 @@
 import type { ClusterView } from '../../topology/view.js';
 import type { ClockMonitor } from './clockMonitor.js';
 import { encodeFence } from './epochFence.js';
+import type { FanOut } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
 import type { HintDispatcher } from './hints/hintDispatcher.js';
 import type { ReplicationProgress } from './replicationProgress.js';
@@ -29,8 +30,7 @@ export interface ReplicationFailoverDeps {
   readonly hints: HintBuffer;
   readonly peers: ReadonlyMap<string, FailoverPeer>;
   readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;
-  /** Runs the fan-out once. Returns true if more records remain. */
-  readonly pump: () => boolean;
+  readonly fanOut: Pick<FanOut, 'pump' | 'isBlocked'>;
 }
 
 /** Tracks delivery to one peer of the writes made before a topology version. */
@@ -104,7 +104,9 @@ export class ReplicationFailover {
   }
 
   #awaitDelivery(barrier: DeliveryBarrier, { sender }: FailoverPeer): void {
-    while (this.#deps.pump());
+    const { fanOut } = this.#deps;
+    while (fanOut.pump());
+    if (fanOut.isBlocked) return;
     barrier.done = false;
     sender.whenApplied(() => {
       barrier.done = true;

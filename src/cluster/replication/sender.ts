@@ -10,13 +10,19 @@
  * as many responses as requests. A frame with future timestamps is handed back to be stored as
  * hints. Frames may complete out of order, but callbacks fire only for a contiguous prefix. A peer
  * whose topology is newer than the frame's reports that before its other responses.
+ *
+ * An edit that gets BEHIND keeps its frame open until the peer has the whole value instead
+ * (`wholeValues.ts`). Those values have a second sender on the same connection, because this one's
+ * window may be full of frames that wait for them.
  */
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 import { encodeReplicatedWrite, type FeedRecord, setRequestId } from './replicatedWrite.js';
+import { type LocalStore, WholeValues } from './wholeValues.js';
 
-export interface SenderDeps {
+export interface SenderDeps extends LocalStore {
   readonly limits: OutboxLimits;
   /** Called with frames that were dropped from the stream. */
   readonly onDropped: (frames: readonly Uint8Array[]) => void;
@@ -59,6 +65,9 @@ const RETRY_DELAYS: ReadonlyMap<number, number> = new Map([
 ]);
 
 const ABOVE_ALL_VERSIONS = 2n ** 64n;
+/** A request id holds a frame's position, and above it a bit for the sender of whole values. */
+const POSITION_MASK = 0x7fff_ffff;
+const WHOLE_VALUE_ID = POSITION_MASK + 1;
 
 interface AckWaiter {
   readonly frame: number;
@@ -80,11 +89,14 @@ interface FrameState {
   isDone: boolean;
 }
 
-const idOf = (frame: number): number => frame >>> 0;
-
 /** Sends writes to one peer. */
 export class Sender {
+  /** The edits that have been queued since this sender was created. */
+  sentEdits = 0;
   readonly #deps: SenderDeps;
+  readonly #firstId: number;
+  /** Created for the first BEHIND. */
+  #fallback: { readonly sender: Sender; readonly values: WholeValues } | undefined;
   readonly #outbox: Outbox;
   readonly #open = new FrameWriter(2 * FRAME_BYTES);
   #openCount = 0;
@@ -98,9 +110,19 @@ export class Sender {
   #send: ((frame: Uint8Array) => void) | undefined;
   #maxFrameBytes = Number.POSITIVE_INFINITY;
 
-  constructor(deps: SenderDeps) {
+  constructor(deps: SenderDeps, firstId = 0) {
     this.#deps = deps;
+    this.#firstId = firstId;
     this.#outbox = new Outbox(deps.limits);
+  }
+
+  /** The whole values that have been sent in place of edits. */
+  get sentWholeValues(): number {
+    return this.#fallback?.values.sentCount ?? 0;
+  }
+
+  #idOf(frame: number): number {
+    return this.#firstId + (frame & POSITION_MASK);
   }
 
   /** Whether no writes are queued or in flight. */
@@ -137,7 +159,8 @@ export class Sender {
   /** Queues a feed record. */
   put(record: FeedRecord, nowMs: number): void {
     this.#closeFrameIfNeeded(record.keyLength + record.valueLength);
-    encodeReplicatedWrite(this.#open, idOf(this.#outbox.end), record, nowMs);
+    if (record.kind === 'edit') this.sentEdits++;
+    encodeReplicatedWrite(this.#open, this.#idOf(this.#outbox.end), record, nowMs);
     this.#afterAppend();
   }
 
@@ -146,7 +169,7 @@ export class Sender {
     this.#closeFrameIfNeeded(request.length);
     const { at } = this.#open;
     this.#open.data(request);
-    setRequestId(this.#open, at, idOf(this.#outbox.end));
+    setRequestId(this.#open, at, this.#idOf(this.#outbox.end));
     this.#afterAppend();
   }
 
@@ -221,6 +244,9 @@ export class Sender {
   ): void {
     this.#send = send;
     this.#maxFrameBytes = maxFrameBytes;
+    // The edits that still need a whole value will get BEHIND again.
+    this.#discardWholeValues();
+    this.#fallback?.sender.connect(send, maxFrameBytes);
     for (const state of this.#frames.values()) state.pendingResponses = 0;
     this.#retryAtMs.clear();
     this.#outbox.rewind();
@@ -229,11 +255,13 @@ export class Sender {
 
   disconnect(): void {
     this.#send = undefined;
+    this.#fallback?.sender.disconnect();
   }
 
   /** Drops all queued and in-flight frames and passes them to `onDropped`. */
   dropAll(): void {
     this.#closeFrame();
+    this.#discardWholeValues();
     this.#outbox.dropAll();
     this.#reportDropped();
   }
@@ -259,7 +287,7 @@ export class Sender {
   #transmit(frame: number, bytes: Uint8Array, send: (frame: Uint8Array) => void): void {
     const state = this.#frames.get(frame);
     if (state === undefined || state.isDone) return;
-    const fence = this.#deps.fence?.(idOf(frame), state.topologyVersion);
+    const fence = this.#deps.fence?.(this.#idOf(frame), state.topologyVersion);
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
       // The peer would close the connection on every attempt.
       state.isDone = true;
@@ -275,6 +303,7 @@ export class Sender {
   /** Discards all unacknowledged frames without passing them to `onDropped`. */
   discard(): void {
     this.#closeFrame();
+    this.#discardWholeValues();
     this.#outbox.discard();
     this.#frames.clear();
     this.#retryAtMs.clear();
@@ -295,6 +324,8 @@ export class Sender {
     this.#updateAges(nowMs);
     const send = this.#send;
     if (send === undefined) return;
+    this.#fallback?.sender.tick(nowMs);
+    this.#fallback?.values.readNext();
     for (const [frame, dueMs] of this.#retryAtMs) {
       if (nowMs < dueMs) continue;
       this.#retryAtMs.delete(frame);
@@ -302,7 +333,48 @@ export class Sender {
     }
   }
 
-  /** Handles one response. With FUTURE_TIMESTAMP, `version` is the lowest rejected version. */
+  /** Handles the response that `response` is at. */
+  receive(response: ResponseReader, nowMs: number): void {
+    const { id, status } = response;
+    const version = response.version();
+    if (id >= WHOLE_VALUE_ID) this.#fallback?.sender.onResponse(id, status, nowMs, version);
+    else if (status !== STATUS.BEHIND) this.onResponse(id, status, nowMs, version);
+    else this.#onBehind(id, response.body(), version ?? 0n, nowMs);
+  }
+
+  /** The edit's response is counted only when its whole value has been applied. */
+  #onBehind(id: number, key: Uint8Array, version: bigint, nowMs: number): void {
+    if (!this.#frames.get(this.#frameOf(id))?.pendingResponses) return;
+    this.#fallback ??= this.#createFallback();
+    this.#fallback.values.replace(key, version, () => this.onResponse(id, STATUS.OK, nowMs));
+  }
+
+  #createFallback(): { sender: Sender; values: WholeValues } {
+    const deps = this.#deps;
+    const limits = { window: Number.POSITIVE_INFINITY, capacity: Number.POSITIVE_INFINITY };
+    // A value is fenced like the oldest write that it can stand for.
+    const topologyVersion = (): number =>
+      this.#frames.get(this.#outbox.base)?.topologyVersion ?? deps.topologyVersion?.() ?? 0;
+    const sender = new Sender({ ...deps, limits, topologyVersion }, WHOLE_VALUE_ID);
+    if (this.#send !== undefined) sender.connect(this.#send, this.#maxFrameBytes);
+    const values = new WholeValues({
+      ...deps,
+      hasRoom: () => sender.bytes < deps.limits.window,
+      send: (request, done) => {
+        sender.putRequest(request);
+        sender.whenApplied(done);
+        sender.flush();
+      },
+    });
+    return { sender, values };
+  }
+
+  #discardWholeValues(): void {
+    this.#fallback?.values.clear();
+    this.#fallback?.sender.discard();
+  }
+
+  /** Counts one response. With FUTURE_TIMESTAMP, `version` is the lowest rejected version. */
   onResponse(id: number, status: number, nowMs: number, version = 0n): void {
     const frame = this.#frameOf(id);
     const state = this.#frames.get(frame);
@@ -328,10 +400,10 @@ export class Sender {
     }
   }
 
-  /** Maps a 32-bit request id back to the frame position at or after `base`. */
+  /** Maps a request id back to the frame position at or after `base`. */
   #frameOf(id: number): number {
     const { base } = this.#outbox;
-    return base + ((id - idOf(base)) >>> 0);
+    return base + ((id - base) & POSITION_MASK);
   }
 
   #acknowledge(): void {

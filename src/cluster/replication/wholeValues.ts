@@ -1,0 +1,110 @@
+/**
+ * Sends a peer the whole value of a key in place of the edits that it could not apply.
+ *
+ *   BEHIND ─▶ read the key from the local store ─▶ MERGE ─▶ applied ─▶ its edits are acknowledged
+ *
+ * A key has one value on its way at a time, which stands for all edits up to its version. If this
+ * node no longer has an edit, the edit counts as rejected. If it has evicted the key, it sends a
+ * tombstone just below the edit, so that the peer does not serve the older collection.
+ */
+import type { Clock } from '../../base/clock.js';
+import { higherVersion } from '../../base/databases.js';
+import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  decodeReplicaResponse,
+  mergeRequest,
+  peekRequest,
+  tombstoneRequest,
+} from './replicaRequests.js';
+
+export interface LocalStore {
+  readonly clock: Pick<Clock, 'nowMs'>;
+  /** Sends a request to the local store. Calls back once, asynchronously. */
+  readonly sendLocal: (request: Uint8Array, callback: ResponseCallback) => void;
+}
+
+export interface WholeValuesDeps extends LocalStore {
+  /** Whether another value may be read. It bounds the memory that the values take. */
+  readonly hasRoom: () => boolean;
+  /** Sends a MERGE, and calls back once the peer has applied or permanently rejected it. */
+  readonly send: (request: Uint8Array, done: () => void) => void;
+  readonly onRejected: (status: number) => void;
+}
+
+interface BehindKey {
+  readonly name: string;
+  readonly key: Uint8Array;
+  edits: { readonly version: bigint; readonly done: () => void }[];
+}
+
+export class WholeValues {
+  sentCount = 0;
+  readonly #deps: WholeValuesDeps;
+  /** By the key's bytes as a Latin-1 string. */
+  readonly #keys = new Map<string, BehindKey>();
+  /** The keys that are still to be read, oldest first. */
+  readonly #unread = new Set<BehindKey>();
+  #isReading = false;
+
+  constructor(deps: WholeValuesDeps) {
+    this.#deps = deps;
+  }
+
+  /** Calls back once the peer has this version of the key or a newer one, or after `onRejected`. */
+  replace(key: Uint8Array, version: bigint, done: () => void): void {
+    const name = Buffer.from(key).toString('latin1');
+    let behind = this.#keys.get(name);
+    if (behind === undefined) {
+      behind = { name, key: Uint8Array.from(key), edits: [] };
+      this.#keys.set(name, behind);
+      this.#unread.add(behind);
+    }
+    behind.edits.push({ version, done });
+    this.readNext();
+  }
+
+  /** Forgets all edits without calling back. */
+  clear(): void {
+    this.#keys.clear();
+    this.#unread.clear();
+  }
+
+  /** Must also be called periodically, to retry a read that has failed. */
+  readNext(): void {
+    if (this.#unread.size === 0 || this.#isReading || !this.#deps.hasRoom()) return;
+    const behind = this.#unread.values().next().value as BehindKey;
+    // An edit that is reported during the read may be newer than the value.
+    const editVersion = behind.edits.map(({ version }) => version).reduce(higherVersion);
+    this.#isReading = true;
+    this.#deps.sendLocal(peekRequest(behind.key, true), (response) => {
+      this.#isReading = false;
+      if (response === undefined || response.status === STATUS.BUSY) return;
+      if (this.#unread.delete(behind)) this.#send(behind, editVersion, response);
+      this.readNext();
+    });
+  }
+
+  #send(behind: BehindKey, editVersion: bigint, response: ResponseReader): void {
+    const { clock, send, onRejected } = this.#deps;
+    const local = decodeReplicaResponse('', response);
+    const version = local?.version ?? 0n;
+    if (version < editVersion) onRejected(STATUS.BEHIND);
+    const request =
+      local?.version === undefined
+        ? tombstoneRequest(behind.key, editVersion - 1n, clock.nowMs())
+        : mergeRequest(behind.key, local, clock.nowMs());
+    this.sentCount++;
+    send(request, () => this.#finish(behind, higherVersion(version, editVersion)));
+  }
+
+  #finish(behind: BehindKey, upToVersion: bigint): void {
+    const finished = behind.edits.filter(({ version }) => version <= upToVersion);
+    behind.edits = behind.edits.filter(({ version }) => version > upToVersion);
+    if (behind.edits.length > 0) this.#unread.add(behind);
+    else this.#keys.delete(behind.name);
+    for (const { done } of finished) done();
+    this.readNext();
+  }
+}
