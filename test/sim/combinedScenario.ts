@@ -8,12 +8,14 @@
  * - Reads, writes and read-modify-writes succeed during the faults, and a running node responds to
  *   every request.
  * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
+ * - Large collections keep their acknowledged edits (`editWorkload.ts`).
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Config } from '../../src/config/config.js';
 import { statusName } from '../../src/protocol/status.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { simulatedConfig } from './config.js';
+import { EditWorkload } from './editWorkload.js';
 import { FullNode, Volume } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
@@ -62,6 +64,7 @@ class CombinedScenario {
   readonly #random: Random;
   readonly #network: TcpNetwork;
   readonly #workload: QuorumWorkload;
+  readonly #edits: EditWorkload;
   readonly #config: Config;
   readonly #nodes = new Map<Host, FullNode>();
   readonly #volumes = new Map<Host, Volume>();
@@ -77,6 +80,7 @@ class CombinedScenario {
     this.#random = seededRandom(seed ^ 0x2545f491);
     this.#network = new TcpNetwork(this.#world);
     this.#workload = new QuorumWorkload(this.#world);
+    this.#edits = new EditWorkload(this.#world, seed);
     const length = this.#random.below(3) === 0 ? 4 : 3;
     const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
     const strategy = STRATEGIES[seed % STRATEGIES.length];
@@ -115,6 +119,7 @@ class CombinedScenario {
     if (!this.#isWorking) return;
     const nodes = [...this.#nodes.values()];
     this.#workload.sendRandom(nodes[random.below(nodes.length)] as FullNode);
+    this.#edits.step(nodes);
     scheduler.at(nowMs + 2 * STEP_MS * random.fraction(), () => this.#work());
   }
 
@@ -176,6 +181,10 @@ class CombinedScenario {
       return owners.length !== 3 || distinct.size > 1;
     });
     if (diverged !== undefined) this.#violations.add(`the owners of ${diverged} did not converge`);
+    const copiesOf = (key: string) =>
+      nodes.filter(({ view }) => view.holds(Buffer.from(key))).map((owner) => owner.peek(key));
+    for (const it of this.#edits.checkConvergence(copiesOf)) this.#violations.add(it);
+    for (const it of this.#edits.checkAcknowledged(copiesOf)) this.#violations.add(it);
   }
 
   #readAllKeys(): void {

@@ -7,6 +7,7 @@ import type { Timer } from '../../src/base/timers.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
 import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
 import { encodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
+import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
 import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
@@ -125,7 +126,8 @@ export class DataNode implements Process {
     this.#observer = this.store.openLane(1);
     const { view } = this;
     // Peers react to a new run id with repair. Without repair nodes never crash and send none.
-    const progress = ReplicationProgress.create(2, hasRepair ? host.runId : undefined, maxSkewMs);
+    const runId = hasRepair ? host.runId : undefined;
+    const progress = ReplicationProgress.create(store.lanes, runId, maxSkewMs);
     progress.replicaState.setLostWrites(isRecovering);
     simulateWakeups(progress, timers);
     this.#progress = progress;
@@ -286,9 +288,13 @@ export class DataNode implements Process {
     return this.#progress.replicaState.isRecovering;
   }
 
+  lags(): PeerLag[] {
+    return this.#replicator.lags();
+  }
+
   /** Number of writes that peers have not acknowledged. */
   get lag(): number {
-    return this.#replicator.lags().reduce((sum, { records }) => sum + records, 0);
+    return this.lags().reduce((sum, { records }) => sum + records, 0);
   }
 
   get clockIssue(): string | undefined {

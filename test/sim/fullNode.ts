@@ -18,6 +18,8 @@ import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
+import { type Request, requestFrame } from '../../src/protocol/request.js';
+import type { ResponseReader } from '../../src/protocol/responseReader.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -208,6 +210,14 @@ export class FullNode implements Process {
   /** Opens a client connection. */
   connect(respond: (responses: Uint8Array) => void): AcceptedConnection {
     return this.#accept(CLIENT, respond);
+  }
+
+  /** Sends one request as a client of this node. */
+  send(request: Omit<Request, 'id'>, callback: (response: ResponseReader) => void): void {
+    if (!this.#isRunning) return;
+    this.#thread.pipeline.call(CLIENT, requestFrame({ ...request, id: 0 }), (response) => {
+      if (this.#isRunning) callback(response);
+    });
   }
 
   #accept(principal: Principal, respond: (responses: Uint8Array) => void): AcceptedConnection {

@@ -13,6 +13,8 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'unconfirmed-cluster-serves': 1,
   'migration-committed-early': 1,
   'acknowledged-early': 1,
+  'tickets-ignored': 1,
+  'acknowledged-on-behind': 1,
   'dot-by-node-name': 1,
   'lower-epoch-accepted': 1,
   'stale-reads': 1,

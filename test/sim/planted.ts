@@ -232,6 +232,27 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'if (true) {',
     description: 'replication progress advances past unsent writes',
   },
+  'tickets-ignored': {
+    scenario: 'edits',
+    file: 'src/cluster/replication/ticketOrder.js',
+    find: 'cursor.ticket = feed.ticket();',
+    replace: 'cursor.ticket = 0;',
+    description: 'edits are replicated feed by feed',
+  },
+  'acknowledged-on-behind': {
+    scenario: 'edits',
+    file: 'src/cluster/replication/wholeValues.js',
+    find: 'behind.edits.push({ version, done });',
+    replace: 'behind.edits.push({ version, done() {} }); done();',
+    description: 'an edit that gets BEHIND is acknowledged before the replica has the value',
+  },
+  'behind-ignored': {
+    scenario: 'replication',
+    file: 'src/cluster/replication/sender.js',
+    find: 'status !== STATUS.BEHIND',
+    replace: 'true',
+    description: 'a replica that cannot apply an edit does not get the whole value',
+  },
   'lost-hint': {
     scenario: 'replication',
     file: 'src/cluster/replication/hints/hintBuffer.js',

@@ -8,6 +8,7 @@
  * - A read at `one` with a read-your-writes token sees that client's writes, on any node.
  * - In the end all owners of a key agree, and none has a version older than an acknowledged one,
  *   even if the last acknowledged write has expired.
+ * - The same holds for edits of large collections (`editWorkload.ts`).
  *
  * A crashed node restarts with its store, as if its data log were complete, but loses its
  * replication queue; repair must cover that. A wiped node may lose writes acknowledged at `one`,
@@ -29,6 +30,7 @@ import {
 import type { Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { DataNode } from './dataNode.js';
+import { EditWorkload } from './editWorkload.js';
 import { type Fault, FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import type { Report } from './report.js';
@@ -78,6 +80,7 @@ class ReplicationScenario {
   readonly #acked = new Map<string, bigint>();
   readonly #quorum = new Map<string, bigint>();
   readonly #tokenClients = [1, 2].map(() => new TokenClient());
+  readonly #edits: EditWorkload;
   readonly #topology: Topology;
   /**
    * Even seeds have repair and crashes. In odd seeds, replication, hints and resends must be
@@ -103,6 +106,7 @@ class ReplicationScenario {
     this.#hasRepair = seed % 2 === 0;
     this.#allowsDoubleWipe = seed % 8 === 0;
     this.#world = new World(seed);
+    this.#edits = new EditWorkload(this.#world, seed, (...edit) => this.#checkMajority(...edit));
     const count = 3 + this.#world.random.below(this.#hasRepair ? 5 : 3);
     this.#hosts = Array.from({ length: count }, () => this.#world.addHost());
     this.#topology = topologyOf(this.#hosts, TOPOLOGY_VERSION);
@@ -185,6 +189,8 @@ class ReplicationScenario {
       else this.#setExpiring(node, `e${key}`, level);
     }
     for (const client of this.#tokenClients) this.#stepTokenClient(client);
+    const running = this.#hosts.filter((host) => host.running);
+    this.#edits.step(running.flatMap(({ id }) => this.#nodes.get(id) ?? []));
   }
 
   #stepTokenClient(client: TokenClient): void {
@@ -353,6 +359,9 @@ class ReplicationScenario {
       for (let n = 0; n < KEYS; n++) this.#checkKey(`${prefix}${n}`);
     }
     for (let n = 0; n < KEYS; n++) this.#checkExpiring(`e${n}`);
+    const copiesOf = (key: string) => this.#ownersOf(key).map((owner) => owner.peek(key));
+    this.#violations.push(...this.#edits.checkConvergence(copiesOf));
+    if (!this.#hadDoubleWipe) this.#violations.push(...this.#edits.checkAcknowledged(copiesOf));
     const lag = [...this.#nodes.values()].reduce((sum, node) => sum + node.lag, 0);
     if (this.#isAnyRecovering) this.#violations.push('a node is still recovering at the end');
     if (lag > 0) this.#violations.push('replication lag is not zero at the end');

@@ -1,6 +1,7 @@
 import { runBootstrap } from './bootstrapScenario.js';
 import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
+import { runEdits } from './editsScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
@@ -19,6 +20,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   bootstrap: runBootstrap,
   rebalance: runRebalance,
   replication: runReplication,
+  edits: runEdits,
   failover: runFailover,
   stale: runStale,
   siblings: runSiblings,

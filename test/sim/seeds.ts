@@ -12,6 +12,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   bootstrap: byTier({ ci: 8, nightly: 400 }),
   rebalance: byTier({ ci: 2, nightly: 60 }),
   replication: byTier({ ci: 2, nightly: 40 }),
+  edits: byTier({ ci: 4, nightly: 30 }),
   raft: byTier({ ci: 6, nightly: 300 }),
   strong: byTier({ ci: 4, nightly: 200 }),
   operator: byTier({ ci: 12, nightly: 200 }),

@@ -8,6 +8,7 @@
  * - Once the migration commits, every majority of a key's new owners includes one that has each
  *   write acknowledged at `quorum`, by any node, before or after the commit.
  * - A read at `quorum` on any node sees every earlier write acknowledged at `quorum`.
+ * - Large collections that are edited while they migrate keep their acknowledged edits.
  *
  * Topology changes are applied directly; the `consensus` scenario covers agreeing on them.
  * Replication, streaming and rebalancing are production code. Anti-entropy is off, because it would
@@ -21,6 +22,7 @@ import { applyChange } from '../../src/topology/change.js';
 import type { Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { DataNode } from './dataNode.js';
+import { EditWorkload } from './editWorkload.js';
 import type { Host } from './host.js';
 import { GOSSIP_PORT } from './memberNode.js';
 import type { Report } from './report.js';
@@ -53,6 +55,7 @@ class StaleScenario {
   /** The highest acknowledged version of each key. */
   readonly #acked = new Map<string, bigint>();
   readonly #faults = { cut: 0, committed: 0, failedWrites: 0, failedReads: 0 };
+  readonly #edits: EditWorkload;
   #newest: Topology;
   #count = 0;
   #uniqueKeys = 0;
@@ -60,6 +63,7 @@ class StaleScenario {
   constructor(seed: number) {
     this.#seed = seed;
     this.#world = new World(seed);
+    this.#edits = new EditWorkload(this.#world, seed, (...edit) => this.#onAcknowledged(...edit));
     const { random } = this.#world;
     this.#hosts = Array.from({ length: 4 + random.below(3) }, () => this.#world.addHost());
     this.#joiner = this.#hosts.at(-1) as Host;
@@ -132,13 +136,22 @@ class StaleScenario {
       node.send({ ...request, level: LEVEL_QUORUM, deadlineMs: WRITE_DEADLINE_MS }, (response) => {
         const isStale = this.#faults.committed > 0 && node.view.self === this.#stale.id;
         if (isStale && response.status !== STATUS.OK) this.#faults.failedWrites++;
-        if (response.status !== STATUS.OK) return;
-        this.#count++;
-        const version = response.version() ?? 0n;
-        if (version > (this.#acked.get(key) ?? 0n)) this.#acked.set(key, version);
-        if (this.#faults.committed > 0) this.#checkQuorum(key, version);
+        if (response.status === STATUS.OK) this.#onAcknowledged(key, response.version() ?? 0n);
       });
     }
+  }
+
+  #onAcknowledged(key: string, version: bigint): void {
+    this.#count++;
+    if (version > (this.#acked.get(key) ?? 0n)) this.#acked.set(key, version);
+    if (this.#faults.committed > 0) this.#checkQuorum(key, version);
+  }
+
+  #checkEdits(): void {
+    const owners = (key: string) => this.#view.groupsOf(Buffer.from(key)).flat();
+    const copiesOf = (key: string) =>
+      owners(key).flatMap(({ id }) => this.#nodes.get(id)?.peek(key) ?? []);
+    for (const violation of this.#edits.checkAcknowledged(copiesOf)) this.#violations.add(violation);
   }
 
   #read(): void {
@@ -160,6 +173,7 @@ class StaleScenario {
     const { scheduler, nowMs } = this.#world;
     this.#write();
     this.#read();
+    this.#edits.step([...this.#nodes.values()]);
     if (nowMs + STEP_MS < untilMs) scheduler.at(nowMs + STEP_MS, () => this.#work(untilMs));
   }
 
@@ -218,6 +232,7 @@ class StaleScenario {
       );
     // The stale node's writes wait for the newer topology, and fail only at their deadline.
     world.run(WORK_MS + WRITE_DEADLINE_MS - world.nowMs);
+    this.#checkEdits();
     for (const rebalancer of this.#rebalancers.values()) rebalancer.stop();
     for (const node of this.#nodes.values()) node.stop();
     return {

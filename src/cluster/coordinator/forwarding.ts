@@ -8,23 +8,25 @@
  * 2. With a read-your-writes token, it waits for the target's clock to pass the token's writes.
  * 3. It forwards the write.
  * 4. If this node is an owner too, it fetches the result, which the client's next read finds here.
+ *    The result of an edit may be a large collection, so it first waits for replication.
  */
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import { isReadModifyWrite } from '../../protocol/commands.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { OP_ELEMENTS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import type { KeyRequest } from './keyRequest.js';
-import { syncKey } from './keySync.js';
+import { mayUseElements, syncKey } from './keySync.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
 
 /** Exactly one of the three callbacks is called for each request. */
 export interface ForwardingDeps extends ReplicaAccess {
-  readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark'>;
+  readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark' | 'awaitWritesOf'>;
   readonly respond: (request: KeyRequest, response: Uint8Array) => void;
   readonly reject: (request: KeyRequest, status: number) => void;
   /** The next target is this node. */
@@ -120,29 +122,42 @@ export class Forwarding {
     deadlineMs: number,
     done: () => void,
   ): void {
-    const { view, progress } = this.#deps;
-    const self = view.memberOf(view.self);
-    // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
-    if (self === undefined || !view.holds(request.key) || progress.isSkewExceeded) done();
-    // Such a session neither writes nor reads this node's copy.
-    else if (request.session.routesToLeader) done();
+    const self = this.#ownerToSync(request);
+    if (self === undefined) done();
     else {
       const groups = [[self, other]];
       syncKey(this.#deps, { request, groups, level: 'all', target: to, deadlineMs }, done);
     }
   }
 
+  /** This node, if steps 1 and 4 apply to its copy of the key. */
+  #ownerToSync({ key, session }: KeyRequest): Member | undefined {
+    const { view, progress } = this.#deps;
+    // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
+    if (!view.holds(key) || progress.isSkewExceeded) return undefined;
+    // Such a session neither writes nor reads this node's copy.
+    return session.routesToLeader ? undefined : view.memberOf(view.self);
+  }
+
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
-    const { view, clock, respond } = this.#deps;
+    const { respond } = this.#deps;
     const relayed = responseWithId(request.id, response);
     if (request.isRead || response.status >= FIRST_ERROR || request.session.slot < 0) {
       respond(request, relayed);
       return;
     }
-    const done = (): void => this.#recordWatermark(request, target, relayed);
-    // Step 4. A chain acknowledges a write only when the node that serves its reads has it.
-    if (view.topology?.strategy === 'chain') done();
-    else this.#sync(request, target, view.self, clock.monotonicMs() + FETCH_RESULT_MS, done);
+    this.#fetchResult(request, target, () => this.#recordWatermark(request, target, relayed));
+  }
+
+  /** Step 4. */
+  #fetchResult(request: KeyRequest, target: Member, done: () => void): void {
+    const { view, clock, readYourWrites } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + FETCH_RESULT_MS;
+    const fetch = (): void => this.#sync(request, target, view.self, deadlineMs, done);
+    // A chain acknowledges a write only when the node that serves its reads has it.
+    if (view.topology?.strategy === 'chain' || request.opcode === OP_ELEMENTS) done();
+    else if (!mayUseElements(request) || this.#ownerToSync(request) === undefined) fetch();
+    else readYourWrites.awaitWritesOf(target, deadlineMs, (hasAll) => (hasAll ? done() : fetch()));
   }
 
   /** With a token, fetches the watermark of the write before responding. */

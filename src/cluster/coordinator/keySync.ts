@@ -7,10 +7,10 @@ import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
-import { FLAG_NO_VALUE } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, OP_CALL, OP_EDIT, OP_ELEMENTS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { resolveVersions } from '../replication/readRepair.js';
-import { isMerged, mergeRequest, type ReplicaResponse } from '../replication/replicaRequests.js';
+import { decodeReplicaResponse, isMerged, mergeRequest, peekRequest, type ReplicaResponse } from '../replication/replicaRequests.js';
 import type { KeyRequest } from './keyRequest.js';
 import { type ReplicaAccess, readFromOwners } from './quorumRead.js';
 
@@ -29,6 +29,11 @@ export interface KeySync {
 /** The owners' responses, or the cause of a failure. After `outdated`, the owners have changed. */
 export type SyncResult = readonly ReplicaResponse[] | 'failed' | 'outdated';
 
+/** Whether a request may use a few elements of a collection, which is too large to copy for it. */
+export function mayUseElements({ opcode }: KeyRequest): boolean {
+  return opcode === OP_EDIT || opcode === OP_ELEMENTS || opcode === OP_CALL;
+}
+
 /** Calls `done` once, asynchronously. */
 export function syncKey(
   deps: ReplicaAccess,
@@ -43,6 +48,7 @@ export function syncKey(
     groups,
     reservation: request.reservation as MemoryReservation,
     flags: FLAG_NO_VALUE,
+    omitsValues: mayUseElements(request),
     onResolved: (responses: readonly ReplicaResponse[]): void => {
       replicas = responses;
     },
@@ -50,35 +56,60 @@ export function syncKey(
   readFromOwners(deps, read, deadlineMs, (response) => {
     if (response === undefined) done('outdated');
     else if (replicas === undefined) done('failed');
-    else mergeNewest(deps, sync, replicas, done);
+    else copyNewest(deps, sync, replicas, done);
   });
 }
 
-function mergeNewest(
-  { view, progress, clock, forwarder, callLocal }: ReplicaAccess,
-  { request, target, deadlineMs }: KeySync,
+function copyNewest(
+  deps: ReplicaAccess,
+  sync: KeySync,
   replicas: readonly ReplicaResponse[],
   done: (result: SyncResult) => void,
 ): void {
+  const { request, target, deadlineMs } = sync;
   const source = newestOf(replicas);
   const stored = replicas.find(({ id }) => id === target);
   const isCurrent = stored?.version === source?.version && stored?.tombstone === source?.tombstone;
-  if (source?.version === undefined || isCurrent) {
-    done(replicas);
-    return;
+  const onMerged = (isDone: boolean): void => done(isDone ? replicas : 'failed');
+  if (source?.version === undefined || isCurrent) done(replicas);
+  else if (source.tombstone || !mayUseElements(request)) merge(deps, sync, source, onMerged);
+  else {
+    sendTo(deps, source.id, peekRequest(request.key, true), deadlineMs, (response) => {
+      const fits = response && request.reservation?.tryReserve(response.bodyEnd - response.bodyAt);
+      merge(deps, sync, fits ? decodeReplicaResponse(source.id, response) : undefined, onMerged);
+    });
   }
-  const member = view.memberOf(target);
+}
+
+function merge(
+  deps: ReplicaAccess,
+  { request, target, deadlineMs }: KeySync,
+  source: ReplicaResponse | undefined,
+  done: (isDone: boolean) => void,
+): void {
+  const { view, progress, clock } = deps;
   const nowMs = clock.nowMs();
-  const isFromWrongClock = versionTimeMs(source.version) > nowMs + progress.maxVersionLeadMs(nowMs);
+  const maxTimeMs = nowMs + progress.maxVersionLeadMs(nowMs);
+  if (source?.version === undefined || versionTimeMs(source.version) > maxTimeMs) done(false);
   // The source may have been demoted during the read.
-  if (member === undefined || isFromWrongClock || !view.canRepairFrom(source.id)) {
-    done('failed');
-    return;
+  else if (!view.canRepairFrom(source.id)) done(false);
+  else {
+    const frame = mergeRequest(request.key, source, nowMs);
+    sendTo(deps, target, frame, deadlineMs, (response) => done(isMerged(response)));
   }
-  const merge = mergeRequest(request.key, source, nowMs);
-  const callback: ResponseCallback = (merged) => done(isMerged(merged) ? replicas : 'failed');
-  if (target === view.self) callLocal(merge, callback);
-  else forwarder.request(member, merge, deadlineMs, callback);
+}
+
+function sendTo(
+  { view, forwarder, callLocal }: ReplicaAccess,
+  id: string,
+  request: Uint8Array,
+  deadlineMs: number,
+  callback: ResponseCallback,
+): void {
+  const member = view.memberOf(id);
+  if (member === undefined) callback(undefined);
+  else if (id === view.self) callLocal(request, callback);
+  else forwarder.request(member, request, deadlineMs, callback);
 }
 
 /** The newest item or tombstone. A clear that is newer than all of them counts as a tombstone. */

@@ -113,6 +113,8 @@ export interface QuorumReadDeps {
   readonly flags: number;
   /** The item type that the client asks for. Default: 0, a plain value. */
   readonly type?: number;
+  /** Whether the owners report only their versions. It needs `onResolved`. */
+  readonly omitsValues?: boolean;
   readonly owners: OwnerGroups;
   readonly level: ConsistencyLevel;
   /** The version of the topology that names the owners. */
@@ -148,7 +150,7 @@ const STRAGGLER_WAIT_MS = 250;
 const MAX_RETAINED_BYTES = 16 * 1024;
 
 export interface QuorumReadRequest
-  extends Pick<QuorumReadDeps, 'key' | 'flags' | 'type' | 'level' | 'required'> {
+  extends Pick<QuorumReadDeps, 'key' | 'flags' | 'type' | 'omitsValues' | 'level' | 'required'> {
   readonly groups: readonly (readonly Member[])[];
   readonly reservation: MemoryReservation;
   /** If set, gets the owners' responses once the level is met, and there is no read repair. */
@@ -176,8 +178,9 @@ class QuorumRead {
   }
 
   start(): void {
-    const { key, owners, level, topologyVersion, send, isReachable } = this.#deps;
-    const request = quorumPeekRequest(key, CONSISTENCY_LEVELS.indexOf(level), topologyVersion);
+    const { key, owners, level, topologyVersion, omitsValues, send, isReachable } = this.#deps;
+    const levelCode = CONSISTENCY_LEVELS.indexOf(level);
+    const request = quorumPeekRequest(key, levelCode, topologyVersion, !omitsValues);
     for (const id of new Set([...owners.flat(), ...this.#required])) {
       if (isReachable(id)) this.#outstanding.add(id);
       send(id, request, (response) => this.#onResponse(id, response));

@@ -354,6 +354,14 @@ export class ReadYourWrites {
     this.#sendCheck(member, undefined, callback, deadlineMs);
   }
 
+  /** Waits briefly for a member's writes so far, and reports whether they have all arrived. */
+  awaitWritesOf(member: Member, deadlineMs: number, done: (hasAll: boolean) => void): void {
+    this.fetchWatermark(member, deadlineMs, (watermark) => {
+      if (watermark === undefined) done(false);
+      else this.#checkAll([watermark], () => done(this.#hasReached(watermark)));
+    });
+  }
+
   /** Handles a peer's CHECK_WATERMARK. */
   handleCheck(session: Session, reader: RequestReader, frame: Uint8Array): void {
     const { clock, progress, view } = this.#deps;

@@ -5,6 +5,7 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { Sender } from '../../../../src/cluster/replication/sender.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, member } from '../support/clusters.js';
+import { NO_LOCAL_STORE } from '../support/pair.js';
 
 const MIN_FUTURE_VERSION = 100n;
 
@@ -14,6 +15,7 @@ test('a successor waits for its hints, except those with future timestamps', () 
   view.setTopology({ ...firstTopology([member('a'), member('b')]), strategy: 'primary-replica' });
   const hints = new HintBuffer({ bytes: 1000, ageMs: 1000 });
   const sender = new Sender({
+    ...NO_LOCAL_STORE,
     limits: { window: 1000, capacity: 1000 },
     onDropped: () => {},
     onFutureTimestamp: () => {},
@@ -25,7 +27,7 @@ test('a successor waits for its hints, except those with future timestamps', () 
     clocks: { minFutureVersion: MIN_FUTURE_VERSION },
     hints,
     peers: new Map([['b', { sender, hintDispatcher: { abandonBatch() {} }, row: 0 }]]),
-    pump: () => false,
+    fanOut: { pump: () => false, isBlocked: false },
   });
   const record = new Uint8Array(10);
   hints.add('b', { key: 'of a clock that was wrong', version: MIN_FUTURE_VERSION, record }, 0);

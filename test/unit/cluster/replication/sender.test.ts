@@ -11,7 +11,7 @@ import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
-import { LIMITS, Pair, viewOf } from '../support/pair.js';
+import { NO_LOCAL_STORE, LIMITS, Pair, viewOf } from '../support/pair.js';
 
 function ping(): Uint8Array {
   return requestFrame({ id: 0, opcode: OP.PING });
@@ -55,6 +55,7 @@ describe('Sender and FanOut', () => {
     const sent: Uint8Array[] = [];
     let [number, outdated] = [3, 0];
     const sender = new Sender({
+      ...NO_LOCAL_STORE,
       limits: LIMITS,
       onDropped: () => {},
       onFutureTimestamp: () => {},
@@ -361,6 +362,7 @@ describe('replication lag', () => {
   test('is the age of the oldest unacknowledged write', () => {
     const sent: Uint8Array[] = [];
     const sender = new Sender({
+      ...NO_LOCAL_STORE,
       limits: LIMITS,
       onDropped: () => {},
       onFutureTimestamp: () => {},

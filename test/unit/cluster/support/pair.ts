@@ -1,6 +1,7 @@
 import { FanOut } from '../../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
+import type { ResponseCallback } from '../../../../src/pipeline/localClient.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { MIB, Rig } from '../../../support/rig.js';
@@ -8,6 +9,9 @@ import { firstTopology, member } from './clusters.js';
 
 /** Default outbox limits. */
 export const LIMITS = { window: 4 * MIB, capacity: 8 * MIB };
+
+/** For a sender that never gets BEHIND. */
+export const NO_LOCAL_STORE = { clock: { nowMs: () => 0 }, sendLocal: () => {} };
 
 /** The view of `self` in a cluster of `ids` with the given replication factor. */
 export function viewOf(self: string, ids: readonly string[], replicas: number): ClusterView {
@@ -26,9 +30,11 @@ export function viewOf(self: string, ids: readonly string[], replicas: number): 
 export class Pair {
   readonly node: Rig;
   readonly otherLane: Rig;
-  readonly peer = new Rig();
-  readonly progress = ReplicationProgress.create(2);
-  readonly row = this.progress.allocateRow('b') ?? 0;
+  readonly peer = new Rig({ feedBytes: MIB });
+  readonly progress: ReplicationProgress;
+  readonly row: number;
+  /** The sender's requests to its own store that have no response yet. */
+  readonly reads: { request: Uint8Array; callback: ResponseCallback }[] = [];
   readonly dropped: Uint8Array[] = [];
   readonly rejected: number[] = [];
   readonly deferred: Uint8Array[] = [];
@@ -38,13 +44,17 @@ export class Pair {
   readonly feeds: ReturnType<Rig['arena']['openFeed']>[];
   nowMs = 0;
 
-  constructor(limits = LIMITS, replicas = 2, ids = ['a', 'b'], feedBytes = MIB) {
-    this.node = new Rig({ feedBytes, lanes: 2 });
+  constructor(limits = LIMITS, replicas = 2, ids = ['a', 'b'], feedBytes = MIB, { lanes, arenas } = { lanes: 2, arenas: 1 }) {
+    this.node = new Rig({ feedBytes, lanes, arenas });
+    this.progress = ReplicationProgress.create(lanes * arenas);
+    this.row = this.progress.allocateRow('b') ?? 0;
     this.otherLane = this.node.onLane(1);
-    this.node.arena.publish(true, 'peers');
-    this.feeds = [0, 1].map((lane) => this.node.arena.openFeed(lane, 'peers'));
+    this.node.store.publish(true, 'peers');
+    this.feeds = this.node.store.openAllFeeds('peers');
     this.sender = new Sender({
       limits,
+      clock: { nowMs: () => this.node.nowMs },
+      sendLocal: (request, callback) => this.reads.push({ request, callback }),
       onDropped: (frames) => this.dropped.push(...frames),
       onFutureTimestamp: (frame) => this.deferred.push(frame),
       onRejected: (status) => this.rejected.push(status),
@@ -52,6 +62,7 @@ export class Pair {
     this.view = viewOf('a', ids, replicas);
     this.fanOut = new FanOut({
       feeds: this.feeds,
+      arenas,
       view: this.view,
       progress: this.progress,
       clock: { nowMs: () => this.node.nowMs, monotonicMs: () => this.nowMs },
@@ -67,7 +78,16 @@ export class Pair {
     for (const { bytes } of this.peer.send(frame)) {
       const reader = new ResponseReader();
       reader.reset(bytes);
-      while (reader.next()) this.sender.onResponse(reader.id, reader.status, this.nowMs);
+      while (reader.next()) this.sender.receive(reader, this.nowMs);
+    }
+  }
+
+  /** Responds to the sender's requests to its own store, including those that follow from them. */
+  finishReads(): void {
+    for (let read = this.reads.shift(); read !== undefined; read = this.reads.shift()) {
+      const reader = new ResponseReader();
+      reader.reset(this.node.send(read.request)[0]?.bytes ?? new Uint8Array());
+      read.callback(reader.next() ? reader : undefined);
     }
   }
 

@@ -5,6 +5,7 @@ import { ReplicationProgress } from '../../../../../src/cluster/replication/repl
 import { Sender } from '../../../../../src/cluster/replication/sender.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
 import { encodeRequest, OP } from '../../../../support/wire.js';
+import { NO_LOCAL_STORE } from '../../support/pair.js';
 
 const LIMITS = { window: 1000, capacity: 1000 };
 
@@ -18,6 +19,7 @@ function open() {
   const sent: Uint8Array[] = [];
   let repairRequests = 0;
   const sender = new Sender({
+    ...NO_LOCAL_STORE,
     limits: LIMITS,
     onDropped: () => {
       dispatcher.abandonBatch();

@@ -1,0 +1,180 @@
+/**
+ * The `edits` scenario: three nodes on a network without faults, and a few large collections. The
+ * seed selects the replication strategy.
+ *
+ * - While four lanes of one node edit them, each replica gets each collection whole only once.
+ * - An edit through any node, and a read of an element, moves no collection between nodes.
+ * - An edit at `all` is acknowledged only when every owner has it, even one that had lost the key.
+ */
+import { dropRequest } from '../../src/cluster/replication/replicaRequests.js';
+import { encodeQuery, type Operation } from '../../src/protocol/elements.js';
+import { requestFrame } from '../../src/protocol/request.js';
+import { STATUS } from '../../src/protocol/status.js';
+import {
+  LEVEL_ALL,
+  LEVEL_ONE,
+  LEVEL_QUORUM,
+  OP_ELEMENTS,
+  TYPE_LIST,
+} from '../../src/protocol/wire.js';
+import type { StoreLane } from '../../src/store/lane.js';
+import type { Strategy } from '../../src/topology/topology.js';
+import { DataNode } from './dataNode.js';
+import { contentOf, editRequest } from './editWorkload.js';
+import type { Host } from './host.js';
+import type { Report } from './report.js';
+import { createStore } from './store.js';
+import { topologyOf } from './topology.js';
+import { World } from './world.js';
+
+const STRATEGIES: readonly Strategy[] = ['chain', 'multi-master', 'primary-replica'];
+/** The lanes below these belong to the node's pipeline and to its observer. */
+const WRITER_LANES = [2, 3, 4, 5];
+const KEYS = ['{tag}0', '{tag}1', '{tag}2'] as const;
+const ELEMENTS = 120;
+const PADDING_BYTES = 200;
+const EDITS = 1_000;
+const SETTLE_MS = 3_000;
+const REQUEST_MS = 100;
+
+interface Member {
+  readonly host: Host;
+  readonly node: DataNode;
+  readonly lanes: readonly StoreLane[];
+}
+
+class EditsScenario {
+  readonly #seed: number;
+  readonly #world: World;
+  /** In the order of the keys' owners, so the first one executes all edits. */
+  readonly #members: readonly [Member, ...Member[]];
+  readonly #violations = new Set<string>();
+  #edits = 0;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#world = new World(seed);
+    // No jitter, because a real link preserves order.
+    Object.assign(this.#world.network.conditions, { jitterMs: 0 });
+    const hosts = [0, 1, 2].map(() => this.#world.addHost());
+    const strategy = STRATEGIES[seed % STRATEGIES.length] as Strategy;
+    const topology = { ...topologyOf(hosts, 1), strategy };
+    const members: Member[] = [];
+    for (const host of hosts) {
+      host.start(() => {
+        const store = createStore(host, 2 + WRITER_LANES.length);
+        const node = new DataNode(host, topology, undefined, true, store);
+        node.view.confirm(topology.version);
+        members.push({ host, node, lanes: WRITER_LANES.map((lane) => store.openLane(lane)) });
+        return node;
+      });
+    }
+    const [owners = []] = members[0]?.node.view.groupsOf(Buffer.from(KEYS[0])) ?? [];
+    const ordered = owners.flatMap(({ id }) => members.filter(({ host }) => host.id === id));
+    this.#members = ordered as [Member, ...Member[]];
+  }
+
+  #push(paddingBytes = 0): Operation {
+    return { kind: 'pushRight', member: Buffer.from(`${this.#edits++}`.padEnd(paddingBytes)) };
+  }
+
+  /** Executes a frame on a random lane, as one of the node's threads would. */
+  #execute({ host, node, lanes }: Member, frame: Uint8Array): void {
+    const lane = lanes[this.#world.random.below(lanes.length)] as StoreLane;
+    lane.push(1, node.store.constant('PERMISSIONS_ALL'), host.clock.nowMs(), frame);
+    lane.execute(host.clock.nowMs());
+    while (lane.next());
+  }
+
+  #editOnLanes(): void {
+    const { random } = this.#world;
+    const [leader] = this.#members;
+    const edit = (key: string, operations: Operation[]): void =>
+      this.#execute(leader, requestFrame({ ...editRequest(key, TYPE_LIST, operations), id: 0 }));
+    for (const key of KEYS) {
+      const operations = Array.from({ length: ELEMENTS }, () => this.#push(PADDING_BYTES));
+      edit(key, operations);
+      edit(key, [this.#push()]);
+      // Two of these values would overflow the small queues of a simulated node.
+      this.#world.run(SETTLE_MS / KEYS.length);
+    }
+    for (let n = 0; n < EDITS; n++) {
+      edit(KEYS[random.below(KEYS.length)] as string, [this.#push()]);
+      if (random.below(20) === 0) this.#world.run(20);
+    }
+    this.#world.run(SETTLE_MS);
+    for (const { sentEdits, sentWholeValues } of leader.node.lags()) {
+      if (sentEdits < EDITS) this.#violations.add('a change was not sent as an edit');
+      if (sentWholeValues > 0) this.#violations.add('a whole value was sent in place of an edit');
+    }
+  }
+
+  #requestThroughEachNode(): void {
+    const { network } = this.#world;
+    const [key] = KEYS;
+    const value = encodeQuery({ kind: 'count' });
+    const sentBytes = network.sentBytes;
+    for (const { node } of this.#members) {
+      for (const level of [LEVEL_ONE, LEVEL_QUORUM]) {
+        this.#edit(node, key, level, [node]);
+        node.send({ opcode: OP_ELEMENTS, encoding: TYPE_LIST, key, value, level }, ({ status }) => {
+          if (status !== STATUS.OK) this.#violations.add(`a read got status ${status}`);
+        });
+        this.#world.run(REQUEST_MS);
+      }
+    }
+    if (network.sentBytes - sentBytes >= ELEMENTS * PADDING_BYTES)
+      this.#violations.add('a forwarded request moved a whole collection');
+  }
+
+  /** Sends an edit, which the nodes in `required` must have when it is acknowledged. */
+  #edit(node: DataNode, key: string, level: number, required: readonly DataNode[]): void {
+    let isAcknowledged = false;
+    node.send(editRequest(key, TYPE_LIST, [this.#push()], level), (response) => {
+      isAcknowledged = response.status === STATUS.OK;
+      if (required.some((owner) => owner.peek(key).version < (response.version() ?? 0n)))
+        this.#violations.add('an edit was acknowledged before a replica had it');
+    });
+    this.#world.run(REQUEST_MS);
+    if (!isAcknowledged) this.#violations.add('an edit was not acknowledged');
+  }
+
+  #editAfterLoss(): void {
+    const [leader, ...replicas] = this.#members;
+    const [key] = KEYS;
+    const nodes = this.#members.map(({ node }) => node);
+    for (const replica of replicas) {
+      this.#execute(replica, dropRequest(Buffer.from(key), replica.node.peek(key).version));
+      this.#edit(leader.node, key, LEVEL_ALL, nodes);
+    }
+    if (leader.node.lags().some(({ sentWholeValues }) => sentWholeValues !== 1))
+      this.#violations.add('a replica that had lost a collection did not get it exactly once');
+  }
+
+  run(): Report {
+    const world = this.#world;
+    world.run(SETTLE_MS);
+    this.#editOnLanes();
+    this.#requestThroughEachNode();
+    this.#editAfterLoss();
+    for (const key of KEYS) {
+      const contents = this.#members.map(({ node }) => contentOf(TYPE_LIST, node.peek(key)));
+      if (new Set(contents).size > 1) this.#violations.add('the owners did not converge');
+    }
+    for (const { node } of this.#members) node.stop();
+    return {
+      seed: this.#seed,
+      nodes: this.#members.length,
+      acked: this.#edits,
+      faultsFired: {},
+      simulatedMs: world.nowMs,
+      events: world.scheduler.count,
+      hash: world.trace.hash,
+      violations: [...this.#violations],
+    };
+  }
+}
+
+export function runEdits(seed: number): Report {
+  return new EditsScenario(seed).run();
+}
