@@ -10,6 +10,7 @@ import {
   PERMISSION,
   requiredPermissions,
 } from '../protocol/commands.js';
+import { encodeOperations } from '../protocol/elements.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { hasLimits } from '../protocol/resp/call.js';
 import {
@@ -22,6 +23,7 @@ import {
   OP_CALL,
   OP_CLEAR,
   OP_COMPARE,
+  OP_EDIT,
   OP_GET,
   OP_INCR,
   OP_LEASE,
@@ -56,6 +58,8 @@ const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
 const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
   lease: ['get', 'set'],
   fill: ['set'],
+  elements: ['get', 'call'],
+  edit: ['set', 'call'],
   lock: ['get', 'set'],
   unlock: ['delete'],
 };
@@ -77,6 +81,8 @@ export class Privileges {
   readonly roles: readonly string[];
   /** The budget of one request, if it is below the node's. */
   readonly maxWork: number;
+  /** The operation that keeps an EDIT from growing a collection beyond `max-value`, if any. */
+  readonly editLimit: Uint8Array | undefined;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -98,6 +104,8 @@ export class Privileges {
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
     this.maxWork = lowest('max-work');
+    const bytes = this.#maxValueBytes;
+    this.editLimit = bytes < NO_LIMIT ? encodeOperations([{ kind: 'limit', bytes }]) : undefined;
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
     this.permissions =
@@ -109,6 +117,7 @@ export class Privileges {
     }
     // A call counts as its commands in rate limits, and has to be given limits.
     this.#keyScopes[OP_CALL] = undefined;
+    if (this.editLimit !== undefined) this.#keyScopes[OP_EDIT] = undefined;
   }
 
   callLimits(user: string): CallLimits {

@@ -7,6 +7,7 @@ import { KEY_SCENARIOS } from './keys.js';
 import { DEATH_SCENARIOS, RECOVERY_SCENARIOS } from './laneRecovery.js';
 import { PAGE_SCENARIOS } from './largeValues.js';
 import { SHRINK_SCENARIOS } from './shrinking.js';
+import { TREE_SCENARIOS } from './trees.js';
 
 export const SCENARIOS: readonly Scenario[] = [
   ...KEY_SCENARIOS,
@@ -14,6 +15,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...EXPIRY_SCENARIOS,
   ...CLEANING_SCENARIOS,
   ...PAGE_SCENARIOS,
+  ...TREE_SCENARIOS,
   ...FEED_SCENARIOS,
   ...DEATH_SCENARIOS,
   ...RECOVERY_SCENARIOS,

@@ -31,7 +31,7 @@ const OLD = taggedValue('old', 600);
 const PAGE_STATE_SHIFT = 62n;
 
 /** A script that sends `before`, recovers lane 0, and sends `after`. */
-const survives = (before: readonly Request[], after: readonly Request[]): ActorScript =>
+export const survives = (before: readonly Request[], after: readonly Request[]): ActorScript =>
   function* (actor, hasEnded) {
     for (const request of before) yield* actor.run(request);
     yield* actor.recoverLane(0, hasEnded);
@@ -109,7 +109,7 @@ function leavePagesUnowned(fixture: Fixture): void {
 
 const died: CoverageGoal = (_, run: Run) => run.deaths.length > 0;
 
-const deaths = (scenarios: readonly Omit<Scenario, 'killableLane'>[]): Scenario[] =>
+export const deaths = (scenarios: readonly Omit<Scenario, 'killableLane'>[]): Scenario[] =>
   scenarios.map((scenario) => ({
     ...scenario,
     killableLane: 0,
