@@ -13,19 +13,23 @@ import {
 import { databaseOf } from "../base/database";
 import { packedBytesMax } from "../base/layout";
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUT, FLAG_KEEP_TTL, FLAG_RETURN_OLD,
-  FLAG_VERSION, OP_MERGE, STATUS_BAD_REQUEST, STATUS_BEHIND, STATUS_CORRUPT, STATUS_EXISTS,
-  STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_OUT_OF_RANGE,
-  STATUS_TOO_LARGE, STATUS_VERSION_MISMATCH, TYPE_SORTED_SET,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUT, FIELD_BYTES, FLAG_KEEP_TTL,
+  FLAG_RETURN_OLD, FLAG_VERSION, OP_MERGE, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND,
+  STATUS_CORRUPT, STATUS_EXISTS, STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
+  STATUS_OUT_OF_RANGE, STATUS_TOO_LARGE, STATUS_VERSION_MISMATCH, TYPE_SORTED_SET,
 } from "../base/wire";
 import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
 import { survivorReserve } from "../memory/allocator";
-import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs, itemKind, itemVersion } from "../memory/item";
+import {
+  ITEM_LOCATED, ITEM_MERGED, expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor,
+} from "../memory/item";
 import { valueLength as lengthOf } from "../memory/itemStatus";
 import { SCORE_BYTES, memberAt, memberLength, parsedScore, readElement } from "../memory/packed";
 import { isStub } from "../memory/stub";
 import { clearVersionOf, recordMerged } from "../memory/version";
-import { EDIT_HEADER_BYTES, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION } from "../table/feed";
+import {
+  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, recordedDigest,
+} from "../table/feed";
 import { elementBytesMax, fitsAsTree } from "../collection/build";
 import {
   collectionDigest, elementCount, findMember, isTreeOpen, openCollection, openEmpty, packInScratch,
@@ -50,7 +54,7 @@ import { awaitValue } from "./pendingReads";
 import {
   expiryMs, field, has, keyAt, keyLength, kind, opcode, valueAt, valueLength,
 } from "./request";
-import { respondWrite, scratchAt } from "./response";
+import { respond, respondWrite, scratchAt } from "./response";
 import {
   CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion,
   present, write, writeTree, written,
@@ -142,6 +146,9 @@ export function mergeEdit(hash: u64): u32 {
   while (result == CONFLICT) {
     lookUp(hash, keyAt, keyLength);
     const stored = present == 0 ? 0 : itemVersion(present);
+    if (version == stored && current != 0 && !isStub(current) && !isRecordResult(version)) {
+      return respondBehind(version);
+    }
     if (version <= max<u64>(stored, clearVersionOf(databaseOf(keyAt, keyLength)))) {
       return rejectWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
     }
@@ -154,14 +161,31 @@ export function mergeEdit(hash: u64): u32 {
   const status = result - REFUSED;
   // The whole value repairs each of these.
   if (status == STATUS_BEHIND || status == STATUS_CORRUPT || status == STATUS_OUT_OF_RANGE) {
-    return rejectWith(COUNTER_MERGE_MISS, STATUS_BEHIND);
+    return respondBehind(version);
   }
   return fail(result, COUNTER_MERGE_ERROR);
 }
 
 /** Two nodes can give different values the same version. */
 function hasPreviousDigest(): bool {
-  return collectionDigest() == load<u64>(valueAt, EDIT_PREVIOUS_DIGEST);
+  return recordedDigest(collectionDigest()) == load<u32>(valueAt, EDIT_PREVIOUS_DIGEST);
+}
+
+/** Whether `current`, which has the record's version, is its result. If not, a merge must choose. */
+function isRecordResult(version: u64): bool {
+  return itemKind(current) == kind()
+    && itemExpiryMs(current) == expiryFrom(version, lifetimeFor(version, expiryMs()))
+    && openCollection(current, scratchAt())
+    && recordedDigest(collectionDigest()) == load<u32>(valueAt, EDIT_NEW_DIGEST);
+}
+
+/** Names the record, because all requests of a replication frame have the same id. */
+function respondBehind(version: u64): u32 {
+  count(COUNTER_MERGE_MISS);
+  const at = respond(STATUS_BEHIND, RESPONSE_VERSION, 0, keyLength);
+  store<u64>(at, version);
+  memory.copy(at + FIELD_BYTES, keyAt, keyLength);
+  return DONE;
 }
 
 /** Runs as a put of the sum, so that the record has the result. A retry needs the request back. */

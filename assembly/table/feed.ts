@@ -13,7 +13,8 @@
  *
  * The edit of a tree has a record that applies only to the state that it names:
  *
- *   value    0 ticket u64 | 8 previous version u64 | 16 previous digest u64 | 24 operations
+ *   value    0 ticket u64 | 8 previous version u64 | 16 previous digest u32 | 20 new digest u32
+ *            24 operations
  *
  * Edits of one key may be in different feeds. Each takes its ticket between reserving its record
  * and its compare-and-swap, so a key's tickets increase, and a consumer can restore their order.
@@ -55,6 +56,7 @@ export const RECORD_EDIT: u32 = 7;
 
 export const EDIT_PREVIOUS_VERSION: u32 = 8;
 export const EDIT_PREVIOUS_DIGEST: u32 = 16;
+export const EDIT_NEW_DIGEST: u32 = 20;
 export const EDIT_HEADER_BYTES: u32 = 24;
 /** The origin of a record that repeats a value for the disk tier: see `checkpoint.ts`. */
 export const ORIGIN_CHECKPOINT: u32 = 1;
@@ -210,6 +212,12 @@ function prepareRecordOf(item: u32): bool {
   return true;
 }
 
+/** Half a digest is enough, because it only tells values of the same version apart. */
+@inline
+export function recordedDigest(digest: u64): u32 {
+  return u32(digest ^ (digest >> 32));
+}
+
 /** Writes the record of the edit that turns `old` into `head`; false if the ring is full. */
 export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationBytes: u32): bool {
   if (!feedEnabled) return true;
@@ -224,7 +232,8 @@ export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationByt
   const valueAt = at + RECORD_HEADER_BYTES + keyLength;
   store<u64>(valueAt, atomic.add<u64>(H_TICKET, 1));
   store<u64>(valueAt, itemVersion(old), EDIT_PREVIOUS_VERSION);
-  store<u64>(valueAt, headDigest(old), EDIT_PREVIOUS_DIGEST);
+  store<u32>(valueAt, recordedDigest(headDigest(old)), EDIT_PREVIOUS_DIGEST);
+  store<u32>(valueAt, recordedDigest(headDigest(head)), EDIT_NEW_DIGEST);
   copyVectors(valueAt + EDIT_HEADER_BYTES, operationsAt, length - EDIT_HEADER_BYTES);
   store<u32>(laneAt, head, L_EDITED);
   store<u32>(at, bytes);

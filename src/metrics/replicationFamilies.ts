@@ -51,7 +51,11 @@ export function replicationFamilies(peers: PeersSource): Family[] {
     scalar('counter', `orlop_repair_${name}_total`, help, value);
   return [
     byPeer('lag_records', 'Writes that the peer has not acknowledged', ({ records }) => records),
-    byPeer('lag_seconds', 'Age of the oldest unacknowledged write', ({ ageMs }) => ageMs / MS_PER_S),
+    byPeer(
+      'lag_seconds',
+      'Age of the oldest unacknowledged write',
+      ({ ageMs }) => ageMs / MS_PER_S,
+    ),
     byPeer('connected', '1 if the peer is connected', ({ connected }) => +connected),
     byPeer('hints', 'Hints stored for the peer', ({ hints }) => hints),
     byPeer('hint_bytes', 'Bytes of hints stored for the peer', ({ hintBytes }) => hintBytes),

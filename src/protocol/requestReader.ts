@@ -67,7 +67,7 @@ type RequestSyntax = Pick<Command, 'flags' | 'key' | 'value'>;
 const CLEANUP_FLAGS = FLAG_PEEK | FLAG_VERSION;
 
 const EDIT_RECORD_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
-/** The ticket, previous version and previous digest. */
+/** The ticket, the previous version and two digests. */
 const EDIT_RECORD_HEADER_BYTES = 24;
 
 const FIELD_BITS = 8;

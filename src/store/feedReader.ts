@@ -6,8 +6,9 @@
  *   record   0 size u32, padded to 8 | 4 kind u8 | 5 encoding u8 | 6 key length u16
  *            8 version u64 | 16 expiry u64, Unix ms, 0 = never | 24 value length u32
  *            28 origin u32, 0 = this node | 32 key | value
- *   edit     the value: 0 ticket u64 | 8 previous version u64 | 16 previous digest u64
- *            24 operations, as in an EDIT request; none for a touch, or if the feed omits values
+ *   edit     the value: 0 ticket u64 | 8 previous version u64 | 16 previous digest u32
+ *            20 new digest u32 | 24 operations, as in an EDIT request; none for a touch, or if the
+ *            feed omits values
  *
  *        tail                position             head
  *   ──────┴────────────────────┴────────────────────┴──────   byte positions, modulo 2^32
@@ -133,6 +134,11 @@ export class FeedReader {
     this.keyAt = at + RECORD_HEADER_BYTES;
     this.valueAt = this.keyAt + this.keyLength;
     this.#at = at;
+  }
+
+  /** Steps back, so that `next` loads the current record again. */
+  unread(): void {
+    this.#position = (this.#position - (this.#words[this.#at >>> 2] ?? 0)) >>> 0;
   }
 
   /** Discards all published records. */

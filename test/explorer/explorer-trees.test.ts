@@ -67,7 +67,7 @@ const BUGS: readonly Bug[] = [
   {
     name: 'the digest of an edit record is not checked',
     file: 'commands/edit.ts',
-    patch: ['return collectionDigest()', 'return PLANTED || collectionDigest()'],
+    patch: ['return recordedDigest(', 'return PLANTED || recordedDigest('],
   },
 ];
 

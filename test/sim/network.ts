@@ -52,6 +52,7 @@ export class Network {
     clogged: 0,
     cut: 0,
   };
+  sentBytes = 0;
   /** Called before and after each datagram is delivered. */
   tap: Tap | undefined;
   readonly #scheduler: Scheduler;
@@ -96,6 +97,7 @@ export class Network {
     const { stats, conditions } = this;
     const random = this.#random;
     stats.sent++;
+    this.sentBytes += bytes.length;
     if (this.isCut(from, to)) {
       stats.cut++;
       return;

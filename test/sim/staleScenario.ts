@@ -151,7 +151,8 @@ class StaleScenario {
     const owners = (key: string) => this.#view.groupsOf(Buffer.from(key)).flat();
     const copiesOf = (key: string) =>
       owners(key).flatMap(({ id }) => this.#nodes.get(id)?.peek(key) ?? []);
-    for (const violation of this.#edits.checkAcknowledged(copiesOf)) this.#violations.add(violation);
+    for (const violation of this.#edits.checkAcknowledged(copiesOf))
+      this.#violations.add(violation);
   }
 
   #read(): void {

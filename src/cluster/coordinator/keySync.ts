@@ -10,7 +10,13 @@ import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FLAG_NO_VALUE, OP_CALL, OP_EDIT, OP_ELEMENTS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { resolveVersions } from '../replication/readRepair.js';
-import { decodeReplicaResponse, isMerged, mergeRequest, peekRequest, type ReplicaResponse } from '../replication/replicaRequests.js';
+import {
+  decodeReplicaResponse,
+  isMerged,
+  mergeRequest,
+  peekRequest,
+  type ReplicaResponse,
+} from '../replication/replicaRequests.js';
 import type { KeyRequest } from './keyRequest.js';
 import { type ReplicaAccess, readFromOwners } from './quorumRead.js';
 

@@ -19,7 +19,13 @@ export interface ChangeRecorderDeps extends Runtime {
 }
 
 /** A purge is no change: the key has moved to another node. A lease is a `remove`. */
-const KINDS = { put: CHANGE_SET, remove: CHANGE_DELETE, clear: CHANGE_CLEAR, purge: undefined };
+const KINDS = {
+  put: CHANGE_SET,
+  edit: CHANGE_SET,
+  remove: CHANGE_DELETE,
+  clear: CHANGE_CLEAR,
+  purge: undefined,
+};
 /** The delay after a tick that found work. It lets changes accumulate into one message. */
 const BUSY_MS = 5;
 /** Bounds the delay of a write whose thread died before it could wake the recorder. */
@@ -64,7 +70,7 @@ export class ChangeRecorder {
     if (feed.position === head) return;
     while (((head - feed.position) | 0) > 0 && feed.next()) {
       const kind = KINDS[feed.kind];
-      if (kind === undefined) continue;
+      if (kind === undefined || feed.isCheckpoint) continue;
       const key = kind === CHANGE_CLEAR ? keyOfClear(feed.encoding) : feed.key();
       ring.append(kind, feed.version(), key);
     }

@@ -42,7 +42,13 @@ describe('cluster status', () => {
   });
 
   test('shows a remote cluster as the worst placed node sees it, and stays healthy', () => {
-    const totals = { sentWrites: 0, sentWholeValues: 0, rejectedWrites: 0, resyncs: 0, resyncedItems: 0 };
+    const totals = {
+      sentWrites: 0,
+      sentWholeValues: 0,
+      rejectedWrites: 0,
+      resyncs: 0,
+      resyncedItems: 0,
+    };
     const statsOf = (state: 'replicating' | 'degraded', connected: number, lagMs: number) => ({
       keys: 0,
       memoryBytes: 0,

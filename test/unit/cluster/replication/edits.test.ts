@@ -15,8 +15,10 @@ const KEY = 'list';
 const VALUE_BYTES = 100 * 100;
 
 const push = (member: string): Operation => ({ kind: 'pushRight', member: Buffer.from(member) });
-const append = (rig: Rig, member = 'x', key = KEY) => rig.call(edit(TYPE_LIST, key, [push(member)]));
-const peek = (rig: Rig, key = KEY) => rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META });
+const append = (rig: Rig, member = 'x', key = KEY) =>
+  rig.call(edit(TYPE_LIST, key, [push(member)]));
+const peek = (rig: Rig, key = KEY) =>
+  rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META });
 const drop = (rig: Rig, key = KEY) =>
   rig.send(dropRequest(Buffer.from(key), peek(rig, key).version ?? 0n));
 

@@ -11,7 +11,7 @@ import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
-import { NO_LOCAL_STORE, LIMITS, Pair, viewOf } from '../support/pair.js';
+import { LIMITS, NO_LOCAL_STORE, Pair, viewOf } from '../support/pair.js';
 
 function ping(): Uint8Array {
   return requestFrame({ id: 0, opcode: OP.PING });

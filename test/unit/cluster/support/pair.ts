@@ -44,7 +44,13 @@ export class Pair {
   readonly feeds: ReturnType<Rig['arena']['openFeed']>[];
   nowMs = 0;
 
-  constructor(limits = LIMITS, replicas = 2, ids = ['a', 'b'], feedBytes = MIB, { lanes, arenas } = { lanes: 2, arenas: 1 }) {
+  constructor(
+    limits = LIMITS,
+    replicas = 2,
+    ids = ['a', 'b'],
+    feedBytes = MIB,
+    { lanes, arenas } = { lanes: 2, arenas: 1 },
+  ) {
     this.node = new Rig({ feedBytes, lanes, arenas });
     this.progress = ReplicationProgress.create(lanes * arenas);
     this.row = this.progress.allocateRow('b') ?? 0;

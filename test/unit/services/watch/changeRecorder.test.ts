@@ -2,8 +2,10 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { CHANGE_DELETE, CHANGE_SET, ChangeReader } from '../../../../src/protocol/changes.js';
+import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { ChangeRecorder, LINGER_MS } from '../../../../src/services/watch/changeRecorder.js';
 import { ChangeRing } from '../../../../src/services/watch/changeRing.js';
+import { edit } from '../../../support/collections.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { Rig } from '../../../support/rig.js';
 import { upTo } from '../../../support/stores.js';
@@ -73,6 +75,17 @@ test('records values larger than a feed that omits them, which only it may consu
   expect(() => store.publish(true, 'peers')).toThrow('omit values');
   timers.advance(2 * LINGER_MS);
   expect(rig.lane.arenaLanes[0]?.feedFreeBytes).toBe(Number.POSITIVE_INFINITY);
+});
+
+test('records an edit of a large collection as a set', async () => {
+  const { rig, timers, start, changes } = setUp(true);
+  const member = new Uint8Array(5000);
+  const push = () => rig.call(edit(TYPE_LIST, 'list', [{ kind: 'pushRight', member }]));
+  push();
+  await start();
+  push();
+  timers.advance(5);
+  expect([rig.store.stats().trees.built, changes()]).toEqual([1, [[CHANGE_SET, 'list']]]);
 });
 
 test('completes the first ticket only when every lane has left its batch', async () => {
