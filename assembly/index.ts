@@ -144,6 +144,7 @@ export {
 export { recoverLane } from "./exec/laneRecovery";
 export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
+export { readKeys, areKeysUnchanged } from "./exec/snapshot";
 export {
   split, splitFormat, splitPrepare, splitPartsAt, splitStop, slotOf, SPLIT_ARENAS_MAX,
   SPLIT_FRAME_AT, SPLIT_COMPLETE, SPLIT_MALFORMED, SLOTS,

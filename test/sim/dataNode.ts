@@ -105,6 +105,7 @@ export class DataNode implements Process {
   readonly #pending = new Map<number, (response: ResponseReader) => void>();
   readonly #sweepTimer: Timer;
   readonly #transport: SimTransport;
+  readonly #forwarder: Forwarder;
   #nextId = 1;
 
   /**
@@ -138,6 +139,7 @@ export class DataNode implements Process {
     const makeLink = this.#transport.link.bind(this.#transport);
     const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
+    this.#forwarder = forwarder;
     this.#pipeline = buildPipeline({
       lane,
       clock,
@@ -286,6 +288,11 @@ export class DataNode implements Process {
   /** Whether the node lost its data and does not count toward quorums yet. */
   get isRecovering(): boolean {
     return this.#progress.replicaState.isRecovering;
+  }
+
+  /** The number of requests that it has forwarded on the fast path. */
+  get relayed(): number {
+    return this.#forwarder.relayed;
   }
 
   lags(): PeerLag[] {

@@ -356,6 +356,12 @@ export class ReadYourWrites {
 
   /** Waits briefly for a member's writes so far, and reports whether they have all arrived. */
   awaitWritesOf(member: Member, deadlineMs: number, done: (hasAll: boolean) => void): void {
+    const { progress } = this.#deps;
+    const row = progress.rowOf(member.id);
+    if (row === undefined || !progress.isConnected(row)) {
+      done(false);
+      return;
+    }
     this.fetchWatermark(member, deadlineMs, (watermark) => {
       if (watermark === undefined) done(false);
       else this.#checkAll([watermark], () => done(this.#hasReached(watermark)));

@@ -48,6 +48,7 @@ export interface KeyspaceCall {
   readonly user: string;
   readonly database: number;
   readonly isExclusive: boolean;
+  readonly isSnapshot: boolean;
   readonly isReadOnly: boolean;
   readonly hasPeers: boolean;
   /** These two are absent if the call has no user. */
@@ -124,7 +125,7 @@ export class BufferedKeyspace implements Keyspace {
     const { maxValueBytes } = deps;
     this.#deps = deps;
     this.#call = call;
-    this.#entries = call.isExclusive ? new Map() : undefined;
+    this.#entries = call.isExclusive || call.isSnapshot ? new Map() : undefined;
     this.user = call.user;
     this.database = call.database;
     this.nowMs = nowMs;

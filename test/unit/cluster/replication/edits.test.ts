@@ -203,6 +203,8 @@ describe('a replica that is behind', () => {
     ['expiry', (rig: Rig, n: number) => rig.call({ op: OP.TOUCH, key: KEY, ttlMs: 9000 * n })],
   ])('gets the value if it has the version of an edit with other %s', (_, write) => {
     const pair = new Replicas().start();
+    append(pair.node);
+    pair.settle();
     pair.peer.arena.publish(true, 'peers');
     write(pair.peer, 1);
     write(pair.node, 2);

@@ -51,7 +51,7 @@ export class Pair {
     feedBytes = MIB,
     { lanes, arenas } = { lanes: 2, arenas: 1 },
   ) {
-    this.node = new Rig({ feedBytes, lanes, arenas });
+    this.node = new Rig({ feedBytes, lanes, arenas, memoryBytes: arenas * 16 * MIB });
     this.progress = ReplicationProgress.create(lanes * arenas);
     this.row = this.progress.allocateRow('b') ?? 0;
     this.otherLane = this.node.onLane(1);
