@@ -1,8 +1,8 @@
 /**
  * Clients that edit large collections through any node.
  *
- * - A sequential client edits one collection at `quorum`, and keeps a model of it. After an unknown
- *   outcome it moves to a new key, because that edit could later replace the ones that follow it.
+ * - Each sequential client edits one collection at `quorum`, and keeps a model of it. After an
+ *   unknown outcome it moves to a new key, because that edit could later replace those after it.
  * - Racing clients edit a few lists at `one`. The owners must end with the same elements.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
@@ -46,6 +46,7 @@ const DEADLINE_MS = 2_000;
 const MEMBER_BYTES = 300;
 /** Enough for a tree. */
 const ELEMENTS = 16;
+const SEQUENTIAL_CLIENTS = 3;
 const RACED_KEYS = ['raced 0', 'raced 1'];
 
 export function editRequest(
@@ -74,6 +75,8 @@ export class EditWorkload {
   readonly #random: Random;
   readonly #onAcknowledged: (key: string, version: bigint) => void;
   readonly #collections: Collection[] = [];
+  /** The collection that each sequential client edits. */
+  readonly #current = new Map<number, Collection>();
   #members = 0;
   #acknowledged = 0;
   #hasMissedEdit = false;
@@ -85,11 +88,13 @@ export class EditWorkload {
     this.#onAcknowledged = onAcknowledged;
   }
 
-  /** Lets each client send its next edit to one of `nodes`. */
+  /** Lets a random client send its next edit to one of `nodes`. */
   step(nodes: readonly EditTarget[]): void {
-    const [first, second] = [0, 1].map(() => nodes[this.#random.below(nodes.length)]);
-    if (first !== undefined) this.#editInSequence(first);
-    if (second !== undefined) this.#race(second);
+    const node = nodes[this.#random.below(nodes.length)];
+    const client = this.#random.below(2 * SEQUENTIAL_CLIENTS);
+    if (node === undefined) return;
+    if (client < SEQUENTIAL_CLIENTS) this.#editInSequence(client, node);
+    else this.#race(node);
   }
 
   /** Lengths vary, because repair compares large collections only by version and length. */
@@ -97,11 +102,12 @@ export class EditWorkload {
     return Buffer.from(`${this.#members++}`.padEnd(MEMBER_BYTES + this.#random.below(100), '.'));
   }
 
-  #editInSequence(node: EditTarget): void {
+  #editInSequence(client: number, node: EditTarget): void {
     const { nowMs } = this.#world;
-    const last = this.#collections.at(-1);
+    const last = this.#current.get(client);
     if (last?.pending !== undefined && nowMs < last.sentMs + DEADLINE_MS) return;
     const collection = last === undefined || last.pending ? this.#addCollection() : last;
+    this.#current.set(client, collection);
     const { key, type } = collection;
     const operations = this.#nextOperations(collection);
     const { elements } = applyEdit(collection.elements, operations);

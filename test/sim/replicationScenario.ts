@@ -45,6 +45,7 @@ const HEALING_MS = 40_000;
 const STEP_MS = 25;
 const KEYS = 40;
 const REPLICAS = 3;
+const CALM_EDITS = 100;
 const DEADLINE_MS = 2_000;
 /** Maximum TTL of the expiring keys. */
 const TTL_MAX_MS = 5_000;
@@ -318,10 +319,19 @@ class ReplicationScenario {
     if (nowMs + STEP_MS < untilMs) scheduler.at(nowMs + STEP_MS, () => this.#work(untilMs));
   }
 
+  /** Creates the collections, which the faults of some seeds would prevent. */
+  #editWithoutFaults(): void {
+    for (let n = 0; n < CALM_EDITS; n++) {
+      this.#edits.step([...this.#nodes.values()]);
+      this.#world.run(STEP_MS);
+    }
+  }
+
   run(): Report {
     const world = this.#world;
     world.run(WARMUP_MS);
     if (this.#hasRepair) this.#wipeAfterWrite();
+    this.#editWithoutFaults();
     const injector = new FaultInjector({
       world,
       random: seededRandom(this.#seed ^ 0x2545f491),
