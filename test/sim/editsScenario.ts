@@ -35,7 +35,9 @@ const ELEMENTS = 120;
 const PADDING_BYTES = 200;
 const EDITS = 1_000;
 const SETTLE_MS = 3_000;
-const REQUEST_MS = 100;
+const REQUEST_MS = 400;
+/** Above the interval at which held responses are polled, so that an early one shows. */
+const SLOW_DELAY_MS = 30;
 
 interface Member {
   readonly host: Host;
@@ -143,6 +145,7 @@ class EditsScenario {
     const [leader, ...replicas] = this.#members;
     const [key] = KEYS;
     const nodes = this.#members.map(({ node }) => node);
+    this.#world.network.conditions.delayMs = SLOW_DELAY_MS;
     for (const replica of replicas) {
       this.#execute(replica, dropRequest(Buffer.from(key), replica.node.peek(key).version));
       this.#edit(leader.node, key, LEVEL_ALL, nodes);
