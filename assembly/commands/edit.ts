@@ -171,7 +171,7 @@ function hasPreviousDigest(): bool {
   return recordedDigest(collectionDigest()) == load<u32>(valueAt, EDIT_PREVIOUS_DIGEST);
 }
 
-/** Whether `current`, which has the record's version, is its result. If not, a merge must choose. */
+/** Whether `current`, which has the record's version, is its result. If not, a merge decides. */
 function isRecordResult(version: u64): bool {
   return itemKind(current) == kind()
     && itemExpiryMs(current) == expiryFrom(version, lifetimeFor(version, expiryMs()))
