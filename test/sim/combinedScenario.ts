@@ -9,12 +9,14 @@
  *   every request.
  * - Pipelined requests at level `one` are relayed, and keep their order (`orderWorkload.ts`).
  * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
+ * - Large collections keep their acknowledged edits (`editWorkload.ts`).
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Config } from '../../src/config/config.js';
 import { statusName } from '../../src/protocol/status.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { simulatedConfig } from './config.js';
+import { EditWorkload } from './editWorkload.js';
 import { FullNode, Volume } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
@@ -68,6 +70,7 @@ class CombinedScenario {
   readonly #network: TcpNetwork;
   readonly #workload: QuorumWorkload;
   readonly #ordered: OrderWorkload;
+  readonly #edits: EditWorkload;
   readonly #config: Config;
   readonly #nodes = new Map<Host, FullNode>();
   readonly #volumes = new Map<Host, Volume>();
@@ -84,6 +87,7 @@ class CombinedScenario {
     this.#network = new TcpNetwork(this.#world);
     this.#workload = new QuorumWorkload(this.#world);
     this.#ordered = new OrderWorkload(seededRandom(seed ^ 0x61c88647));
+    this.#edits = new EditWorkload(this.#world, seed);
     const length = this.#random.below(3) === 0 ? 4 : 3;
     const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
     const strategy = STRATEGIES[seed % STRATEGIES.length];
@@ -126,6 +130,7 @@ class CombinedScenario {
     const node = nodes[random.below(nodes.length)] as FullNode;
     this.#workload.sendRandom(node);
     if (random.below(ORDERED_EVERY) === 0) this.#ordered.sendRandom(node);
+    this.#edits.step(nodes);
     scheduler.at(nowMs + 2 * STEP_MS * random.fraction(), () => this.#work());
   }
 
@@ -187,6 +192,10 @@ class CombinedScenario {
       return owners.length !== 3 || distinct.size > 1;
     });
     if (diverged !== undefined) this.#violations.add(`the owners of ${diverged} did not converge`);
+    const copiesOf = (key: string) =>
+      nodes.filter(({ view }) => view.holds(Buffer.from(key))).map((owner) => owner.peek(key));
+    for (const it of this.#edits.checkConvergence(copiesOf)) this.#violations.add(it);
+    for (const it of this.#edits.checkAcknowledged(copiesOf)) this.#violations.add(it);
   }
 
   #readAllKeys(): void {
