@@ -15,7 +15,7 @@ export interface Side {
 }
 
 /** V8 optimizes a path only after it has run for a while. */
-const MIN_WARM_UP_MS = 1500;
+export const MIN_WARM_UP_MS = 1500;
 
 /** The CPU seconds that all threads of the processes have used. */
 export function cpuSecondsOfAll(pids: readonly number[]): number {

@@ -1,7 +1,11 @@
-/** Server CPU time for reading and writing one element of a collection, by its size. */
+/**
+ * Server CPU time for reading and writing one element of a collection, by its size, and the memory
+ * that an element of a large one takes.
+ */
 import { Redis } from 'ioredis';
+import { seededRandom } from '../../src/base/random.js';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
-import { cpuSecondsOfAll } from '../lib/cpuComparison.js';
+import { cpuSecondsOfAll, MIN_WARM_UP_MS } from '../lib/cpuComparison.js';
 import { cpuRow, median, type Row, table, usText } from '../lib/report.js';
 import { type RespServer, startRespServer } from '../lib/respServer.js';
 import { isSelected, type Settings } from '../lib/settings.js';
@@ -14,6 +18,9 @@ const FILL_BATCH = 10_000;
 /** A prime, so that consecutive commands spread over all positions. */
 const STRIDE = 7919;
 const KEY = 'collection';
+const MEMORY_SIZE = 100_000;
+/** Enough for dead space to reach its steady level. */
+const REWRITES = 3 * MEMORY_SIZE;
 
 type Words = readonly (string | number)[];
 
@@ -25,10 +32,13 @@ interface Operation {
 }
 
 interface CollectionType {
+  readonly name: string;
   readonly add: string;
   readonly element: (at: number) => Words;
   /** A read and a write. The write changes the collection, but keeps its size. */
   readonly operations: readonly Operation[];
+  /** The commands that replace an element, if the write does not. */
+  readonly rewrite?: (at: number) => Words[];
 }
 
 const text = (n: number): string => String(n).padStart(ELEMENT_BYTES, '0');
@@ -45,6 +55,7 @@ function operation(
 
 const TYPES: readonly CollectionType[] = [
   {
+    name: 'hash',
     add: 'HSET',
     element: (at) => [`f${at}`, text(at)],
     operations: [
@@ -57,6 +68,7 @@ const TYPES: readonly CollectionType[] = [
     ],
   },
   {
+    name: 'list',
     add: 'RPUSH',
     element: (at) => [text(at)],
     operations: [
@@ -65,7 +77,9 @@ const TYPES: readonly CollectionType[] = [
     ],
   },
   {
+    name: 'set',
     add: 'SADD',
+    rewrite: (at) => ['SREM', 'SADD'].map((name) => [name, text(at)]),
     element: (at) => [text(at)],
     operations: [
       operation('SISMEMBER', (at) => [text(at)], isOne),
@@ -77,6 +91,7 @@ const TYPES: readonly CollectionType[] = [
     ],
   },
   {
+    name: 'sorted set',
     add: 'ZADD',
     element: (at) => [at, text(at)],
     operations: [
@@ -124,7 +139,7 @@ async function measure(target: Target, op: Operation, size: number, ms: number):
   return ((cpuSecondsOfAll([target.server.pid]) - startSeconds) * 1e6) / turn;
 }
 
-/** The median for each target. The targets alternate, after one round of warm-up. */
+/** The median for each target. The targets alternate, after a warm-up for V8 and one round more. */
 async function compare(
   targets: readonly Target[],
   op: Operation,
@@ -132,6 +147,7 @@ async function compare(
   { rounds, measuredMs }: Settings,
 ): Promise<number[]> {
   const results = targets.map((target) => ({ target, samples: [] as number[] }));
+  await measure(targets[0] as Target, op, size, MIN_WARM_UP_MS);
   for (let round = 0; round <= rounds; round++) {
     for (const { target, samples } of results) {
       // There are 40 scenarios, so each gets a tenth of the time.
@@ -143,14 +159,75 @@ async function compare(
 
 const nameOf = (op: Operation, size: number): string => `${op.name} of ${size}`;
 
+async function stop({ client, server }: Target): Promise<void> {
+  client.disconnect();
+  await server.stop();
+}
+
+/** For Orlop this includes dead items and nodes, until their segment is free again. */
+async function usedBytes({ client }: Target): Promise<number> {
+  return Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
+}
+
+/** Replaces elements at random positions. */
+async function rewrite({ client }: Target, type: CollectionType): Promise<void> {
+  const random = seededRandom(1);
+  const write = type.operations[1] as Operation;
+  for (let turn = 0; turn < REWRITES; ) {
+    const batch = client.pipeline();
+    for (const end = turn + FILL_BATCH; turn < end; turn++) {
+      const at = random.below(MEMORY_SIZE);
+      for (const [name, ...args] of type.rewrite?.(at) ?? [write.command(at, turn)])
+        batch.call(String(name), KEY, ...args);
+    }
+    for (const [error] of (await batch.exec()) ?? []) if (error !== null) throw error;
+  }
+}
+
+/** The bytes per element after a fill and after writes, on a new server. */
+async function measureMemory(
+  binary: Binary,
+  type: CollectionType,
+  settings: Settings,
+): Promise<number[]> {
+  const target = await start(binary, settings);
+  try {
+    const emptyBytes = await usedBytes(target);
+    await fill(target, type, MEMORY_SIZE);
+    // Orlop builds its tree at the first command on an element.
+    await measure(target, type.operations[0] as Operation, MEMORY_SIZE, 0);
+    const filledBytes = await usedBytes(target);
+    await rewrite(target, type);
+    const bytes = [filledBytes, await usedBytes(target)];
+    return bytes.map((used) => (used - emptyBytes) / MEMORY_SIZE);
+  } finally {
+    await stop(target);
+  }
+}
+
+async function compareMemory(binaries: readonly Binary[], settings: Settings): Promise<void> {
+  const lines: string[][] = [];
+  for (const type of TYPES.filter(({ name }) => isSelected(settings, `memory of a ${name}`))) {
+    const results: number[][] = [];
+    for (const binary of binaries) results.push(await measureMemory(binary, type, settings));
+    for (const [n, moment] of ['filled', 'after writes'].entries()) {
+      const bytes = results.map((result) => result[n] as number);
+      const [ours = 0, theirs = Number.NaN] = bytes;
+      const cells = bytes.map((each) => each.toFixed(0));
+      lines.push([`${type.name}, ${moment}`, ...cells, (ours / theirs).toFixed(2)]);
+    }
+  }
+  const head = [`bytes per element of ${MEMORY_SIZE}`, ...binaries.map(({ name }) => name)];
+  if (lines.length > 0) settings.print(table([...head, 'ratio'], lines));
+}
+
 export async function benchCollections(settings: Settings): Promise<Row[]> {
+  const binaries = [ORLOP, ...findPeers(settings, settings.print, ['redis'])];
   const targets: Target[] = [];
   const rows: Row[] = [];
   const lines: string[][] = [];
   try {
-    for (const binary of [ORLOP, ...findPeers(settings, settings.print, ['redis'])]) {
-      targets.push(await start(binary, settings));
-    }
+    for (const binary of binaries) targets.push(await start(binary, settings));
     for (const type of TYPES) {
       for (const size of SIZES) {
         const operations = type.operations.filter((op) => isSelected(settings, nameOf(op, size)));
@@ -167,10 +244,10 @@ export async function benchCollections(settings: Settings): Promise<Row[]> {
       }
     }
   } finally {
-    for (const { client } of targets) client.disconnect();
-    await Promise.all(targets.map(({ server }) => server.stop()));
+    await Promise.all(targets.map(stop));
   }
   const names = targets.map(({ binary }) => binary.name);
   settings.print(table(['server CPU µs per command', ...names, 'ratio'], lines));
+  await compareMemory(binaries, settings);
   return rows;
 }

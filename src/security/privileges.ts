@@ -120,6 +120,15 @@ export class Privileges {
     if (this.editLimit !== undefined) this.#keyScopes[OP_EDIT] = undefined;
   }
 
+  get limitsValueOrWork(): boolean {
+    return this.#maxValueBytes < NO_LIMIT || this.maxWork < NO_LIMIT;
+  }
+
+  /** For a command on one key that needs no limits added. */
+  permitsSomeKey(opcode: number): boolean {
+    return this.#keyScopes[opcode] !== undefined;
+  }
+
   callLimits(user: string): CallLimits {
     return new CallLimits({
       user,

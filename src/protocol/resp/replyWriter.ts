@@ -4,7 +4,9 @@ import { FrameWriter } from '../frameWriter.js';
 import { double, type Ranges, type Reply, type RespVersion } from './reply.js';
 
 const CRLF = 0x0d0a;
+const LF = 0x0a;
 const ZERO = 0x30;
+const DOUBLE = 0x2c;
 const INTEGER = 0x3a;
 const BULK = 0x24;
 const ARRAY = 0x2a;
@@ -30,7 +32,7 @@ export function formatDouble(value: number): string {
   if (Object.is(value, -0)) return '-0';
   if (value < 0) return `-${formatDouble(-value)}`;
   if (value === Number.POSITIVE_INFINITY) return 'inf';
-  if (Number.isSafeInteger(value)) return String(value);
+  if (Number.isSafeInteger(value) || (value >= 0.001 && value < 10_000)) return String(value);
   if (Number.isInteger(value) && value <= MAX_PLAIN_INTEGER) return BigInt(value).toString();
   const scientific = value.toExponential();
   const [mantissa = '', power = ''] = scientific.split('e');
@@ -50,6 +52,12 @@ export function isShortAscii(text: string): boolean {
     if (code < 0x20 || code > 0x7e) return false;
   }
   return true;
+}
+
+function digitsOf(value: number): number {
+  let digits = 1;
+  for (let limit = 10; value >= limit; limit *= 10) digits++;
+  return digits;
 }
 
 const isPaired = ({ shape }: Ranges): boolean => shape === 'pairs' || shape === 'nested';
@@ -104,15 +112,15 @@ export class ReplyWriter extends FrameWriter {
         else this.write(reply.text);
         break;
       case 'double':
-        if (isResp3) this.ascii(`,${reply.text ?? formatDouble(reply.value)}\r\n`);
-        else this.#asciiBulk(reply.text ?? formatDouble(reply.value));
+        if (reply.text === undefined) this.double(reply.value);
+        else this.#doubleText(reply.text);
         break;
       case 'boolean':
         if (isResp3) this.ascii(reply.value ? '#t\r\n' : '#f\r\n');
         else this.integer(Number(reply.value));
         break;
       case 'nullArray':
-        this.ascii(isResp3 ? '_\r\n' : '*-1\r\n');
+        this.nullArray();
         break;
       case 'ranges':
         this.#writeRanges(reply);
@@ -178,6 +186,26 @@ export class ReplyWriter extends FrameWriter {
     this.ascii(this.version === 3 ? '_\r\n' : '$-1\r\n');
   }
 
+  nullArray(): void {
+    this.ascii(this.version === 3 ? '_\r\n' : '*-1\r\n');
+  }
+
+  double(value: number): void {
+    if (!(value > 0 && value === (value | 0))) this.#doubleText(formatDouble(value));
+    else if (this.version === 3) this.#header(DOUBLE, value | 0);
+    else {
+      // The length's line ends with the byte that the second line starts with.
+      this.#header(BULK, digitsOf(value | 0));
+      this.at--;
+      this.#header(LF, value | 0);
+    }
+  }
+
+  #doubleText(text: string): void {
+    if (this.version === 3) this.ascii(`,${text}\r\n`);
+    else this.#asciiBulk(text);
+  }
+
   integer(value: number | bigint): void {
     const rounded = Number(value);
     if (rounded >= 0 && rounded < 2 ** 31) this.#header(INTEGER, rounded);
@@ -224,8 +252,7 @@ export class ReplyWriter extends FrameWriter {
   #header(type: number, value: number): void {
     this.reserve(MAX_HEADER_BYTES);
     const { view, at } = this;
-    let end = at + 2;
-    for (let limit = 10; value >= limit; limit *= 10) end++;
+    const end = at + 1 + digitsOf(value);
     view.setUint8(at, type);
     for (let to = end - 1, rest = value | 0; to > at; to--, rest = (rest / 10) | 0)
       view.setUint8(to, ZERO + (rest % 10));

@@ -15,6 +15,7 @@ import type { Rule } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';
 import { noPermissionError, statusErrorText } from './errorReplies.js';
+import type { NativeCommand } from './nativeCommands.js';
 import type { Outcome } from './serverCommand.js';
 
 type Command = QueuedCommand['command'];
@@ -33,6 +34,17 @@ export function refusalOf(
   const isPartial = command.writesDatabase && !privileges.mayWriteDatabase(database);
   const rule = isPartial ? 'role' : privileges.checkCommand(category, countsAs);
   return rule && { rule, text: noPermissionError(principal, name) };
+}
+
+/** Whether the native request would be permitted or refused just as the command is in a CALL. */
+export function mayTranslate(
+  { privileges, callLimits }: ClientPrincipal,
+  { opcode, type }: NativeCommand,
+  keyBytes: number,
+): boolean {
+  if (keyBytes > callLimits.maxKeyBytes || !privileges.permitsSomeKey(opcode)) return false;
+  // Only a CALL counts its work, and compares every value that it stores with the role's limit.
+  return type === 0 || !privileges.limitsValueOrWork;
 }
 
 /** Throws `ReplyError` unless the client's current role permits the command. */

@@ -16,10 +16,22 @@ import {
   endOf,
   isKey,
   lengthOf,
+  spanOf,
   startOf,
 } from '../../protocol/resp/argumentRanges.js';
 import * as wire from '../../protocol/wire.js';
 import { NameTable } from '../../redis/datatypes/nameTable.js';
+import { MAX_ELEMENTS } from './elementReplies.js';
+import {
+  type AppendElement,
+  appendCode,
+  appendField,
+  appendIndex,
+  appendMember,
+  appendNumber,
+  appendScored,
+  positiveArgument,
+} from './nativeOperands.js';
 import { REPLY_KIND, type ReplyKindName } from './nativeReplies.js';
 
 /** Appends the request, except for `endRequest`. Returns false if this form is not translated. */
@@ -32,6 +44,9 @@ export interface NativeCommand {
   readonly opcode: number;
   /** Those of every form. */
   readonly flags: number;
+  /** The `TYPE_…` of a command on a collection; otherwise 0. */
+  readonly type: number;
+  /** A shape may choose another. */
   readonly replyKind: number;
   readonly shape: Shape;
 }
@@ -43,9 +58,7 @@ interface TimeUnit {
 }
 
 const { FLAG_TTL, FLAG_EXPIRY, FLAG_NO_VALUE, FLAG_RETURN_OLD, MAX_TTL_MS } = wire;
-/** A number with this many digits is exact as a double. */
-const MAX_DIGITS = 15;
-const ZERO = 0x30;
+const ENCODING_AT = wire.REQUEST_ENCODING_AT;
 /** An absolute expiry nearer than this may have passed when the request runs. */
 const EXPIRY_MARGIN_MS = 1000;
 
@@ -65,21 +78,6 @@ const timeOption = optionsOf({ ex: EX, px: PX, exat: EXAT, pxat: PXAT });
 const setCondition = optionsOf({ nx: wire.FLAG_IF_ABSENT, xx: wire.FLAG_IF_PRESENT });
 const expireCondition = optionsOf({ nx: wire.FLAG_IF_PERSISTENT, xx: wire.FLAG_IF_EXPIRING });
 const getExCondition = optionsOf({ persist: wire.FLAG_IF_EXPIRING });
-
-/** A positive integer in its shortest form, or 0 if the argument is anything else. */
-function positiveArgument(args: ArgumentRanges, n: number): number {
-  const { bytes } = args;
-  const at = startOf(args, n);
-  const end = endOf(args, n);
-  if (end - at > MAX_DIGITS || bytes[at] === ZERO) return 0;
-  let value = 0;
-  for (let index = at; index < end; index++) {
-    const digit = (bytes[index] as number) - ZERO;
-    if (digit < 0 || digit > 9) return 0;
-    value = value * 10 + digit;
-  }
-  return value;
-}
 
 /** `key` */
 const keyOnly: Shape = (request, args) => args.count === 2 && request.addKey(args);
@@ -137,6 +135,57 @@ const signedAmount =
   (request, args) =>
     args.count === 3 && request.setDelta(sign * positiveArgument(args, 2)) && request.addKey(args);
 
+/** `key`, for the number of elements */
+const countQuery: Shape = (request, args) =>
+  args.count === 2 && request.addCollection(args) && request.addCode(wire.QUERY_COUNT);
+
+/** `key member` */
+const memberQuery: Shape = (request, args) =>
+  args.count === 3 &&
+  request.addCollection(args) &&
+  request.addCode(wire.QUERY_FIND) &&
+  request.addValue(args, 2);
+
+/** `key index` */
+const indexQuery: Shape = (request, args) =>
+  args.count === 3 &&
+  request.addCollection(args) &&
+  request.addCode(wire.QUERY_RANGE) &&
+  appendIndex(request.frame, args, 2) &&
+  request.addNumber(1);
+
+/** `key element…`, where an element is `width` arguments and becomes the operation `code` */
+const elements =
+  (code: number, width: number, append: AppendElement, maxCount = MAX_ELEMENTS): Shape =>
+  (request, args) => {
+    const operands = args.count - 2;
+    if (operands === 0 || operands % width !== 0 || operands > maxCount * width) return false;
+    if (!request.addCollection(args)) return false;
+    for (let n = 2; n < args.count; n += width) {
+      request.addCode(code);
+      if (!append(request.frame, args, n)) return false;
+    }
+    return true;
+  };
+
+/** `key index element` */
+const indexAndElement: Shape = (request, args) =>
+  args.count === 4 &&
+  request.addCollection(args) &&
+  request.addCode(wire.EDIT_SET) &&
+  appendIndex(request.frame, args, 2) &&
+  appendMember(request.frame, args, 3);
+
+/** `key [count]` */
+const optionalCount =
+  (code: number, replyWithCount: ReplyKindName): Shape =>
+  (request, args) => {
+    const count = args.count === 2 ? 1 : positiveArgument(args, 2);
+    if (args.count > 3 || count === 0 || count > MAX_ELEMENTS) return false;
+    if (args.count === 3) request.replyKind = REPLY_KIND[replyWithCount];
+    return request.addCollection(args) && request.addCode(code) && request.addNumber(count);
+  };
+
 function native(
   name: string,
   opcode: number,
@@ -144,13 +193,33 @@ function native(
   shape: Shape,
   reply: ReplyKindName,
   morePermissions = 0,
+  type = 0,
 ): NativeCommand {
   const permissions = requiredPermissions(opcode, flags) | morePermissions;
-  return { name, permissions, opcode, flags, replyKind: REPLY_KIND[reply], shape };
+  return { name, permissions, opcode, flags, type, replyKind: REPLY_KIND[reply], shape };
+}
+
+function query(name: string, type: number, shape: Shape, reply: ReplyKindName): NativeCommand {
+  return native(name, wire.OP_ELEMENTS, 0, shape, reply, 0, type);
+}
+
+function edit(
+  name: string,
+  type: number,
+  shape: Shape,
+  reply: ReplyKindName,
+  flags = 0,
+): NativeCommand {
+  return native(name, wire.OP_EDIT, wire.FLAG_KEEP_TTL | flags, shape, reply, 0, type);
 }
 
 const { OP_GET, OP_SET, OP_DELETE, OP_TOUCH, OP_INCR, FLAG_NO_SIBLINGS } = wire;
+const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, EDIT_PUT } = wire;
 const READ_EXPIRY = FLAG_NO_VALUE | wire.FLAG_WITH_EXPIRY;
+const removals = elements(wire.EDIT_REMOVE, 1, appendMember);
+const increment = elements(wire.EDIT_INCREMENT, 2, appendScored, 1);
+const popLeft = optionalCount(wire.EDIT_DROP_LEFT, 'poppedLeft');
+const popRight = optionalCount(wire.EDIT_DROP_RIGHT, 'poppedRight');
 
 export const NATIVE_COMMANDS: readonly NativeCommand[] = [
   native('get', OP_GET, 0, keyOnly, 'bulk'),
@@ -177,6 +246,27 @@ export const NATIVE_COMMANDS: readonly NativeCommand[] = [
   native('decr', OP_INCR, 0, fixedDelta(-1), 'integer'),
   native('incrby', OP_INCR, 0, signedAmount(1), 'integer'),
   native('decrby', OP_INCR, 0, signedAmount(-1), 'integer'),
+  query('hget', TYPE_HASH, memberQuery, 'element'),
+  query('hexists', TYPE_HASH, memberQuery, 'found'),
+  query('hlen', TYPE_HASH, countQuery, 'length'),
+  edit('hset', TYPE_HASH, elements(EDIT_PUT, 2, appendField), 'added'),
+  edit('hdel', TYPE_HASH, removals, 'removed'),
+  query('sismember', TYPE_SET, memberQuery, 'found'),
+  query('scard', TYPE_SET, countQuery, 'length'),
+  edit('sadd', TYPE_SET, elements(EDIT_PUT, 1, appendMember), 'added'),
+  edit('srem', TYPE_SET, removals, 'removed'),
+  query('zscore', TYPE_SORTED_SET, memberQuery, 'score'),
+  query('zcard', TYPE_SORTED_SET, countQuery, 'length'),
+  edit('zadd', TYPE_SORTED_SET, elements(EDIT_PUT, 2, appendScored), 'added'),
+  edit('zincrby', TYPE_SORTED_SET, increment, 'score', FLAG_RETURN_OLD),
+  edit('zrem', TYPE_SORTED_SET, removals, 'removed'),
+  query('lindex', TYPE_LIST, indexQuery, 'element'),
+  query('llen', TYPE_LIST, countQuery, 'length'),
+  edit('lpush', TYPE_LIST, elements(wire.EDIT_PUSH_LEFT, 1, appendMember), 'length'),
+  edit('rpush', TYPE_LIST, elements(wire.EDIT_PUSH_RIGHT, 1, appendMember), 'length'),
+  edit('lpop', TYPE_LIST, popLeft, 'element', FLAG_RETURN_OLD),
+  edit('rpop', TYPE_LIST, popRight, 'element', FLAG_RETURN_OLD),
+  edit('lset', TYPE_LIST, indexAndElement, 'replaced', wire.FLAG_IF_PRESENT),
 ];
 
 const BY_NAME = new NameTable(NATIVE_COMMANDS);
@@ -194,9 +284,11 @@ export function nativeCommandOf(args: ArgumentRanges): NativeCommand | undefined
 export class NativeRequest {
   /** A shape may append a value of its own to it. */
   frame!: FrameWriter;
+  replyKind = 0;
   readonly #limits: Limits;
   readonly #nowMs: () => number;
   #opcode = 0;
+  #type = 0;
   #database = 0;
   #flags = 0;
   /** No form has more than one optional field. */
@@ -217,6 +309,8 @@ export class NativeRequest {
     const start = frame.at;
     this.frame = frame;
     this.#opcode = command.opcode;
+    this.#type = command.type;
+    this.replyKind = command.replyKind;
     this.#database = database;
     this.#flags = command.flags;
     if (command.shape(this, args)) return true;
@@ -247,6 +341,26 @@ export class NativeRequest {
 
   addKey(args: ArgumentRanges): true {
     beginRequest(this.frame, this.#opcode, this.#flags, this.#field, this.#database, args, 1);
+    return true;
+  }
+
+  /** Like `addKey`, for ELEMENTS and EDIT. */
+  addCollection(args: ArgumentRanges): boolean {
+    if (spanOf(args) > this.#limits.maxValueBytes) return false;
+    const { frame } = this;
+    const start = frame.at;
+    this.addKey(args);
+    frame.bytes[start + ENCODING_AT] = this.#type;
+    return true;
+  }
+
+  addCode(code: number): true {
+    appendCode(this.frame, code);
+    return true;
+  }
+
+  addNumber(value: number): true {
+    appendNumber(this.frame, value);
     return true;
   }
 

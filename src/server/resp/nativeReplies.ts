@@ -3,8 +3,10 @@ import { error } from '../../protocol/resp/reply.js';
 import { copyRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
+import { OP_EDIT } from '../../protocol/wire.js';
 import { MISSING_KEY, NO_EXPIRY } from '../../redis/datatypes/expiry.js';
 import { typeName } from '../../redis/datatypes/keys.js';
+import { ELEMENT_ENCODERS } from './elementReplies.js';
 import { statusErrorText } from './errorReplies.js';
 
 /** Gets a response whose status is OK, NOT_FOUND or EXISTS. */
@@ -50,6 +52,7 @@ const ENCODERS = {
   expiryMs: time(expiryOf, 1),
   type: (writer, { status, encoding }) =>
     writer.ascii(`+${status === OK ? typeName(encoding) : 'none'}\r\n`),
+  ...ELEMENT_ENCODERS,
 } satisfies Record<string, ReplyEncoder>;
 
 const BY_KIND: readonly ReplyEncoder[] = Object.values(ENCODERS);
@@ -64,13 +67,20 @@ export const REPLY_KIND = Object.fromEntries(
 /** With a sequence number, a request id has 31 bits and is still a small integer. */
 export const REPLY_KIND_BITS = 5;
 
+/** The `KeyspaceCommand` names the limit, which the response does not have. */
+function errorTextOf({ status, opcode }: ResponseReader, maxValueBytes: number): string {
+  if (status !== STATUS.TOO_LARGE || opcode !== OP_EDIT) return statusErrorText(status);
+  return `${statusErrorText(status)} of ${maxValueBytes} bytes`;
+}
+
 export function writeNativeReply(
   writer: ReplyWriter,
   kind: number,
   response: ResponseReader,
+  maxValueBytes: number,
 ): void {
   const { status } = response;
   if (status === OK || status === NOT_FOUND || status === EXISTS)
     (BY_KIND[kind] as ReplyEncoder)(writer, response);
-  else writer.write(error(statusErrorText(status)));
+  else writer.write(error(errorTextOf(response, maxValueBytes)));
 }

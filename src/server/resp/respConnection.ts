@@ -28,6 +28,7 @@ import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { startAcrossSlots } from './acrossSlots.js';
+import { mayTranslate } from './authorization.js';
 import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
@@ -366,7 +367,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if ((command.permissions & ~principal.permissions) !== 0) return false;
     const keyAt = parser.bounds[2] as number;
     const keyEnd = parser.bounds[3] as number;
-    if (principal instanceof ClientPrincipal && keyEnd - keyAt > principal.callLimits.maxKeyBytes)
+    if (principal instanceof ClientPrincipal && !mayTranslate(principal, command, keyEnd - keyAt))
       return false;
     if (this.redirect?.(parser.bytes, keyAt, keyEnd) !== undefined) return false;
     return this.session.addNative(this.host.nativeRequest, parser, command);

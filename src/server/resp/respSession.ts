@@ -163,7 +163,7 @@ export class RespSession extends Session {
     this.#makeRoom(spanOf(args));
     const start = frame.at;
     if (!request.encode(frame, args, command, this.database)) return false;
-    endRequest(frame, start, (this.#replies.reserve() << KIND_BITS) | command.replyKind);
+    endRequest(frame, start, (this.#replies.reserve() << KIND_BITS) | request.replyKind);
     return true;
   }
 
@@ -298,7 +298,7 @@ export class RespSession extends Session {
   override deliver(responses: Uint8Array, closeCode: number): boolean {
     const reader = this.#reader;
     const replies = this.#replies;
-    const { counters } = this.#thread;
+    const { counters, limits } = this.#thread;
     reader.reset(responses);
     while (reader.next()) {
       increment(counters, STATUS_COUNTERS[reader.status] as number);
@@ -317,7 +317,7 @@ export class RespSession extends Session {
       }
       const writer = replies.begin(sequence);
       if (reader.opcode === OP_PUBLISH) writePublishReply(writer, reader);
-      else writeNativeReply(writer, kind, reader);
+      else writeNativeReply(writer, kind, reader, limits.maxValueBytes);
       replies.commit(sequence, writer);
     }
     if (!isShared(responses)) reader.release();
