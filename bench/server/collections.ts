@@ -164,9 +164,17 @@ async function stop({ client, server }: Target): Promise<void> {
   await server.stop();
 }
 
-/** For Orlop this includes dead items and nodes, until their segment is free again. */
+/** In Orlop this includes replaced items, which it reclaims only when it needs their memory. */
 async function usedBytes({ client }: Target): Promise<number> {
   return Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
+}
+
+/** The memory that other keys cannot get. In Orlop: the tree's whole segments, dead or alive. */
+async function heldBytes(target: Target, emptyBytes: number): Promise<number> {
+  if (target.binary !== ORLOP) return (await usedBytes(target)) - emptyBytes;
+  const reply = await fetch(`http://127.0.0.1:${target.server.port}/v1/stats`);
+  const { segments } = (await reply.json()) as { segments: { nodes: number; bytes: number } };
+  return segments.nodes * segments.bytes;
 }
 
 /** Replaces elements at random positions. */
@@ -184,7 +192,9 @@ async function rewrite({ client }: Target, type: CollectionType): Promise<void> 
   }
 }
 
-/** The bytes per element after a fill and after writes, on a new server. */
+const MEMORY_ROWS = ['filled', 'after writes', 'after writes, with reclaimable memory'];
+
+/** The bytes per element for each of `MEMORY_ROWS`, on a new server. */
 async function measureMemory(
   binary: Binary,
   type: CollectionType,
@@ -196,10 +206,11 @@ async function measureMemory(
     await fill(target, type, MEMORY_SIZE);
     // Orlop builds its tree at the first command on an element.
     await measure(target, type.operations[0] as Operation, MEMORY_SIZE, 0);
-    const filledBytes = await usedBytes(target);
+    const filledBytes = (await usedBytes(target)) - emptyBytes;
     await rewrite(target, type);
-    const bytes = [filledBytes, await usedBytes(target)];
-    return bytes.map((used) => (used - emptyBytes) / MEMORY_SIZE);
+    const allBytes = (await usedBytes(target)) - emptyBytes;
+    const bytes = [filledBytes, await heldBytes(target, emptyBytes), allBytes];
+    return bytes.map((total) => total / MEMORY_SIZE);
   } finally {
     await stop(target);
   }
@@ -210,7 +221,7 @@ async function compareMemory(binaries: readonly Binary[], settings: Settings): P
   for (const type of TYPES.filter(({ name }) => isSelected(settings, `memory of a ${name}`))) {
     const results: number[][] = [];
     for (const binary of binaries) results.push(await measureMemory(binary, type, settings));
-    for (const [n, moment] of ['filled', 'after writes'].entries()) {
+    for (const [n, moment] of MEMORY_ROWS.entries()) {
       const bytes = results.map((result) => result[n] as number);
       const [ours = 0, theirs = Number.NaN] = bytes;
       const cells = bytes.map((each) => each.toFixed(0));
