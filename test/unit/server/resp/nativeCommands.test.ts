@@ -223,13 +223,8 @@ it('a full database refuses an element as in a transaction, and lets one go', as
   const { send } = await start({ database: 15 });
   await send('SADD K a b');
   await send(...Array.from({ length: 400 }, (_, n) => `SET ${n} ${'x'.repeat(4000)}`));
-  const [direct, , , queued, removed] = await send(
-    'SADD K c',
-    'MULTI',
-    'SADD K c',
-    'EXEC',
-    'SREM K a',
-  );
+  const add = `SADD K ${'x'.repeat(5000)}`;
+  const [direct, , , queued, removed] = await send(add, 'MULTI', add, 'EXEC', 'SREM K a');
   expect([direct, removed]).toEqual([expect.stringMatching(/^-OOM/), ':1']);
   expect(queued).toContain(direct);
 });
