@@ -31,6 +31,8 @@ import { connect, newNode } from './support/localNode.js';
 const NOW_MS = 1_800_000_000_000;
 const LATER_MS = NOW_MS + 3_600_499;
 const MAX_VALUE_BYTES = 8192;
+const LONG = 'x'.repeat(1500);
+const CASES_PER_PIPELINE = 100;
 const ON_DISK = Buffer.alloc(300, 'd');
 const LIST_ON_DISK = pack([Buffer.from('a'), ON_DISK]);
 
@@ -146,7 +148,7 @@ async function start(setup: Setup = {}) {
   const node = new PipelineHarness(arenas, 64 * MIB, MAX_VALUE_BYTES, undefined, { read }, quotas);
   vi.spyOn(node.timers, 'nowMs').mockReturnValue(NOW_MS);
   if (hasPeers) node.store.publish(true, 'peers');
-  const limits = { maxValueBytes: MAX_VALUE_BYTES, maxPipelinedBytes: 64 * MIB };
+  const limits = { maxValueBytes: MAX_VALUE_BYTES, maxPipelinedBytes: 8 * MIB };
   const send = await connect(newNode(node), { hasPeers, principal, limits });
   await send(`HELLO ${version}`, `SELECT ${database}`);
   return { node, send };
@@ -156,9 +158,13 @@ async function start(setup: Setup = {}) {
 async function outcomes(setup: Setup, isTransaction: boolean): Promise<string[]> {
   const { node, send } = await start(setup);
   const writer = node.session(BACKUP);
-  const cases = CASES.map(({ state, form }, n) => {
+  // Nothing consumes the feed for peers, and long values would fill it.
+  const chosen = CASES.filter(
+    ({ state, form }) => !setup.hasPeers || !`${state} ${form}`.includes('LONG'),
+  );
+  const cases = chosen.map(({ state, form }, n) => {
     const fill = (line: string): string =>
-      line.replace(/\b[KL]\b/g, `$&${n}`).replaceAll('LONG', 'x'.repeat(1500));
+      line.replace(/\b[KL]\b/g, `$&${n}`).replaceAll('LONG', LONG);
     const key = storedKey(setup.database ?? 0, Buffer.from(fill('K')));
     if (typeof state !== 'string') node.pipeline.submit(writer, state(key));
     const before = ['SET L l', ...(typeof state === 'string' ? state.split(';') : [])];
@@ -169,14 +175,19 @@ async function outcomes(setup: Setup, isTransaction: boolean): Promise<string[]>
   });
   node.timers.runUntilIdle();
   expect(writer.responses.filter(({ status }) => status > 1)).toEqual([]);
-  const replies = await send(...cases.flatMap(({ lines }) => lines));
+  const replies: string[] = [];
+  for (let at = 0; at < cases.length; at += CASES_PER_PIPELINE) {
+    const some = cases.slice(at, at + CASES_PER_PIPELINE);
+    replies.push(...(await send(...some.flatMap(({ lines }) => lines))));
+  }
+  replies.reverse();
   return cases.map(({ lines, skipped, form, state, read }) => {
-    const own = replies.splice(0, lines.length).slice(skipped);
+    const own = replies.splice(-lines.length).reverse().slice(skipped);
     // A tree changes the order of a hash or set.
     if (/^[HS]/.test(read)) own.push(String(own.pop()?.split(' ').sort()));
     const text = `${isTransaction ? '' : '*2 '}${own.join(' ')}`.replace(/ +/g, ' ');
     const named = typeof state === 'string' ? state : STATES.indexOf(state);
-    return `${named}, then ${form}: ${text.replace(/x{1500}/g, 'LONG')}`;
+    return `${named}, then ${form}: ${text.replaceAll(LONG, 'LONG')}`;
   });
 }
 
