@@ -18,6 +18,8 @@ import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
+import { type Request, requestFrame } from '../../src/protocol/request.js';
+import type { ResponseReader } from '../../src/protocol/responseReader.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
@@ -222,6 +224,14 @@ export class FullNode implements Process {
   /** The number of requests that it has forwarded on the fast path. */
   get relayed(): number {
     return this.#thread.forwarder?.relayed ?? 0;
+  }
+
+  /** Sends one request as a client of this node. */
+  send(request: Omit<Request, 'id'>, callback: (response: ResponseReader) => void): void {
+    if (!this.#isRunning) return;
+    this.#thread.pipeline.call(CLIENT, requestFrame({ ...request, id: 0 }), (response) => {
+      if (this.#isRunning) callback(response);
+    });
   }
 
   /** Opens a client connection. With `routesToLeader`, it is routed like a Redis client's. */

@@ -70,7 +70,7 @@ export class ChangeRecorder {
     if (feed.position === head) return;
     while (((head - feed.position) | 0) > 0 && feed.next()) {
       const kind = KINDS[feed.kind];
-      if (kind === undefined) continue;
+      if (kind === undefined || feed.isCheckpoint) continue;
       const key = kind === CHANGE_CLEAR ? keyOfClear(feed.encoding) : feed.key();
       ring.append(kind, feed.version(), key);
     }
