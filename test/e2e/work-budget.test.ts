@@ -59,8 +59,12 @@ beforeAll(async () => {
   const flags = ['--resp-port', '0', '--users-file', users, '--firewall-file', firewall];
   server = await startServer({ flags: [...flags, '--max-work', '2000000', '--max-value', '4mb'] });
   [root, limited] = [await logIn('root'), await logIn('ann')];
-  for (const group of GROUPS)
-    expect((await root.pipeline([fillCommand(group, group, ELEMENTS)]))[0]?.raw).toMatch(/^[+:]/);
+  for (const group of GROUPS) {
+    // One long element keeps a collection from becoming a tree, so every command reads all of it.
+    const fill = fillCommand(group, group, ELEMENTS);
+    fill.push(`${fill.pop()}${'x'.repeat(20_000)}`);
+    expect((await root.pipeline([fill]))[0]?.raw).toMatch(/^[+:]/);
+  }
   const keys = Array.from({ length: 3000 }, (_, n) => `page:${'x'.repeat(900)}:${n}`);
   expect(await root.call('MSET', ...keys.flatMap((key) => [key, 'v']))).toBe('OK');
 });
