@@ -4,7 +4,7 @@
  * changes nothing, by copying its path and swapping the head.
  *
  * A move makes garbage of the path, so cleaning could feed itself. Segments are therefore compacted
- * only when they are mostly dead, and branches, which are replaced far more often, later still. The
+ * only when much of them is dead, and branches, which are replaced far more often, later still. The
  * same holds whether or not memory is low, so that edits do not fill free memory with garbage.
  */
 import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../base/counters";
@@ -32,8 +32,8 @@ import { buildSameHead, moveNode, openTree, swapHead } from "../collection/tree"
 import { evictOrStub } from "./evictOrStub";
 
 /** The share of a segment that must be free of live nodes before it is compacted. */
-const LEAF_DEAD_PERCENT: u32 = 60;
-const BRANCH_DEAD_PERCENT: u32 = 95;
+const LEAF_DEAD_PERCENT: u32 = 45;
+const BRANCH_DEAD_PERCENT: u32 = 90;
 /** The same for both, while a write waits and nothing else can be freed. */
 const LAST_RESORT_DEAD_PERCENT: u32 = 25;
 
