@@ -156,15 +156,21 @@ export class TierReads {
       .catch((error) => (TRANSIENT_ERRORS.has(codeOf(error) ?? '') ? false : undefined));
     recordTierRead(counters, (clock.monotonicMs() - startMs) * 1000);
     this.#reading--;
-    this.#diskReads.delete(diskRead.name);
-    // V8 links each outgrown table of a Map to its successor. Once one is in the old generation, no
-    // scavenge frees anything that has been in the map since (docs/internals/performance.md).
-    if (this.#diskReads.size === 0) this.#diskReads = new Map();
+    this.#stopSharing(diskRead);
     // A merge brings its own value, so it should not fail because the old one is unreadable.
     if (found === undefined || (!found && diskRead.waiters.some(isMerge))) this.#onLost(diskRead);
     else if (!found) this.#onFailed(diskRead);
     this.#release(diskRead);
     this.#runNext();
+  }
+
+  /** Responding and promoting can execute further requests, which are too late to share a read. */
+  #stopSharing(diskRead: DiskRead): void {
+    if (this.#diskReads.get(diskRead.name) !== diskRead) return;
+    this.#diskReads.delete(diskRead.name);
+    // V8 links each outgrown table of a Map to its successor. Once one is in the old generation, no
+    // scavenge frees anything that has been in the map since (docs/internals/performance.md).
+    if (this.#diskReads.size === 0) this.#diskReads = new Map();
   }
 
   #runNext(): void {
@@ -173,8 +179,10 @@ export class TierReads {
   }
 
   /** Responds with the value and promotes it. */
-  #onFound({ pending, key, waiters }: DiskRead, value: Uint8Array): true {
+  #onFound(diskRead: DiskRead, value: Uint8Array): true {
+    const { pending, key, waiters } = diskRead;
     const { deliver, submit, clock, counters } = this.#deps;
+    this.#stopSharing(diskRead);
     for (const { session, pending: requested } of waiters) {
       if (requested.blocking || session.slot < 0) continue;
       encodeHit(this.#response, requested, value, clock.nowMs());

@@ -138,6 +138,25 @@ test.each([1, 3])('a value on disk is read, returned and promoted (%i arenas)', 
   expect(harness.counters[COUNTER.tierHits]).toBe(3);
 });
 
+test('a request that runs while a disk read ends gets a read of its own', async () => {
+  const disk = new TierHarness();
+  const { pipeline, lane } = disk.harness;
+  const value = Buffer.alloc(MIB, 'a');
+  disk.addStubsOfLength(MIB, 'a');
+  const [first, late] = [disk.harness.session(), disk.harness.session()];
+  disk.send(first, get(1, 'a'));
+  pipeline.submit(late, frameOf(get(1, 'a')));
+  // The promotion does not fit in the inbox, which is therefore executed at once.
+  const filler = frameOf(set(2, 'b', 'b'.repeat(1000)));
+  while (lane.queuedBytes + MIB < (lane.arenaLanes[0]?.inbox().length ?? 0))
+    pipeline.submit(first, filler);
+  await disk.serve(() => value);
+  expect(disk.reads).toHaveLength(1);
+  await disk.serve(() => value);
+  expect(late.responses.map(({ body }) => body.length)).toEqual([MIB]);
+  expect(pipeline.done).toBe(true);
+});
+
 test('a read returns the value as of its execution, despite later writes', async () => {
   const disk = new TierHarness();
   disk.addStubs('a');
