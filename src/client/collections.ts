@@ -7,6 +7,7 @@
  */
 import type { Key } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames, toArray } from '../protocol/arguments.js';
+import { isBytes } from '../protocol/bytes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { CallOptions } from './options.js';
 import type { CommandArgument } from './redisCall.js';
@@ -45,8 +46,14 @@ const RANGE_OPTIONS = optionNames<RangeOptions>({ timeoutMs: true, level: true, 
 const SCORE_RANGE_OPTIONS = new Set([...RANGE_OPTIONS, 'limit']);
 const PAGE_ELEMENTS = 256;
 
+/** Bytes are an iterable of numbers, and each would become an element. */
+function elementsOf(elements: Iterable<ElementValue>): ElementValue[] {
+  if (!isBytes(elements)) return toArray(elements);
+  throw new InvalidArgumentError('an element must be a string or a number; for bytes, use call');
+}
+
 function listOf(elements: ElementValue | Iterable<ElementValue>): ElementValue[] {
-  return typeof elements === 'object' ? toArray(elements) : [elements];
+  return typeof elements === 'object' ? elementsOf(elements) : [elements];
 }
 
 function pairsOf<V>(entries: Entries<V>): (readonly [ElementValue, V])[] {
@@ -110,7 +117,7 @@ export class Hashes extends Collections {
     fields: Iterable<ElementValue>,
     options?: CollectionOptions,
   ): Promise<(string | undefined)[]> {
-    const list = toArray(fields);
+    const list = elementsOf(fields);
     if (list.length === 0) return [];
     const values = await this.read<(string | null)[]>(['HMGET', key, ...list], options);
     return values.map((value) => value ?? undefined);

@@ -20,6 +20,11 @@ export function isShared(bytes: Uint8Array): boolean {
   return typeof SharedArrayBuffer !== 'undefined' && bytes.buffer instanceof SharedArrayBuffer;
 }
 
+/** Unlike `instanceof`, this also holds for an array from another realm. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return Object.prototype.toString.call(value) === '[object Uint8Array]';
+}
+
 /** Copies `bytes[at, end)` into a plain `Uint8Array`. `Buffer.slice` would return a view. */
 export function copyBytes(bytes: Uint8Array, at = 0, end = bytes.length): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(end - at);

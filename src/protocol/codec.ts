@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../base/errors.js';
 import type { DelResult, Meta, SetResult, Siblings } from './apiTypes.js';
-import { copyBytes } from './bytes.js';
+import { copyBytes, isBytes } from './bytes.js';
 import { InvalidArgumentError, SerializerMismatchError, ValueError } from './errors.js';
 import type { ResponseReader } from './responseReader.js';
 import {
@@ -72,11 +72,6 @@ const JSON_CODEC = createCodec(
   (value) => new PackedValue(textBytes(JSON.stringify(toJsonData(value))), ENCODING_JSON),
   decoderOf('json', (data) => decodeJson(data, 0, data.length)),
 );
-
-/** Unlike `instanceof`, this also holds for an array from another realm. */
-function isBytes(value: unknown): value is Uint8Array {
-  return Object.prototype.toString.call(value) === '[object Uint8Array]';
-}
 
 const RAW_CODEC = createCodec(
   'raw',

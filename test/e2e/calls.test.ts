@@ -180,6 +180,10 @@ describe('the typed methods of the client', () => {
       () => cache.lists.push('bad', undefined as never),
       () => cache.sets.add('bad', 'a', { ttl: 5 } as never),
       () => cache.sets.add('', 'a'),
+      // Bytes are an iterable of numbers, so these compile.
+      () => cache.sets.add('bad', Buffer.from('ab')),
+      () => cache.lists.push('bad', Uint8Array.of(1)),
+      () => cache.hashes.getMany('bad', Buffer.from('ab')),
     ];
     for (const call of invalid) await expect(call()).rejects.toThrow(InvalidArgumentError);
     expect(await cache.call('EXISTS', 'bad')).toBe(0);
