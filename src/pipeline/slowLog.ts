@@ -1,7 +1,8 @@
 /**
  * One thread's latest slow requests. The core executes the frames of a tick together, so the batch
  * is timed, at one clock read, and its most expensive request is logged for it. A response that is
- * held for replica acknowledgements or an fsync is timed separately, and has no key.
+ * held for replica acknowledgements or an fsync is timed separately, and has no key. A call runs
+ * outside the batches, and is timed by itself.
  */
 import type { Clock } from '../base/clock.js';
 import { commandOf, isRouted, isWrite } from '../protocol/commands.js';
@@ -104,6 +105,14 @@ export class SlowLog {
     const { source, bytes, opcode, keyAt, valueAt } = chosen;
     const key = keyAt < valueAt && { key: sampledKey(bytes, keyAt, valueAt) };
     this.#add(source, opcode, { duration_ms: durationMs, phase: 'execution', batch, ...key });
+  }
+
+  /** Call when the current request of `frame`, a CALL, has run without a pause for `elapsedMs`. */
+  onCall(source: Source, frame: Uint8Array, request: RequestReader, elapsedMs: number): void {
+    if (elapsedMs < this.#thresholdMs || source.principal.kind === 'node') return;
+    const key = sampledKey(frame, request.keyAt, request.valueAt);
+    const duration_ms = Math.floor(elapsedMs);
+    this.#add(source, request.opcode, { duration_ms, phase: 'execution', batch: 1, key });
   }
 
   /** Call when responses are released that have been held since `heldMs` on the monotonic clock. */

@@ -1,7 +1,8 @@
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
+import { BufferedKeyspace } from '../../../../src/pipeline/calls/bufferedKeyspace.js';
 import { ITEM_AT, READ } from '../../../../src/pipeline/calls/directLane.js';
 import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
@@ -16,7 +17,7 @@ import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { frameOf, get, set } from '../../../e2e/support/rawSocket.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { callRequest, outcomeOf } from '../../../support/calls.js';
-import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { PipelineHarness, SLOW_MS } from '../../../support/pipelineHarness.js';
 
 const MIB = 1024 * 1024;
 const call = (...commands: (string | string[])[]): Request => callRequest(0, commands);
@@ -62,6 +63,23 @@ class Fixture extends PipelineHarness {
     return this.client.responses.pop()?.version ?? 0n;
   }
 }
+
+test('a slow call is in the slow log, and the calls around it are not', async () => {
+  const f = await Fixture.start();
+  const { beginCommand } = BufferedKeyspace.prototype;
+  const spy = vi.spyOn(BufferedKeyspace.prototype, 'beginCommand');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: BufferedKeyspace, name, args) {
+    if (name === 'append') f.timers.advance(SLOW_MS);
+    beginCommand.call(this, name, args);
+  });
+  f.slowLog.reset();
+  const calls = [call('strlen before'), call('append slow x'), call('strlen after')];
+  expect(f.runFor(2 * SLOW_MS, calls)).toEqual([':0', ':1', ':0']);
+  expect(f.slowLog.entries).toMatchObject([
+    { command: 'call', key: 'slow', duration_ms: SLOW_MS, phase: 'execution', batch: 1 },
+  ]);
+});
 
 test('calls and native requests of one frame run in order', async () => {
   const f = await Fixture.start();
