@@ -1,9 +1,14 @@
 /** The host's side of `assembly/exec/snapshot.ts`, on lanes whose inboxes are empty. */
 import { PREFIX_BYTES } from '../../base/databases.js';
-import { slotOfName } from '../../base/slot.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import { endOf, lengthOf, rangesOf, startOf } from '../../protocol/resp/argumentRanges.js';
+import {
+  endOf,
+  lengthOf,
+  rangesOf,
+  slotOfArgument,
+  startOf,
+} from '../../protocol/resp/argumentRanges.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -25,7 +30,7 @@ const NO_NAME = new Uint8Array(0);
 /** The index of the arena of the key that is argument `n`. */
 export function arenaOfArgument(args: CommandBytes, n: number, arenas: number): number {
   if (arenas === 1) return 0;
-  return arenaOfSlot(slotOfName(args.bytes, startOf(args, n), endOf(args, n)), arenas);
+  return arenaOfSlot(slotOfArgument(args, n), arenas);
 }
 
 /** The keys of one arena. */

@@ -1,5 +1,6 @@
 /** A command whose arguments stay in the buffer that they arrived in, and its native requests. */
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
+import { slotOfName } from '../../base/slot.js';
 import { viewOf } from '../bytes.js';
 import type { FrameWriter } from '../frameWriter.js';
 import * as wire from '../wire.js';
@@ -25,6 +26,10 @@ export const lengthOf = (args: CommandBytes, n: number): number =>
 /** The bytes from the first argument to the end of the last. */
 export const spanOf = (args: CommandBytes): number =>
   endOf(args, args.count - 1) - startOf(args, 0);
+
+/** The slot of the key that is argument `n`. */
+export const slotOfArgument = (args: CommandBytes, n: number): number =>
+  slotOfName(args.bytes, startOf(args, n), endOf(args, n));
 
 /** Whether argument `n` can be a key in every database. */
 export function isKey(args: CommandBytes, n: number): boolean {

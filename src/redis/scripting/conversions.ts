@@ -56,7 +56,7 @@ export function pushTagged(vm: LuaVm, field: 'ok' | 'err', text: Uint8Array | st
   vm.setField(field);
 }
 
-export function pushArray(vm: LuaVm, items: readonly Reply[], version: RespVersion): void {
+function pushArray(vm: LuaVm, items: readonly Reply[], version: RespVersion): void {
   vm.reserve();
   vm.pushTable(items.length);
   for (let at = 0; at < items.length; at++) {

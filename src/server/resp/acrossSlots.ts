@@ -5,10 +5,15 @@
  *   command ─┬▶ a native request for a key that is alone in its slot ─┬▶ one reply
  *            └▶ a CALL for the keys that share a slot ────────────────┘
  */
-import { SLOTS, slotOfName } from '../../base/slot.js';
+import { SLOTS } from '../../base/slot.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { requiredPermissions } from '../../protocol/commands.js';
-import { type ArgumentRanges, endOf, startOf } from '../../protocol/resp/argumentRanges.js';
+import {
+  type ArgumentRanges,
+  endOf,
+  slotOfArgument,
+  startOf,
+} from '../../protocol/resp/argumentRanges.js';
 import { encodedSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { error } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
@@ -35,12 +40,10 @@ const firstInSlot = new Int32Array(SLOTS);
 /** Shared by a thread's commands, which hold one while their values arrive. */
 const spareWriters: ReplyWriter[] = [];
 
-const slotAt = (args: ArgumentRanges, n: number): number =>
-  slotOfName(args.bytes, startOf(args, n), endOf(args, n));
-
 function spansSlots(args: ArgumentRanges, step: number): boolean {
-  const slot = slotAt(args, 1);
-  for (let n = 1 + step; n < args.count; n += step) if (slotAt(args, n) !== slot) return true;
+  const slot = slotOfArgument(args, 1);
+  for (let n = 1 + step; n < args.count; n += step)
+    if (slotOfArgument(args, n) !== slot) return true;
   return false;
 }
 
@@ -88,7 +91,7 @@ export function startSlotBySlot(
   const nextInSlot = new Array<number>(args.count).fill(0);
   const isGrouped = hasSlotOwners(client);
   for (let n = args.count - step; n > 0 && isGrouped; n -= step) {
-    const slot = slotAt(args, n);
+    const slot = slotOfArgument(args, n);
     slots[n] = slot;
     nextInSlot[n] = firstInSlot[slot] as number;
     firstInSlot[slot] = n;

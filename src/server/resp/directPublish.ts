@@ -5,8 +5,14 @@
 import type { Session } from '../../pipeline/session.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
+import {
+  appendArgument,
+  endRequest,
+  lengthOf,
+  startOf,
+} from '../../protocol/resp/argumentRanges.js';
 import { error } from '../../protocol/resp/reply.js';
-import { copyRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -36,13 +42,10 @@ const COUNTS_AS = ['publish'];
 const MAX_UNANSWERED_MESSAGES = 256;
 const MAX_UNANSWERED_BYTES = 32 * 1024;
 
-const lengthOf = ({ bounds }: CommandParser, n: number): number =>
-  (bounds[2 * n + 1] as number) - (bounds[2 * n] as number);
-
 function hasPublishName(parser: CommandParser): boolean {
   const skipped = SHARDED_NAME.length - lengthOf(parser, 0);
   if (skipped !== 0 && skipped !== 1) return false;
-  const at = (parser.bounds[0] as number) - skipped;
+  const at = startOf(parser, 0) - skipped;
   for (let n = skipped; n < SHARDED_NAME.length; n++)
     if (((parser.bytes[at + n] as number) | LOWER_CASE) !== SHARDED_NAME[n]) return false;
   return true;
@@ -63,22 +66,21 @@ export function hasRoomForPublish({ replies, session }: Publisher): boolean {
   return replies.length < MAX_UNANSWERED_MESSAGES && session.forwardedBytes < MAX_UNANSWERED_BYTES;
 }
 
-/** Appends the request for a command that `isDirectPublish` has accepted. */
+/**
+ * Appends the request for a command that `isDirectPublish` has accepted. `beginRequest` would give
+ * the channel the prefix of a database.
+ */
 export function encodePublish(frame: FrameWriter, parser: CommandParser, id: number): void {
-  const { view: source, bounds } = parser;
-  const channelBytes = lengthOf(parser, 1);
-  const size = REQUEST_HEADER_BYTES + channelBytes + lengthOf(parser, 2);
   const flags = lengthOf(parser, 0) === SHARDED_NAME.length ? FLAG_SHARDED : 0;
-  frame.reserve(size);
+  frame.reserve(REQUEST_HEADER_BYTES);
   const { view, at } = frame;
-  view.setInt32(at, size, true);
-  view.setInt32(at + 4, id, true);
   view.setInt32(at + 8, OP_PUBLISH, true);
-  view.setInt32(at + 12, flags | (channelBytes << 16), true);
+  view.setInt32(at + 12, flags | (lengthOf(parser, 1) << 16), true);
   view.setInt32(at + 16, 0, true);
   frame.at = at + REQUEST_HEADER_BYTES;
-  copyRange(source, bounds[2] as number, bounds[3] as number, frame);
-  copyRange(source, bounds[4] as number, bounds[5] as number, frame);
+  appendArgument(frame, parser, 1);
+  appendArgument(frame, parser, 2);
+  endRequest(frame, at, id);
 }
 
 export function writePublishReply(writer: ReplyWriter, response: ResponseReader): void {

@@ -5,9 +5,15 @@
  * is left to `dispatch`, which alone words the errors.
  */
 import { pooledCopy } from '../../base/byteRanges.js';
-import { PREFIX_BYTES } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
+import {
+  endOf,
+  isKey,
+  lengthOf,
+  slotOfArgument,
+  startOf,
+} from '../../protocol/resp/argumentRanges.js';
 import {
   decodeCommand,
   encodedSizeOf,
@@ -18,7 +24,6 @@ import { error, NULL_ARRAY } from '../../protocol/resp/reply.js';
 import { copyRange } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { MAX_KEY_BYTES } from '../../protocol/wire.js';
 import {
   type Arguments,
   fitsArity,
@@ -36,8 +41,6 @@ import { execAbortError, queueEncoded } from './transactionCommands.js';
 
 type KeyedCommand = KeyspaceCommand | RewrittenCommand;
 
-/** With any prefix of a database. */
-const MAX_NAME_BYTES = MAX_KEY_BYTES - PREFIX_BYTES;
 const NOT_REWRITTEN = [] as const;
 const KEEP_BYTES = 4096;
 
@@ -62,7 +65,6 @@ class EncodedCommand implements QueuedCommand {
     parser: CommandParser,
     keys: readonly number[],
   ) {
-    const { bounds } = parser;
     const first = keys[0] as number;
     this.command = command;
     this.principal = principal;
@@ -70,7 +72,7 @@ class EncodedCommand implements QueuedCommand {
     this.bytes = pooledCopy(scratch.bytes, 0, scratch.at);
     scratch.clear(KEEP_BYTES);
     this.keyEnd = encodedSizeOf(parser, NOT_REWRITTEN, first + 1);
-    this.keyAt = this.keyEnd - ((bounds[2 * first + 1] as number) - (bounds[2 * first] as number));
+    this.keyAt = this.keyEnd - lengthOf(parser, first);
     this.isInOneSlot = areInOneSlot(parser, keys);
   }
 
@@ -82,27 +84,26 @@ class EncodedCommand implements QueuedCommand {
 }
 
 /** `keys` are positions among the arguments, here and below. */
-function areInOneSlot({ bytes, bounds }: CommandParser, keys: readonly number[]): boolean {
+function areInOneSlot(parser: CommandParser, keys: readonly number[]): boolean {
   if (keys.length < 2) return true;
-  const slotAt = (n: number): number => slotOfName(bytes, bounds[2 * n], bounds[2 * n + 1]);
-  const slot = slotAt(keys[0] as number);
-  return keys.every((n) => slotAt(n) === slot);
+  const slot = slotOfArgument(parser, keys[0] as number);
+  return keys.every((n) => slotOfArgument(parser, n) === slot);
 }
 
 function areKeysUsable(
   { database }: ConnectionState,
   principal: Principal,
   command: KeyedCommand,
-  { view, bounds }: CommandParser,
+  parser: CommandParser,
   keys: readonly number[],
 ): boolean {
   const limits = principal instanceof ClientPrincipal ? principal.callLimits : undefined;
   if (limits?.checkCommand(command) !== undefined) return false;
   for (const n of keys) {
-    const at = bounds[2 * n] as number;
-    const end = bounds[2 * n + 1] as number;
-    if (end === at || end - at > MAX_NAME_BYTES) return false;
-    if (limits?.permitsKey(command, view, at, end, database) === false) return false;
+    if (!isKey(parser, n)) return false;
+    const at = startOf(parser, n);
+    if (limits?.permitsKey(command, parser.view, at, endOf(parser, n), database) === false)
+      return false;
   }
   return true;
 }
@@ -139,8 +140,8 @@ function send(
   if (keys.length > 1 && client.host.hasPeers && !areInOneSlot(parser, keys)) return false;
   const first = keys[0];
   const key = first === undefined ? NO_KEY : parser.bytes;
-  const at = first === undefined ? 0 : (parser.bounds[2 * first] as number);
-  const end = first === undefined ? key.length : (parser.bounds[2 * first + 1] as number);
+  const at = first === undefined ? 0 : startOf(parser, first);
+  const end = first === undefined ? key.length : endOf(parser, first);
   if (first !== undefined && client.redirect?.(key, at, end) !== undefined) return false;
   const leading = 'rewrite' in command ? command.rewriteInPlace(client, parser) : NOT_REWRITTEN;
   if (leading === undefined) return false;

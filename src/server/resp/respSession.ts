@@ -207,7 +207,7 @@ export class RespSession extends Session {
 
   /** Like `addNative`, for a command that `isDirectPublish` has accepted. */
   addPublish(parser: CommandParser): void {
-    this.#makeRoom((parser.bounds[5] as number) - (parser.bounds[0] as number));
+    this.#makeRoom(spanOf(parser));
     encodePublish(frame, parser, (this.#replies.reserve() << KIND_BITS) | REPLY_KIND.integer);
   }
 
