@@ -7,6 +7,7 @@ import { errorOfStatus } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   appendArgument,
+  endOf,
   endRequest,
   lengthOf,
   startOf,
@@ -21,6 +22,7 @@ import {
   OP_PUBLISH,
   REQUEST_HEADER_BYTES,
 } from '../../protocol/wire.js';
+import { NameTable } from '../../redis/datatypes/nameTable.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { CommandParser } from './commandParser.js';
@@ -35,25 +37,21 @@ interface Publisher {
   readonly tracking: unknown;
 }
 
-const SHARDED_NAME = Buffer.from('spublish');
-const LOWER_CASE = 0x20;
+const COMMANDS = new NameTable([
+  { name: 'publish', flags: 0 },
+  { name: 'spublish', flags: FLAG_SHARDED },
+]);
 const COUNTS_AS = ['publish'];
 /** Messages on their way count against their thread's memory, so a connection has few. */
 const MAX_UNANSWERED_MESSAGES = 256;
 const MAX_UNANSWERED_BYTES = 32 * 1024;
 
-function hasPublishName(parser: CommandParser): boolean {
-  const skipped = SHARDED_NAME.length - lengthOf(parser, 0);
-  if (skipped !== 0 && skipped !== 1) return false;
-  const at = startOf(parser, 0) - skipped;
-  for (let n = skipped; n < SHARDED_NAME.length; n++)
-    if (((parser.bytes[at + n] as number) | LOWER_CASE) !== SHARDED_NAME[n]) return false;
-  return true;
-}
+const commandOf = (parser: CommandParser) =>
+  COMMANDS.find(parser.bytes, startOf(parser, 0), endOf(parser, 0));
 
 /** Whether the parser's current command takes this path. */
 export function isDirectPublish(client: Publisher, parser: CommandParser): boolean {
-  if (parser.count !== 3 || !hasPublishName(parser)) return false;
+  if (parser.count !== 3 || commandOf(parser) === undefined) return false;
   if (lengthOf(parser, 1) > MAX_KEY_BYTES || client.subscriptionCount > 0) return false;
   if (client.transaction.queued !== undefined || client.tracking !== undefined) return false;
   const { principal } = client.session;
@@ -66,14 +64,12 @@ export function hasRoomForPublish({ replies, session }: Publisher): boolean {
   return replies.length < MAX_UNANSWERED_MESSAGES && session.forwardedBytes < MAX_UNANSWERED_BYTES;
 }
 
-/**
- * Appends the request for a command that `isDirectPublish` has accepted. `beginRequest` would give
- * the channel the prefix of a database.
- */
+/** Appends the request for a command that `isDirectPublish` has accepted. */
 export function encodePublish(frame: FrameWriter, parser: CommandParser, id: number): void {
-  const flags = lengthOf(parser, 0) === SHARDED_NAME.length ? FLAG_SHARDED : 0;
+  const { flags = 0 } = commandOf(parser) ?? {};
   frame.reserve(REQUEST_HEADER_BYTES);
   const { view, at } = frame;
+  // Not `beginRequest`: a channel belongs to no database, so it never gets a prefix.
   view.setInt32(at + 8, OP_PUBLISH, true);
   view.setInt32(at + 12, flags | (lengthOf(parser, 1) << 16), true);
   view.setInt32(at + 16, 0, true);
