@@ -248,7 +248,11 @@ export async function benchCollections(settings: Settings): Promise<Row[]> {
           const [ours = 0, theirs = Number.NaN] = micros;
           lines.push([nameOf(op, size), ...micros.map(usText), (ours / theirs).toFixed(2)]);
           for (const [n, { binary }] of targets.entries()) {
-            const row = cpuRow(binary.id, nameOf(op, size), (micros[n] as number) * 1000);
+            const row = cpuRow(
+              binary.id,
+              `collections ${nameOf(op, size)}`,
+              (micros[n] as number) * 1000,
+            );
             rows.push({ ...row, server: binary.name });
           }
         }

@@ -256,6 +256,7 @@ const tracePeers: View = () => {
 const VIEWS: Readonly<Record<string, View>> = {
   peers,
   commands: cpuView('commands'),
+  collections: cpuView('collections'),
   forwarding: cpuView('forwarding'),
   scale,
   http: latencyView('http'),
