@@ -156,7 +156,7 @@ export function mergeEdit(hash: u64): u32 {
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
     result = isPrevious ? openCurrent(hash, true) : REFUSED | STATUS_BEHIND;
-    if (result == OPENED) result = acceptsRecord() ? change(hash) : REFUSED | STATUS_BEHIND;
+    if (result == OPENED) result = hasPreviousDigest() ? change(hash) : REFUSED | STATUS_BEHIND;
   }
   if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);
   const status = result - REFUSED;
@@ -167,14 +167,8 @@ export function mergeEdit(hash: u64): u32 {
   return fail(result, COUNTER_MERGE_ERROR);
 }
 
-/**
- * Two nodes can give different values the same version, so the digest must match too.
- *
- * Recovery, which has no feed, edits only trees. A packed value would be copied for each record,
- * and would then lack the whole record that compaction expects.
- */
-function acceptsRecord(): bool {
-  if (!isTreeOpen && !isFeedEnabled()) return false;
+/** Two nodes can give different values the same version, so the digest must match too. */
+function hasPreviousDigest(): bool {
   return recordedDigest(collectionDigest()) == load<u32>(valueAt, EDIT_PREVIOUS_DIGEST);
 }
 
@@ -291,6 +285,8 @@ function storeTree(hash: u64): u32 {
 
 function storePacked(hash: u64): u32 {
   if (!needsWrite()) return WRITTEN;
+  // Recovery has no feed, so the value would lack the whole record that compaction expects.
+  if (isRecord() && !isFeedEnabled()) return REFUSED | STATUS_BEHIND;
   if (elementCount() == 0) {
     edited = 0;
     // The last element is removed with a record of its own.

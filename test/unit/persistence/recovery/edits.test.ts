@@ -293,6 +293,28 @@ describe('recovery', () => {
     expect([stateOf(rig, 'key', TYPE_SORTED_SET), recovered.rejected]).toEqual([undefined, 1]);
   });
 
+  test('shadows a collection whose last edit cannot be made to its tree', SLOW, async () => {
+    const sizes = { maxValueBytes: MIB, feedBytes: 4 * MIB };
+    const log = openLog({ ...sizes, memoryBytes: 32 * MIB });
+    create(log.rig, 'key', 12_000, {}, TYPE_SORTED_SET);
+    const recoveries = [];
+    for (const count of [1, 600, 1]) {
+      const names = Array.from({ length: count }, () => `${log.rig.nowMs++}`.padEnd(1000));
+      for (let at = 0; at < count; at += 200) {
+        const operations = names.slice(at, at + 200).map((name) => adding(TYPE_SORTED_SET, name));
+        expect(log.rig.call(edit(TYPE_SORTED_SET, 'key', operations)).status).toBe(STATUS.OK);
+      }
+      const { rig, recovered } = await restart(log, { ...sizes, memoryBytes: 8 * MIB });
+      recoveries.push([stateOf(rig, 'key', TYPE_SORTED_SET) !== undefined, recovered.rejected]);
+    }
+    // Stored packed, it would have no whole record, and compaction would drop it unnoticed.
+    expect(recoveries).toEqual([
+      [true, 0],
+      [true, 0],
+      [false, 1],
+    ]);
+  });
+
   test('shadows a collection that has outgrown the maximum value size', async () => {
     const log = openLog();
     create(log.rig, 'key');
