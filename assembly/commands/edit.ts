@@ -28,8 +28,8 @@ import { SCORE_BYTES, memberAt, memberLength, parsedScore, readElement } from ".
 import { isStub } from "../memory/stub";
 import { clearVersionOf, recordMerged } from "../memory/version";
 import {
-  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, recordedDigest,
-  isFeedEnabled,
+  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, isFeedEnabled,
+  recordedDigest,
 } from "../table/feed";
 import { elementBytesMax, fitsAsTree } from "../collection/build";
 import {

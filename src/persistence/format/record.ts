@@ -8,7 +8,8 @@
  *   24 value length u32             28 origin u32, 0 = this node
  *   32 key, value, zero padding
  *
- *   value of an edit   0 ticket u64 | 8 previous version u64 | 16 previous digest u64 | operations
+ *   value of an edit   0 ticket u64 | 8 previous version u64 | 16 previous digest u32
+ *                      20 new digest u32 | 24 operations
  */
 
 export const RECORD_HEADER_BYTES = 32;
