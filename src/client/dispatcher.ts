@@ -59,7 +59,7 @@ export interface ConnectionObserver {
   /** The connection was lost, or the attempt failed. */
   onDisconnected(): void;
   /** A control request that must be sent before the next call's request, if any. */
-  nextControlRequest?: (() => Request | undefined) | undefined;
+  readonly nextControlRequest?: (() => Request | undefined) | undefined;
 }
 
 /** Ids from here up are reserved for control requests, which may get many responses. */
@@ -87,6 +87,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #renewal: LoginRenewal;
   readonly #reader = new ResponseReader();
   readonly #observer: ConnectionObserver;
+  readonly #nextControlRequest: ConnectionObserver['nextControlRequest'];
   /** No other node is known, so calls may queue even while this one is down. */
   #standalone = true;
   /** Calls are queued even though the connection is up. */
@@ -110,6 +111,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     observer: ConnectionObserver,
   ) {
     this.#observer = observer;
+    this.#nextControlRequest = observer.nextControlRequest;
     this.#settings = settings;
     this.#queue = new CallQueue(settings);
     this.#held = new HeldRequests(settings.hedgeMs);
@@ -318,7 +320,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     request.id = this.#inFlight.nextId();
     const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - this.#nowMs));
     request.deadlineMs = remainingMs > MAX_DEADLINE_MS ? 0 : remainingMs;
-    const control = this.#observer.nextControlRequest?.();
+    const control = this.#nextControlRequest?.();
     if (control !== undefined) this.sendControl(control);
     const size = this.#frames.append(request);
     if (!this.#awaitsResponse(this.#nowMs)) this.#keepalive.recordFirstRequest(this.#nowMs);

@@ -7,8 +7,8 @@ import { systemRandom } from '../base/random.js';
 import { SUBPROTOCOL } from '../protocol/wire.js';
 import { DirectSocket } from '../sockets/directSocket.js';
 import { FrameFastPath } from '../sockets/frameFastPath.js';
+import { FrameMasker } from '../sockets/frameMasker.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
-import { maskedFrame } from './maskedFrame.js';
 import { toConnectionOptions } from './nodeTls.js';
 import type { TlsOptions, TlsProvider } from './options.js';
 import type { Socket, SocketEvents, SocketFactory } from './socket.js';
@@ -98,6 +98,7 @@ class NodeSocket implements Socket {
   readonly #socket: WebSocket;
   /** The connection beneath it. Without compression, `ws` queues nothing to be overtaken. */
   #stream: Writable | undefined;
+  readonly #masker = new FrameMasker();
 
   constructor(socket: WebSocket) {
     this.#socket = socket;
@@ -112,9 +113,13 @@ class NodeSocket implements Socket {
   }
 
   send(message: Uint8Array): void {
-    if (this.#stream !== undefined && this.open)
-      this.#stream.write(maskedFrame(message, systemRandom));
-    else this.#socket.send(message);
+    const stream = this.#stream;
+    if (stream === undefined || !this.open) {
+      this.#socket.send(message);
+      return;
+    }
+    stream.write(this.#masker.frame(message, systemRandom));
+    if (stream.writableLength > 0) this.#masker.release();
   }
 
   get bufferedBytes(): number {

@@ -14,10 +14,11 @@ export const FINAL_BINARY = 0x82;
 /** Values of the 7-bit length that announce a 16-bit or a 64-bit length. */
 export const LENGTH_16 = 126;
 export const LENGTH_64 = 127;
+/** The bit beside the 7-bit length that announces a mask. */
+export const MASKED = 0x80;
 
 const FINAL_PING = 0x89;
 const FINAL_PONG = 0x8a;
-const MASKED = 0x80;
 const MASK_BYTES = 4;
 /** Shorter payloads are unmasked byte by byte, because a view costs more than it saves. */
 const MIN_WORDWISE_BYTES = 96;
@@ -55,8 +56,8 @@ function isPingOrPong(bytes: Uint8Array, at: number): boolean {
 const maskBytes = new Uint8Array(8);
 const maskWords = new BigInt64Array(maskBytes.buffer);
 
-/** Unmasks the bytes in [from, to). The mask is in the four bytes before them. */
-function unmask(bytes: Uint8Array, from: number, to: number): void {
+/** Masks or unmasks the bytes in [from, to). The mask is in the four bytes before them. */
+export function applyMask(bytes: Uint8Array, from: number, to: number): void {
   const maskAt = from - MASK_BYTES;
   let at = from;
   if (to - from >= MIN_WORDWISE_BYTES) {
@@ -162,7 +163,7 @@ export class FrameFastPath {
     this.#neededBytes += payloadBytes;
     const end = at + this.#neededBytes;
     if (end > to) return at;
-    if (this.#maskBit !== 0) unmask(bytes, at + headerBytes, end);
+    if (this.#maskBit !== 0) applyMask(bytes, at + headerBytes, end);
     this.#sink.onMessage(bytes.subarray(at + headerBytes, end));
     return end;
   }
