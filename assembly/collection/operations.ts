@@ -19,6 +19,7 @@ import { packedElement } from "./packedCollection";
 
 /** The size of a count, an index or a limit. */
 const NUMBER_BYTES: u32 = 4;
+const LIMIT_BYTES: u32 = 1 + 2 * NUMBER_BYTES;
 
 /** The operations that `readOperations` has checked, without their limits. */
 export let operationsAt: u32 = 0;
@@ -27,8 +28,9 @@ export let operationCount: u32 = 0;
 export let hasIncrement: bool = false;
 /** The size of the largest element that they store. */
 export let largestOperand: u32 = 0;
-/** The lowest of their limits on the packed length. */
+/** The lowest of their limits on the packed length, and on the work for a packed value. */
 export let lengthLimit: u32 = 0;
+export let workLimit: u32 = 0;
 let type: u32 = 0;
 
 /** The outcome of `applyOperations`. */
@@ -39,9 +41,10 @@ export let isChanged: bool = false;
 /** Returns false unless the bytes are valid operations on a collection of the type `kind`. */
 export function readOperations(kind: u32, at: u32, end: u32): bool {
   type = kind;
-  lengthLimit = u32.MAX_VALUE;
-  for (; end - at > NUMBER_BYTES && u32(load<u8>(at)) == EDIT_LIMIT; at += 1 + NUMBER_BYTES) {
+  lengthLimit = workLimit = u32.MAX_VALUE;
+  for (; end - at >= LIMIT_BYTES && u32(load<u8>(at)) == EDIT_LIMIT; at += LIMIT_BYTES) {
     lengthLimit = min<u32>(lengthLimit, load<u32>(at, 1));
+    workLimit = min<u32>(workLimit, load<u32>(at, 1 + NUMBER_BYTES));
   }
   operationsAt = at;
   operationsEnd = end;

@@ -41,7 +41,7 @@ import {
 } from "../collection/draft";
 import {
   added, applyOperations, hasIncrement, isChanged, largestOperand, lengthLimit, operationCount,
-  operationsAt, operationsEnd, readOperations, removed,
+  operationsAt, operationsEnd, readOperations, removed, workLimit,
 } from "../collection/operations";
 import { packedAt, passCost } from "../collection/packedCollection";
 import { rankRoot } from "../collection/tree";
@@ -247,7 +247,7 @@ function mayChangeTree(): bool {
 function changePacked(hash: u64): u32 {
   packInScratch(scratchAt());
   const cost = u64(operationCount) * passCost();
-  if (operationCount > 1 && cost > PACKED_COST_MAX) {
+  if (cost > workLimit || (operationCount > 1 && cost > PACKED_COST_MAX)) {
     return REFUSED | (isRecord() ? STATUS_BEHIND : STATUS_TOO_LARGE);
   }
   chargeBudget(u32(cost) + operationCount);

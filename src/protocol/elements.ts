@@ -37,8 +37,8 @@ export type Operation =
   | { readonly kind: 'dropLeft' | 'dropRight'; readonly count: number }
   /** A negative `index` counts from the end. */
   | { readonly kind: 'set'; readonly index: number; readonly member: Uint8Array }
-  /** It must precede the others. */
-  | { readonly kind: 'limit'; readonly bytes: number };
+  /** It must precede the others. By default the work is not limited. */
+  | { readonly kind: 'limit'; readonly bytes: number; readonly work?: number };
 
 /** The body of a response to ELEMENTS. */
 export interface ElementsResult {
@@ -84,6 +84,7 @@ const OPERATION_CODES: Readonly<Record<Operation['kind'], number>> = {
 
 const SCORE_BYTES = 8;
 const COUNT_BYTES = 4;
+const MAX_U32 = 2 ** 32 - 1;
 const MAX_VARINT_BYTES = 5;
 /** V8 keeps a typed array of this size on its heap, which is much faster to allocate. */
 const INITIAL_BYTES = 64;
@@ -136,8 +137,10 @@ export function writeQuery(writer: FrameWriter, query: Query): void {
 /** Appends one operation to the value of an EDIT request. Its numbers must fit 32 bits. */
 export function writeOperation(writer: FrameWriter, operation: Operation): void {
   writeByte(writer, OPERATION_CODES[operation.kind]);
-  if (operation.kind === 'limit') writeU32(writer, operation.bytes);
-  else if ('count' in operation) writeU32(writer, operation.count);
+  if (operation.kind === 'limit') {
+    writeU32(writer, operation.bytes);
+    writeU32(writer, operation.work ?? MAX_U32);
+  } else if ('count' in operation) writeU32(writer, operation.count);
   else {
     if (operation.kind === 'set') writeU32(writer, operation.index);
     if (operation.kind === 'remove') writeString(writer, operation.member);

@@ -81,7 +81,7 @@ export class Privileges {
   readonly roles: readonly string[];
   /** The budget of one request, if it is below the node's. */
   readonly maxWork: number;
-  /** The operation that keeps an EDIT from growing a collection beyond `max-value`, if any. */
+  /** The operation that applies `max-value` and `max-work` to an EDIT, if either is set. */
   readonly editLimit: Uint8Array | undefined;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
@@ -104,8 +104,8 @@ export class Privileges {
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
     this.maxWork = lowest('max-work');
-    const bytes = this.#maxValueBytes;
-    this.editLimit = bytes < NO_LIMIT ? encodeOperations([{ kind: 'limit', bytes }]) : undefined;
+    const limit = { kind: 'limit', bytes: this.#maxValueBytes, work: this.maxWork } as const;
+    this.editLimit = this.limitsValueOrWork ? encodeOperations([limit]) : undefined;
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
     this.permissions =

@@ -97,6 +97,18 @@ describeBuilds('a collection', (open) => {
     expect(problemsOf(rig)).toEqual([]);
   });
 
+  test('is not changed in packed form beyond a limit on the work', () => {
+    const rig = open();
+    store(rig, members(10_000));
+    const statusOf = (work: number, ...operations: Operation[]): number =>
+      rig.call(edit(TYPE_SET, 'k', [{ kind: 'limit', bytes: MIB, work }, ...operations])).status;
+    const puts = Array.from({ length: 10 }, (_, n) => put(-1 - n));
+    const long = put(0, 20_000);
+    expect([statusOf(100, ...puts), statusOf(100, long)]).toEqual([STATUS.OK, STATUS.TOO_LARGE]);
+    expect(describeKey(rig)).toMatchObject({ count: 10_010, form: FORM_TREE });
+    expect([statusOf(1000, long), statusOf(1000, ...puts)]).toEqual([STATUS.OK, STATUS.TOO_LARGE]);
+  });
+
   test.each<[string, number, number, number[], number?]>([
     ['no query', OP.ELEMENTS, TYPE_SET, []],
     ['a plain type', OP.ELEMENTS, 0, [0]],
