@@ -46,6 +46,17 @@ function sizeOf(operation: Operation): number {
 
 const byFallingRank = (a: Found, b: Found): number => b.rank - a.rank;
 
+/** The number of sorted entries that are before a place, by binary search. */
+function countLeading(entries: readonly Entry[], isBefore: (entry: Entry) => boolean): number {
+  let low = 0;
+  for (let high = entries.length; low < high; ) {
+    const middle = (low + high) >> 1;
+    if (isBefore(entries[middle] as Entry)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 export class Overlay implements Elements {
   readonly tree: Tree;
   readonly kind: number;
@@ -289,12 +300,13 @@ export class Overlay implements Elements {
   /** The number of elements before a place, which `query` finds among the stored ones. */
   #countBefore(query: Query, isBefore: (added: Entry) => boolean): number {
     const stored = this.tree.query(query).result;
+    const entries: Entry[] = [];
     let rank = 0;
     for (const { from, count, added } of this.#walk()) {
-      if (added) rank += Number(isBefore(added.element as Entry));
+      if (added) entries.push(added.element as Entry);
       else rank += Math.max(0, Math.min(count, stored - from));
     }
-    return rank;
+    return rank + countLeading(entries, isBefore);
   }
 
   #foundIn(packed: Buffer, rank: number): Found {

@@ -59,6 +59,16 @@ test.each([
   expect([drain(), f.run(call('scard k'))]).toEqual([[record], [`:${ELEMENTS + count}`]]);
 });
 
+test('members with one score are ranked with few comparisons', async () => {
+  const { f } = await start('sorted-set');
+  const added = Array.from({ length: 200 }, (_, n) => `new${(n * 7) % 200}`);
+  const compare = vi.spyOn(Buffer, 'compare');
+  const adding = ['zadd', 'k', ...added.flatMap((member) => ['-1', member])];
+  const [reply] = f.run(call(adding, 'zrangebyscore k -1 -1'));
+  expect(compare.mock.calls.length).toBeLessThan(200 * 20);
+  expect(membersIn(reply)).toEqual(added.toSorted());
+});
+
 test('a collection with a long element stays packed and correct', async () => {
   const { f, drain } = await start('list');
   const long = 'x'.repeat(20_000);
