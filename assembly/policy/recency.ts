@@ -79,7 +79,10 @@ export function stampOfAge(age: u32): u32 {
 /** Returns an item's age, restamping it at AGE_MAX so that it cannot wrap around. */
 @inline
 export function clampAge(item: u32): u32 {
-  const age = ageOfStamp(u32(load<u8>(item, ITEM_POLICY_STATE)));
+  const stamp = u32(load<u8>(item, ITEM_POLICY_STATE));
+  // Another lane may have stamped it with a later tick, which would make it look the oldest.
+  readRecency();
+  const age = ageOfStamp(stamp);
   if (age <= AGE_MAX) return age;
   store<u8>(item, u8(stampOfAge(AGE_MAX)), ITEM_POLICY_STATE);
   return AGE_MAX;
