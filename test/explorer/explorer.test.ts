@@ -8,11 +8,15 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { effort, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
+import { STATUS } from '../support/wire.js';
 import { instrumentedCore } from './cores.js';
 import { Explorer, Failure } from './explorer.js';
+import { Fixture } from './fixture.js';
+import { filler, get, set } from './requests.js';
 import type { Scenario } from './scenario.js';
 import { SCENARIOS } from './scenarios/all.js';
 import { formatSchedule, parseSchedule } from './schedule.js';
+import { World } from './world.js';
 
 const BOUND_DEFAULT = 2;
 /** At low effort, at least one in this many scenarios is still explored to its full bound. */
@@ -87,4 +91,24 @@ describe.each(builds)('thread interleavings in the core (%s)', (build) => {
     totals.orders += orders;
     totals.drawn += count;
   });
+});
+
+const HOT_KEYS = ['a', 'b', 'c', 'd'];
+const ACCESSES_BETWEEN_READS = 200;
+
+// As a scenario, this would have too many schedules.
+test('lru keeps the keys that another lane reads during an eviction', () => {
+  const options = { memoryBytes: 310_000, policy: 'lru', lanes: 2 } as const;
+  const world = new World(instrumentedCore('release'), options);
+  const fixture = new Fixture(world);
+  fixture.run(0, ...HOT_KEYS.map((key) => set(key, 'hot')));
+  const statuses = new Set<number>();
+  let accesses = 0;
+  world.onPoint = (lane) => {
+    if (lane !== 0 || ++accesses % ACCESSES_BETWEEN_READS !== 0) return;
+    for (const { status } of fixture.run(1, ...HOT_KEYS.map(get))) statuses.add(status);
+  };
+  for (let n = 0; n < 400; n++) fixture.run(0, filler(n));
+  expect(fixture.evictions()).toBeGreaterThan(100);
+  expect([...statuses]).toEqual([STATUS.OK]);
 });
