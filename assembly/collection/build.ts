@@ -1,5 +1,5 @@
 /**
- * Builds the nodes of a tree from a packed value, bottom-up, in the draft.
+ * Builds the nodes of a tree from a packed value, bottom-up, in the update.
  *
  * A value near the maximum size leaves too little scratch space to sort all of it at once. Each
  * pass therefore selects the lowest remaining elements with a heap, and emits them as leaves.
@@ -85,7 +85,7 @@ export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
 
 /**
  * Builds and opens the tree of the open packed collection, which is the value of `item`. Returns
- * false if the draft has failed, or else if members are repeated or out of order.
+ * false if the update has failed, or else if members are repeated or out of order.
  */
 export function buildTree(item: u32): bool {
   const byMember = type == TYPE_LIST ? buildInOrder(0) : buildByHash();

@@ -14,7 +14,7 @@ import {
 import {
   elementCount, findMember, isTreeOpen, packedLength, replaceFound, spliceList,
 } from "./collection";
-import { DRAFT_OK, draftStatus } from "./draft";
+import { UPDATE_OK, updateResult } from "./treeUpdate";
 import { packedElement } from "./packedCollection";
 
 /** The size of a count, an index or a limit. */
@@ -82,13 +82,13 @@ function readOperand(at: u32, end: u32): u32 {
 
 /**
  * Applies the operations, among which must be no increment, and returns a status. A packed value
- * has room for `capacity` bytes. In a tree, the draft may have failed instead.
+ * has room for `capacity` bytes. In a tree, the update may have failed instead.
  */
 export function applyOperations(capacity: u32): u32 {
   added = removed = 0;
   isChanged = false;
   for (let at = operationsAt; at != operationsEnd;) {
-    if (isTreeOpen && draftStatus != DRAFT_OK) break;
+    if (isTreeOpen && updateResult != UPDATE_OK) break;
     const code = u32(load<u8>(at++));
     if (code == EDIT_REMOVE) {
       at = removeMember(at);

@@ -10,7 +10,7 @@ import {
   childCount, childKey, childNode, firstKey, leafElement, leafKeyAt, nodeEntries, nodeLevel,
   nodeOrder,
 } from "../memory/treeNode";
-import { isDraftBranch, replaceNode } from "./draft";
+import { isNewBranch, replaceNode } from "./treeUpdate";
 import {
   isOverfull, middleOf, newBranch, setChild, spliceBranch, spliceLeaf, withoutEntries,
 } from "./splice";
@@ -162,7 +162,7 @@ function withChildren(branch: u32, index: u32, left: u32, right: u32): u32 {
     replaceNode(left);
     return spliceBranch(branch, index, 1, 0);
   }
-  const isInPlace = right == 0 && isDraftBranch(branch);
+  const isInPlace = right == 0 && isNewBranch(branch);
   const copy = isInPlace ? branch : spliceBranch(branch, index, 1, 1 + u32(right != 0));
   if (copy == 0) return 0;
   setChild(copy, index, left);

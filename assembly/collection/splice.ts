@@ -1,4 +1,4 @@
-/** Makes changed copies of nodes in the draft. Each function returns 0 if it gets no memory. */
+/** Makes changed copies of nodes in the update. Each function returns 0 if it gets no memory. */
 import { copyVectors } from "../base/bytes";
 import { childrenMax, leafBytesMax } from "../base/layout";
 import {
@@ -6,7 +6,7 @@ import {
   firstKey, leafElementsAt, leafEndsAt, leafKeyAt, leafOffset, nodeBytes, nodeEntries, nodeLevel,
   nodeOrder,
 } from "../memory/treeNode";
-import { newNode } from "./draft";
+import { newNode } from "./treeUpdate";
 
 @inline
 export function newLeaf(order: u32, entries: u32, elementBytes: u32): u32 {
@@ -61,7 +61,7 @@ function countBelow(node: u32): u32 {
   return count;
 }
 
-/** The branch must be part of the draft. */
+/** The branch must be part of the update. */
 export function setChild(branch: u32, index: u32, child: u32): void {
   const slot = childSlot(branch, index);
   store<u64>(slot, firstKey(child));

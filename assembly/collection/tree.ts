@@ -1,5 +1,5 @@
 /**
- * The open tree: this instance's copy of a head's fields. Changes go to the draft and update the
+ * The open tree: this instance's copy of a head's fields. Changes go to the update and update the
  * copy, from which `buildHead` makes the next head. It is valid only while the lane stays pinned.
  */
 import { copyBytes } from "../base/bytes";
@@ -25,8 +25,8 @@ import { replaceEntry, setRemoving } from "../table/entry";
 import { entryItem } from "../table/table";
 import { poolAfter } from "../policy/policy";
 import {
-  DRAFT_OK, commitDraft, draftGrowth, draftReserve, draftStatus, finishDraft,
-} from "./draft";
+  UPDATE_OK, commitUpdate, addedBytes, updateReserve, updateResult, finishUpdate,
+} from "./treeUpdate";
 import {
   pathElement, pathIndex, pathNode, pathRank, rewritePath, seek, seekNode, seekRank, splicePath,
 } from "./path";
@@ -60,7 +60,7 @@ export function openTree(head: u32): void {
   publishedBytes = load<u32>(at, HEAD_NODE_BYTES);
 }
 
-/** Opens the tree that the draft has built from the packed `item`. */
+/** Opens the tree that the update has built from the packed `item`. */
 export function openBuiltTree(
   item: u32, length: u32, count: u32, digest: u64, byMember: u32, byScore: u32,
 ): void {
@@ -79,10 +79,10 @@ export function setBaseVersion(version: u64): void {
   baseVersion = version;
 }
 
-/** The bytes of its nodes, with the changes of the draft. */
+/** The bytes of its nodes, with the changes of the update. */
 @inline
 export function treeNodeBytes(): u32 {
-  return publishedBytes + draftGrowth;
+  return publishedBytes + addedBytes;
 }
 
 @inline
@@ -148,7 +148,7 @@ export function replaceInTree(old: u32, element: u32, bytes: u32): void {
 
 /** Inserts an element into the tree by score or, with 0 `bytes`, removes it. */
 function spliceByScore(element: u32, bytes: u32): void {
-  if (draftStatus != DRAFT_OK) return;
+  if (updateResult != UPDATE_OK) return;
   seekByScore(element);
   scoreRoot = splicePath(u32(bytes == 0), soughtKey, element, bytes);
 }
@@ -167,7 +167,7 @@ export function spliceTree(rank: u32, removed: u32, element: u32, bytes: u32): v
     spliceLeafOfList(isRight ? rank + removed - inLeaf : rank, inLeaf, element, bytes);
     removed -= inLeaf;
     chargeBudget(1);
-  } while (removed != 0 && draftStatus == DRAFT_OK);
+  } while (removed != 0 && updateResult == UPDATE_OK);
 }
 
 function spliceLeafOfList(rank: u32, removed: u32, element: u32, bytes: u32): void {
@@ -187,7 +187,7 @@ function spliceLeafOfList(rank: u32, removed: u32, element: u32, bytes: u32): vo
   root = splicePath(removed, key, element, bytes);
 }
 
-/** Replaces a node with a copy in the draft. Returns false if the tree does not have it. */
+/** Replaces a node with a copy in the update. Returns false if the tree does not have it. */
 export function moveNode(node: u32): bool {
   const isByScore = nodeOrder(node) == NODE_BY_SCORE;
   const from = isByScore ? scoreRoot : root;
@@ -204,7 +204,7 @@ export function buildHead(
 ): u32 {
   const keyLength = itemKeyLength(old);
   const bytes = itemBytesFor(keyLength, HEAD_BYTES) + locationBytes(flags);
-  const head = allocate(cursor, bytes, draftReserve, 0);
+  const head = allocate(cursor, bytes, updateReserve, 0);
   if (head == 0) return 0;
   headCursor = cursor;
   const lifetime = lifetimeFor(version, expiryMs);
@@ -247,16 +247,16 @@ export function discardHead(head: u32): void {
 }
 
 /**
- * Publishes the head and the draft in place of `entry`. If the entry has changed, it discards the
- * head and returns false; the caller then aborts the draft.
+ * Publishes the head and the update in place of `entry`. If the entry has changed, it discards the
+ * head and returns false; the caller then aborts the update.
  */
 export function swapHead(at: u32, entry: u64, hash: u64, head: u32): bool {
   const old = entryItem(entry);
   const sharesNodes = isTree(old);
-  commitDraft();
+  commitUpdate();
   if (sharesNodes) setRemoving(old);
   const hasWon = replaceEntry(at, entry, hash, head, sharesNodes);
-  if (hasWon) finishDraft();
+  if (hasWon) finishUpdate();
   else discardHead(head);
   setRemoving(0);
   return hasWon;

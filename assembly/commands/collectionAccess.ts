@@ -25,8 +25,9 @@ import {
 } from "../collection/build";
 import { elementCount, isTreeOpen, openCollection, packedLength } from "../collection/collection";
 import {
-  DRAFT_OK, DRAFT_TOO_LARGE, REPLACED_BYTES_MAX, abortDraft, beginDraft, draftSegments, draftStatus,
-} from "../collection/draft";
+  UPDATE_OK, UPDATE_TOO_LARGE, REPLACED_BYTES_MAX, abortUpdate, beginUpdate, openedSegments,
+  updateResult,
+} from "../collection/treeUpdate";
 import {
   largestElement, packedAt, packedCount, packedElement, packedEnd, skipElements,
 } from "../collection/packedCollection";
@@ -70,10 +71,10 @@ export function openCurrent(hash: u64, hasSlack: bool): u32 {
     needSegments(needed);
     return NO_MEMORY;
   }
-  beginDraft(hash, survivorReserve());
+  beginUpdate(hash, survivorReserve());
   const result = build(hash);
-  if (result != WRITTEN) abortDraft();
-  return draftStatus == DRAFT_TOO_LARGE ? OPENED : result == WRITTEN ? CONFLICT : result;
+  if (result != WRITTEN) abortUpdate();
+  return updateResult == UPDATE_TOO_LARGE ? OPENED : result == WRITTEN ? CONFLICT : result;
 }
 
 /** A collection that cannot be a tree stays packed, and each request then reads all of it. */
@@ -91,18 +92,18 @@ function mayBuild(hasSlack: bool): bool {
 
 function build(hash: u64): u32 {
   const isBuilt = buildTree(current);
-  if (!isBuilt && draftStatus == DRAFT_OK) return REFUSED | STATUS_CORRUPT;
+  if (!isBuilt && updateResult == UPDATE_OK) return REFUSED | STATUS_CORRUPT;
   const head = isBuilt ? buildSameHead(current, 0) : 0;
-  if (head == 0) return deferDraft();
+  if (head == 0) return deferUpdate();
   if (!swapHead(entryAt(), entryWord(), hash, head)) return CONFLICT;
   chargeCursor(cursorOfHead(), treeNodeBytes());
   count(COUNTER_TREES_BUILT);
   return WRITTEN;
 }
 
-/** Asks for more segments than the draft got. Freeing only one would make it fail forever. */
-export function deferDraft(): u32 {
-  needSegments(draftSegments + (draftSegments >> 2) + 2);
+/** Asks for more segments than the update got. Freeing only one would make it fail forever. */
+export function deferUpdate(): u32 {
+  needSegments(openedSegments + (openedSegments >> 2) + 2);
   return NO_MEMORY;
 }
 

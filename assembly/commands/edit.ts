@@ -37,8 +37,8 @@ import {
   packedLength,
 } from "../collection/collection";
 import {
-  DRAFT_NO_MEMORY, DRAFT_TOO_LARGE, abortDraft, beginDraft, draftGrowth, draftStatus,
-} from "../collection/draft";
+  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, beginUpdate, addedBytes, updateResult,
+} from "../collection/treeUpdate";
 import {
   added, applyOperations, hasIncrement, isChanged, largestOperand, lengthLimit, operationCount,
   operationsAt, operationsEnd, readOperations, removed, workLimit,
@@ -46,7 +46,8 @@ import {
 import { packedAt, passCost } from "../collection/packedCollection";
 import { rankRoot } from "../collection/tree";
 import {
-  OPENED, REFUSED, deferDraft, describeOpen, openCurrent, respondElements, respondRanks, scratchEnd,
+  OPENED, REFUSED, deferUpdate, describeOpen, openCurrent, respondElements, respondRanks,
+  scratchEnd,
 } from "./collectionAccess";
 import { checkConditions, rejectWith, rejectWrongType } from "./condition";
 import { removeCurrent } from "./delete";
@@ -210,24 +211,24 @@ function increment(hash: u64): u32 {
 function change(hash: u64): u32 {
   edited = current;
   if (!isTreeOpen || !mayChangeTree()) return changePacked(hash);
-  beginDraft(hash, survivorReserve());
+  beginUpdate(hash, survivorReserve());
   const status = applyOperations(u32.MAX_VALUE);
-  chargeBudget(operationCount * 4 + (u32(max<i32>(draftGrowth, 0)) >> 10));
-  if (draftStatus == DRAFT_TOO_LARGE) {
-    abortDraft();
+  chargeBudget(operationCount * 4 + (u32(max<i32>(addedBytes, 0)) >> 10));
+  if (updateResult == UPDATE_TOO_LARGE) {
+    abortUpdate();
     openCollection(current, scratchAt());
     return changePacked(hash);
   }
-  if (draftStatus == DRAFT_NO_MEMORY) return abortWith(deferDraft());
+  if (updateResult == UPDATE_NO_MEMORY) return abortWith(deferUpdate());
   if (status != STATUS_OK) return abortWith(REFUSED | status);
   if (packedLength() > packedBytesMax) return storeTree(hash);
   packInScratch(scratchAt());
-  abortDraft();
+  abortUpdate();
   return storePacked(hash);
 }
 
 function abortWith(result: u32): u32 {
-  abortDraft();
+  abortUpdate();
   return result;
 }
 

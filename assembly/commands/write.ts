@@ -30,7 +30,7 @@ import {
 import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
-import { abortDraft, beginDraft, draftGrowth, draftSegments } from "../collection/draft";
+import { abortUpdate, beginUpdate, addedBytes, openedSegments } from "../collection/treeUpdate";
 import {
   buildHead, cursorOfHead, discardHead, openTree, swapHead, treeLength, treeNodeBytes,
 } from "../collection/tree";
@@ -212,7 +212,7 @@ export function abortWrite(item: u32): void {
 /** Republishes the current value with a new expiry. The key must be alive. */
 export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
   if (isTree(current)) {
-    beginDraft(hash, survivorReserve());
+    beginUpdate(hash, survivorReserve());
     openTree(current);
     return writeTree(hash, itemFlags(current) & ITEM_MERGED, version, expiryMs, 0, 0);
   }
@@ -242,7 +242,7 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
 
 /**
  * Publishes the open tree in place of `current`, its last head, with a record of the operations
- * that have changed it. Ends the draft in any case.
+ * that have changed it. Ends the update in any case.
  */
 export function writeTree(
   hash: u64, flags: u32, version: u64, expiryMs: u64, operationsAt: u32, operationBytes: u32,
@@ -256,14 +256,14 @@ export function writeTree(
     );
     result = publishHead(hash, head, operationsAt, operationBytes);
   }
-  if (result != WRITTEN) abortDraft();
+  if (result != WRITTEN) abortUpdate();
   return result;
 }
 
 function checkTreeQuota(expiryMs: u64, isMerge: bool): u32 {
   const keyAt = itemKeyAt(current);
   const keyLength = itemKeyLength(current);
-  const growth = u32(max<i32>(draftGrowth, 0));
+  const growth = u32(max<i32>(addedBytes, 0));
   if (!mayExceedQuota(keyAt, keyLength, treeCharge(growth))) return WRITTEN;
   // An edit that adds nothing may still split a node, and must not be refused for that.
   const isLonger = treeLength > valueLength(current);
@@ -273,7 +273,7 @@ function checkTreeQuota(expiryMs: u64, isMerge: bool): u32 {
 
 function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u32): u32 {
   if (head == 0) {
-    needSegments(draftSegments + 1);
+    needSegments(openedSegments + 1);
     return NO_MEMORY;
   }
   if (!prepareEdit(current, head, operationsAt, operationBytes)) {
@@ -286,7 +286,7 @@ function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u3
   }
   publishRecord();
   // Charging the whole tree would seal a segment every few edits.
-  chargeCursor(cursorOfHead(), u32(max<i32>(draftGrowth, 0)));
+  chargeCursor(cursorOfHead(), u32(max<i32>(addedBytes, 0)));
   written = head;
   onWritten(hash, false);
   return WRITTEN;

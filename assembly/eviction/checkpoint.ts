@@ -15,7 +15,7 @@ import { nowMs } from "../memory/version";
 import {
   ORIGIN_CHECKPOINT, dropRecord, fitsFeed, prepareItem, publishRecord, setOrigin,
 } from "../table/feed";
-import { beginDraft } from "../collection/draft";
+import { beginUpdate } from "../collection/treeUpdate";
 import {
   buildSameHead, cursorOfHead, discardHead, openTree, setBaseVersion, swapHead,
 } from "../collection/tree";
@@ -39,7 +39,7 @@ export function checkpoint(at: u32, entry: u64, head: u32): u64 {
 
 function republish(at: u32, entry: u64, old: u32): bool {
   const hash = hashOfItem(old);
-  beginDraft(hash, survivorReserve());
+  beginUpdate(hash, survivorReserve());
   openTree(old);
   setBaseVersion(itemVersion(old));
   const head = buildSameHead(old, ITEM_LOCATED);

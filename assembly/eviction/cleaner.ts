@@ -60,7 +60,7 @@ import {
   keepsQueuePosition, onEvicted, onSegmentClaimed, policyStateIfKept, poolAfter, shouldKeep,
   usesGhost,
 } from "../policy/policy";
-import { hasOpenedSegment, resetOpenedSegment } from "../collection/draft";
+import { hasOpenedSegment, resetOpenedSegment } from "../collection/treeUpdate";
 import { evictBySampling } from "./admission";
 import {
   CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES, CLEANER_SLOT_ENTRY, CLEANER_SLOT_HASH,

@@ -26,7 +26,7 @@ import { removeDead } from "../table/entry";
 import {
   ENTRY_BYTES, bucketOf, entryItem, isCommitted, loadEntry, matchesIn, overflowOf, tagOf,
 } from "../table/table";
-import { DRAFT_OK, abortDraft, beginDraft, draftStatus } from "../collection/draft";
+import { UPDATE_OK, abortUpdate, beginUpdate, updateResult } from "../collection/treeUpdate";
 import { seekNode } from "../collection/path";
 import { buildSameHead, moveNode, openTree, swapHead } from "../collection/tree";
 import { evictOrStub } from "./evictOrStub";
@@ -114,21 +114,21 @@ export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
 /** Moves `first`, and the next nodes of the same collection. Returns like `cleanNodes`. */
 function moveNodes(head: u32, first: u32, stop: u32): u32 {
   const hash = nodeHash(first);
-  beginDraft(hash, 0);
+  beginUpdate(hash, 0);
   openTree(head);
   let node = first;
   let moved: u32 = 0;
   for (; node < stop && moved < MOVES_PER_SWAP; node += nodeBytes(node)) {
     if (isNodeDead(node)) continue;
-    if (nodeHash(node) != hash || draftStatus != DRAFT_OK) break;
+    if (nodeHash(node) != hash || updateResult != UPDATE_OK) break;
     moved += u32(moveNode(node));
   }
-  const copy = draftStatus == DRAFT_OK ? buildSameHead(head, 0) : 0;
+  const copy = updateResult == UPDATE_OK ? buildSameHead(head, 0) : 0;
   if (copy != 0 && swapHead(headAt, headEntry, hash, copy)) {
     countBy(COUNTER_NODES_MOVED, moved);
     return node;
   }
-  abortDraft();
+  abortUpdate();
   return copy == 0 ? 0 : first;
 }
 
@@ -154,7 +154,7 @@ function filledBytes(n: u32, header: u32): u32 {
 
 /**
  * Marks the nodes that dead lane `n` has left unreachable: those of the head that it was replacing,
- * and those of its draft. Segments of nodes are chosen only by their dead bytes, so these would
+ * and those of its update. Segments of nodes are chosen only by their dead bytes, so these would
  * otherwise never be freed. The lane must still be pinned, which keeps the old tree readable.
  */
 export function recoverNodes(n: u32): void {

@@ -27,7 +27,7 @@ import { beginBatch, endBatch, onHit } from "../policy/policy";
 import { BATCH_SIZE, STRIDE_ITEM, hashBatch, prefetchBatch, slotAt } from "./batch";
 import { SLOT_ENTRY, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH, SLOT_STRIDE } from "./slot";
 
-/** What `readKeys` does besides the digest. The forms 2 and 3 write values in that RESP version. */
+/** The output of `readKeys` besides the digest. Forms 2 and 3 are values in that RESP version. */
 const FORM_NOTHING: u32 = 0;
 const FORM_COUNT: u32 = 1;
 const FORM_RESP3: u32 = 3;

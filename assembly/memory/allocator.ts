@@ -6,7 +6,7 @@
  *   cursor, 32 bytes   0 next free byte u32 | 4 end u32 | 8 segment header u32
  *                      12 bytes of pages referenced by its items u32
  *                      16 committed: end of the last complete item u32
- *                      20 start of the draft u32, for nodes
+ *                      20 start of the update u32, for nodes
  *                      24 latest expiry of its items u64
  *
  * The committed offset is stored after the item is written, so a walk over the segment sees only
@@ -39,7 +39,7 @@ export const CURSOR_END: u32 = 4;
 export const CURSOR_SEGMENT: u32 = 8;
 export const CURSOR_PAGED: u32 = 12;
 export const CURSOR_COMMITTED: u32 = 16;
-export const CURSOR_DRAFT: u32 = 20;
+export const CURSOR_UPDATE: u32 = 20;
 export const CURSOR_EXPIRES_BY: u32 = 24;
 
 /** Moving a node may open a segment each for the leaf, its branches and the head. */

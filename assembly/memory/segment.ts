@@ -9,8 +9,8 @@
  *   12 deadBase  u32  the lanes' total dead-byte count when the segment was claimed
  *   16 expiresBy u64  the latest expiry of its items in Unix ms, or NEVER_EXPIRES; 0 while ACTIVE
  *   24 walked    u32  bytes that `window.ts` has walked
- *   56 published u32  while a draft holds it (`draft.ts`): the bytes from before the draft
- *   60 nextHeld  u32  and the header of the segment that the draft held before it
+ *   56 published u32  while an update holds it (`treeUpdate.ts`): the bytes from before the update
+ *   60 nextHeld  u32  and the header of the segment that the update held before it
  *
  *   state        stamp                 transitions
  *   FREE         0                     any lane: to ACTIVE, OVERFLOW, PAGES

@@ -9,6 +9,7 @@ import type { Key } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames, toArray } from '../protocol/arguments.js';
 import { isBytes } from '../protocol/bytes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
+import { checkKey } from '../protocol/requestBuilders.js';
 import type { CallOptions } from './options.js';
 import type { CommandArgument } from './redisCall.js';
 
@@ -90,7 +91,10 @@ abstract class Collections {
     words: ElementValue[],
     options?: CollectionOptions,
   ) {
-    return words.length === 0 ? 0 : this.write<number>([name, key, ...words], options);
+    if (words.length > 0) return this.write<number>([name, key, ...words], options);
+    checkOptions(options, OPTIONS);
+    checkKey(key);
+    return 0;
   }
 
   protected async *pages(name: string, key: Key, options?: CollectionOptions) {

@@ -180,6 +180,7 @@ describe('the typed methods of the client', () => {
       () => cache.lists.push('bad', undefined as never),
       () => cache.sets.add('bad', 'a', { ttl: 5 } as never),
       () => cache.sets.add('', 'a'),
+      () => cache.sets.add('', []),
       // Bytes are an iterable of numbers, so these compile.
       () => cache.sets.add('bad', Buffer.from('ab')),
       () => cache.lists.push('bad', Uint8Array.of(1)),

@@ -34,18 +34,18 @@ const BUGS: readonly Bug[] = [
   {
     name: 'a published branch is changed in place',
     file: 'collection/path.ts',
-    patch: ['isDraftBranch(branch);', '(PLANTED || isDraftBranch(branch));'],
+    patch: ['isNewBranch(branch);', '(PLANTED || isNewBranch(branch));'],
     scenario: WRITERS,
   },
   {
     name: 'a head that has lost publishes replaced nodes again',
     file: 'collection/tree.ts',
-    patch: ['  commitDraft();', 'commitDraft(); if (PLANTED) entry = atomic.load<u64>(at);'],
+    patch: ['  commitUpdate();', 'commitUpdate(); if (PLANTED) entry = atomic.load<u64>(at);'],
     scenario: WRITERS,
   },
   {
-    name: 'a segment is sealed before its draft is published',
-    file: 'collection/draft.ts',
+    name: 'a segment is sealed before its update is published',
+    file: 'collection/treeUpdate.ts',
     patch: ['  held = header;', 'if (PLANTED) sealSegment(header); else held = header;'],
     scenario: CLEANER_AND_WRITER,
   },

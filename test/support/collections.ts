@@ -83,7 +83,7 @@ export interface Edited {
   readonly elements: readonly Element[];
   readonly added: number;
   readonly removed: number;
-  /** What RETURN_OLD returns. */
+  /** The elements that RETURN_OLD returns. */
   readonly returned: readonly Element[];
 }
 

@@ -46,7 +46,7 @@ interface WriteFrame {
 }
 
 /** The writes that have run, and those of them that found or stored their key. */
-interface Tally {
+interface WriteCounts {
   done: number;
   found: number;
 }
@@ -147,18 +147,18 @@ export class MultiKeyCalls {
   ): number | undefined {
     if (!this.#encode(command, database, args)) return undefined;
     const keys = (args.count - 1) / command.step;
-    const tally = { done: 0, found: 0 };
+    const counts = { done: 0, found: 0 };
     try {
       if (keys > 1 && this.#section.enter() !== 'entered') return undefined;
       if (!this.#frames.every(fitsFeed)) return undefined;
-      for (const frame of this.#frames) if (!this.#execute(frame, tally, nowMs)) break;
+      for (const frame of this.#frames) if (!this.#execute(frame, counts, nowMs)) break;
     } finally {
       if (keys > 1) this.#section.leave();
     }
     // A write can still fail if the disk fails or memory runs out while the others are stored.
-    if (tally.done < keys) return tally.done === 0 ? undefined : STATUS.OUTCOME_UNKNOWN;
+    if (counts.done < keys) return counts.done === 0 ? undefined : STATUS.OUTCOME_UNKNOWN;
     if (command.reply === 'ok') output.ascii('+OK\r\n');
-    else output.integer(tally.found);
+    else output.integer(counts.found);
     return OK;
   }
 
@@ -178,25 +178,25 @@ export class MultiKeyCalls {
   }
 
   /** Returns false if it has given up. Only a call that has stored something waits for memory. */
-  #execute({ lane, requests }: WriteFrame, tally: Tally, nowMs: number): boolean {
+  #execute({ lane, requests }: WriteFrame, counts: WriteCounts, nowMs: number): boolean {
     if (requests.at === 0) return true;
     if (!lane.push(CONNECTION, LOCAL_WRITER.permissions, nowMs, requests.frame()))
       throw new Error('the writes of a call do not fit in the empty inbox');
     for (let attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
       const result = lane.execute(nowMs);
-      while (lane.next()) this.#count(lane, tally);
+      while (lane.next()) this.#count(lane, counts);
       if (result === DONE) return true;
-      if (result !== MORE && tally.done === 0) break;
+      if (result !== MORE && counts.done === 0) break;
     }
     lane.takeUnexecuted(nowMs);
     return false;
   }
 
-  #count(lane: Lane, tally: Tally): void {
+  #count(lane: Lane, counts: WriteCounts): void {
     const response = this.#response;
     for (response.reset(lane.memory, lane.messageAt, lane.messageLength); response.next(); ) {
-      if (response.status < FIRST_ERROR) tally.done++;
-      if (response.status === OK) tally.found++;
+      if (response.status < FIRST_ERROR) counts.done++;
+      if (response.status === OK) counts.found++;
     }
   }
 }

@@ -133,7 +133,7 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
       actors: [sends(read('k'), remove('k')), survives([push('k', 23)], [])],
     },
     {
-      name: 'death in a draft of two segments, and in the node cleaner',
+      name: 'death in an update of two segments, and in the node cleaner',
       arena,
       bound: 1,
       setup: nearlyFill,

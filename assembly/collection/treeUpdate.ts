@@ -1,9 +1,9 @@
 /**
- * The draft: the nodes that this lane has allocated for one change of a tree and not yet published,
+ * An update: the nodes that this lane has allocated for one change of a tree and not yet published,
  * and the nodes that they replace. If its head wins the compare-and-swap, the replaced nodes are
  * dead. Otherwise the allocations are undone, which no other thread can notice.
  *
- * A segment that the draft has filled is held in state ACTIVE until then. A cleaner would find its
+ * A segment that the update has filled is held in state ACTIVE until then. A cleaner would find its
  * nodes unreachable, and free them just before they are published.
  *
  * The list of replaced nodes grows down from the end of the outbox, which responses never reach
@@ -11,7 +11,7 @@
  */
 import { alignUp, outboxAt_, outboxBytes_, segments } from "../base/layout";
 import {
-  CURSOR_BRANCH, CURSOR_DRAFT, CURSOR_LEAF, CURSOR_NEXT, bump, commitItem, cursorAt, cursorSegment,
+  CURSOR_BRANCH, CURSOR_UPDATE, CURSOR_LEAF, CURSOR_NEXT, bump, commitItem, cursorAt, cursorSegment,
   hasSpace, openSegment, resetCursor, undoAllocation,
 } from "../memory/allocator";
 import {
@@ -22,19 +22,19 @@ import { NODE_ALIGN, NODE_ENTRIES, NODE_HASH, markDead, nodeBytes } from "../mem
 /** The part of the outbox that the list of replaced nodes may take. */
 export const REPLACED_BYTES_MAX: u32 = 128 << 10;
 
-export const DRAFT_OK: u32 = 0;
-export const DRAFT_NO_MEMORY: u32 = 1;
-/** The change is too large to be made as one draft. */
-export const DRAFT_TOO_LARGE: u32 = 2;
+export const UPDATE_OK: u32 = 0;
+export const UPDATE_NO_MEMORY: u32 = 1;
+/** The change is too large to be made as one update. */
+export const UPDATE_TOO_LARGE: u32 = 2;
 
-/** Once it is not DRAFT_OK, the roots are invalid and the draft must be aborted. */
-export let draftStatus: u32 = 0;
+/** Once it is not UPDATE_OK, the roots are invalid and the update must be aborted. */
+export let updateResult: u32 = 0;
 /** The bytes of the new nodes minus those of the replaced ones. */
-export let draftGrowth: i32 = 0;
-/** The segments that the draft has opened. */
-export let draftSegments: u32 = 0;
-/** The free segments that the draft must leave. */
-export let draftReserve: u32 = 0;
+export let addedBytes: i32 = 0;
+/** The segments that the update has opened. */
+export let openedSegments: u32 = 0;
+/** The free segments that the update must leave. */
+export let updateReserve: u32 = 0;
 /** Whether this lane has opened a segment for nodes since `resetOpenedSegment`. */
 export let hasOpenedSegment: bool = false;
 
@@ -49,13 +49,13 @@ function replacedEnd(): u32 {
 }
 
 @inline
-function draftStart(cursor: u32): u32 {
-  return load<u32>(cursorAt(cursor), CURSOR_DRAFT);
+function updateStart(cursor: u32): u32 {
+  return load<u32>(cursorAt(cursor), CURSOR_UPDATE);
 }
 
 @inline
-function startDraftAtCursor(cursor: u32): void {
-  store<u32>(cursorAt(cursor), load<u32>(cursorAt(cursor), CURSOR_NEXT), CURSOR_DRAFT);
+function markUpdateStart(cursor: u32): void {
+  store<u32>(cursorAt(cursor), load<u32>(cursorAt(cursor), CURSOR_NEXT), CURSOR_UPDATE);
 }
 
 export function resetOpenedSegment(): void {
@@ -63,14 +63,14 @@ export function resetOpenedSegment(): void {
 }
 
 /** Begins a change of the collection whose key has `hash`. */
-export function beginDraft(hash: u64, reserve: u32): void {
+export function beginUpdate(hash: u64, reserve: u32): void {
   keyHash = hash;
-  draftReserve = reserve;
-  draftStatus = DRAFT_OK;
-  draftGrowth = draftSegments = held = 0;
+  updateReserve = reserve;
+  updateResult = UPDATE_OK;
+  addedBytes = openedSegments = held = 0;
   replacedAt = replacedEnd();
-  startDraftAtCursor(CURSOR_LEAF);
-  startDraftAtCursor(CURSOR_BRANCH);
+  markUpdateStart(CURSOR_LEAF);
+  markUpdateStart(CURSOR_BRANCH);
 }
 
 /** Allocates a node and writes its header; returns 0 on failure. */
@@ -82,54 +82,54 @@ export function newNode(level: u32, order: u32, entries: u32, length: u32): u32 
   store<u32>(node, bytes);
   store<u32>(node, entries | (level << 16) | (order << 24), NODE_ENTRIES);
   store<u64>(node, keyHash, NODE_HASH);
-  draftGrowth += bytes;
+  addedBytes += bytes;
   return node;
 }
 
 function openNodeSegment(cursor: u32): bool {
   if (cursorSegment(cursor) != 0) holdSegment(cursor);
-  if (++draftSegments > segments / 2) draftStatus = DRAFT_TOO_LARGE;
-  else if (!openSegment(cursor, draftReserve, 0)) draftStatus = DRAFT_NO_MEMORY;
-  startDraftAtCursor(cursor);
+  if (++openedSegments > segments / 2) updateResult = UPDATE_TOO_LARGE;
+  else if (!openSegment(cursor, updateReserve, 0)) updateResult = UPDATE_NO_MEMORY;
+  markUpdateStart(cursor);
   hasOpenedSegment = true;
-  return draftStatus == DRAFT_OK;
+  return updateResult == UPDATE_OK;
 }
 
 function holdSegment(cursor: u32): void {
   const header = cursorSegment(cursor);
   const base = segmentBase(header);
   store<u32>(header, load<u32>(cursorAt(cursor), CURSOR_NEXT) - base, SEGMENT_USED);
-  store<u32>(header, draftStart(cursor) - base, SEGMENT_PUBLISHED);
+  store<u32>(header, updateStart(cursor) - base, SEGMENT_PUBLISHED);
   store<u32>(header, held, SEGMENT_NEXT_HELD);
   held = header;
   resetCursor(cursorAt(cursor));
 }
 
-/** Whether a branch is known to be part of the draft, and so may be changed in place. */
-export function isDraftBranch(branch: u32): bool {
-  const start = draftStart(CURSOR_BRANCH);
+/** Whether a branch is known to be part of the update, and so may be changed in place. */
+export function isNewBranch(branch: u32): bool {
+  const start = updateStart(CURSOR_BRANCH);
   return branch - start < load<u32>(cursorAt(CURSOR_BRANCH), CURSOR_NEXT) - start;
 }
 
-/** Notes that the changed tree no longer has `node`, which may itself be part of the draft. */
+/** Notes that the changed tree no longer has `node`, which may itself be part of the update. */
 export function replaceNode(node: u32): void {
   if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) {
-    draftStatus = DRAFT_TOO_LARGE;
+    updateResult = UPDATE_TOO_LARGE;
     return;
   }
   replacedAt -= 4;
   store<u32>(replacedAt, node);
-  draftGrowth -= nodeBytes(node);
+  addedBytes -= nodeBytes(node);
 }
 
 /** Call before the compare-and-swap, so that the nodes survive the death of this thread. */
-export function commitDraft(): void {
+export function commitUpdate(): void {
   commitItem(CURSOR_LEAF, 0);
   commitItem(CURSOR_BRANCH, 0);
 }
 
 /** Call after winning the compare-and-swap. */
-export function finishDraft(): void {
+export function finishUpdate(): void {
   for (let at = replacedAt; at != replacedEnd(); at += 4) markDead(load<u32>(at));
   sealHeld();
 }
@@ -145,9 +145,9 @@ function takeHeld(): u32 {
   return header;
 }
 
-export function abortDraft(): void {
-  undoAllocation(CURSOR_LEAF, draftStart(CURSOR_LEAF));
-  undoAllocation(CURSOR_BRANCH, draftStart(CURSOR_BRANCH));
+export function abortUpdate(): void {
+  undoAllocation(CURSOR_LEAF, updateStart(CURSOR_LEAF));
+  undoAllocation(CURSOR_BRANCH, updateStart(CURSOR_BRANCH));
   while (held != 0) {
     const header = takeHeld();
     const published = load<u32>(header, SEGMENT_PUBLISHED);
