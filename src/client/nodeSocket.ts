@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { SUBPROTOCOL } from '../protocol/wire.js';
-import { DirectSocket } from '../sockets/directSocket.js';
+import { connectDirectly, type ReadingSocket } from '../sockets/directSocket.js';
 import { FrameFastPath } from '../sockets/frameFastPath.js';
 import { FrameMasker } from '../sockets/frameMasker.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
@@ -55,7 +55,7 @@ function openWithProvider(url: string, events: SocketEvents, provide: TlsProvide
 }
 
 /** From now on, `ws` gets only the frames that are not whole binary messages. */
-function readDirectly(stream: DirectSocket, { onMessage }: SocketEvents): void {
+function readDirectly(stream: ReadingSocket, { onMessage }: SocketEvents): void {
   // `ws` parses these before `emit` returns, so all messages stay in order.
   const onOtherBytes = (bytes: Uint8Array): void => void stream.emit('data', Buffer.from(bytes));
   const frames = new FrameFastPath({ onMessage, onOtherBytes }, MAX_MESSAGE_BYTES, 'server');
@@ -64,12 +64,12 @@ function readDirectly(stream: DirectSocket, { onMessage }: SocketEvents): void {
 
 function openSocket(url: string, events: SocketEvents, tls: object): Socket {
   let cause: unknown;
-  let stream: DirectSocket | undefined;
+  let stream: ReadingSocket | undefined;
   // The options of the HTTP request have a `path`, which would name a Unix socket.
-  const createConnection = (options: unknown): DirectSocket => {
+  const createConnection = (options: unknown): ReadingSocket => {
     const { host, port } = options as TcpNetConnectOpts;
-    stream = new DirectSocket();
-    return stream.connect({ host, port });
+    stream = connectDirectly(host, port);
+    return stream;
   };
   const socket = new WebSocket(url, [SUBPROTOCOL], {
     ...tls,

@@ -3,7 +3,7 @@
  * a request for every write.
  */
 import { writeSync, writevSync } from 'node:fs';
-import { Socket, type SocketConstructorOpts } from 'node:net';
+import { connect, Socket, type SocketConstructorOpts } from 'node:net';
 
 /** All sockets of a thread read into this buffer. */
 const READ_BUFFER = new ArrayBuffer(512 * 1024);
@@ -18,7 +18,28 @@ export function descriptorOf(socket: Socket): number {
   return _handle?.fd ?? -1;
 }
 
-/** An ordinary stream until `reader` is set. Without an open descriptor, it has to `connect`. */
+export type ReadingSocket = Socket & Pick<DirectSocket, 'reader'>;
+
+function onRead(socket: ReadingSocket, length: number): boolean {
+  const bytes = new Uint8Array(READ_BUFFER, 0, length);
+  if (socket.reader === undefined) return socket.push(Buffer.from(bytes));
+  socket.reader(bytes, READ_DATA_VIEW);
+  return true;
+}
+
+/**
+ * Opens a connection that reads like a `DirectSocket`. It is not one, because Node 20 reports only
+ * the sockets of `net.connect` on the diagnostics channel that tracing tools use.
+ */
+export function connectDirectly(host: string | undefined, port: number): ReadingSocket {
+  const onread = { buffer: READ_VIEW, callback: (length: number) => onRead(socket, length) };
+  const socket: ReadingSocket = Object.assign(connect({ host, port, onread }), {
+    reader: undefined,
+  });
+  return socket;
+}
+
+/** A socket over an open descriptor. It is an ordinary stream until `reader` is set. */
 export class DirectSocket extends Socket {
   /**
    * Gets the received bytes in place of `data` events. It may modify them, and must copy those
@@ -26,8 +47,8 @@ export class DirectSocket extends Socket {
    */
   reader: ((bytes: Uint8Array, view: DataView) => void) | undefined;
 
-  constructor(descriptor?: number) {
-    const onread = { buffer: READ_VIEW, callback: (length: number) => this.#onRead(length) };
+  constructor(descriptor: number) {
+    const onread = { buffer: READ_VIEW, callback: (length: number) => onRead(this, length) };
     // Node sets the last three itself, on a copy of this object. If it has to add them, V8 makes
     // new hidden classes for every socket.
     super({
@@ -44,13 +65,6 @@ export class DirectSocket extends Socket {
   override _final(callback: (error?: Error | null) => void): void {
     if (this.readableEnded) callback();
     else super._final(callback);
-  }
-
-  #onRead(length: number): boolean {
-    const bytes = new Uint8Array(READ_BUFFER, 0, length);
-    if (this.reader === undefined) return this.push(Buffer.from(bytes));
-    this.reader(bytes, READ_DATA_VIEW);
-    return true;
   }
 }
 
