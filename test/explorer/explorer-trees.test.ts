@@ -16,7 +16,7 @@ import { Fixture } from './fixture.js';
 import { instrument } from './instrument.js';
 import { versionAt } from './requests.js';
 import type { Scenario } from './scenario.js';
-import { CLEANER_AND_READER, CLEANER_AND_WRITER, WRITERS } from './scenarios/trees.js';
+import { CLEANER_AND_READER, CLEANER_AND_WRITER, TREE_ARENA, WRITERS } from './scenarios/trees.js';
 import { World } from './world.js';
 
 /** An unused word. */
@@ -120,14 +120,16 @@ test.each(BUGS.filter(({ scenario }) => scenario))('the explorer finds that $nam
 
 test('only the digest keeps an edit record from applying to another value of its version', () => {
   const statusWith = (bug?: Bug): number | undefined => {
-    const fixture = new Fixture(new World(core, { lanes: 1 }));
+    const fixture = new Fixture(new World(core, { ...TREE_ARENA, lanes: 1 }));
     plant(fixture, bug);
-    const member = Buffer.from('m');
+    // Without a consumer of the feed, a record applies only to a tree.
+    const member = Buffer.alloc(30);
+    const list = pack(TYPE_LIST, new Array(4).fill({ member }));
     const header = Buffer.alloc(24);
     header.writeBigUInt64LE(versionAt(0), 8);
     const operations = edit(TYPE_LIST, 'k', [{ kind: 'pushLeft', member }]).value as Uint8Array;
     const merge = { op: OP.MERGE, key: 'k', encoding: TYPE_LIST };
-    fixture.run(0, { ...merge, version: versionAt(0), value: pack(TYPE_LIST, [{ member }]) });
+    fixture.run(0, { ...merge, version: versionAt(0), value: list });
     const value = Buffer.concat([header, operations]);
     const record = { ...merge, version: versionAt(1), flags: FLAG.EDIT_RECORD, value };
     return fixture.run(0, record)[0]?.status;

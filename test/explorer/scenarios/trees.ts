@@ -11,7 +11,7 @@ import { racingFiller, remove, set, taggedValue, touch } from '../requests.js';
 import { type CoverageGoal, type Scenario, sends, sendsAtOnce } from '../scenario.js';
 import { deaths, survives } from './laneRecovery.js';
 
-const arena = {
+export const TREE_ARENA = {
   memoryBytes: 310_000,
   feedBytes: 4096,
   treeShape: { packedBytes: 64, leafBytes: 128, children: 4 },
@@ -67,7 +67,7 @@ const moved: CoverageGoal = (fixture) => fixture.countedSince('NODES_MOVED') > 0
 
 export const WRITERS: Scenario = {
   name: 'edit against edit, touch and read of a tree',
-  arena,
+  arena: TREE_ARENA,
   bound: 1,
   setup: buildWithFeed,
   actors: [sends(push('k', 21)), sends(push('k', 23), touch('k', 5000)), sends(read('k'))],
@@ -76,7 +76,7 @@ export const WRITERS: Scenario = {
 
 export const CLEANER_AND_WRITER: Scenario = {
   name: 'node cleaner against an edit that spans two segments',
-  arena,
+  arena: TREE_ARENA,
   bound: 1,
   setup: nearlyFill,
   // A lane cleans in proportion to what it has allocated.
@@ -91,7 +91,7 @@ export const CLEANER_AND_WRITER: Scenario = {
 /** The last, paged filler claims the freed segment, which the debug build poisons. */
 export const CLEANER_AND_READER: Scenario = {
   name: 'node cleaner against read',
-  arena,
+  arena: TREE_ARENA,
   bound: 1,
   setup: nearlyFill,
   actors: [
@@ -107,7 +107,7 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
   CLEANER_AND_READER,
   {
     name: 'building a tree against building and delete',
-    arena,
+    arena: TREE_ARENA,
     bound: 1,
     setup: (fixture) => {
       const value = pack(TYPE_SORTED_SET, MEMBERS);
@@ -119,7 +119,7 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
   ...deaths([
     {
       name: 'death in an edit of a tree',
-      arena,
+      arena: TREE_ARENA,
       bound: 1,
       setup: buildWithFeed,
       actors: [sends(push('k', 21)), survives([push('k', 23)], [push('k', 27)])],
@@ -127,14 +127,14 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
     },
     {
       name: 'death while building and deleting a tree',
-      arena,
+      arena: TREE_ARENA,
       bound: 1,
       setup: (fixture) => void fixture.run(0, setList('k')),
       actors: [sends(read('k'), remove('k')), survives([push('k', 23)], [])],
     },
     {
       name: 'death in an update of two segments, and in the node cleaner',
-      arena,
+      arena: TREE_ARENA,
       bound: 1,
       setup: nearlyFill,
       actors: [sends(SPANNING_EDIT), survives([read('k')], [read('c')])],
