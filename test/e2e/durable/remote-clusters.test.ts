@@ -5,7 +5,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connect } from '../../../src/client/index.js';
+import { type Client, connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/clusterDocuments.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_RESYNC } from '../../../src/protocol/wire.js';
@@ -158,6 +158,32 @@ describe('two clusters of three nodes', () => {
     const traffic = Buffer.concat(chunks);
     expect(traffic.length).toBeGreaterThan(value.length);
     expect(traffic.includes('secret')).toBe(false);
+  });
+
+  it('sends the edits of a large collection, in both directions', async () => {
+    const [key, filled, edits] = ['large set', 1000, 20];
+    const sides = [east, west].map((region) => connect(region.cluster.at(0).url, { level: 'all' }));
+    const [inEast, inWest] = sides as [Client, Client];
+    const waitForSize = (client: Client, size: number) =>
+      waitFor(async () => expect(await client.sets.size(key)).toBe(size));
+    try {
+      const members = Array.from({ length: filled }, (_, n) => `member ${n}`);
+      await inEast.sets.add(key, members);
+      await waitForSize(inWest, filled);
+      for (let n = 0; n < edits; n++) await inEast.sets.add(key, `east ${n}`);
+      await waitForSize(inWest, filled + edits);
+      for (let n = 0; n < edits; n++) await inWest.sets.remove(key, `east ${n}`);
+      await waitForSize(inEast, filled);
+      expect((await inEast.sets.getAll(key)).sort()).toEqual(members.sort());
+      // An edit that overtakes the value that it changes is replaced by the whole value.
+      for (const region of [east, west])
+        expect(await region.metric('whole_values_total')).toBeLessThan(edits);
+      await inEast.del(key);
+      await waitForSize(inWest, 0);
+    } finally {
+      await Promise.all(sides.map((client) => client.close()));
+    }
+    await settle();
   });
 
   it('converges after writes on both sides of a cut link, and no deleted key returns', async () => {
