@@ -87,14 +87,16 @@ function compatProject(name: string, folder: string) {
   return project(name, 300_000, [`test/compat/${folder}/*.test.ts`]);
 }
 
+const LONGEST = /\/test\/(faults\/|explorer\/explorer\.test)/;
+
 /**
  * Starts the slowest files first, so that no worker runs alone for minutes at the end: the fault
- * suites, and then the projects with the longest timeouts.
+ * suites and the explorer, and then the projects with the longest timeouts.
  */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ project, moduleId }: TestSpecification): number =>
-      moduleId.includes('/test/faults/') ? Number.MAX_SAFE_INTEGER : project.config.testTimeout;
+      LONGEST.test(moduleId) ? Number.MAX_SAFE_INTEGER : project.config.testTimeout;
     return (await super.sort(files)).sort((a, b) => rank(b) - rank(a));
   }
 }
