@@ -45,6 +45,7 @@ import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import { BufferedKeyspace, type Entry, type KeyspaceDeps } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
+import { COMMIT_ATTEMPTS } from './directLane.js';
 import { MultiKeyCalls } from './multiKeyCalls.js';
 import { CallFrame, type CallView, PreparedCall } from './preparedCall.js';
 import {
@@ -106,8 +107,6 @@ const LONG_SECTION_MS = 1;
 const MAX_PAUSE_MS = 10;
 /** After another thread's long section, the plain requests of all threads get this much time. */
 const YIELD_MS = 3;
-/** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
-const COMMIT_ATTEMPTS = 100_000;
 /** The limit on the values, and on the replies, of one call, unless a few values are larger. */
 const CALL_BYTES = 64 * MIB;
 const MAX_CALL_BYTES = 512 * MIB;

@@ -16,8 +16,10 @@ export const ITEM_AT = { length: 4, version: 8, expiry: 16, value: 24 } as const
 
 /** The result of `runRequest` for a request that has its response. */
 const HAS_RUN = 0;
-/** No session has this slot. */
-const CONNECTION = 0xffff_ffff;
+/** The connection of a call's own requests. No session has this slot. */
+export const CONNECTION = 0xffff_ffff;
+/** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
+export const COMMIT_ATTEMPTS = 100_000;
 /** From this size on, `copyShared` is faster than a plain copy. */
 const SHORT_VALUE_BYTES = 512;
 const TWO_32 = 2 ** 32;

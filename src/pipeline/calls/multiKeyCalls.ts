@@ -28,6 +28,7 @@ import {
 import { LOCAL_WRITER } from '../../security/principal.js';
 import type { ExclusiveSection } from '../../store/exclusiveSection.js';
 import { DONE, type Lane, MORE, type StoreLane } from '../../store/lane.js';
+import { COMMIT_ATTEMPTS, CONNECTION } from './directLane.js';
 import type { PreparedCall } from './preparedCall.js';
 import { arenaOfArgument, FORM, type Snapshot } from './snapshot.js';
 import type { AccessedStore } from './storeAccess.js';
@@ -60,12 +61,8 @@ const ARGUMENT_COST = 2 * COST.key + 2 * COST.object + COST.lookup;
 const REQUEST_BYTE_COST = 2 * COST.textByte;
 const REPLY_BYTE_COST = 5 * COST.byte;
 const READ_ATTEMPTS = 16;
-/** Other lanes are outside the section, so only a sweep can hold memory back from a write. */
-const WRITE_ATTEMPTS = 100_000;
 /** A feed record is less than twice its request, and the end of the ring can waste almost one. */
 const FEED_BYTES_PER_REQUEST_BYTE = 4;
-/** No session has this slot. */
-const CONNECTION = 0xffff_ffff;
 const KEEP_BYTES = 64 * KIB;
 
 const { OK } = STATUS;
@@ -182,7 +179,7 @@ export class MultiKeyCalls {
     if (requests.at === 0) return true;
     if (!lane.push(CONNECTION, LOCAL_WRITER.permissions, nowMs, requests.frame()))
       throw new Error('the writes of a call do not fit in the empty inbox');
-    for (let attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
+    for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) {
       const result = lane.execute(nowMs);
       while (lane.next()) this.#count(lane, counts);
       if (result === DONE) return true;

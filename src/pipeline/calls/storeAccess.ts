@@ -250,7 +250,7 @@ export class StoreAccess {
     }
     const response = this.#laneOf(key).run(request, nowMs);
     if (response === undefined) {
-      // An item that has moved to disk would be waited for in vain.
+      // Waiting would not bring back an item that has moved to disk.
       const item = this.read(database, key, true, nowMs);
       return typeof item === 'object' && item.isOnDisk ? STATUS.VERSION_MISMATCH : MUST_WAIT;
     }
