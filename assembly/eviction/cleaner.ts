@@ -45,8 +45,8 @@ import { nodeSegmentsNeeded, pagesNeeded } from "../memory/pendingItem";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import {
   POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint, isNodePool,
-  retireSegment, sealSegment, segmentBase, segmentDead, segmentUsed, segmentWord, swapWord, wordOf,
-  wordPool, wordStamp, wordState,
+  retireSegment, sealSegment, segmentBase, segmentDead, segmentHeader, segmentUsed, segmentWord,
+  swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";
 import { countResident } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
@@ -127,6 +127,7 @@ export function cleanIncrementally(): void {
   const allocated = takeAllocated();
   if (allocated == 0) return;
   if (hasOpenedSegment) compactNodes(allocated * COMPACTED_PER_FREED);
+  if (takeWouldGrow()) retireDeadSegments();
   const free = freeHint();
   if (free >= targetFreeSegments() && (itemsMax != 0 || !isCleaningItems())) return;
   const minFree = minFreeSegments();
@@ -135,6 +136,22 @@ export function cleanIncrementally(): void {
   if (usesSampling() && deficit > 0 && !evictForCompaction(allocated * (1 + deficit))) return;
   const boost = min<u32>(allocated, BOOST_BYTES_MAX / BOOST_PER_ALLOCATED) * BOOST_PER_ALLOCATED;
   clean(allocated * (2 + 2 * deficit) + (keptAlmostAll ? boost : 0) + STEP_BYTES_MIN, false);
+}
+
+/**
+ * Frees the segments whose items have all been overwritten or deleted, although memory is not low.
+ * Otherwise a few hot keys would make the whole arena resident, at a page fault for each page.
+ */
+function retireDeadSegments(): void {
+  for (let n: u32 = 0; n < segments && load<u32>(cleanerState()) == 0; n++) {
+    const header = segmentHeader(n);
+    const word = segmentWord(header);
+    if (wordState(word) != SEGMENT_SEALED || isNodePool(wordPool(word))) continue;
+    // If it is reused before the claim, its new items are kept.
+    if (segmentDead(header) >= segmentUsed(header) && claim(header, word, MODE_COMPACT)) {
+      cleanBatch(CLEANER_BATCH_SIZE);
+    }
+  }
 }
 
 function isCleaningItems(): bool {

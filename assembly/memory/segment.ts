@@ -63,6 +63,8 @@ export const NEVER_EXPIRES: u64 = u64.MAX_VALUE;
 const EXTRA_FREE_SHARE: u32 = 32;
 /** The extra reserve shrinks by one after this many claims by a lane without a wait. */
 const CLAIMS_PER_SHRINK: u32 = 64;
+/** Less untouched memory than this is not worth saving. */
+const UNTOUCHED_BYTES_MIN: u64 = 4 << 20;
 const POISON: u8 = 0xfe;
 
 @inline
@@ -184,6 +186,16 @@ let failedReserve: u32 = 0;
 /** Claims since the free reserve was last changed. */
 let claims: u32 = 0;
 
+let wouldGrow: bool = false;
+
+/** Whether a claim since the last call has left the next one only untouched memory. */
+@inline
+export function takeWouldGrow(): bool {
+  const result = wouldGrow;
+  wouldGrow = false;
+  return result;
+}
+
 /** Discards the state left by the lane's previous thread. */
 export function resetClaims(): void {
   failedAt = 0;
@@ -214,12 +226,14 @@ export function claimSegment(state: u32, pool: u32, stamp: u64, reserve: u32): u
   if (shouldInjectFault()) return 0;
   let free: u32 = 0;
   let retired: u32 = 0;
+  let untouched: u32 = 0;
   let last: u32 = 0;
   let lastWord: u64 = 0;
   for (let n: u32 = 0; n < segments; n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (isFree(word, safe)) {
+      untouched += u32(wordState(word) == SEGMENT_FREE);
       if (free++ == 0 || word > lastWord) {
         last = header;
         lastWord = word;
@@ -232,6 +246,7 @@ export function claimSegment(state: u32, pool: u32, stamp: u64, reserve: u32): u
     failedReserve = reserve;
     return 0;
   }
+  wouldGrow = free - untouched <= 1 && (u64(untouched) << segmentShift) >= UNTOUCHED_BYTES_MIN;
   if (++claims == CLAIMS_PER_SHRINK) shrinkFreeReserve();
   if (claim(last, lastWord, state, pool, stamp)) return last;
   return claimAny(state, pool, stamp, safe);

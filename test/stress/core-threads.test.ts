@@ -68,6 +68,28 @@ describe.each([
 });
 
 describe.each(['debug', 'release'] as const)('many threads (%s)', (build) => {
+  test('stay consistent while they reuse segments of an arena that is not full', async () => {
+    const operations = byTier({ ci: 50_000, nightly: 1_000_000 });
+    const workers = new WorkerGroup(
+      { build, memoryBytes: 64_000_000, segmentBytes: 65_536, lanes: THREADS, maxValueBytes: 4096 },
+      {
+        operations,
+        hotKeys: 64,
+        tailKeys: 100,
+        counters: 4,
+        mergeKeys: 10,
+        largest: 1000,
+        clears: false,
+        mix: 'all',
+      },
+    );
+    const threads = Array.from({ length: THREADS }, (_, lane) => workers.start(lane, seed));
+    const reports = (await Promise.all(threads.map((thread) => thread.ended))) as ThreadReport[];
+    expect(checkIncrements(reports)).toBeGreaterThan(0);
+    expect(checkSwaps(reports)).toBeGreaterThan(0);
+    expect(workers.arena.stats().segmentsReclaimed).toBeGreaterThan(0);
+  });
+
   test('never duplicate a key under concurrent inserts and deletes', async () => {
     const operations = byTier({ ci: 300_000, nightly: 2_000_000 });
     const workers = new WorkerGroup(

@@ -56,6 +56,18 @@ function chainLength({ arena }: Rig): number {
   return buckets / chains;
 }
 
+describeBuilds('an arena that is not full', (open) => {
+  test.each(POLICIES)('reuses overwritten segments before untouched ones (%s)', (policy) => {
+    const rig = open({ memoryBytes: 16 * MIB, policy });
+    rig.set('cold', 'kept');
+    for (let round = 0; round < 40; round++) fill(rig, 0, 100, 1000);
+    const { segments, items } = rig.arena.stats();
+    // The rounds wrote 4 MB, of which 100 KB are live.
+    expect((segments.total - segments.free) * segments.bytes).toBeLessThan(MIB);
+    expect([items, rig.get('cold'), evictions(rig.arena)]).toEqual([101, 'kept', 0]);
+  });
+});
+
 describeBuilds('a full arena in steady state', (open) => {
   test.each([100, 150])('averages two buckets per chain (%i-byte values)', SLOW, (valueBytes) => {
     const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096 });
