@@ -1,11 +1,15 @@
 /** Adapts the `ws` package to the client's `Socket` interface. */
-import type { TcpNetConnectOpts } from 'node:net';
-import type { Writable } from 'node:stream';
+import type { TcpNetConnectOpts, Socket as TcpSocket } from 'node:net';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { SUBPROTOCOL } from '../protocol/wire.js';
-import { connectDirectly, type ReadingSocket } from '../sockets/directSocket.js';
+import {
+  connectDirectly,
+  descriptorOf,
+  type ReadingSocket,
+  writeDirectly,
+} from '../sockets/directSocket.js';
 import { FrameFastPath } from '../sockets/frameFastPath.js';
 import { FrameMasker } from '../sockets/frameMasker.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
@@ -97,7 +101,7 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
 class NodeSocket implements Socket {
   readonly #socket: WebSocket;
   /** The connection beneath it. Without compression, `ws` queues nothing to be overtaken. */
-  #stream: Writable | undefined;
+  #stream: TcpSocket | undefined;
   readonly #masker = new FrameMasker();
 
   constructor(socket: WebSocket) {
@@ -118,8 +122,7 @@ class NodeSocket implements Socket {
       this.#socket.send(message);
       return;
     }
-    stream.write(this.#masker.frame(message, systemRandom));
-    if (stream.writableLength > 0) this.#masker.release();
+    writeDirectly(stream, descriptorOf(stream), [this.#masker.frame(message, systemRandom)]);
   }
 
   get bufferedBytes(): number {

@@ -11,7 +11,7 @@ import { InvalidArgumentError } from './errors.js';
 
 interface BufferClass {
   readonly prototype: {
-    utf8Write(this: Uint8Array, text: string, offset: number): number;
+    utf8Write(this: Uint8Array, text: string, offset: number, length: number): number;
     utf8Slice(this: Uint8Array, start: number, end: number): string;
   };
 }
@@ -52,7 +52,7 @@ function writeLong(bytes: Uint8Array, at: number, text: string): number {
   const end =
     node === undefined
       ? at + encoder.encodeInto(text, bytes.subarray(at)).written
-      : at + node.utf8Write.call(bytes, text, at);
+      : at + node.utf8Write.call(bytes, text, at, bytes.length - at);
   if (end - at !== text.length) requireWellFormed(text);
   return end;
 }
@@ -64,12 +64,13 @@ function writeLong(bytes: Uint8Array, at: number, text: string): number {
 export function writeText(bytes: Uint8Array, at: number, text: string): number {
   const length = text.length;
   if (length > SHORT_WRITE) return writeLong(bytes, at, text);
+  let allBits = 0;
   for (let i = 0; i < length; i++) {
     const unit = text.charCodeAt(i);
-    if (unit > 0x7f) return writeLong(bytes, at, text);
+    allBits |= unit;
     bytes[at + i] = unit;
   }
-  return at + length;
+  return allBits > 0x7f ? writeLong(bytes, at, text) : at + length;
 }
 
 function readLong(bytes: Uint8Array, at: number, end: number): string {

@@ -16,8 +16,8 @@ export class FrameMasker {
   #buffer: Buffer | undefined;
 
   /**
-   * The frame is valid until the next call, unless `release` comes first. The payload must be
-   * shorter than 4 GiB, and `random` must be unpredictable.
+   * The frame is valid until the next call. The payload must be shorter than 4 GiB, and `random`
+   * must be unpredictable.
    */
   frame(payload: Uint8Array, random: Random): Buffer {
     const { length } = payload;
@@ -34,11 +34,6 @@ export class FrameMasker {
     buffer.set(payload, PAYLOAD_AT);
     applyMask(buffer, PAYLOAD_AT, end);
     return buffer.subarray(start, end);
-  }
-
-  /** Leaves the last frame to a socket that has not sent it yet. */
-  release(): void {
-    this.#buffer = undefined;
   }
 
   #bufferFor(bytes: number): Buffer {
