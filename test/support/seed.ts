@@ -14,7 +14,7 @@ export const effort = Number(process.env.EFFORT ?? 1);
 const SHRINKING_MS = 60_000 * effort;
 
 /** Maximum number of times that a property's runs are repeated. */
-const DRAWS_MAX = 10;
+export const DRAWS_MAX = 10;
 
 /** The command that reproduces this run. */
 export function replayLine(file: string): string {

@@ -221,6 +221,8 @@ describe('an interrupted resync', () => {
       remote.cut();
       remote.heal();
     }
+    // A resync may have ended in the last round, and then the next one has only just become due.
+    await run(250);
     const { lagMs, contact } = cluster.report();
     expect(copied()).toBe(KEYS);
     expect(lagMs).toBeGreaterThan(0);
