@@ -39,6 +39,13 @@ function boundOf(scenario: Scenario): number {
   return isFullBound ? own : Math.min(own, 1);
 }
 
+/** CI runs every scenario on the debug build, and enumerates a seed-dependent part of them. */
+function scenariosOf(build: string): Scenario[] {
+  const share = byTier({ ci: SHARE_MAX, nightly: 1 });
+  if (build === 'debug' || (SCENARIO ?? BUILD ?? BOUND) !== undefined) return scenarios;
+  return scenarios.filter((_, index) => (index + seed) % share === 0);
+}
+
 const totals = { scenarios: 0, schedules: 0, orders: 0, drawn: 0 };
 
 /** Explores a scenario as configured by the environment. */
@@ -77,7 +84,7 @@ afterAll(() => {
 });
 
 describe.each(builds)('thread interleavings in the core (%s)', (build) => {
-  test.each(scenarios)('$name', (scenario) => {
+  test.each(scenariosOf(build))('$name', (scenario) => {
     const explorer = new Explorer(instrumentedCore(build), scenario);
     try {
       explore(explorer, scenario, build);

@@ -21,8 +21,10 @@ const SEEDS: Readonly<Record<string, number>> = {
   siblings: byTier({ ci: 2, nightly: 30 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });
+/** The first seed of each batch of these runs twice, to check that runs are deterministic. */
+const REPEATED = byTier({ ci: ['combined', 'strong'], nightly: Object.keys(SEEDS) });
 
-/** Defines tests that run a scenario's seeds in batches, the first of each batch twice. */
+/** Defines tests that run a scenario's seeds in batches. */
 export function testAllSeeds(name: string): void {
   const run = SCENARIOS[name];
   const firsts = Array.from(
@@ -34,7 +36,8 @@ export function testAllSeeds(name: string): void {
       const report = run?.(seed);
       const again = `npm run sim -- --scenario ${name} --seed ${seed}`;
       expect(report && problemsOf(report), again).toEqual([]);
-      if (seed === first) expect(run?.(seed).hash, again).toBe(report?.hash);
+      if (seed === first && REPEATED.includes(name))
+        expect(run?.(seed).hash, again).toBe(report?.hash);
       await freeWorlds();
     }
   });
