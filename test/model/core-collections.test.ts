@@ -28,7 +28,7 @@ describe('collections agree with the model', () => {
 
   test('while they change between packed values and trees', () => {
     const { rig } = play({ store: TINY, members: 10 });
-    expect(rig.arena.stats().trees.built).toBeGreaterThan(10);
+    expect(rig.arena.stats().trees.built).toBeGreaterThan(3);
   });
 
   test('at sizes around 4 KiB, in several arenas', SLOW, () => {

@@ -15,6 +15,7 @@ import { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { type DecodedResponse, decodeResponses } from '../e2e/support/rawSocket.js';
 import { ManualTimers } from './manualTimers.js';
+import { HASH_KEY } from './rig.js';
 
 const MIB = 1024 * 1024;
 /** The threshold of the slow log. */
@@ -76,7 +77,7 @@ export class PipelineHarness {
     const feedBytes = (log ?? quotas) && 4 * MIB;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
     const options = { memoryBytes, arenas, maxValueBytes, tier, feedBytes, quotas };
-    this.store = Store.create({ ...options, lanes: 2 });
+    this.store = Store.create({ ...options, lanes: 2, hashKey: HASH_KEY });
     this.lane = this.store.openLane(0);
     this.counters = SharedState.create(1).counters(0);
     const { lane, timers, counters } = this;

@@ -1,4 +1,5 @@
 /** Request pipelines over real stores, linked in memory and without replication between them. */
+
 import { seededRandom } from '../../../../src/base/random.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
@@ -19,6 +20,7 @@ import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
+import { HASH_KEY } from '../../../support/rig.js';
 
 const MIB = 1024 * 1024;
 
@@ -50,7 +52,7 @@ export class LinkedNode {
     const { view, progress } = this;
     const tier = reader && { minValueBytes: 256, stubs: 1000 };
     const sizes = { memoryBytes: arenas * 8 * MIB, maxValueBytes: 64 * 1024 };
-    const store = Store.create({ ...sizes, arenas, lanes: 1, tier, feedBytes });
+    const store = Store.create({ ...sizes, arenas, lanes: 1, tier, feedBytes, hashKey: HASH_KEY });
     if (feedBytes > 0) store.publish(true, 'peers');
     const lane = store.openLane(0);
     const counters = SharedState.create(1).counters(0);
