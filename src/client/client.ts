@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
+import { rejectOnThrow, withResolvers } from '../base/promises.js';
 import type {
   Absent,
   ClearOptions,
@@ -198,15 +199,12 @@ export class Client<V = unknown> {
 
   #createStrong<T>(codec: Codec): StrongClient<T> {
     const submit: SubmitCall = (request, read, options, isIdempotent) =>
-      new Promise((resolve, reject) => {
-        const policy = isIdempotent ? IDEMPOTENT : AT_MOST_ONCE;
-        this.#submit(request, read, options, policy, resolve, reject);
-      });
+      this.#submit(request, read, options, isIdempotent ? IDEMPOTENT : AT_MOST_ONCE);
     return new StrongClient(submit, codec);
   }
 
   #createReadThrough(): ReadThrough {
-    const submit: Send = (request, read, options) => this.#failFast(() => request, read, options);
+    const submit: Send = (request, read, options) => this.#failFast(request, read, options);
     const tags = new Tags(this.#runtime, this.#timeoutMs.bind(this), submit);
     return new ReadThrough({
       ...this.#runtime,
@@ -252,7 +250,12 @@ export class Client<V = unknown> {
     if (hit !== undefined) return hit;
     if (hasTags(options)) return this.#tags.get(key, this.#codec, options);
     const read = this.#tags.getReader<T>(key, this.#codec, options);
-    return this.#call(() => getRequest(key, false, options), read, options, true);
+    try {
+      const request = getRequest(key, false, options);
+      return this.#submit(request, read, options, this.#policy(options, true));
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
@@ -297,11 +300,12 @@ export class Client<V = unknown> {
    */
   set(key: Key, value: V, options?: SetOptions & TagOptions & CallOptions): Promise<boolean> {
     if (hasTags(options)) return this.#tags.set(key, value, this.#codec, options);
-    return this.#write(
-      () => setRequest(key, this.#codec.encode(value), options, false),
-      readApplied,
-      options,
-    );
+    try {
+      const request = setRequest(key, this.#codec.encode(value), options, false);
+      return this.#submitWrite(request, readApplied, options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
@@ -468,16 +472,14 @@ export class Client<V = unknown> {
     });
   }
 
-  #page<K>(
+  async #page<K>(
     options: (ScanOptions & CallOptions) | undefined,
     read: ReadResult<ScanPage<K>>,
     peer: Peer,
     cursor: bigint | undefined,
   ): Promise<ScanPage<K>> {
-    return new Promise((resolve, reject) => {
-      const request = scanRequest(options, cursor);
-      this.#submit(request, read, options, this.#policy(options, true), resolve, reject, peer);
-    });
+    const request = scanRequest(options, cursor);
+    return this.#submit(request, read, options, this.#policy(options, true), peer);
   }
 
   /**
@@ -502,13 +504,13 @@ export class Client<V = unknown> {
   }
 
   #command<T>(name: string, rest: readonly unknown[], readOnly: boolean): Promise<T> {
-    return new Promise((resolve, reject) => {
+    return rejectOnThrow(() => {
       const { args, request, options } = parseCall(name, rest);
       const read: ReadResult<T> = (response) => readReply(response, options?.bytes === true) as T;
       const policy = this.#policy({ ...options, retryWrites: false }, readOnly);
       // Any argument may be a key that the command writes.
       if (!readOnly) for (const argument of args) this.#readThrough.invalidate(argument);
-      this.#submit(request, read, options, policy, resolve, reject);
+      return this.#submit(request, read, options, policy);
     });
   }
 
@@ -609,38 +611,34 @@ export class Client<V = unknown> {
     return policyOf(this.#settings, options, readOnly);
   }
 
-  /** Errors thrown by `build` reject the promise, so that no command throws synchronously. */
+  /** Errors thrown by `build` reject the promise. `get` and `set` save the cost of its closure. */
   #call<T>(
     build: () => Request,
     read: ReadResult<T>,
     options: CallOptions | undefined,
     readOnly = false,
   ): Promise<T> {
-    return new Promise((resolve, reject) => {
-      this.#submit(build(), read, options, this.#policy(options, readOnly), resolve, reject);
-    });
+    return rejectOnThrow(() =>
+      this.#submit(build(), read, options, this.#policy(options, readOnly)),
+    );
   }
 
   /** Like `#call`, but rejects instead of waiting for a node whose circuit breaker is open. */
-  #failFast<T>(build: () => Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const request = build();
+  #failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
+    return rejectOnThrow(() => {
       const policy = { ...this.#policy(options, isRead(request.opcode)), failFast: true };
-      this.#submit(request, read, options, policy, resolve, reject);
+      return this.#submit(request, read, options, policy);
     });
   }
 
   /** Like `#call`, but also invalidates pending `getOrSet` loads of the affected keys. */
-  #write<T>(
-    build: () => Request,
-    read: ReadResult<T>,
-    options: CallOptions | undefined,
-  ): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const request = build();
-      this.#readThrough.invalidate(request.key);
-      this.#submit(request, read, options, this.#policy(options, false), resolve, reject);
-    });
+  #write<T>(build: () => Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
+    return rejectOnThrow(() => this.#submitWrite(build(), read, options));
+  }
+
+  #submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
+    this.#readThrough.invalidate(request.key);
+    return this.#submit(request, read, options, this.#policy(options, false));
   }
 
   #submit<T>(
@@ -648,17 +646,24 @@ export class Client<V = unknown> {
     read: ReadResult<T>,
     options: CallOptions | undefined,
     policy: CallPolicy,
-    resolve: (result: T) => void,
-    reject: (error: unknown) => void,
     peer?: Peer,
-  ): void {
+  ): Promise<T> {
     const timeoutMs = this.#timeoutMs(options);
     const nowMs = this.#clock.monotonicMs();
-    const deadlineMs = nowMs + timeoutMs;
-    const call = new SingleCall(request, read, deadlineMs, timeoutMs, policy, resolve, reject);
+    const { promise, resolve, reject } = withResolvers<T>();
+    const call = new SingleCall(
+      request,
+      read,
+      nowMs + timeoutMs,
+      timeoutMs,
+      policy,
+      resolve,
+      reject,
+    );
     if (peer !== undefined) this.#router.submitTo(peer, call, nowMs);
     else if (this.#near === undefined) this.#router.submit(call, nowMs);
     else this.#near.submit(call as SingleCall<unknown>, nowMs, options?.nearCache !== false);
+    return promise;
   }
 
   async #batch<T>(build: () => Batch<T>, options: CallOptions | undefined): Promise<T> {

@@ -5,8 +5,11 @@ import type { ResponseReader } from '../protocol/responseReader.js';
 import { ENCODING_RAW } from '../protocol/wire.js';
 import type { Call, CallPolicy, RequestSink } from './call.js';
 
-/** Converts a response to a command's result, or throws the error for its status. */
-export type ReadResult<T> = (response: ResponseReader) => T;
+/**
+ * Converts a response to a command's result, or throws the error for its status. A call also passes
+ * its request, whose key the caller can no longer modify.
+ */
+export type ReadResult<T> = (response: ResponseReader, request?: Request) => T;
 
 function copyIfBytes(data: string | Uint8Array): string | Uint8Array {
   return typeof data === 'string' ? data : copyBytes(data);
@@ -81,7 +84,7 @@ export class SingleCall<T> implements Call {
   settle(_place: number, response: ResponseReader): void {
     this.done = true;
     try {
-      this.#resolve(this.#read(response));
+      this.#resolve(this.#read(response, this.#request));
     } catch (error) {
       this.#reject(error);
     }

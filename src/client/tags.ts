@@ -138,6 +138,7 @@ export class Tags {
   readonly #runtime: Runtime;
   readonly #timeoutMs: (options: CallOptions | undefined) => number;
   readonly #send: Send;
+  #shared: { readonly codec: Codec; readonly read: ReadResult<unknown> } | undefined;
 
   constructor(runtime: Runtime, timeoutMs: (options?: CallOptions) => number, send: Send) {
     this.#runtime = runtime;
@@ -157,11 +158,22 @@ export class Tags {
 
   /** Reads the response to a plain GET, and reads the key again if it may be a tagged entry. */
   getReader<T>(key: Key, codec: Codec, options?: CallOptions): ReadResult<T | undefined> {
+    if (options === undefined) return this.#sharedReader(codec) as ReadResult<T | undefined>;
     const kept = retained(key);
     return (response) =>
       mayBeTagged(response)
         ? adopted(this.get<T>(kept, codec, options))
         : (codec.readGet(response) as T);
+  }
+
+  /** One reader for all keys, because most calls have no options and a closure each is costly. */
+  #sharedReader(codec: Codec): ReadResult<unknown> {
+    if (this.#shared?.codec !== codec) {
+      const read: ReadResult<unknown> = (response, request) =>
+        mayBeTagged(response) ? this.get(request?.key as Key, codec) : codec.readGet(response);
+      this.#shared = { codec, read };
+    }
+    return this.#shared.read;
   }
 
   /** Like `getReader`, for `getWithMeta`. */

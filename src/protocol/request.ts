@@ -49,7 +49,7 @@ export interface Request {
   /** A string is written as UTF-8. */
   key?: string | Uint8Array;
   /** The encoded value; a string is written as UTF-8. */
-  value?: string | Uint8Array;
+  value?: string | Uint8Array | undefined;
 }
 
 /** Optional fields appear on the wire in the order of their flag bits. */

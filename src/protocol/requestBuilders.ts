@@ -128,10 +128,19 @@ export function checkKey(key: Key): Key {
   return key;
 }
 
-/** It has the fields that the sender fills in, because adding one later allocates. */
+/** It has the fields that the sender fills in, and the shape of a SET, which V8 runs faster. */
 function newRequest(opcode: number, key: Key | undefined): Request & { flags: number } {
   if (key === undefined) return { id: 0, opcode, flags: 0 };
-  return { id: 0, opcode, flags: 0, key, level: LEVEL_ONE, deadlineMs: 0, encoding: 0 };
+  return {
+    id: 0,
+    opcode,
+    flags: 0,
+    key,
+    level: LEVEL_ONE,
+    deadlineMs: 0,
+    encoding: 0,
+    value: undefined,
+  };
 }
 
 const countOf = (option: unknown): number => (option === undefined || option === false ? 0 : 1);
