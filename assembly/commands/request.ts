@@ -67,13 +67,16 @@ export function isWellFramed(at: u32, remaining: u32): bool {
   return (u32(size > remaining) | u32(keyAtOf(at) - at + keyLengthOf(at) > size)) == 0;
 }
 
+/** The level `one`, in the word that starts at the opcode. */
+const LEVEL_ONE_BITS: u32 = 1 << 8;
+
 /**
- * The opcode of a request with no level, no namespace and only `allowed` flags. For any other
- * request the result is not a valid opcode.
+ * The opcode of a request with no level above `one`, no namespace and only `allowed` flags. For any
+ * other request the result is not a valid opcode.
  */
 @inline
 export function simpleOpcodeAt(at: u32, allowed: u32): u32 {
-  return load<u32>(at, REQUEST_OPCODE) | ((flagsAt(at) & ~allowed) << 8);
+  return (load<u32>(at, REQUEST_OPCODE) & ~LEVEL_ONE_BITS) | ((flagsAt(at) & ~allowed) << 8);
 }
 
 /** The kind of the request's value, with the reserved zero byte above it. */

@@ -13,9 +13,11 @@ namespace java io.orlop.thrift
 
 /** How many owners (replicas) of a key must respond to a call. */
 enum Consistency {
-  ONE = 0,
-  QUORUM = 1,
-  ALL = 2,
+  /** The cluster's default level. */
+  DEFAULT = 0,
+  ONE = 1,
+  QUORUM = 2,
+  ALL = 3,
 }
 
 /** How a value's data is to be decoded. It is stored with the value, for every protocol. */
@@ -171,65 +173,65 @@ service Cache {
 
   GetResult get(
     1: binary key,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   /** The SET command. */
   WriteResult put(
     1: PutRequest request,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   /** The DELETE command. */
   WriteResult remove(
     1: RemoveRequest request,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   /** Changes the TTL of an item. */
   WriteResult touch(
     1: TouchRequest request,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   /** Adds to a counter, which is stored as decimal text. Fails with NOT_A_NUMBER or OVERFLOW. */
   WriteResult increment(
     1: IncrementRequest request,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<GetResult> get_batch(
     1: list<binary> keys,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> put_batch(
     1: list<PutRequest> requests,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> remove_batch(
     1: list<RemoveRequest> requests,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> touch_batch(
     1: list<TouchRequest> requests,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 
   list<WriteResult> increment_batch(
     1: list<IncrementRequest> requests,
-    2: Consistency consistency = Consistency.ONE,
+    2: Consistency consistency = Consistency.DEFAULT,
     3: i32 database = 0,
   ) throws (1: CacheError error),
 

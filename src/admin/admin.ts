@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from '../base/clock.js';
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Timers } from '../base/timers.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { splitAddress } from '../cluster/discovery/discovery.js';
@@ -50,6 +51,7 @@ import { statusDocument } from './status.js';
 export interface AdminDeps {
   readonly node: ClusterNode;
   readonly stats: () => NodeStats;
+  readonly defaultLevel: () => ConsistencyLevel;
   readonly peers: ReplicaSource;
   readonly timers: Timers;
   readonly clock: Clock;
@@ -105,8 +107,8 @@ export class ClusterAdmin {
   }
 
   #ownStats(): NodeStats {
-    const { node, stats } = this.#deps;
-    return { ...stats(), mayForgetCluster: node.mayForgetCluster() };
+    const { node, stats, defaultLevel } = this.#deps;
+    return { ...stats(), mayForgetCluster: node.mayForgetCluster(), consistency: defaultLevel() };
   }
 
   nodes(): MembersDocument {
@@ -130,7 +132,8 @@ export class ClusterAdmin {
     const { node, clock, peers } = this.#deps;
     const { topology, placement } = node.view;
     if (topology === undefined || placement === undefined) throw noCluster();
-    return replicationDocument({ topology, placement, peers, nowMs: clock.monotonicMs() });
+    const own = { nowMs: clock.monotonicMs(), consistency: this.#deps.defaultLevel() };
+    return replicationDocument({ topology, placement, peers, ...own });
   }
 
   /** Queries all nodes that gossip considers up. */
@@ -153,6 +156,7 @@ export class ClusterAdmin {
     const { stats, unresponsive } = await this.#collectStats();
     const reports = await node.splitter.reports();
     return statusDocument({
+      consistency: this.#deps.defaultLevel(),
       cluster: node.cluster,
       waitReason: node.waitReason(),
       members: members.map((member) => ({ ...member, stateAgeMs: nowMs - member.sinceMs })),

@@ -2,6 +2,7 @@
 
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import type { ShardStatus } from '../cluster/strong/raftGroups.js';
+import { type ConsistencyLevel, isConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { isRemoteReport } from './remoteStatus.js';
 
 /** A node's knowledge of one shard of the strong keyspace. */
@@ -32,6 +33,8 @@ export interface NodeStats {
   readonly recovering?: boolean;
   /** Whether the node has neither seeds nor a data directory. */
   readonly mayForgetCluster?: boolean | undefined;
+  /** The node's default level. */
+  readonly consistency?: ConsistencyLevel | undefined;
   readonly instanceId?: string | undefined;
   readonly shards?: readonly ShardReport[] | undefined;
   readonly remotes?: readonly RemoteReport[] | undefined;
@@ -69,6 +72,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     uptimeMs,
     recovering: recovering === true,
     ...(stats.mayForgetCluster === true && { mayForgetCluster: true }),
+    ...(isConsistencyLevel(stats.consistency) && { consistency: stats.consistency }),
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),

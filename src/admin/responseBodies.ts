@@ -4,6 +4,7 @@
  */
 
 import { systemClock } from '../base/clock.js';
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { GossipMember } from '../cluster/membership/member.js';
 import type { Cleanup, CleanupStats } from '../cluster/rebalance/cleanup.js';
@@ -146,11 +147,13 @@ export interface ReplicationSources {
   readonly placement: Placement;
   readonly peers: ReplicaSource;
   readonly nowMs: number;
+  /** This node's default level. */
+  readonly consistency: ConsistencyLevel;
 }
 
 /** The body of `GET /cache/replication`. */
 export function replicationDocument(sources: ReplicationSources): ReplicationDocument {
-  const { topology, placement, peers, nowMs } = sources;
+  const { topology, placement, peers, nowMs, consistency } = sources;
   const { strategy, target, epoch } = topology;
   const { copies } = placement;
   const demoted = target.members.filter((member) => member.demoted).map(({ id }) => id);
@@ -160,7 +163,7 @@ export function replicationDocument(sources: ReplicationSources): ReplicationDoc
     strategy,
     epoch,
     demoted,
-    consistency: 'one',
+    consistency,
     recovering: peers.repairs.isRecovering,
     peers: peersOf(peers, nowMs),
     repairs: repairTotals(peers.repairs.stats),

@@ -8,6 +8,7 @@ import type {
   StatusDocument,
   StatusNode,
 } from '../protocol/clusterDocuments.js';
+import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import {
   countDegradedPartitions,
   type DegradedPartitions,
@@ -38,6 +39,8 @@ export interface MemberView {
 
 export interface StatusSources {
   readonly cluster: string;
+  /** This node's default level. Without it, `one`. */
+  readonly consistency?: ConsistencyLevel | undefined;
   /** Why this node has no cluster yet, or only a dissolved one. */
   readonly waitReason?: string | undefined;
   readonly members: readonly MemberView[];
@@ -182,6 +185,15 @@ function warningsOf({ stats, topology }: StatusSources): string[] {
   );
 }
 
+/** A read through one node may then miss a write that another has acknowledged. */
+function consistencyWarnings({ stats }: StatusSources): string[] {
+  const groups = CONSISTENCY_LEVELS.flatMap((level) => {
+    const ids = [...stats.keys()].filter((id) => stats.get(id)?.consistency === level);
+    return ids.length === 0 ? [] : [`${level} on ${ids.sort().join(', ')}`];
+  });
+  return groups.length > 1 ? [`the default consistency level differs: ${groups.join('; ')}`] : [];
+}
+
 function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
   if (topology?.lostCopies === undefined || placement === undefined) return [];
   const copies = `${placement.copies} of ${topology.target.replicas} copies`;
@@ -247,7 +259,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
   const issues = issuesOf(sources, availability);
-  const warnings = warningsOf(sources);
+  const warnings = [...warningsOf(sources), ...consistencyWarnings(sources)];
   const isMigrating = sources.migrated !== undefined;
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
@@ -263,7 +275,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
       factor: topology?.target.replicas ?? 0,
       copies: placement?.copies ?? 0,
       strategy: topology?.strategy ?? 'multi-master',
-      consistency: 'one',
+      consistency: sources.consistency ?? 'one',
       sync_status: syncStatus(availability, isMigrating, sources.lagMs),
     },
     shards: sources.shards?.map(statusShardOf) ?? [],

@@ -68,9 +68,10 @@ export function addDatabaseFlag(command: Command, fallback = '0'): Command {
 export function addConsistencyFlags(command: Command): Command {
   return addDatabaseFlag(command)
     .addOption(
-      new Option('--level <level>', 'consistency level: how many owners must respond').choices(
-        CONSISTENCY_LEVELS,
-      ),
+      new Option(
+        '--level <level>',
+        "how many owners must respond; by default the cluster's level",
+      ).choices(CONSISTENCY_LEVELS),
     )
     .option('--session <file>', 'token file for read-your-writes across commands and nodes');
 }

@@ -26,9 +26,9 @@ function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
 }
 
 export class ItemReader extends RawClient {
-  readonly #level: ConsistencyLevel;
+  readonly #level: ConsistencyLevel | undefined;
 
-  constructor(options: ConnectionOptions, level: ConsistencyLevel) {
+  constructor(options: ConnectionOptions, level?: ConsistencyLevel) {
     super(options);
     this.#level = level;
   }

@@ -36,7 +36,7 @@ export class RawClient {
   }
 
   /** The request must be idempotent, because it is sent again after a lost connection. */
-  send<T>(request: Request, read: ReadResult<T>, level: ConsistencyLevel = 'one'): Promise<T> {
+  send<T>(request: Request, read: ReadResult<T>, level?: ConsistencyLevel): Promise<T> {
     const policy = { level: levelNumber(level), idempotent: true };
     const nowMs = systemClock.monotonicMs();
     return submitRequest(this.#router, request, read, policy, nowMs, this.#timeoutMs);

@@ -2,7 +2,7 @@
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { LEVEL_ONE } from '../protocol/wire.js';
+import { LEVEL_DEFAULT } from '../protocol/wire.js';
 import { type CallOptions, levelNumber, type Settings } from './options.js';
 
 /** The destination of a call's requests. */
@@ -64,8 +64,8 @@ export interface CallPolicy {
   readonly onAttempt?: (node: string | undefined) => void;
 }
 
-export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_ONE, idempotent: false };
-export const IDEMPOTENT: CallPolicy = { level: LEVEL_ONE, idempotent: true };
+export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_DEFAULT, idempotent: false };
+export const IDEMPOTENT: CallPolicy = { level: LEVEL_DEFAULT, idempotent: true };
 
 /** Throws `InvalidArgumentError` for an unknown level. */
 export function policyOf(
@@ -75,6 +75,6 @@ export function policyOf(
 ): CallPolicy {
   const level = options?.level ?? settings.level;
   const idempotent = readOnly || (options?.retryWrites ?? settings.retryWrites);
-  if (level === 'one') return idempotent ? IDEMPOTENT : AT_MOST_ONCE;
+  if (level === undefined) return idempotent ? IDEMPOTENT : AT_MOST_ONCE;
   return { level: levelNumber(level), idempotent };
 }

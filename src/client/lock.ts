@@ -38,7 +38,7 @@ import {
 import type { Request } from '../protocol/request.js';
 import { checkKey, parseTtl } from '../protocol/requestBuilders.js';
 import { FIRST_ERROR, STATUS } from '../protocol/status.js';
-import { LEVEL_ONE } from '../protocol/wire.js';
+import { LEVEL_DEFAULT } from '../protocol/wire.js';
 import type { CallPolicy } from './call.js';
 import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
@@ -80,7 +80,7 @@ const ABORT_SHARE = 0.9;
 const RENEW_SHARE = 1 / 3;
 const BACKOFF_MS = { min: 10, max: 250 };
 const RETRY_MS = 50;
-const POLICY: CallPolicy = { level: LEVEL_ONE, idempotent: true };
+const POLICY: CallPolicy = { level: LEVEL_DEFAULT, idempotent: true };
 
 const TRANSIENT_ERRORS = [
   UnavailableError,

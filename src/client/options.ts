@@ -3,7 +3,11 @@
 import { DATABASE_RULE, isDatabase } from '../base/databases.js';
 import { KIB, MIB } from '../base/sizes.js';
 import { checkOptions } from '../protocol/arguments.js';
-import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import {
+  type ConsistencyLevel,
+  encodeLevel,
+  isConsistencyLevel,
+} from '../protocol/consistencyLevel.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { passwordToken } from '../protocol/hello.js';
 import type { SerializerOption } from '../protocol/serializer.js';
@@ -21,9 +25,8 @@ import {
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** The wire number of a consistency level. Throws `InvalidArgumentError`. */
-export function levelNumber(level: ConsistencyLevel): number {
-  const number = CONSISTENCY_LEVELS.indexOf(level);
-  if (number >= 0) return number;
+export function levelNumber(level: ConsistencyLevel | undefined): number {
+  if (level === undefined || isConsistencyLevel(level)) return encodeLevel(level);
   throw new InvalidArgumentError('level must be "one", "quorum" or "all"');
 }
 
@@ -114,7 +117,7 @@ export interface ClientOptions<V = unknown> {
   readonly stallMs?: number | undefined;
   /** Idle time before a keepalive ping, in milliseconds. Default: 30,000. */
   readonly keepAliveMs?: number | undefined;
-  /** The consistency level; can be overridden per call. Default: `'one'`. */
+  /** The consistency level; can be overridden per call. Default: the cluster's. */
   readonly level?: ConsistencyLevel | undefined;
   /**
    * How long to wait for a cluster node before hedging a read on another node, or moving unsent
@@ -159,7 +162,7 @@ export interface CallOptions {
 
 type Defaulted = Omit<
   ClientOptions,
-  'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer' | 'nearCache'
+  'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer' | 'nearCache' | 'level'
 >;
 
 /** Client options with defaults applied. */
@@ -167,6 +170,7 @@ export type Settings = { readonly [Name in keyof Defaulted]-?: NonNullable<Defau
   readonly token: string | CredentialsProvider;
   readonly onEvent: EventListener | undefined;
   readonly nearCache?: NearCacheSettings | undefined;
+  readonly level?: ConsistencyLevel | undefined;
   /** The `session` option was not given. */
   readonly isSessionImplied: boolean;
   /** A function supplies the token or the certificate, so a refused login is not final. */
@@ -189,7 +193,6 @@ const DEFAULTS = {
   maxFrameBytes: 256 * KIB,
   stallMs: 5000,
   keepAliveMs: 30_000,
-  level: 'one',
   hedgeMs: 250,
   retryWrites: false,
   session: false,
@@ -210,6 +213,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set([
   'onEvent',
   'serializer',
   'nearCache',
+  'level',
 ]);
 
 /** Checks that a number is positive and fits a timer. Throws `InvalidArgumentError`. */

@@ -21,7 +21,7 @@ import type { Decode } from '../protocol/value.js';
 import { encodeValue, encodingOf } from '../protocol/value.js';
 import {
   FLAG_PATTERN,
-  LEVEL_ONE,
+  LEVEL_DEFAULT,
   OP_PUBLISH,
   OP_SUBSCRIBE,
   OP_UNSUBSCRIBE,
@@ -132,7 +132,7 @@ export class PubSubConnection implements ConnectionObserver {
 
   /** A PUBLISH that may have run is never sent again. */
   submit<T>(request: Request, read: ReadResult<T>, timeoutMs: number): Promise<T> {
-    const policy = { level: LEVEL_ONE, idempotent: request.opcode !== OP_PUBLISH };
+    const policy = { level: LEVEL_DEFAULT, idempotent: request.opcode !== OP_PUBLISH };
     const nowMs = this.#runtime.clock.monotonicMs();
     return submitRequest(this.#dispatcher, request, read, policy, nowMs, timeoutMs);
   }

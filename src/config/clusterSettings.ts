@@ -1,4 +1,5 @@
 /** The cluster rows of the settings table. */
+import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../base/consistencyLevel.js';
 import { formatDurationExactly } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
@@ -144,6 +145,13 @@ export const clusterSettings = {
     placeholder: 'name',
     help: `replication strategy, fixed at bootstrap: ${STRATEGIES.join(', ')}`,
   } satisfies Setting<Strategy>,
+  consistency: {
+    schema: choiceField(CONSISTENCY_LEVELS),
+    defaultValue: () => 'one',
+    format: String,
+    placeholder: 'level',
+    help: `consistency level of requests that name none: ${CONSISTENCY_LEVELS.join(', ')}`,
+  } satisfies Setting<ConsistencyLevel>,
   partitioner: {
     schema: choiceField(PARTITIONERS),
     defaultValue: () => 'hash',

@@ -1,4 +1,5 @@
 /** The validated configuration of a node, and the allowed values of its enumerated settings. */
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { HostPort } from '../base/hosts.js';
@@ -150,6 +151,8 @@ export interface ClusterConfig {
   readonly partitioner: Partitioner;
   /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
   readonly strongShards: number;
+  /** The level of the requests that arrive at this node and name none. */
+  readonly consistency: ConsistencyLevel;
   /** How long a node may be down before it is replaced. */
   readonly replaceAfterMs: number;
   /** Maximum clock skew between nodes. */

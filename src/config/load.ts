@@ -172,6 +172,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     strategy: values.strategy,
     partitioner: values.partitioner,
     strongShards: values['strong-shards'],
+    consistency: values.consistency,
     replaceAfterMs: values['replace-after'],
     maxSkewMs: values['max-skew'],
     rebalancePercent: values['rebalance-threshold'],

@@ -431,6 +431,7 @@ class RunningNode implements Node {
       peers: replicator,
       thresholdPercent: this.#config.cluster.rebalancePercent,
       stats: this.#adminService.nodeStats,
+      defaultLevel: () => this.#config.cluster.consistency,
     });
     this.#adminService.attachCluster(cluster, admin);
     void cluster.decommission.done.then(() => this.#onDecommissioned());

@@ -146,6 +146,17 @@ export class ComputedWrites implements Stage {
     });
   }
 
+  /** See `CallRunner.keysOf`. Undefined until the commands are loaded. */
+  keysOf(call: Uint8Array): Uint8Array[] | undefined {
+    return this.#calls?.keysOf(call);
+  }
+
+  /** Loads the commands, and then calls back. */
+  whenLoaded(callback: () => void): void {
+    this.#loadingCalls ??= this.#loadCalls().catch(this.#deps.onFailure);
+    this.#loadingCalls.then(() => this.#calls && callback()).catch(this.#deps.onFailure);
+  }
+
   /** Tells the stage that a session was resumed or closed. */
   wake(session: Session): void {
     const backlog = this.#backlogs.get(session);

@@ -2,6 +2,7 @@
  * Per-connection and per-node resource limits, derived from the configuration and the process's
  * open file limit.
  */
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { WorkLimits } from '../base/workBudget.js';
@@ -36,6 +37,8 @@ export interface Limits {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without it, `split`. */
   readonly respCrossSlot?: Config['respCrossSlot'];
+  /** The level of the requests that name none. Without it, `one`. */
+  readonly consistency?: ConsistencyLevel;
   /** For reports; the store enforces them. */
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
@@ -105,6 +108,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
+    consistency: config.cluster.consistency,
     quotas: config.quotas,
     budget: threadBudget(config, threads),
   };

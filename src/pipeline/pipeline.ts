@@ -80,7 +80,10 @@ export class Pipeline {
       },
     });
     const executor = this.#executor;
-    const shared = { ...deps, executor, turns: this.#turns, work: this.#work };
+    const onCalled: ComputedWritesDeps['onCalled'] = (session, id, changes) => {
+      for (const stage of this.#stages) stage.called?.(session, id, changes);
+    };
+    const shared = { ...deps, executor, onCalled, turns: this.#turns, work: this.#work };
     this.#computed = this.use((deliver) => new ComputedWrites({ ...shared, deliver }));
   }
 
@@ -101,6 +104,11 @@ export class Pipeline {
     const path = this.#responsePath;
     return (session, responses, closeCode) =>
       (path[index] as Deliver)(session, responses, closeCode);
+  }
+
+  /** Tells a stage which keys a CALL names. */
+  get calls(): Pick<ComputedWrites, 'keysOf' | 'whenLoaded'> {
+    return this.#computed;
   }
 
   /** True when no request is queued for the core. */

@@ -23,7 +23,7 @@ import {
 export interface Request {
   id: number;
   opcode: number;
-  /** The consistency level, a `LEVEL_…` constant. Default: `LEVEL_ONE`. */
+  /** The consistency level, a `LEVEL_…` constant. Default: `LEVEL_DEFAULT`. */
   level?: number;
   /** `NAMESPACE_STRONG`, or by default the cache. */
   namespace?: number;

@@ -38,7 +38,7 @@ import {
   FLAG_TTL,
   FLAG_VERSION,
   FLAG_WITH_META,
-  LEVEL_ONE,
+  LEVEL_DEFAULT,
   MAX_KEY_BYTES,
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
@@ -131,7 +131,7 @@ export function checkKey(key: Key): Key {
 /** It has the fields that the sender fills in, because adding one later allocates. */
 function newRequest(opcode: number, key: Key | undefined): Request & { flags: number } {
   if (key === undefined) return { id: 0, opcode, flags: 0 };
-  return { id: 0, opcode, flags: 0, key, level: LEVEL_ONE, deadlineMs: 0, encoding: 0 };
+  return { id: 0, opcode, flags: 0, key, level: LEVEL_DEFAULT, deadlineMs: 0, encoding: 0 };
 }
 
 const countOf = (option: unknown): number => (option === undefined || option === false ? 0 : 1);
@@ -214,7 +214,7 @@ export function setRequest(
     opcode: OP_SET,
     flags: 0,
     key: checkKey(key),
-    level: LEVEL_ONE,
+    level: LEVEL_DEFAULT,
     deadlineMs: 0,
     encoding,
     value: encodeValue(value, encoding),

@@ -152,12 +152,14 @@ export const OP_UNLOCK = 0x53;
 /** The linearizable keyspace, which is replicated with Raft. */
 export const NAMESPACE_STRONG = 1;
 
+/** The request names no level, and gets the default of its node. Between nodes, it means `one`. */
+export const LEVEL_DEFAULT = 0;
 /** One owner of the key must respond. */
-export const LEVEL_ONE = 0;
+export const LEVEL_ONE = 1;
 /** A majority of the key's owners in the topology must respond. */
-export const LEVEL_QUORUM = 1;
+export const LEVEL_QUORUM = 2;
 /** All owners must respond. */
-export const LEVEL_ALL = 2;
+export const LEVEL_ALL = 3;
 
 /** Optional field: relative time to live in milliseconds, u64. */
 export const FLAG_TTL = 1 << 0;

@@ -329,6 +329,7 @@ export class ServerThread implements ExchangeHost {
       hotKeys: this.#hotKeys,
       slowLog: this.#slowLog,
       connectStrong,
+      defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,

@@ -11,6 +11,7 @@ import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
 import type { ClusterView } from '../topology/view.js';
@@ -18,6 +19,8 @@ import type { ClusterView } from '../topology/view.js';
 export interface StagesDeps extends PipelineDeps {
   readonly store: PipelineDeps['store'] & CoordinatorDeps['store'];
   readonly view: ClusterView;
+  /** The level of the requests that name none. Without it, `one`. */
+  readonly defaultLevel?: (() => ConsistencyLevel) | undefined;
   /** Without it, requests for the strong keyspace get BAD_NAMESPACE. */
   readonly connectStrong?: ConnectStrong | undefined;
   readonly isDraining?: (() => boolean) | undefined;
@@ -29,12 +32,14 @@ export interface StagesDeps extends PipelineDeps {
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
 }
 
+const levelOne = (): ConsistencyLevel => 'one';
+
 function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined {
-  const { changeRing, lane, timers, onFailure } = deps;
+  const { changeRing, lane, timers, onFailure, defaultLevel = levelOne } = deps;
   if (changeRing === undefined) return undefined;
   const ring = new ChangeRing(changeRing);
   pipeline.use(() => new FeedWaker(lane, () => ring.wakeIfAsleep()));
-  return new WatchService({ ring, timers, onFailure });
+  return new WatchService({ ring, timers, onFailure, defaultLevel });
 }
 
 export function buildPipeline(deps: StagesDeps): Pipeline {
@@ -87,6 +92,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         timers,
         store: deps.store,
         acks,
+        calls: pipeline.calls,
+        defaultLevel: deps.defaultLevel ?? levelOne,
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),
         whenExecuted: pipeline.whenExecuted.bind(pipeline),

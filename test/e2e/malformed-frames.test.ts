@@ -47,7 +47,7 @@ const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['a reserved topology request', 8, 0x3f, STATUS.UNSUPPORTED],
   ['a reserved pub/sub request', 8, 0x4f, STATUS.UNSUPPORTED],
   ['a transaction in the cache', 8, 0x50, STATUS.UNSUPPORTED],
-  ['an unknown consistency level', 9, 3, STATUS.UNSUPPORTED],
+  ['an unknown consistency level', 9, 4, STATUS.UNSUPPORTED],
   ['an unknown namespace', 10, 2, STATUS.BAD_NAMESPACE],
   ['a flag that is invalid for GET', 13, 0x20, STATUS.BAD_REQUEST],
   ['a reserved type', 18, 0xe0, STATUS.BAD_REQUEST],

@@ -57,7 +57,9 @@ describeBuilds('fast-path requests', (open) => {
       const requests = Array.from({ length: 1 + random.below(90) }, (_, id) =>
         randomRequest(random, id),
       );
-      const levelled = requests.map((request) => ({ ...request, level: 1 }));
+      // No level and the level `one` take the fast path.
+      for (const [n, request] of requests.entries()) request.level = n % 2;
+      const levelled = requests.map((request) => ({ ...request, level: 2 }));
       const permissions = random.below(10) === 0 ? random.below(ALL_PERMISSIONS) : ALL_PERMISSIONS;
       const expected = responsesTo(general, levelled, permissions);
       expect(responsesTo(fast, requests, permissions), replayLine(FILE)).toBe(expected);

@@ -19,6 +19,7 @@ import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { TokenState } from '../../src/pipeline/tokenState.js';
+import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
@@ -95,6 +96,7 @@ function fail(error: unknown): never {
 export class DataNode implements Process {
   readonly store: Store;
   readonly view = new ClusterView();
+  defaultLevel: ConsistencyLevel = 'one';
   readonly #host: Host;
   readonly #observer: StoreLane;
   readonly #pipeline: Pipeline;
@@ -151,6 +153,7 @@ export class DataNode implements Process {
       maxPipelinedBytes: 64 * MIB,
       view,
       cluster: { progress, forwarder },
+      defaultLevel: () => this.defaultLevel,
       store,
       nextDot: dotSource(host.runId, SharedState.create(1)),
     });
@@ -198,6 +201,12 @@ export class DataNode implements Process {
       this.#pending.delete(reader.id);
       callback?.(reader);
     }
+  }
+
+  /** The parts of a thread that a protocol's connections use. */
+  get thread() {
+    const { clock, timers } = this.#host;
+    return { pipeline: this.#pipeline, view: this.view, clock, timers };
   }
 
   /** Sends a request as a client of this node. */

@@ -13,9 +13,10 @@ import Int64 = require('node-int64');
  * How many owners (replicas) of a key must respond to a call.
  */
 declare enum Consistency {
-  ONE = 0,
-  QUORUM = 1,
-  ALL = 2,
+  DEFAULT = 0,
+  ONE = 1,
+  QUORUM = 2,
+  ALL = 3,
 }
 
 /**

@@ -12,12 +12,14 @@ const Int64 = require('node-int64');
 
 const ttypes = module.exports = {};
 ttypes.Consistency = {
-  '0' : 'ONE',
-  'ONE' : 0,
-  '1' : 'QUORUM',
-  'QUORUM' : 1,
-  '2' : 'ALL',
-  'ALL' : 2
+  '0' : 'DEFAULT',
+  'DEFAULT' : 0,
+  '1' : 'ONE',
+  'ONE' : 1,
+  '2' : 'QUORUM',
+  'QUORUM' : 2,
+  '3' : 'ALL',
+  'ALL' : 3
 };
 ttypes.Encoding = {
   '0' : 'BYTES',

@@ -65,7 +65,7 @@ function showValue(
 
 /** Returns false if the key holds no collection. */
 async function showCollection(key: string, flags: GetFlags, shell: Shell): Promise<boolean> {
-  const reader = new ItemReader(resolveConnection(flags, shell), flags.level ?? 'one');
+  const reader = new ItemReader(resolveConnection(flags, shell), flags.level);
   const [item] = await reader
     .read([storedKey(flags.database ?? 0, Buffer.from(key))])
     .finally(() => reader.close());

@@ -53,7 +53,7 @@ export function clusterSource(
   databases: readonly number[],
 ): Source {
   const { urls, token, tls, timeoutMs } = options;
-  const reader = new ItemReader(options, 'one');
+  const reader = new ItemReader(options);
   const copiedTags = new Set<string>();
 
   async function* pages(): AsyncGenerator<Uint8Array[]> {

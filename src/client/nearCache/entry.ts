@@ -65,7 +65,7 @@ export class Entry {
   readonly bytes: Uint8Array;
   readonly encoding: number;
   /** The changes of the node that it was read from. */
-  readonly stream: Pick<NodeChangeStream, 'syncedAtMs' | 'isTrusted'>;
+  readonly stream: Pick<NodeChangeStream, 'syncedAtMs' | 'isTrusted' | 'isDefaultLevelOne'>;
   /** The monotonic time at which the item expires or the entry reaches its maximum age. */
   readonly usableUntilMs: number;
   /** Whether it was read since the last eviction pass. */

@@ -12,7 +12,7 @@ import type { Key } from '../../protocol/apiTypes.js';
 import { CHANGE_CLEAR } from '../../protocol/changes.js';
 import type { Codec } from '../../protocol/codec.js';
 import { isWrite } from '../../protocol/commands.js';
-import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { type ConsistencyLevel, encodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import type { OrlopError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { decodeCall } from '../../protocol/resp/call.js';
@@ -59,7 +59,7 @@ export interface NearCacheDeps {
   readonly router: Router;
   readonly changes: ChangeStreams;
   /** The client's default. */
-  readonly level: ConsistencyLevel;
+  readonly level: ConsistencyLevel | undefined;
   readonly session: SessionTracker | undefined;
 }
 
@@ -74,8 +74,11 @@ const WATCH_RETRY_MS = 10_000;
 /** A larger `getMany` bypasses the near cache: a call per key could fill the call queue. */
 const MAX_BATCH_KEYS = 1000;
 
-const isLive = (stream: Entry['stream'], nowMs: number): boolean =>
-  nowMs < stream.syncedAtMs + MAX_LAG_MS && stream.isTrusted;
+/** Whether a node's entries can answer a read at `level`, which is `one` or the node's default. */
+const canServe = (stream: Entry['stream'], level: number, nowMs: number): boolean =>
+  nowMs < stream.syncedAtMs + MAX_LAG_MS &&
+  stream.isTrusted &&
+  (stream.isDefaultLevelOne || level === LEVEL_ONE);
 
 export class NearCache {
   readonly stats: NearCacheStats;
@@ -87,7 +90,8 @@ export class NearCache {
   /** The read that may store each key. */
   readonly #placeholders = new Map<string, SingleCall<unknown>>();
   readonly #watches = new WeakMap<NodeChangeStream, Watch>();
-  readonly #isDefaultLevelOne: boolean;
+  /** The client's level, a `LEVEL_…` constant. */
+  readonly #level: number;
   #hits = 0;
   #misses = 0;
 
@@ -96,7 +100,7 @@ export class NearCache {
     { clock, router, changes, level, session }: NearCacheDeps,
   ) {
     this.#settings = settings;
-    this.#isDefaultLevelOne = level === 'one';
+    this.#level = encodeLevel(level);
     this.#clock = clock;
     this.#router = router;
     this.#changes = changes;
@@ -121,17 +125,17 @@ export class NearCache {
 
   /** The fast path of a `get` without options: the value of an untagged entry, if it has one. */
   hit<T>(key: Key, codec: Codec): Promise<T> | undefined {
-    if (!this.#isDefaultLevelOne) return undefined;
+    if (this.#level > LEVEL_ONE) return undefined;
     const entry = this.#entries.get(key as string);
     if (entry === undefined || entry.encoding === TYPE_TAGGED) return undefined;
     // A timer would be cheaper than the clock, but does not fire while the event loop is busy.
-    return this.#use(entry, this.#clock.monotonicMs())
+    return this.#use(entry, this.#level, this.#clock.monotonicMs())
       ? (entry.read(codec) as Promise<T>)
       : undefined;
   }
 
-  #use(entry: Entry, nowMs: number): boolean {
-    if (nowMs >= entry.usableUntilMs || !isLive(entry.stream, nowMs)) return false;
+  #use(entry: Entry, level: number, nowMs: number): boolean {
+    if (nowMs >= entry.usableUntilMs || !canServe(entry.stream, level, nowMs)) return false;
     entry.referenced = true;
     this.#hits++;
     return true;
@@ -143,7 +147,7 @@ export class NearCache {
     if (request.namespace !== NAMESPACE_STRONG && isWrite(request.opcode)) {
       const invalidate = this.#beginWrite(keysOf(request));
       this.#router.submit(observed(call, call.policy, invalidate), nowMs);
-    } else if (mayHit && call.policy.level === LEVEL_ONE && this.#isCacheable(request)) {
+    } else if (mayHit && isLevelOne(call.policy.level) && this.#isCacheable(request)) {
       this.#read(call, request, nowMs);
     } else this.#router.submit(call, nowMs);
   }
@@ -162,8 +166,8 @@ export class NearCache {
   /** The keys of a `getMany` that may have hits, to be read one by one; otherwise undefined. */
   keysToSplit(batch: Batch<unknown>, options: CallOptions | undefined): Key[] | undefined {
     if (!batch.readOnly || batch.count > MAX_BATCH_KEYS) return undefined;
-    const isLevelOne = options?.level ? options.level === 'one' : this.#isDefaultLevelOne;
-    if (!isLevelOne || options?.nearCache === false) return undefined;
+    const mayBeOne = options?.level ? options.level === 'one' : isLevelOne(this.#level);
+    if (!mayBeOne || options?.nearCache === false) return undefined;
     // Throws for an option that only `get` has.
     batch.request(0);
     const keys = keysOfBatch(batch);
@@ -173,7 +177,7 @@ export class NearCache {
   #read(call: SingleCall<unknown>, request: Request, nowMs: number): void {
     const key = request.key as string;
     const entry = this.#entries.get(key);
-    if (entry !== undefined && this.#use(entry, nowMs)) {
+    if (entry !== undefined && this.#use(entry, call.policy.level, nowMs)) {
       call.settle(0, entry.responseTo(request, nowMs));
       return;
     }
@@ -191,8 +195,8 @@ export class NearCache {
     const stream = this.#changes.streamOf(owner);
     if (owner === undefined || stream === undefined) return undefined;
     owner.connect();
-    if (!this.#watch(stream, nowMs).isReady || !isLive(stream, nowMs)) return undefined;
-    if (!owner.up) return undefined;
+    if (!this.#watch(stream, nowMs).isReady) return undefined;
+    if (!canServe(stream, call.policy.level, nowMs) || !owner.up) return undefined;
     const release = (): boolean =>
       this.#placeholders.get(key) === call && this.#placeholders.delete(key);
     const onAttempt = (node: string | undefined): void => void (node !== owner.id && release());

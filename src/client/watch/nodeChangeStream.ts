@@ -9,6 +9,7 @@ import { ignore } from '../../base/ignore.js';
 import type { Timer } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { binaryName, CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../protocol/changes.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import {
   DisconnectedError,
   errorOfStatus,
@@ -24,7 +25,7 @@ import {
   FLAG_CURSOR,
   FLAG_EXACT,
   FLAG_VERSION,
-  LEVEL_ONE,
+  LEVEL_DEFAULT,
   OP_CHANGES,
   OP_SYNC_CHANGES,
   OP_UNWATCH,
@@ -71,7 +72,7 @@ export const SYNC_MS = 500;
 const IDLE_MS = 30_000;
 const NEVER = Number.NEGATIVE_INFINITY;
 /** A reconnect sends every filter again, so a failed request is not queued for it. */
-const POLICY = { level: LEVEL_ONE, idempotent: false };
+const POLICY = { level: LEVEL_DEFAULT, idempotent: false };
 
 export class NodeChangeStream {
   /**
@@ -80,6 +81,8 @@ export class NodeChangeStream {
    * lags by about `SYNC_MS` at most. It is -Infinity while the stream is disconnected.
    */
   syncedAtMs = NEVER;
+  /** Whether the node's default consistency level was `one` at `syncedAtMs`. */
+  isDefaultLevelOne = true;
   /** The node's run id, to compare with `Peer.runId`. */
   runId: string | undefined;
   readonly #expectedIdentity: () => ExpectedIdentity | undefined;
@@ -282,6 +285,7 @@ export class NodeChangeStream {
     if (response.id === SYNC_ID) {
       this.syncedAtMs = this.#syncSentMs ?? NEVER;
       this.#syncSentMs = undefined;
+      this.isDefaultLevelOne = isLevelOne(response.encoding);
       return;
     }
     const change = new ChangeReader(response.bytes.subarray(response.bodyAt, response.bodyEnd));

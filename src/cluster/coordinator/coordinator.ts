@@ -4,7 +4,8 @@
  * owner, and a read-modify-write goes to the key's counter leader. Above level `one`, a request
  * involves several owners.
  *
- *   frame ─▶ its token is ahead of this node? ─▶ hold (`readYourWrites.ts`)
+ *   frame ─▶ give requests without a level the default (`defaultLevel.ts`)
+ *            its token is ahead of this node? ─▶ hold (`readYourWrites.ts`)
  *            all local? (`fastPath.ts`) ──yes──▶ executor
  *              │ no: per request
  *              ├─ local ─▶ executor
@@ -26,7 +27,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import type { Stage } from '../../pipeline/stage.js';
 import { isRouted } from '../../protocol/commands.js';
-import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
+import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -34,7 +35,7 @@ import {
   FLAG_PEEK,
   FLAG_VERSION,
   LEVEL_ALL,
-  LEVEL_ONE,
+  LEVEL_DEFAULT,
   LEVEL_QUORUM,
   OP_CHECK_WATERMARK,
   OP_CLEAR,
@@ -45,6 +46,7 @@ import { membersOf } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
+import { applyDefaultLevel } from './defaultLevel.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { FenceCheck, isFenced } from './fenceCheck.js';
@@ -60,6 +62,8 @@ export interface CoordinatorDeps
     CoordinatedClearDeps['store'] &
     Pick<Store, 'isRejectingWrites'>;
   readonly callLocalFrame: Pipeline['callLocalFrame'];
+  /** The level of the requests that name none. It can change at any time. */
+  readonly defaultLevel: () => ConsistencyLevel;
   /** Samples client requests for load-based range splitting. */
   readonly sampler?: RequestSampler | undefined;
 }
@@ -139,15 +143,20 @@ export class Coordinator implements Stage {
     if (this.#confirmationPoll !== undefined && this.#blocked.has(session))
       return this.#block(session, frame);
     if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
-      return this.#awaitConfirmation(session, frame);
+      return this.#awaitConfirmation(session, this.#withLevels(session, frame));
     if (isAlone && this.#hasNoWaitingRequests) return frame;
     // The main thread may take half a second to notice.
     if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
     const { tokenState } = session;
-    if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, frame))
+    const resolved = this.#withLevels(session, frame);
+    if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, resolved))
       return undefined;
-    return this.#routeFrame(session, frame);
+    return this.#routeFrame(session, resolved);
+  }
+
+  #withLevels({ isPeer }: Session, frame: Uint8Array): Uint8Array {
+    return isPeer ? frame : applyDefaultLevel(frame, this.#deps.defaultLevel());
   }
 
   /** Only level `one` is served meanwhile. The others wait, so that a plain start fails none. */
@@ -255,7 +264,7 @@ export class Coordinator implements Stage {
     nowMs: number,
     hasLocalBefore: boolean,
   ): boolean {
-    const level = CONSISTENCY_LEVELS[reader.level];
+    const level = decodeLevel(reader.level);
     // The core rejects invalid requests, and peeks from clients.
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     if ((reader.flags & FLAG_PEEK) !== 0)
@@ -271,7 +280,7 @@ export class Coordinator implements Stage {
   #checkPeek(session: Session, reader: RequestReader): boolean {
     const { view, progress, deliver } = this.#deps;
     const { id, opcode, level } = reader;
-    if (level === LEVEL_ONE) return true;
+    if (isLevelOne(level)) return true;
     const reject = (status: number): boolean => {
       deliver(session, responseMessage({ id, opcode, status }));
       return false;
@@ -344,7 +353,7 @@ function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
 
 function needsQuorum(frame: Uint8Array): boolean {
   for (const reader = new RequestReader(frame); reader.next(); )
-    if (isRouted(reader.opcode) && reader.level !== LEVEL_ONE) return true;
+    if (isRouted(reader.opcode) && !isLevelOne(reader.level)) return true;
   return false;
 }
 
@@ -366,7 +375,7 @@ export function rejectBeforeJoin(
   session: Session,
   frame: Uint8Array,
   deliver: (session: Session, responses: Uint8Array) => void,
-  fromLevel = LEVEL_ONE,
+  fromLevel = LEVEL_DEFAULT,
 ): Uint8Array | undefined {
   const reader = new RequestReader(frame);
   const rest: Uint8Array[] = [];

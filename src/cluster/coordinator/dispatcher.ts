@@ -12,11 +12,18 @@
  * `#dispatch`, `#applyLevel` and `#write` return true if it is to be executed locally now.
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
 import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
+import {
+  FLAG_NO_VALUE,
+  FLAG_WITH_META,
+  ID_AT,
+  OP_CALL,
+  TYPE_SIBLINGS,
+} from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
@@ -49,6 +56,7 @@ export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'ca
   readonly maxWaitingBytes: number;
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
   readonly readYourWrites: ReadYourWrites;
+  readonly calls: Pipeline['calls'];
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
   /** Calls back once the session's submitted frames have been executed, or at the deadline. */
@@ -152,9 +160,16 @@ export class Dispatcher {
     order.enqueue(request);
     // Without this head start, each pipelined write of one key would cost a round trip.
     const needsCheck = !request.isRead && request.level !== 'one';
-    if (needsCheck && this.#routeOf(request).kind === 'localWithLevel')
+    if (needsCheck && this.#routeOf(request).kind === 'localWithLevel' && this.#hasKeys(request))
       this.#versionCheck.start(request);
     return false;
+  }
+
+  /** Whether a write uses any key. Undefined for a CALL while the commands are not loaded. */
+  #hasKeys(request: KeyRequest): boolean | undefined {
+    if (request.opcode !== OP_CALL) return true;
+    request.callKeys ??= this.#deps.calls.keysOf(request.bytes);
+    return request.callKeys && request.callKeys.length > 0;
   }
 
   /** Whether a new request would be queued behind earlier ones of its session. */
@@ -439,7 +454,13 @@ export class Dispatcher {
 
   #write(request: KeyRequest): boolean {
     const { level } = request;
-    if (level === 'one') return !this.#awaitClock(request);
+    // A script without keys has no owners to wait for.
+    const needsOwners = level !== 'one' && this.#hasKeys(request);
+    if (needsOwners === false) return !this.#awaitClock(request);
+    if (needsOwners === undefined) {
+      if (this.#beginWait(request)) this.#deps.calls.whenLoaded(() => this.#resume(request));
+      return false;
+    }
     const owners = this.#ownerSets.ofRequest(request);
     if (!this.#conditions.isWritable(owners, level))
       return this.#reject(request, STATUS.UNAVAILABLE);

@@ -8,6 +8,7 @@ import type { Clock } from '../../base/clock.js';
 import type { Session } from '../../pipeline/session.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isRead, isReadModifyWrite, isRouted, isRoutedWrite } from '../../protocol/commands.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import {
   FIELD_BYTES,
   FLAG_PEEK,
@@ -103,7 +104,11 @@ function isLocalReplica(
   at: number,
   holdsAll: boolean,
 ): boolean {
-  return holdsAll ? frame[at + REQUEST_LEVEL_AT] === 0 : canServeAlone(view, frame, at);
+  return holdsAll ? hasLevelOne(frame, at) : canServeAlone(view, frame, at);
+}
+
+function hasLevelOne(frame: Uint8Array, at: number): boolean {
+  return isLevelOne(frame[at + REQUEST_LEVEL_AT] as number);
 }
 
 function isBlind(frame: Uint8Array, at: number, opcode: number): boolean {
@@ -137,7 +142,7 @@ function isLocalWithPrimaries(
 /** Whether the request needs no other node, and this node has its key and the required role. */
 function canServeAlone(view: ClusterView, frame: Uint8Array, at: number): boolean {
   const flags = u16At(frame, at + REQUEST_FLAGS_AT);
-  if (frame[at + REQUEST_LEVEL_AT] !== 0 || (flags & FLAG_PEEK) !== 0) return false;
+  if (!hasLevelOne(frame, at) || (flags & FLAG_PEEK) !== 0) return false;
   const keyAt = at + REQUEST_HEADER_BYTES + FIELD_BYTES * fieldsIn(flags);
   const keyEnd = keyAt + u16At(frame, at + REQUEST_KEY_LENGTH_AT);
   const end = at + u32At(frame, at + SIZE_AT);

@@ -83,6 +83,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   isOverdue = false;
   /** For a write above level `one`; see `versionCheck.ts`. */
   versionCheck: 'due' | 'running' | 'passed' | 'failed' = 'due';
+  /** For a CALL above level `one`: the stored keys that it names, once they are known. */
+  callKeys: readonly Uint8Array[] | undefined;
   /** A write must not be executed before this node's clock reaches this Unix time in ms. */
   notBeforeMs = 0;
 

@@ -15,7 +15,7 @@
 import type { Timer } from '../../base/timers.js';
 import type { FrameCallback } from '../../pipeline/localClient.js';
 import { u32At } from '../../protocol/bytes.js';
-import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { type ConsistencyLevel, encodeLevel } from '../../protocol/consistencyLevel.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -124,7 +124,7 @@ class PeekBatch {
     this.level = level;
     this.waitMs = waitMs;
     this.#header = {
-      level: CONSISTENCY_LEVELS.indexOf(level),
+      level: encodeLevel(level),
       flags: PEEK_FLAGS | deps.peerFlags,
       topologyVersion: owners.topology?.version ?? 0,
     };

@@ -22,7 +22,7 @@ import type { Timer, Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
-import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import { type ConsistencyLevel, encodeLevel } from '../../protocol/consistencyLevel.js';
 import { metaFlagsFor, responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -179,7 +179,7 @@ class QuorumRead {
 
   start(): void {
     const { key, owners, level, topologyVersion, omitsValues, send, isReachable } = this.#deps;
-    const levelCode = CONSISTENCY_LEVELS.indexOf(level);
+    const levelCode = encodeLevel(level);
     const request = quorumPeekRequest(key, levelCode, topologyVersion, !omitsValues);
     for (const id of new Set([...owners.flat(), ...this.#required])) {
       if (isReachable(id)) this.#outstanding.add(id);

@@ -16,6 +16,7 @@ import {
   RESPONSE_HEADER_BYTES,
   SIZE_AT,
   TYPE_MASK,
+  TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { KeyRequest } from './keyRequest.js';
@@ -65,8 +66,7 @@ export class ReadComparison implements Comparison {
       const index = response.id;
       const request = this.#requests[index];
       if (request === undefined || !this.#agreement.record(index, response)) continue;
-      // The fallback refuses an item of another type.
-      if (response.encoding & TYPE_MASK) continue;
+      if (!isResolvable(request, response.encoding & TYPE_MASK)) continue;
       if (session !== undefined && session !== request.session) {
         this.#deliver(session, run.splice(0), bytes.subarray(runAt, end));
         runAt = end;
@@ -92,6 +92,14 @@ export class ReadComparison implements Comparison {
       if (request !== undefined) this.#deps.finish(request);
     }
   }
+}
+
+/**
+ * The fallback refuses a value of another type, and joins siblings. It reads the value from every
+ * owner, which would be too costly for the TTL or the type of a large collection.
+ */
+function isResolvable({ flags }: KeyRequest, type: number): boolean {
+  return type === 0 || (type !== TYPE_SIBLINGS && (flags & FLAG_NO_VALUE) !== 0);
 }
 
 /**

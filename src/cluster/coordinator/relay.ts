@@ -13,11 +13,12 @@ import { ignore } from '../../base/ignore.js';
 import { releaseWaiting, reserveWaiting } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { isRead } from '../../protocol/commands.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_PEEK, ID_AT, LEVEL_ONE } from '../../protocol/wire.js';
+import { FLAG_PEEK, ID_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { PendingRequest } from '../transport/forwarder.js';
 import type { Dispatcher, DispatcherDeps } from './dispatcher.js';
@@ -215,7 +216,7 @@ export class SessionRelay {
     nowMs: number,
   ): 'local' | 'relayed' | 'dispatcher' {
     const session = this.#session;
-    const isPlain = reader.level === LEVEL_ONE && (reader.flags & FLAG_PEEK) === 0;
+    const isPlain = isLevelOne(reader.level) && (reader.flags & FLAG_PEEK) === 0;
     if (!isPlain || reader.valueAt === reader.keyAt) return 'dispatcher';
     if (session.tokenState !== undefined || session.isReroutingEarlierFrames) return 'dispatcher';
     const path = this.#relay.routes.pathOf(session, frame, reader);

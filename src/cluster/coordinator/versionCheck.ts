@@ -9,10 +9,15 @@
  *
  * An owner without the item reports the version up to which it has evicted keys instead. If that is
  * ahead of this node's clock, the write waits until the clock has passed it.
+ *
+ * A CALL is checked for every key that it names.
  */
 import { VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isReadModifyWrite } from '../../protocol/commands.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { encodeRequest } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import {
   FIELD_BYTES,
@@ -24,7 +29,7 @@ import {
   RESPONSE_HEADER_BYTES,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
-import type { KeyRequest } from './keyRequest.js';
+import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { syncKey } from './keySync.js';
 import {
   type BatchRequests,
@@ -38,7 +43,16 @@ export interface VersionCheckDeps
   extends ReplicaAccess,
     Pick<PeekBatcherDeps, 'ownerSets' | 'callLocalFrame'> {
   /** Called asynchronously, once for each request. It must set their `versionCheck`. */
-  readonly onChecked: (requests: readonly KeyRequest[], outcome: 'passed' | 'failed') => void;
+  readonly onChecked: (requests: readonly KeyRequest[], outcome: Outcome) => void;
+}
+
+type Outcome = 'passed' | 'failed';
+
+/** The check of a CALL with several keys, each of which is checked as a request of its own. */
+interface CallCheck {
+  readonly call: KeyRequest;
+  uncheckedKeys: number;
+  outcome: Outcome;
 }
 
 /** A version without the value, which does not count as an access for eviction. */
@@ -47,10 +61,12 @@ const VERSION_ONLY = FLAG_NO_VALUE | FLAG_WITH_META;
 export class VersionCheck {
   readonly #deps: VersionCheckDeps;
   readonly #batcher: PeekBatcher;
+  /** By the request for one of the keys. */
+  readonly #calls = new Map<KeyRequest, CallCheck>();
 
   constructor(deps: VersionCheckDeps) {
     this.#deps = deps;
-    const pass = (requests: readonly KeyRequest[]): void => deps.onChecked(requests, 'passed');
+    const pass = (requests: readonly KeyRequest[]): void => this.#report(requests, 'passed');
     this.#batcher = new PeekBatcher({
       ...deps,
       peerFlags: VERSION_ONLY,
@@ -62,7 +78,32 @@ export class VersionCheck {
   /** The request must have a memory reservation. */
   start(request: KeyRequest): void {
     request.versionCheck = 'running';
-    this.#batcher.add(request);
+    const { callKeys } = request;
+    if (callKeys === undefined || callKeys.every((key) => Buffer.compare(key, request.key) === 0)) {
+      this.#batcher.add(request);
+      return;
+    }
+    const check: CallCheck = { call: request, uncheckedKeys: callKeys.length, outcome: 'passed' };
+    for (const part of requestsFor(request, callKeys)) {
+      this.#calls.set(part, check);
+      this.#batcher.add(part);
+    }
+  }
+
+  #report(requests: readonly KeyRequest[], outcome: Outcome): void {
+    const whole = this.#calls.size === 0 ? requests : requests.filter((it) => !this.#calls.has(it));
+    this.#deps.onChecked(whole, outcome);
+    if (whole.length < requests.length)
+      for (const request of requests) this.#reportPart(request, outcome);
+  }
+
+  #reportPart(part: KeyRequest, outcome: Outcome): void {
+    const check = this.#calls.get(part);
+    if (check === undefined) return;
+    this.#calls.delete(part);
+    check.call.notBeforeMs = Math.max(check.call.notBeforeMs, part.notBeforeMs);
+    if (outcome === 'failed') check.outcome = outcome;
+    if (--check.uncheckedKeys === 0) this.#deps.onChecked([check.call], check.outcome);
   }
 
   #checkAlone(request: KeyRequest): void {
@@ -84,9 +125,24 @@ export class VersionCheck {
     });
   }
 
-  #end(request: KeyRequest, outcome: 'passed' | 'failed'): void {
-    this.#deps.onChecked([request], outcome);
+  #end(request: KeyRequest, outcome: Outcome): void {
+    this.#report([request], outcome);
   }
+}
+
+/** An empty CALL for each stored key, with the level, deadline and reservation of `call`. */
+function requestsFor(call: KeyRequest, keys: readonly Uint8Array[]): KeyRequest[] {
+  const { session, id, opcode, level, timeoutMs, deadlineMs } = call;
+  const writer = new FrameWriter();
+  for (const key of keys) encodeRequest(writer, { id, opcode, key, deadlineMs: timeoutMs });
+  const copier = new FrameCopier(writer.frame());
+  const requests: KeyRequest[] = [];
+  for (const reader = new RequestReader(writer.frame()); reader.next(); ) {
+    const request = new KeyRequest(session, copier, reader, level, deadlineMs - timeoutMs);
+    request.reservation = call.reservation;
+    requests.push(request);
+  }
+  return requests;
 }
 
 function waitUntilAfter(request: KeyRequest, timeMs: number): void {

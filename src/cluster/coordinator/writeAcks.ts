@@ -26,6 +26,7 @@ import { partitionResponses, withStatus } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
 import type { Deliver, Stage } from '../../pipeline/stage.js';
 import { u32At } from '../../protocol/bytes.js';
+import { ChangeReader } from '../../protocol/changes.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
@@ -59,7 +60,7 @@ export interface AckCondition {
 export interface DirectRetry {
   /** The topology under which the write was routed. */
   readonly topologyVersion: number;
-  /** Sends the write directly. Calls `done` only if enough owners confirm it. */
+  /** Sends a key directly. Calls `done` only if enough owners confirm it. */
   readonly start: (write: PendingWrite, done: () => void) => void;
 }
 
@@ -80,6 +81,8 @@ interface Expectation {
   readonly condition: AckCondition;
   /** Set when the write falls back to its direct retry. */
   retryState: 'begun' | 'done' | undefined;
+  /** The writes of a CALL, which may be to other keys than that of its request. */
+  changes: Uint8Array | undefined;
 }
 
 interface HeldForAcks extends Held {
@@ -120,10 +123,15 @@ export class WriteAcks implements Stage {
 
   /** Makes the response to a write wait for acknowledgements. */
   expect(session: Session, write: PendingWrite, condition: AckCondition): void {
-    const expectation = { write, condition, retryState: undefined };
+    const expectation = { write, condition, retryState: undefined, changes: undefined };
     const expected = this.#expected.get(session);
     if (expected === undefined) this.#expected.set(session, new Map([[write.id, expectation]]));
     else expected.set(write.id, expectation);
+  }
+
+  called(session: Session, id: number, changes: Uint8Array): void {
+    const expectation = this.#expected.get(session)?.get(id);
+    if (expectation !== undefined) expectation.changes = changes;
   }
 
   cancel(session: Session, id: number): void {
@@ -259,10 +267,21 @@ function isConfirmed(expectation: Expectation, verdict: StreamVerdict): boolean 
 function startRetry(expectation: Expectation): void {
   const { retry } = expectation.condition;
   if (retry === undefined) return;
-  expectation.retryState = 'begun';
-  retry.start(expectation.write, () => {
-    expectation.retryState = 'done';
-  });
+  const keys = writtenKeysOf(expectation);
+  let unconfirmed = keys.length;
+  expectation.retryState = unconfirmed === 0 ? 'done' : 'begun';
+  for (const key of keys) {
+    retry.start({ ...expectation.write, key }, () => {
+      if (--unconfirmed === 0) expectation.retryState = 'done';
+    });
+  }
+}
+
+function writtenKeysOf({ write, changes }: Expectation): Uint8Array[] {
+  if (changes === undefined) return [write.key];
+  const keys: Uint8Array[] = [];
+  for (const change = new ChangeReader(changes); change.next(); ) keys.push(change.key());
+  return keys;
 }
 
 /**

@@ -11,6 +11,7 @@
  */
 
 import type { Clock } from '../../base/clock.js';
+import { storedKey } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import { seededRandom, systemRandom } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
@@ -24,7 +25,7 @@ import {
   withTemporaryObjects,
 } from '../../base/workBudget.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { requestFrame } from '../../protocol/request.js';
+import { maxNameBytes, requestFrame } from '../../protocol/request.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -43,6 +44,7 @@ import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
+import type { Stage } from '../stage.js';
 import { BufferedKeyspace, type Entry, type KeyspaceDeps } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
 import { COMMIT_ATTEMPTS } from './directLane.js';
@@ -73,6 +75,7 @@ export interface CallRunnerDeps {
   readonly log: LogLink | undefined;
   readonly work: WorkLimits;
   readonly counters: ThreadCounters;
+  readonly onCalled: NonNullable<Stage['called']>;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
   /** Without it, scripts cannot publish. */
@@ -173,6 +176,20 @@ export class CallRunner {
     return this.#output.frame();
   }
 
+  /** The distinct stored keys that a CALL request names. An invalid one has only its own. */
+  keysOf(request: Uint8Array): Uint8Array[] {
+    const frame = new CallFrame(request);
+    frame.request.next();
+    const prepared = new PreparedCall(frame, this.#deps.view, this.#deps.work);
+    if (prepared.failure !== undefined) return [frame.request.key()];
+    const { database } = prepared;
+    const keys = new Map<string, Uint8Array>();
+    for (const key of prepared.namedKeys())
+      if (key.length > 0 && key.length <= maxNameBytes(database, key))
+        keys.set(mapKeyOf(key), storedKey(database, key));
+    return [...keys.values()];
+  }
+
   /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */
   #runFrame(queue: CallQueue): boolean {
     const { view, work, clock } = this.#deps;
@@ -205,13 +222,13 @@ export class CallRunner {
   #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
     const output = this.#output;
     const start = output.at;
-    const { id } = prepared;
+    const { id, listsWrites, awaitsReplicas } = prepared;
     const flags = prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
-    const changes = prepared.listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
+    const changes = listsWrites || awaitsReplicas ? new FrameWriter(CHANGES_BYTES) : undefined;
     this.#access.changes = changes;
     const status = this.#advance(queue, prepared);
-    if (changes !== undefined) {
+    if (changes !== undefined && listsWrites) {
       output.data(changes.frame());
       output.reserve(wire.FIELD_BYTES);
       output.u64(changes.at);
@@ -220,6 +237,7 @@ export class CallRunner {
     else output.at = start;
     if (status === undefined) return false;
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
+    if (changes && awaitsReplicas) this.#deps.onCalled(queue.session, id, changes.frame());
     this.#report(prepared);
     return true;
   }
@@ -243,7 +261,9 @@ export class CallRunner {
       const loading = command.load?.();
       if (loading !== undefined) return waitFor(queue, prepared, loading);
     }
-    const status = this.#multiKey.tryRun(prepared, this.#output, !this.#isPausing);
+    // The fast path does not list its writes.
+    const mayWrite = !this.#isPausing && !prepared.awaitsReplicas;
+    const status = this.#multiKey.tryRun(prepared, this.#output, mayWrite);
     if (status !== undefined) return status;
     const start = this.#output.at;
     let outcome: Outcome = 'again';
@@ -334,8 +354,6 @@ export class CallRunner {
   #attempt(prepared: PreparedCall): Outcome {
     const keyspace = new BufferedKeyspace(this.#keyspaceDeps, prepared, this.#deps.clock.nowMs());
     const start = this.#output.at;
-    const { refusal } = prepared;
-    if (refusal !== undefined) return this.#refuse(prepared, refusal);
     let result: Outcome | Entry[];
     try {
       result = prepared.newBudget().run(() => this.#evaluate(prepared, keyspace));

@@ -95,7 +95,7 @@ export class MultiKeyCalls {
   tryRun(call: PreparedCall, output: ReplyWriter, mayWrite: boolean): number | undefined {
     const { onlyCommand: args, limits, database } = call;
     const { store, work, clock } = this.#deps;
-    if (args === undefined || call.listsWrites || call.refusal !== undefined) return undefined;
+    if (args === undefined || call.listsWrites) return undefined;
     if (args.count > MAX_ARGUMENTS || call.fetched !== undefined) return undefined;
     const command = multiKeyCommandOf(args, store.geometry.maxValueBytes);
     if (command === undefined || spanOf(args) > MAX_REQUEST_BYTES) return undefined;

@@ -6,10 +6,11 @@ import { bufferAt, equalsRange } from '../../base/byteRanges.js';
 import { databaseOf, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
+import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { CallReader, decodeLimits } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_WITH_META, LEVEL_ONE } from '../../protocol/wire.js';
+import { FLAG_WITH_META } from '../../protocol/wire.js';
 import {
   fitsArity,
   type KeyspaceCommand,
@@ -30,8 +31,6 @@ export type CallView = Pick<
 >;
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
-const ONE_KEY_ONLY =
-  "ERR above consistency level 'one', a call can use only the key of its request";
 
 /** A frame of well-framed CALL requests. */
 export class CallFrame {
@@ -61,6 +60,8 @@ export class PreparedCall implements KeyspaceCall {
   /** That of the request's key. The commands and watches have names in it. */
   readonly database: number;
   readonly hasPeers: boolean;
+  /** Its response will be held until other owners have its writes. */
+  readonly awaitsReplicas: boolean;
   user = DEFAULT_USER;
   limits: CallLimits | undefined;
   guard: CallGuard | undefined;
@@ -83,16 +84,12 @@ export class PreparedCall implements KeyspaceCall {
   subscribers: SubscriberCounts | undefined;
   /** The status of a call that is refused, or for which something that it waited for has failed. */
   failure: number | undefined;
-  /** The error reply of every command, if the call as a whole cannot run. */
-  refusal: string | undefined;
   readonly #frame: CallFrame;
   readonly #valueAt: number;
   readonly #end: number;
   readonly #key: Buffer;
   readonly #view: CallView;
   readonly #work: WorkLimits;
-  /** The coordinator checks versions and retries replication only for the request's key. */
-  readonly #isOneKeyOnly: boolean;
   #hasRestore = false;
 
   /** For the current request of `frame`. */
@@ -110,7 +107,7 @@ export class PreparedCall implements KeyspaceCall {
     this.#key = frame.viewOf(keyAt + prefixLength(bytes, keyAt, valueAt), valueAt);
     this.#view = view;
     this.#work = work;
-    this.#isOneKeyOnly = this.hasPeers && !view.hasPrimaries && request.level !== LEVEL_ONE;
+    this.awaitsReplicas = this.hasPeers && !isLevelOne(request.level);
     const status = request.validate();
     this.failure = status === STATUS.OK ? (this.#readLimits() ?? this.#validateInBudget()) : status;
   }
@@ -152,7 +149,6 @@ export class PreparedCall implements KeyspaceCall {
       this.isExclusive = first !== undefined;
       first ??= isOwn ? this.#key : bytes.subarray(at, end);
       isLocal &&= isOwn || this.#isLocal(bytes, at, end);
-      if (this.#isOneKeyOnly && !isOwn) this.refusal = ONE_KEY_ONLY;
     };
     for (const { key } of reader.watched) onKey(key, 0, key.length);
     for (; reader.next(); this.commandCount++) {
@@ -216,8 +212,7 @@ export class PreparedCall implements KeyspaceCall {
 
   refuseKey(key: Buffer): string | undefined {
     if (!this.hasPeers || equalsRange(this.#key, key, 0, key.length)) return undefined;
-    if (!this.#isLocal(key, 0, key.length)) return NOT_LOCAL;
-    return this.#isOneKeyOnly ? ONE_KEY_ONLY : undefined;
+    return this.#isLocal(key, 0, key.length) ? undefined : NOT_LOCAL;
   }
 }
 

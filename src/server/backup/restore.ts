@@ -45,6 +45,7 @@ import {
   FLAG_IF_ABSENT,
   FLAG_TTL,
   FLAG_VERSION,
+  LEVEL_ONE,
   NAMESPACE_STRONG,
   OP_JOIN_SIBLINGS,
   OP_MERGE,
@@ -261,10 +262,12 @@ export class Restore extends Session {
     this.#isWriterStrong = isStrong;
     const id = this.#requestsInWriter;
     const at = this.#writer.at;
-    encodeRequest(
-      this.#writer,
-      isStrong ? strongRequest(id, record, merge, nowMs) : cacheRequest(id, record, merge),
-    );
+    const request = isStrong
+      ? strongRequest(id, record, merge, nowMs)
+      : cacheRequest(id, record, merge);
+    // Whatever the default, so that all records are replicated as the merged ones are.
+    request.level = LEVEL_ONE;
+    encodeRequest(this.#writer, request);
     if (this.#writer.at - at > this.#deps.maxFrameBytes) {
       this.#writer.at = at;
       this.#refused++;

@@ -1,5 +1,5 @@
 /** Translates the messages for operations on keys, which `Cache` and `Strong` have in common. */
-import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
+import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import {
@@ -52,11 +52,11 @@ export function kindOf({ operation }: OneOperation): Kind {
   return operation;
 }
 
-/** The `LEVEL_…` constant for a `Consistency`. Throws `StatusError`. */
+/** The `LEVEL_…` constant for a `Consistency`, which has the same number. Throws `StatusError`. */
 export function levelOf(consistency = 0): number {
-  if (consistency < 0 || consistency > CONSISTENCY_LEVELS.length)
+  if (decodeLevel(consistency) === undefined)
     throw badRequest(`unknown consistency level ${consistency}`);
-  return Math.max(0, consistency - 1);
+  return consistency;
 }
 
 /** Throws `StatusError`. */

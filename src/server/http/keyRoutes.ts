@@ -17,7 +17,11 @@ import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
-import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import {
+  CONSISTENCY_LEVELS,
+  encodeLevel,
+  isConsistencyLevel,
+} from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { HttpRoute } from '../../protocol/httpRoutes.js';
@@ -35,7 +39,7 @@ import {
   FLAG_NO_VALUE,
   FLAG_TTL,
   FLAG_WITH_META,
-  LEVEL_ONE,
+  LEVEL_DEFAULT,
   MAX_TTL_MS,
   NAMESPACE_STRONG,
   OP_DELETE,
@@ -111,7 +115,7 @@ interface Call extends RoutedRequest {
 }
 
 /** Strong keys are linearizable, so no level or session could add to their guarantee. */
-const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_ONE, tokenState: undefined };
+const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_DEFAULT, tokenState: undefined };
 
 let jsonRoutes: Promise<typeof import('./jsonRoutes.js')> | undefined;
 
@@ -525,9 +529,8 @@ const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.j
 
 /** Returns the requested consistency level, or undefined if the header is invalid. */
 function parseLevel({ headers }: HttpExchange): number | undefined {
-  if (headers.level === '') return LEVEL_ONE;
-  const level = CONSISTENCY_LEVELS.indexOf(headers.level as ConsistencyLevel);
-  return level < 0 ? undefined : level;
+  if (headers.level === '') return LEVEL_DEFAULT;
+  return isConsistencyLevel(headers.level) ? encodeLevel(headers.level) : undefined;
 }
 
 const BAD_TOKEN = badRequest('orlop-session must be "new" or a token from an earlier reply');

@@ -6,7 +6,7 @@
 
 import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
-import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
+import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
 import { STATUS } from '../../protocol/status.js';
@@ -103,7 +103,7 @@ function readKeyCall(reader: MessageReader, kind: Kind, isBatch: boolean): KeyCa
     else reader.skip();
   }
   if (operations === undefined) throw badRequest('the first argument is missing');
-  if (CONSISTENCY_LEVELS[level] === undefined) throw badRequest(`unknown consistency ${level}`);
+  if (decodeLevel(level) === undefined) throw badRequest(`unknown consistency ${level}`);
   if (!isDatabase(database)) throw badRequest(`the database must be ${DATABASE_RULE}`);
   if (database !== 0) operations = operations.map((operation) => ({ ...operation, database }));
   return { type: 'keys', kind, isBatch, operations, level };

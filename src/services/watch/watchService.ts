@@ -11,6 +11,7 @@ import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';
 import { CHANGE_HEADER_BYTES, CHANGE_RESET } from '../../protocol/changes.js';
 import { COMMANDS, commandOf } from '../../protocol/commands.js';
+import { type ConsistencyLevel, encodeLevel } from '../../protocol/consistencyLevel.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
@@ -33,6 +34,7 @@ import { WatchFilter } from './watchFilter.js';
 export interface WatchServiceDeps {
   readonly ring: ChangeRing;
   readonly timers: Timers;
+  readonly defaultLevel: () => ConsistencyLevel;
   /** Fails the thread. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -234,18 +236,21 @@ export class WatchService implements Service {
     if (parts.length > 0 || !isStarted) send(stream, OP_CHANGES, stream.requestId, parts);
     if (sync?.head !== undefined && stream.position >= sync.head) {
       stream.sync = undefined;
-      send(stream, OP_SYNC_CHANGES, sync.requestId, []);
+      // A near cache may answer reads that name no level only while the default is `one`.
+      const level = this.#deps.defaultLevel();
+      send(stream, OP_SYNC_CHANGES, sync.requestId, [], level === 'one' ? 0 : encodeLevel(level));
     }
     return stream.position < ring.head;
   }
 }
 
-function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[]): void {
+function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[], encoding = 0): void {
   if (stream.session.slot < 0) return;
   const flags = RESPONSE_VERSION | RESPONSE_CURSOR;
   const position = { version: stream.id ?? 0n, cursor: BigInt(stream.position) };
   const body = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
-  stream.session.send(responseMessage({ id, opcode, status: STATUS.OK, flags, ...position, body }));
+  const header = { id, opcode, status: STATUS.OK, flags, encoding };
+  stream.session.send(responseMessage({ ...header, ...position, body }));
 }
 
 /** The roles or the firewall may have been reloaded since the stream was opened. */

@@ -7,7 +7,7 @@ import type {
   PutRequest,
   WriteResult,
 } from '../../../examples/thrift/gen-nodejs/orlop_types.js';
-import { CONSISTENCY_LEVELS } from '../../../src/protocol/consistencyLevel.js';
+import { encodeLevel } from '../../../src/protocol/consistencyLevel.js';
 import type { StatusName } from '../../../src/protocol/status.js';
 import { VALUE_ENCODINGS, type ValueEncoding } from '../../../src/protocol/typedValue.js';
 import {
@@ -17,14 +17,7 @@ import {
   thrift,
   types,
 } from '../../support/thriftClient.js';
-import type {
-  Call,
-  Consistency,
-  Outcome,
-  ProtocolAdapter,
-  ProtocolClient,
-  Target,
-} from './adapter.js';
+import type { Call, Outcome, ProtocolAdapter, ProtocolClient, Target } from './adapter.js';
 
 type EncodingName = keyof typeof types.Encoding;
 
@@ -116,7 +109,6 @@ async function connect(target: Target, protocol: ProtocolName): Promise<Protocol
       if (error instanceof types.CacheError) return refused(error.status as StatusName);
       throw error;
     });
-  const levelOf = (name: Consistency = 'one'): number => CONSISTENCY_LEVELS.indexOf(name);
   if (credentials !== undefined) {
     const login = 'token' in credentials ? credentials : { username: credentials.user };
     // The server repeats a refusal for every later call.
@@ -124,10 +116,10 @@ async function connect(target: Target, protocol: ProtocolName): Promise<Protocol
   }
   return {
     call: (call, level) =>
-      attempt(send(cache, call, levelOf(level)).then(outcomeOf), (status) => ({ status })),
+      attempt(send(cache, call, encodeLevel(level)).then(outcomeOf), (status) => ({ status })),
     batch: (calls, level) =>
       attempt(
-        sendBatch(cache, calls, levelOf(level)).then((results) => results.map(outcomeOf)),
+        sendBatch(cache, calls, encodeLevel(level)).then((results) => results.map(outcomeOf)),
         (status) => calls.map(() => ({ status })),
       ),
     scan: (prefix, pageSize) =>

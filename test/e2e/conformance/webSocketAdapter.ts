@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
-import { CONSISTENCY_LEVELS } from '../../../src/protocol/consistencyLevel.js';
+import { encodeLevel } from '../../../src/protocol/consistencyLevel.js';
 import { passwordToken } from '../../../src/protocol/hello.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS, type StatusName, statusName } from '../../../src/protocol/status.js';
@@ -41,7 +41,7 @@ function requestOf(call: Call, id: number, consistency: Consistency): Request {
   const flags = Object.entries(FLAGS)
     .filter(([name]) => name in call)
     .reduce((all, [, flag]) => all | flag, wire.FLAG_WITH_META);
-  const level = CONSISTENCY_LEVELS.indexOf(consistency);
+  const level = encodeLevel(consistency);
   const fields = { ttlMs, version, delta, initial, ...(value && toStoredValue(value)) };
   return { id, opcode: OPCODES[kind], level, flags, key, ...fields };
 }

@@ -41,6 +41,19 @@ describe('cluster status', () => {
     expect(health).toEqual({ overall: 'degraded', issues: [`b ${diskIssue}`] });
   });
 
+  test('warns of nodes with different default levels', () => {
+    const healthWith = (...levels: string[]) => {
+      const reportOf = (consistency: string) =>
+        parseNodeStats({ keys: 0, memoryBytes: 0, uptimeMs: 0, consistency }) as NodeStats;
+      const stats = new Map(levels.map((level, n) => ['abc'.charAt(n), reportOf(level)]));
+      return statusDocument(sourcesOf(three, all, { stats })).health;
+    };
+    expect(healthWith('all', 'all', 'all')).toEqual({ overall: 'healthy', issues: [] });
+    expect(healthWith('quorum', 'one', 'quorum').warnings).toEqual([
+      'the default consistency level differs: one on b; quorum on a, c',
+    ]);
+  });
+
   test('shows a remote cluster as the worst placed node sees it, and stays healthy', () => {
     const totals = {
       sentWrites: 0,

@@ -42,11 +42,13 @@ describe('a call in a cluster', () => {
   test('goes to the first owner of its key, with its consistency level', async () => {
     const { env, nodes, client, key, first, second } = await setUp();
     const results = [client.set(key, 'v', { level: 'quorum' }), client.get(key)].map(track);
+    track(client.get(key, { level: 'one' }));
     await env.tick();
     const requests = nodes.received(first);
     expect(requests.map(({ opcode, level }) => [opcode, level])).toEqual([
-      [OP_SET, 1],
+      [OP_SET, 2],
       [OP_GET, 0],
+      [OP_GET, 1],
     ]);
     expect(nodes.received(second)).toEqual([]);
     nodes.socket(first).respondTo(requests, () => 'v');
@@ -188,7 +190,7 @@ describe('a call in a cluster', () => {
     await env.advance(1000);
     nodes.socket('a').handshake();
     await env.tick();
-    expect(nodes.received('a').map(({ level }) => level)).toEqual([1, 2]);
+    expect(nodes.received('a').map(({ level }) => level)).toEqual([2, 3]);
   });
 });
 

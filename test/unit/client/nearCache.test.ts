@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import type { NearCacheOptions } from '../../../src/client/nearCache/options.js';
+import { SYNC_MS } from '../../../src/client/watch/nodeChangeStream.js';
 import { toBase64Url } from '../../../src/protocol/base64Url.js';
 import {
   CHANGE_HEADER_BYTES,
@@ -15,6 +16,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { TAG_KEY_PREFIX, TOKEN_LENGTH } from '../../../src/protocol/taggedEntry.js';
 import {
   ENCODING_UTF8,
+  LEVEL_QUORUM,
   OP_CHANGES,
   OP_GET,
   OP_PING,
@@ -102,6 +104,21 @@ it('serves nothing while a call has found the node silent', async () => {
   await env.advance(300);
   expect(isHit(client, 'k')).toBe(false);
   await stream.respond(OP_PING);
+  expect(isHit(client, 'k')).toBe(true);
+});
+
+it("answers a read without a level only while the node's default is one", async () => {
+  const { env, client, read, stream } = await watching();
+  const reportDefault = async (encoding: number): Promise<void> => {
+    await env.advance(SYNC_MS);
+    const { id = 0 } = stream.socket.requests().at(-1) ?? {};
+    stream.socket.respond({ id, opcode: OP_SYNC_CHANGES, status: STATUS.OK, flags: 0, encoding });
+  };
+  await read('k');
+  await reportDefault(LEVEL_QUORUM);
+  expect(isHit(client, 'k')).toBe(false);
+  expect(await client.get('k', { level: 'one' })).toBe('k');
+  await reportDefault(0);
   expect(isHit(client, 'k')).toBe(true);
 });
 

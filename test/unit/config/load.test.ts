@@ -339,6 +339,7 @@ describe('cluster settings', () => {
     expect(configured({})).toEqual({
       gossipEnabled: true,
       cluster: 'orlop',
+      consistency: 'one',
       join: [],
       zone: '',
       weight: 1,

@@ -92,7 +92,7 @@ describe('CLEAR across arenas', () => {
     expect(rig.clear().status).toBe(STATUS.FORBIDDEN);
     rig.permissions = CLIENT_PERMISSIONS;
     expect(rig.call({ op: OP.CLEAR, key: 'k' }).status).toBe(STATUS.BAD_REQUEST);
-    expect(rig.call({ op: OP.CLEAR, level: 3 }).status).toBe(STATUS.UNSUPPORTED);
+    expect(rig.call({ op: OP.CLEAR, level: 4 }).status).toBe(STATUS.UNSUPPORTED);
     expect(rig.get('key')).toBe('value');
     expect(rig.clear().status).toBe(STATUS.OK);
     expect(rig.get('key')).toBeUndefined();

@@ -22,20 +22,23 @@ class Consistency(object):
     How many owners (replicas) of a key must respond to a call.
 
     """
-    ONE = 0
-    QUORUM = 1
-    ALL = 2
+    DEFAULT = 0
+    ONE = 1
+    QUORUM = 2
+    ALL = 3
 
     _VALUES_TO_NAMES = {
-        0: "ONE",
-        1: "QUORUM",
-        2: "ALL",
+        0: "DEFAULT",
+        1: "ONE",
+        2: "QUORUM",
+        3: "ALL",
     }
 
     _NAMES_TO_VALUES = {
-        "ONE": 0,
-        "QUORUM": 1,
-        "ALL": 2,
+        "DEFAULT": 0,
+        "ONE": 1,
+        "QUORUM": 2,
+        "ALL": 3,
     }
 
 

@@ -57,7 +57,9 @@ const DATABASE = query('database', 'The database of the keys.', {
 });
 const CACHE_PARAMETERS = [
   DATABASE,
-  header('orlop-level', 'The consistency level.', { enum: CONSISTENCY_LEVELS, default: 'one' }),
+  header('orlop-level', "The consistency level; by default the cluster's.", {
+    enum: CONSISTENCY_LEVELS,
+  }),
   header('orlop-session', 'For read-your-writes: `new`, or the token of an earlier response.'),
 ];
 const IF_MATCH = header('if-match', 'A version in quotes, or `*` for any.');

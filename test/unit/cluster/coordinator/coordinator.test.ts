@@ -102,6 +102,8 @@ function withoutStore(timers: ManualTimers) {
     callLocalFrame: () => expect.fail('unexpected local read'),
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     clearVersion: () => 0n,
+    defaultLevel: () => 'one' as const,
+    calls: { keysOf: () => expect.fail('unexpected call'), whenLoaded: () => {} },
     store: {
       highestVersion: 0n,
       clearVersions: NO_CLEARS,

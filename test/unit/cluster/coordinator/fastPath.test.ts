@@ -78,7 +78,7 @@ describe.each(['primary-replica', 'chain'] as const)('the fast path under %s', (
       true,
     ]);
     for (const wrong of [
-      { level: 1 },
+      { level: 2 },
       { level: 7 },
       { flags: FLAG_PEEK },
       { keyLength: 0 },
@@ -128,7 +128,7 @@ test('with more nodes than replicas, the fast path needs all keys local', () => 
   for (const op of [OP.GET, OP.SET, OP.DELETE]) {
     expect(KEYS.filter((key) => isFast(read, { op, key }, read))).toEqual(own);
   }
-  for (const other of [{ op: OP.INCR }, { level: 1 }, { keyLength: 200 }, { size: 0 }]) {
+  for (const other of [{ op: OP.INCR }, { level: 2 }, { keyLength: 200 }, { size: 0 }]) {
     expect(isFast(read, { ...read, ...other })).toBe(false);
   }
 });

@@ -114,8 +114,8 @@ describe('TopologyService', () => {
       services.request(client, request);
       return client.read()[0]?.[0];
     };
-    expect(statusWith(REQUEST_LEVEL_AT, 2)).toBe(STATUS.NOT_FOUND);
-    expect(statusWith(REQUEST_LEVEL_AT, 3)).toBe(STATUS.UNSUPPORTED);
+    expect(statusWith(REQUEST_LEVEL_AT, 3)).toBe(STATUS.NOT_FOUND);
+    expect(statusWith(REQUEST_LEVEL_AT, 4)).toBe(STATUS.UNSUPPORTED);
     expect(statusWith(REQUEST_NAMESPACE_AT, 1)).toBe(STATUS.BAD_NAMESPACE);
     expect(statusWith(REQUEST_RESERVED_AT, 1)).toBe(STATUS.BAD_REQUEST);
   });

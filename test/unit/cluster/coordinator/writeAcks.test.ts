@@ -5,6 +5,8 @@ import {
   WriteAcks,
 } from '../../../../src/cluster/coordinator/writeAcks.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { CHANGE_SET, writeChange } from '../../../../src/protocol/changes.js';
+import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import type { Topology } from '../../../../src/topology/topology.js';
@@ -79,6 +81,27 @@ test('a write is acknowledged when a majority of each group has it', () => {
   timers.advance(100);
   expect(received()).toEqual([STATUS.OK]);
 });
+
+test.each([[['x', 'y']], [[]]])(
+  'the direct retry of a call sends the keys it wrote: %j',
+  (keys) => {
+    const { acks, session, timers, write, received } = open();
+    const changes = new FrameWriter();
+    for (const key of keys) writeChange(changes, CHANGE_SET, 1n, Buffer.from(key));
+    const sent = new Map<string, () => void>();
+    write([['a', 'b', 'c']], () => acks.called(session, 7, changes.frame()), {
+      topologyVersion: -1,
+      start: ({ key }, done) => sent.set(Buffer.from(key).toString(), done),
+    });
+    expect([...sent.keys()]).toEqual(keys);
+    for (const done of sent.values()) {
+      expect(received()).toEqual([]);
+      done();
+      timers.advance(100);
+    }
+    expect(received()).toEqual([STATUS.OK]);
+  },
+);
 
 test('responses that need no acknowledgement overtake held writes', () => {
   const { progress, timers, session, acks, write, b } = open();

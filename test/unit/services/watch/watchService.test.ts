@@ -11,7 +11,12 @@ import { principalOf } from '../../../support/principals.js';
 
 test('the watchers of a user with many filters take turns, and delay no other user', async () => {
   const [ring, timers] = [ChangeRing.create(2), new ManualTimers()];
-  const service = new WatchService({ ring, timers, onFailure: () => expect.unreachable() });
+  const service = new WatchService({
+    ring,
+    timers,
+    defaultLevel: () => 'one',
+    onFailure: () => expect.unreachable(),
+  });
   const watcher = (user: string, prefixes: number): RecordingSession => {
     const session = new RecordingSession(principalOf(user));
     session.slot = 0;

@@ -1,0 +1,283 @@
+/**
+ * The default consistency level. Every Redis command on keys runs at a leader that has missed the
+ * writes of its keys, and is compared with a cluster in which no node has missed anything.
+ */
+import { beforeAll, describe, expect, it } from 'vitest';
+import {
+  decodeReplicaResponse,
+  mergeRequest,
+  peekRequest,
+} from '../../src/cluster/replication/replicaRequests.js';
+// Loaded in advance, so that no request times out while the first call waits for it.
+import '../../src/pipeline/calls/callRunner.js';
+import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
+import { STATUS } from '../../src/protocol/status.js';
+import * as wire from '../../src/protocol/wire.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
+import type { KeyspaceCommand } from '../../src/redis/datatypes/redisCommand.js';
+import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
+import { NATIVE_COMMANDS } from '../../src/server/resp/nativeCommands.js';
+import type { Strategy } from '../../src/topology/topology.js';
+import { RespSocket } from './respSocket.js';
+import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+
+const OWNERS = ['a', 'b', 'c'];
+const FAR_SECONDS = '4000000000';
+/** By group, the command that creates a key, with `N` for its number. The default is a string. */
+const FIXTURES: Readonly<Record<string, string>> = {
+  string: `set K N exat ${FAR_SECONDS}`,
+  hash: 'hset K 1 N',
+  list: 'rpush K 1 N 3',
+  set: 'sadd K 1',
+  'sorted-set': 'zadd K N 1',
+};
+/** `K` is the next key. Other commands get keys where their row has them, and 1 elsewhere. */
+const ARGUMENTS: Readonly<Record<string, string>> = {
+  mset: 'K 1 K 1',
+  msetnx: 'K 1 K 1',
+  msetex: '2 K 1 K 1',
+  'memory|usage': 'K',
+  hgetdel: 'K FIELDS 1 1',
+  zrangebylex: 'K - +',
+  zrevrangebylex: 'K + -',
+  zlexcount: 'K - +',
+  zremrangebylex: 'K - +',
+  setex: 'K 9000 1',
+  psetex: 'K 9000000 1',
+  expire: 'K 9000',
+  pexpire: 'K 9000000',
+  getex: 'K PERSIST',
+  linsert: 'K BEFORE 1 x',
+  lmove: 'K K LEFT RIGHT',
+  lmpop: '2 K K LEFT',
+  zmpop: '2 K K MIN',
+};
+const SCRIPT = 'return redis.call(unpack(ARGV))';
+
+function argumentsOf({ name, arity, keys }: KeyspaceCommand): string[] {
+  const given = ARGUMENTS[name]?.split(' ');
+  if (given !== undefined) return given;
+  if ('countAt' in keys) return [...(keys.hasDestination ? ['K'] : []), '2', 'K', 'K'];
+  const count = Math.abs(arity) + (keys.last < 0 ? 1 : 0);
+  const isKey = (n: number): boolean => n >= keys.first && (keys.last < 0 || n <= keys.last);
+  return Array.from({ length: count - 1 }, (_, at) => (isKey(at + 1) ? 'K' : '1'));
+}
+
+/** The commands that send a command in one of the ways that a client can. */
+type Form = (words: string[], keys: string[]) => string[][];
+
+const FORMS = {
+  alone: (words) => [words],
+  'in a transaction': (words, keys) => [['watch', ...keys], ['multi'], words, ['exec']],
+  'in a script': (words, keys) => [['eval', SCRIPT, `${keys.length}`, ...keys, ...words]],
+} satisfies Record<string, Form>;
+
+interface Outcome {
+  readonly reply: string;
+  /** For each key, its value on `a` before, and on each owner at the moment of the reply. */
+  readonly keys: readonly { before: string; after: string[] }[];
+}
+
+/** Four nodes: `a` leads the keys with `tag`, `b` and `c` own them too, and `d` does not. */
+class Cluster extends ScriptedCluster {
+  readonly tag: string;
+  readonly #sockets = new Map<string, RespSocket>();
+  #runs = 0;
+
+  constructor(strategy: Strategy = 'multi-master') {
+    super(...OWNERS, 'd');
+    if (strategy !== 'multi-master') this.useStrategy(strategy);
+    this.world.run(8 * SECOND_MS);
+    this.tag = `{${this.keyWithOwners(...OWNERS)}}`;
+  }
+
+  socket(id: string): RespSocket {
+    const socket = this.#sockets.get(id) ?? new RespSocket(this, id);
+    this.#sockets.set(id, socket);
+    return socket;
+  }
+
+  setLevel(level: ConsistencyLevel): void {
+    for (const node of this.nodes.values()) node.defaultLevel = level;
+  }
+
+  setDown(ids: string[]): void {
+    for (const { view } of this.nodes.values()) view.setDown(ids);
+  }
+
+  async createFixtures(): Promise<this> {
+    for (const [group, command] of Object.entries(FIXTURES)) {
+      for (const n of ['0', '1', '2']) {
+        const words = command.replace('N', `${Number(n) + 1}`).split(' ');
+        await this.socket('a').send(words.with(1, `${this.tag}${group}${n}`));
+      }
+    }
+    return this;
+  }
+
+  /** Stores a fixture under `key` on these nodes only, as replication does. */
+  plant(group: string, n: number, key: string, ids: readonly string[]): void {
+    const { pipeline, clock } = this.node('a').thread;
+    const fixture = Buffer.from(`${this.tag}${group in FIXTURES ? group : 'string'}${n}`);
+    pipeline.callLocal(peekRequest(fixture, true), (response) => {
+      const item = response && decodeReplicaResponse('a', response);
+      if (item?.version === undefined) throw new Error(`${fixture} is missing`);
+      const merge = mergeRequest(Buffer.from(key), item, clock.nowMs());
+      for (const id of ids) this.node(id).thread.pipeline.callLocal(merge, () => {});
+    });
+    this.world.run(1);
+  }
+
+  /** Runs a command through node `id`, on new keys that only `holders` have. */
+  async run(command: KeyspaceCommand, form: Form, id: string, holders: readonly string[]) {
+    const prefix = `${this.tag}${1000 + this.#runs++}:`;
+    const keys: string[] = [];
+    const nextKey = (): string => keys[keys.push(`${prefix}${keys.length}`) - 1] as string;
+    const args = argumentsOf(command).map((word) => (word === 'K' ? nextKey() : word));
+    for (const [n, key] of keys.entries()) this.plant(command.group, n, key, holders);
+    const socket = this.socket(id);
+    const valuesOf = (key: string) => OWNERS.map((owner) => this.node(owner).peek(key).value);
+    const states = keys.map((key) => ({
+      key,
+      before: this.node('a').peek(key).value,
+      after: [''],
+    }));
+    socket.onReply = () => {
+      for (const state of states) state.after = valuesOf(state.key);
+    };
+    let reply = '';
+    for (const words of form([...command.name.split('|'), ...args], keys))
+      reply = await socket.send(words);
+    // The clocks of two clusters differ.
+    if (/^p?ttl$/.test(command.name)) reply = reply.replace(/:\d{8,}/, ':long');
+    return { reply: reply.replaceAll(prefix, ''), keys: states };
+  }
+}
+
+beforeAll(() => loadScriptEngine());
+
+it('the table of commands includes the translated ones', () => {
+  const names = KEYSPACE_COMMANDS.map(({ name }) => name);
+  expect(names).toEqual(expect.arrayContaining(NATIVE_COMMANDS.map(({ name }) => name)));
+});
+
+describe('every Redis command on keys', () => {
+  const expected = new Map<string, Outcome>();
+
+  beforeAll(async () => {
+    const reference = await new Cluster().createFixtures();
+    for (const [name, form] of Object.entries(FORMS)) {
+      for (const command of KEYSPACE_COMMANDS) {
+        const outcome = await reference.run(command, form, 'a', OWNERS);
+        expected.set(`${command.name} ${name}`, outcome);
+      }
+    }
+  });
+
+  it('has valid arguments here', () => {
+    const failed = [...expected].filter(([, { reply }]) => /^(\*1 )?-/.test(reply));
+    expect(failed.map(([name, { reply }]) => `${name}: ${reply}`)).toEqual([]);
+  });
+
+  // A primary misses no writes.
+  it.each([
+    ['multi-master', 'quorum', 'alone', 'a', ['b', 'c']],
+    ['multi-master', 'quorum', 'alone', 'd', ['b', 'c']],
+    ['multi-master', 'quorum', 'in a transaction', 'b', ['b', 'c']],
+    ['multi-master', 'quorum', 'in a script', 'd', ['b', 'c']],
+    ['multi-master', 'all', 'alone', 'b', ['c']],
+    ['primary-replica', 'quorum', 'alone', 'd', OWNERS],
+    ['primary-replica', 'all', 'in a transaction', 'b', OWNERS],
+    ['chain', 'quorum', 'alone', 'b', OWNERS],
+  ] as const)('%s at %s, %s, through %s', async (strategy, level, form, id, holders) => {
+    const cluster = await new Cluster(strategy).createFixtures();
+    cluster.setLevel(level);
+    for (const command of KEYSPACE_COMMANDS) {
+      const { reply, keys } = await cluster.run(command, FORMS[form], id, holders);
+      const reference = expected.get(`${command.name} ${form}`) as Outcome;
+      expect.soft(reply, command.name).toBe(reference.reply);
+      for (const [n, { before, after }] of reference.keys.entries()) {
+        const copies = keys[n]?.after.filter((value) => value === after[0]).length;
+        // A key that is only read need not reach further owners.
+        const least = level === 'all' && after[0] !== before ? 3 : 2;
+        expect.soft(copies, command.name).toBeGreaterThanOrEqual(least);
+      }
+    }
+  });
+
+  it.each([
+    ['quorum', ['b', 'c']],
+    ['all', ['c']],
+  ] as const)('is refused at %s without %s, and changes nothing', async (level, down) => {
+    const cluster = await new Cluster().createFixtures();
+    cluster.setLevel(level);
+    cluster.cut('a', down);
+    cluster.setDown([...down]);
+    for (const command of KEYSPACE_COMMANDS) {
+      const { reply, keys } = await cluster.run(command, FORMS.alone, 'a', OWNERS);
+      expect.soft(reply, command.name).toMatch(/^-CLUSTERDOWN /);
+      for (const { before, after } of keys) expect.soft(after[0], command.name).toBe(before);
+    }
+    for (const id of ['a', 'd'])
+      expect(await cluster.socket(id).send(['eval', 'return 7', '0'])).toBe(':7');
+  });
+});
+
+it('commands across slots read and write each key at the level', async () => {
+  const cluster = await new Cluster().createFixtures();
+  const keys = ['{x}1', '{x}2', 'y', 'z'];
+  for (const key of keys) cluster.plant('string', 0, key, cluster.ownersOf(key).slice(1));
+  cluster.setLevel('all');
+  const socket = cluster.socket('d');
+  const values = () =>
+    keys.flatMap((key) => cluster.ownersOf(key).map((id) => cluster.node(id).peek(key).value));
+  let atReply = new Set<string>();
+  socket.onReply = () => {
+    atReply = new Set(values());
+  };
+  expect(await socket.send(['mget', ...keys])).toBe(`*4${' $1 1'.repeat(4)}`);
+  expect(await socket.send(['mset', ...keys.flatMap((key) => [key, 'new'])])).toBe('+OK');
+  expect(atReply).toEqual(new Set(['new']));
+  for (const words of [['multi'], ...keys.map((key) => ['append', key, 'er']), ['exec']])
+    await socket.send(words);
+  expect(atReply).toEqual(new Set(['newer']));
+  expect(await socket.send(['del', ...keys])).toBe(':4');
+  expect(atReply).toEqual(new Set(['']));
+});
+
+it('a script waits for the replicas of keys that it has not declared', async () => {
+  const cluster = new Cluster();
+  cluster.setLevel('all');
+  const [socket, key] = [cluster.socket('a'), `${cluster.tag}undeclared`];
+  let holders: string[] = [];
+  socket.onReply = () => {
+    holders = cluster.nodesWith(key);
+  };
+  expect(await socket.send(['eval', SCRIPT, '1', cluster.tag, 'set', key, 'v'])).toBe('+OK');
+  expect(holders).toEqual(OWNERS);
+});
+
+it('only the default of the node where a request arrives applies, and only if it names none', () => {
+  const cluster = new Cluster();
+  const get = { opcode: wire.OP_GET, key: cluster.tag };
+  const one = { ...get, level: wire.LEVEL_ONE };
+  cluster.cut('c', ['a', 'b', 'd']);
+  cluster.setDown(['c']);
+  cluster.setLevel('all');
+  for (const id of ['a', 'd']) {
+    const statuses = cluster.callAll(id, [get, one, get]).map(({ status }) => status);
+    expect(statuses).toEqual([STATUS.UNAVAILABLE, STATUS.NOT_FOUND, STATUS.UNAVAILABLE]);
+  }
+  cluster.node('d').defaultLevel = 'one';
+  const { relayed } = cluster.node('d');
+  for (const { status } of cluster.callAll('d', [get, one])) expect(status).toBe(STATUS.NOT_FOUND);
+  expect(cluster.node('d').relayed).toBe(relayed + 2);
+});
+
+it('a lone node meets every level', async () => {
+  const cluster = new ScriptedCluster('a');
+  cluster.node('a').defaultLevel = 'all';
+  const socket = new RespSocket(cluster, 'a');
+  expect(await socket.send(['mset', 'x', '1', 'y', '2'])).toBe('+OK');
+  expect(await socket.send(['get', 'y'])).toBe('$1 2');
+});

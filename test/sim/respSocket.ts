@@ -1,0 +1,68 @@
+/** A Redis connection to a simulated node. */
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import { MIB } from '../../src/base/sizes.js';
+import { SharedState } from '../../src/pipeline/counters.js';
+import type { Limits } from '../../src/pipeline/limits.js';
+import { NodeScripts, type ScriptRequest } from '../../src/redis/scripting/scriptCache.js';
+import { CLIENT } from '../../src/security/principal.js';
+import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
+import { NativeRequest } from '../../src/server/resp/nativeCommands.js';
+import { RespConnection } from '../../src/server/resp/respConnection.js';
+import { encodeCommand } from '../support/respClient.js';
+import { type ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+
+const LIMITS = {
+  maxFrameBytes: MIB,
+  maxPipelinedBytes: MIB,
+  maxBackpressureBytes: MIB,
+  maxValueBytes: 1024,
+} as Limits;
+
+export class RespSocket {
+  /** Called at the moment at which a reply is sent. */
+  onReply = (): void => {};
+  readonly #cluster: ScriptedCluster;
+  readonly #socket: Duplex;
+  #reply = '';
+
+  constructor(cluster: ScriptedCluster, id: string) {
+    this.#cluster = cluster;
+    this.#socket = new Duplex({
+      read: () => {},
+      write: (chunk: Buffer, _, done) => {
+        this.#reply += chunk.toString('latin1');
+        this.onReply();
+        done();
+      },
+    });
+    const scripts = new NodeScripts();
+    const thread = {
+      ...cluster.node(id).thread,
+      limits: LIMITS,
+      counters: SharedState.create(1).counters(0),
+      sharedState: { scriptFlushes: 0 },
+      handleAdmin: async (_: string, request: ScriptRequest) => scripts.handle(request),
+      fail: (thrown: unknown) => {
+        throw thrown;
+      },
+    } as unknown as ProtocolHost;
+    const nativeRequest = new NativeRequest(LIMITS, () => thread.clock.nowMs());
+    const login = () => CLIENT;
+    const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
+    new RespConnection({ thread, hasPeers: cluster.nodes.size > 1, nativeRequest }, connection, 1);
+  }
+
+  /** Runs the cluster until the reply arrives, and returns it with spaces for line breaks. */
+  async send(words: readonly string[]): Promise<string> {
+    this.#reply = '';
+    this.#socket.emit('data', Buffer.from(encodeCommand(words)));
+    for (let ms = 0; this.#reply === ''; ms++) {
+      if (ms > 10 * SECOND_MS) throw new Error(`${words[0]} got no reply`);
+      this.#cluster.world.run(1);
+      await setImmediate();
+    }
+    return this.#reply.replaceAll('\r\n', ' ').trim();
+  }
+}
