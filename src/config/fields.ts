@@ -22,6 +22,11 @@ export interface Setting<Value> {
   readonly help: string;
   /** The value is masked in all output. */
   readonly secret?: true;
+  /**
+   * A running node can change it, unlike the others, which need a restart. Its value must reach
+   * the server threads in `Limits`, or be applied in `node/reconfigure.ts`.
+   */
+  readonly isDynamic?: true;
   /** The flag may be given without a value, which means `true`. */
   readonly isSwitch?: true;
   /** The flag may be given several times. Its values are joined with commas. */

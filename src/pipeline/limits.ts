@@ -15,6 +15,10 @@ export interface ThreadBudget extends SessionMemoryLimits {
   readonly forwardingBytes: number;
 }
 
+/**
+ * Each thread has one such object, which changes in place when a dynamic setting does. A component
+ * follows such a setting by keeping the object, or its `work`, and reading the field at each use.
+ */
 export interface Limits {
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
@@ -40,6 +44,12 @@ export interface Limits {
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
+}
+
+/** Changes `limits` in place, and keeps the identity of its `work`. */
+export function updateLimits(limits: Limits, next: Limits): void {
+  const work = Object.assign(limits.work ?? {}, next.work);
+  Object.assign(limits, next, limits.work && { work });
 }
 
 /** Unread response bytes allowed before the handshake, when all responses are short. */

@@ -30,7 +30,7 @@ import {
 import type { LogLink, TierLink } from '../pipeline/executor.js';
 import { HotKeys } from '../pipeline/hotKeys.js';
 import { commandTotals, LatencySampler } from '../pipeline/latency.js';
-import type { Limits } from '../pipeline/limits.js';
+import { type Limits, updateLimits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
@@ -267,6 +267,11 @@ export class ServerThread implements ExchangeHost {
     }
     this.pipeline.reroute();
     this.counters[COUNTER.topologyVersion] = this.#deps.cluster.topology?.version ?? 0;
+  }
+
+  /** Applies changed settings, also to open connections. */
+  setLimits(limits: Limits): void {
+    updateLimits(this.limits, limits);
   }
 
   /** Applies reloaded users, keys or firewall rules, also to open connections. */
