@@ -151,6 +151,7 @@ export const clusterSettings = {
     format: String,
     placeholder: 'level',
     help: `consistency level of requests that name none: ${CONSISTENCY_LEVELS.join(', ')}`,
+    isDynamic: true,
   } satisfies Setting<ConsistencyLevel>,
   partitioner: {
     schema: choiceField(PARTITIONERS),

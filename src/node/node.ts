@@ -431,7 +431,7 @@ class RunningNode implements Node {
       peers: replicator,
       thresholdPercent: this.#config.cluster.rebalancePercent,
       stats: this.#adminService.nodeStats,
-      defaultLevel: () => this.#config.cluster.consistency,
+      defaultLevel: () => this.#thread.limits.consistency ?? 'one',
     });
     this.#adminService.attachCluster(cluster, admin);
     void cluster.decommission.done.then(() => this.#onDecommissioned());
