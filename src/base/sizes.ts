@@ -5,21 +5,25 @@ export const KIB = 1024;
 export const MIB = 1024 * KIB;
 export const GIB = 1024 * MIB;
 
-/** Bytes per unit. `kb`, `mb` and `gb` are powers of 1024 as in Redis; so are `k`, `m` and `g`. */
+/** Bytes per unit. `kb`, `mb` and `gb` are powers of 1024 as in Redis; so are all others. */
 const UNITS: Readonly<Record<string, number>> = {
   '': 1,
   b: 1,
   k: KIB,
   kb: KIB,
+  ki: KIB,
   kib: KIB,
   m: MIB,
   mb: MIB,
+  mi: MIB,
   mib: MIB,
   g: GIB,
   gb: GIB,
+  gi: GIB,
   gib: GIB,
   t: KIB ** 4,
   tb: KIB ** 4,
+  ti: KIB ** 4,
   tib: KIB ** 4,
 };
 

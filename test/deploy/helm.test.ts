@@ -315,7 +315,9 @@ describe('a release with everything switched on', () => {
     await release.untilHealthy(3);
     for (const pod of release.kubelet.running) {
       expect(await release.kubelet.isLive(pod)).toBe(true);
-      expect(pod.container.log).toMatch(/"grpcPort":7702,"thriftPort":7703,"respPort":6379/);
+      expect(pod.container.log).toMatch(
+        /"grpcPort":7702,"thriftPort":7703,"respPort":6379,"respClusterPort":6380/,
+      );
       expect(pod.container.log).not.toContain('memory limit');
     }
     expect((await release.status()).nodes[0]?.zone).toBe('zone-a');

@@ -16,6 +16,8 @@ imagePullSecrets: []
 
 nameOverride: ""
 fullnameOverride: ""
+# Added to all objects and pods, except the volume claims. A change restarts the nodes.
+commonLabels: {}
 clusterDomain: cluster.local
 # "::" where pods have IPv6 addresses.
 listenAddress: 0.0.0.0
@@ -51,18 +53,25 @@ config:
   # above its maximum.
   max-value: 1mb
 
+# Memory that each node reserves for databases, together at most 60 % of `memory`. The mode is
+# evict (the default), noeviction or volatile; see docs/guides/databases.md.
+#   - {database: 1, size: 256Mi, mode: noeviction}
+quotas: []
+
 resources:
   requests:
     cpu: 1
   limits:
-    # Required, in Mi or Gi. The request defaults to it.
+    # Required, and at least 256Mi. The request defaults to it.
     memory: 1Gi
 
 persistence:
   # Without volumes, the data lasts as long as one copy of it runs.
   enabled: true
-  # About three times config.memory, plus the size of a disk tier.
+  # At least three times config.memory, plus 1.2 times config.tier, plus four data log files.
   size: 8Gi
+  # false after growing the claims by hand, because `size` itself cannot change.
+  checkSize: true
   # By default the cluster's default class.
   storageClass: ""
   annotations: {}
@@ -77,9 +86,13 @@ thrift:
 resp:
   enabled: false
   port: 6379
+  # A second port for Redis Cluster clients, such as 6380, which redirects them to the pods.
+  clusterPort: 0
 
 service:
   type: ClusterIP
+  # With the type LoadBalancer: the networks that it admits, such as 10.0.0.0/8.
+  loadBalancerSourceRanges: []
   annotations: {}
 
 # The time for a node to hand over its data in a scale-down. A restart takes only seconds of it.
@@ -112,6 +125,8 @@ podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+# Run before each node. One without a securityContext gets that below.
+initContainers: []
 
 # Both apply to the nodes and to the backup job, and meet the restricted Pod Security Standard.
 podSecurityContext:

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { parseSize } from '../../../src/base/sizes.js';
+import { parseQuotas } from '../../../src/config/quotas.js';
 import { CHART, EVERYTHING, helm, QUICK_START } from '../support/helm.js';
 
 const TEMPLATE = ['template', 'orlop', CHART, '--namespace', 'orlop'];
@@ -11,10 +13,21 @@ const read = (...path: string[]): string => readFileSync(packageFile(...path), '
 const render = (values = {}): Promise<string> => helm([...TEMPLATE, '-f', QUICK_START], values);
 const alerts = read('deploy', 'monitoring', 'prometheus', 'orlop', 'alerts.yml');
 
-async function specOf(kind: string, values = {}): Promise<Record<string, unknown>> {
+async function objectsOf(values = {}) {
   const objects = parseAllDocuments(await render(values)).map((document) => document.toJS());
-  return objects.find((object) => object?.kind === kind).spec;
+  return objects.filter((object) => object !== null);
 }
+
+async function specOf(kind: string, values = {}): Promise<Record<string, unknown>> {
+  return (await objectsOf(values)).find((object) => object.kind === kind).spec;
+}
+
+async function settingsOf(values: object): Promise<Record<string, string>> {
+  const { data } = (await objectsOf(values)).find(({ kind }) => kind === 'ConfigMap');
+  return parse(data['orlop.yaml']);
+}
+
+const limit = (memory: string | number) => ({ resources: { limits: { memory } } });
 
 // The script runs these tests with --update, which rewrites the files.
 describe('generated files are up to date (npm run generate -- manifests)', () => {
@@ -66,6 +79,84 @@ describe('the chart', () => {
       expect(JSON.stringify(await specOf(kind, values))).toContain('"port":6379');
   });
 
+  it('opens the port for Redis Cluster clients on the pods, Services and policy', async () => {
+    const objects = await objectsOf({ resp: { enabled: true, clusterPort: 6380 } });
+    const kindsWith = (text: string): string[] =>
+      objects.filter((object) => JSON.stringify(object).includes(text)).map(({ kind }) => kind);
+    expect(kindsWith('--resp-cluster-port=6380')).toEqual(['StatefulSet']);
+    expect(kindsWith('"name":"resp-cluster","containerPort":6380')).toEqual(['StatefulSet']);
+    expect(kindsWith('"port":6380').sort()).toEqual(['NetworkPolicy', 'Service', 'Service']);
+  });
+
+  it('passes sizes and quotas in a form that a node reads', async () => {
+    const quotas = [
+      { database: 0, size: '0.5Gi', mode: 'noeviction' },
+      { database: 15, size: '64mb' },
+    ];
+    const { memory = '', quota } = await settingsOf({
+      ...limit('2G'),
+      config: { memory: '1.5Gi' },
+      quotas,
+    });
+    expect(parseQuotas(quota, parseSize(memory))).toEqual([
+      { database: 0, bytes: 2 ** 29, mode: 'noeviction' },
+      { database: 15, bytes: 2 ** 26, mode: 'evict' },
+    ]);
+  });
+
+  it.each([
+    ['1.5Gi', '896mb'],
+    ['1572864Ki', '896mb'],
+    [1_610_612_736, '896mb'],
+    ['1610612736000m', '896mb'],
+    ['2G', '1143mb'],
+    ['2e9', '1143mb'],
+  ])('derives from a limit of %s a memory of %s', async (quantity, memory) => {
+    expect(await settingsOf(limit(quantity))).toMatchObject({ memory });
+  });
+
+  it.each([
+    [limit('255Mi'), 'resources.limits.memory must be at least 256Mi'],
+    [{ config: { memory: '833mb' } }, 'config.memory must be at most 832Mi'],
+    [{ config: { memory: 2 ** 31 } }, 'config.memory must be at most 832Mi'],
+    [{ config: { memory: 'much' } }, 'config.memory must be a size'],
+    [limit('8Gi'), 'persistence.size must be at least 16255Mi'],
+    [{ config: { tier: 'ssd:10gb' } }, 'persistence.size must be at least 14206Mi'],
+    [{ config: { tier: 'ssd:1gb' }, persistence: { enabled: false } }, 'tier needs persistence'],
+    [{ quotas: [{ database: 1, size: '333Mi' }] }, 'more than 60 % of config.memory (554Mi)'],
+  ])('refuses the sizes of %j', async (values, message) => {
+    await expect(render(values)).rejects.toThrow(message);
+  });
+
+  it.each([{ size: '16255Mi' }, { checkSize: false }, { enabled: false }])(
+    'accepts a large memory with the persistence %j',
+    async (persistence) => {
+      expect(await settingsOf({ ...limit('8Gi'), persistence })).toHaveProperty('memory', '5333mb');
+    },
+  );
+
+  it('puts commonLabels on all objects and pods, and in no selector', async () => {
+    const objects = await objectsOf(EVERYTHING);
+    const pods = objects.flatMap(({ spec }) => (spec?.jobTemplate?.spec ?? spec)?.template ?? []);
+    expect(pods).toHaveLength(2);
+    for (const { metadata, spec } of [...objects, ...pods]) {
+      expect(metadata.labels).toMatchObject(EVERYTHING.commonLabels);
+      const fixed = [spec?.selector, spec?.podSelector, spec?.volumeClaimTemplates];
+      expect(JSON.stringify(fixed)).not.toContain('part-of');
+    }
+  });
+
+  it('takes init containers, and the source ranges of a load balancer', async () => {
+    const own = { name: 'own', image: 'busybox', securityContext: { runAsUser: 1 } };
+    const service = { type: 'LoadBalancer', loadBalancerSourceRanges: ['10.0.0.0/8'] };
+    const objects = await objectsOf({ initContainers: [own, { name: 'plain' }], service });
+    const specs = objects.map(({ spec }) => spec);
+    expect(specs).toContainEqual(expect.objectContaining(service));
+    const { initContainers, containers } = specs.find((spec) => spec?.template).template.spec;
+    const { securityContext } = containers[0];
+    expect(initContainers).toEqual([own, { name: 'plain', securityContext }]);
+  });
+
   it('passes remote clusters as a setting, and their keys as a file', async () => {
     const remote = 'us=wss://us-1.example.com:7700,wss://us-2.example.com:7700';
     const secrets = { remoteKeys: { name: 'remotes', key: 'keys' } };
@@ -91,7 +182,16 @@ describe('the chart', () => {
     const failure = await render({
       replicaCount: 2,
       tls: { enabled: false, clientAuth: 'required' },
-      config: { 'auth-token': 'secret', 'remote-key': 'us=secret', 'gossip-port': 1 },
+      config: {
+        'auth-token': 'secret',
+        'remote-key': 'us=secret',
+        'gossip-port': 1,
+        quota: '1=1mb',
+      },
+      quotas: [1, 1].map((database) => ({ database, size: '1Mi' })),
+      resp: { clusterPort: 6380 },
+      service: { loadBalancerSourceRanges: ['10.0.0.0/8'] },
+      commonLabels: { 'app.kubernetes.io/name': 'other' },
       grpc: { enabled: true, port: 7700 },
       terminationGracePeriodSeconds: 10,
       backup: { enabled: true },
@@ -104,7 +204,12 @@ describe('the chart', () => {
       'config.auth-token would put a secret into a ConfigMap',
       'config.remote-key would put a secret into a ConfigMap',
       'config.gossip-port is set by the chart',
-      'grpc.port, thrift.port and resp.port must differ',
+      'resp.port and resp.clusterPort must differ',
+      'resp.clusterPort needs resp.enabled',
+      'loadBalancerSourceRanges needs service.type=LoadBalancer',
+      'commonLabels must not have app.kubernetes.io/name',
+      'config.quota is set by the chart',
+      'quotas lists database 1 twice',
       'must exceed preStopSleepSeconds',
       'backup.existingClaim must',
       'serviceMonitor.tokenSecret.name must',

@@ -29,7 +29,9 @@ export const EVERYTHING = {
   persistence: { storageClass: 'fast', annotations: { team: 'shop' } },
   grpc: { enabled: true },
   thrift: { enabled: true },
-  resp: { enabled: true },
+  resp: { enabled: true, clusterPort: 6380 },
+  quotas: [{ database: 1, size: '8Mi', mode: 'noeviction' }],
+  commonLabels: { team: 'shop', 'app.kubernetes.io/part-of': 'shop' },
   service: { type: 'NodePort', annotations: { team: 'shop' } },
   serviceAccount: { name: 'cache', annotations: { team: 'shop' } },
   affinity: {

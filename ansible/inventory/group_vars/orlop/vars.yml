@@ -6,6 +6,10 @@ orlop_package: /srv/orlop/orlop-server-0.1.0-linux-x64.tgz
 
 orlop_memory: 4gb
 
+# Memory that other keys cannot take, such as for sessions in database 1.
+# orlop_quotas:
+#   - {database: 1, size: 256mb, mode: noeviction}
+
 # Any other setting of examples/config/prod.yaml.
 orlop_settings:
   fsync: everysec

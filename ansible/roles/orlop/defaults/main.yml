@@ -6,6 +6,7 @@ orlop_port: 7700
 orlop_gossip_port: "{{ orlop_port | int + 1 }}"
 orlop_zone: ""
 orlop_memory: 1gb
+orlop_quotas: []
 orlop_data_dir: /var/lib/orlop
 orlop_settings: {}
 

@@ -11,6 +11,13 @@ argument_specs:
       orlop_gossip_port: {type: int}
       orlop_zone: {type: str}
       orlop_memory: {type: str}
+      orlop_quotas:
+        type: list
+        elements: dict
+        options:
+          database: {type: int, required: true}
+          size: {type: str, required: true}
+          mode: {type: str, choices: [evict, noeviction, volatile]}
       orlop_data_dir: {type: str}
       orlop_settings: {type: dict}
       orlop_secrets_dir: {type: str}

@@ -35,6 +35,10 @@ _orlop_client_host: >-
      | regex_replace('^\[(.*)\](:\d+)?$|^([^:]*):\d+$', '\1\3') }}
 _orlop_tls_names: "{{ ([orlop_address, _orlop_client_host] + orlop_tls_names) | select }}"
 
+_orlop_quota: >-
+  {% for quota in orlop_quotas -%}
+  {{ quota.database }}={{ quota.size }}:{{ quota.mode | default('evict') }},{% endfor %}
+
 # A setting whose value is empty is left out.
 _orlop_managed_settings:
   name: "{{ inventory_hostname }}"
@@ -45,6 +49,7 @@ _orlop_managed_settings:
   gossip-port: "{{ orlop_gossip_port | int }}"
   zone: "{{ orlop_zone }}"
   memory: "{{ orlop_memory }}"
+  quota: "{{ _orlop_quota | trim(',') if orlop_quotas else '' }}"
   data-dir: "{{ orlop_data_dir }}"
   drain-timeout: "{{ orlop_drain_seconds | int }}s"
   # The node rereads this file, so a change of members restarts no node.

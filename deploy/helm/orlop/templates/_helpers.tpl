@@ -58,6 +58,9 @@ app.kubernetes.io/component: backup
 app.kubernetes.io/version: {{ .Chart.AppVersion | replace "+" "_" | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{/* The ports for clients, by name. */}}
@@ -69,20 +72,21 @@ client: 7700
 {{ $name }}: {{ int $protocol.port }}
 {{- end }}
 {{- end }}
+{{- with .Values.resp.clusterPort }}
+resp-cluster: {{ int . }}
+{{- end }}
 {{- end }}
 
-{{/*
-The configuration file. Orlop's own default for `memory` is for a shared machine: a quarter of the
-limit, and at most 1 GiB.
-*/}}
+{{/* The configuration file. */}}
 {{- define "orlop.config" -}}
-{{- $limit := .Values.resources.limits.memory }}
-{{- $limitMib := mul (regexFind "^[0-9]+" $limit) (hasSuffix "Gi" $limit | ternary 1024 1) }}
-{{- if lt $limitMib 256 }}
-{{- fail "resources.limits.memory must be at least 256Mi" }}
+{{- $defaults := dict "memory" (include "orlop.memory" .) "cluster" (include "orlop.fullname" .) }}
+{{- $quotas := list }}
+{{- range .Values.quotas }}
+{{- $quotas = append $quotas (printf "%d=%s:%s" (int .database) .size (.mode | default "evict")) }}
 {{- end }}
-{{- $memory := printf "%dmb" (div (mul (sub $limitMib 192) 2) 3) }}
-{{- $defaults := dict "memory" $memory "cluster" (include "orlop.fullname" .) }}
+{{- if $quotas }}
+{{- $_ := set $defaults "quota" (join "," $quotas) }}
+{{- end }}
 {{- mergeOverwrite $defaults .Values.config | toYaml }}
 {{- end }}
 

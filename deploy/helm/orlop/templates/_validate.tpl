@@ -1,6 +1,6 @@
 {{/* Rejects combinations of values that the schema cannot explain. */}}
 {{- define "orlop.validate" -}}
-{{- $problems := list }}
+{{- $problems := include "orlop.sizeProblems" . | splitList "\n" | compact }}
 {{- with .Values }}
 
 {{- if not .secrets.clusterKey.name }}
@@ -39,7 +39,18 @@
 {{- end }}
 {{- $ports := include "orlop.clientPorts" $ | fromYaml | values }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
-{{- $problems = append $problems "grpc.port, thrift.port and resp.port must differ from each other and from 7700" }}
+{{- $problems = append $problems "grpc.port, thrift.port, resp.port and resp.clusterPort must differ from each other and from 7700" }}
+{{- end }}
+{{- if and .resp.clusterPort (not .resp.enabled) }}
+{{- $problems = append $problems "resp.clusterPort needs resp.enabled" }}
+{{- end }}
+{{- if and .service.loadBalancerSourceRanges (ne .service.type "LoadBalancer") }}
+{{- $problems = append $problems "service.loadBalancerSourceRanges needs service.type=LoadBalancer" }}
+{{- end }}
+{{- range $name, $_ := .commonLabels }}
+{{- if regexMatch "^(app.kubernetes.io/(name|instance|component|version|managed-by)|helm.sh/chart)$" $name }}
+{{- $problems = append $problems (printf "commonLabels must not have %s, which the chart sets" $name) }}
+{{- end }}
 {{- end }}
 {{- if not (or .serviceAccount.create .serviceAccount.name) }}
 {{- $problems = append $problems "serviceAccount.create=false needs serviceAccount.name" }}
@@ -55,7 +66,7 @@
 {{- $problems = append $problems "backups need an administrator: set backup.tokenSecret.name or secrets.authToken.name" }}
 {{- end }}
 
-{{- $managed := "^(name|host|replicas|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
+{{- $managed := "^(name|host|replicas|quota|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
 {{- range $name, $_ := .config }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
 {{- $problems = append $problems (printf "config.%s is not a setting: names are in lower case with hyphens, such as max-value" $name) }}

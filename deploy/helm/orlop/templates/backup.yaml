@@ -19,7 +19,8 @@ spec:
       template:
         metadata:
           labels:
-            {{- include "orlop.backupLabels" . | nindent 12 }}
+            {{- merge (include "orlop.backupLabels" . | fromYaml) .Values.commonLabels | toYaml
+                | nindent 12 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false

@@ -6,10 +6,8 @@ metadata:
   name: {{ include "orlop.fullname" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "orlop.labels" . | nindent 4 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- mergeOverwrite (include "orlop.labels" . | fromYaml) .Values.prometheusRule.labels
+        | toYaml | nindent 4 }}
 spec:
   {{- .Files.Get "files/alerts.yml" | replace $runbook (.Values.prometheusRule.runbookUrl
       | default $runbook) | fromYaml | toYaml | nindent 2 }}

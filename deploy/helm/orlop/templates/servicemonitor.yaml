@@ -5,10 +5,8 @@ metadata:
   name: {{ include "orlop.fullname" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "orlop.labels" . | nindent 4 }}
-    {{- with .Values.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- mergeOverwrite (include "orlop.labels" . | fromYaml) .Values.serviceMonitor.labels
+        | toYaml | nindent 4 }}
 spec:
   # The headless Service, so that each node is scraped once.
   selector:

@@ -20,8 +20,8 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "orlop.nodeLabels" . | fromYaml) .Values.podLabels | toYaml
-            | nindent 8 }}
+        {{- merge (include "orlop.nodeLabels" . | fromYaml) .Values.podLabels
+            .Values.commonLabels | toYaml | nindent 8 }}
       annotations:
         checksum/config: {{ include "orlop.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
@@ -45,6 +45,13 @@ spec:
         {{- $selector := dict "matchLabels" (include "orlop.nodeLabels" $ | fromYaml) }}
         {{- list (set (deepCopy .) "labelSelector" (.labelSelector | default $selector)) | toYaml
             | nindent 8 }}
+        {{- end }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers:
+        {{- range . }}
+        {{- $context := .securityContext | default $.Values.securityContext }}
+        {{- list (set (deepCopy .) "securityContext" $context) | toYaml | nindent 8 }}
         {{- end }}
       {{- end }}
       containers:
