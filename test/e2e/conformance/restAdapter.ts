@@ -91,6 +91,8 @@ function queryOf({ kind, ttlMs, keepTtl }: Call): string {
   return query.size === 0 ? '' : `?${query}`;
 }
 
+const levelHeader = (level?: Consistency) => level && { 'orlop-level': level };
+
 class RestClient implements ProtocolClient {
   readonly #target: Target;
   readonly #agent: HttpAgent;
@@ -115,12 +117,12 @@ class RestClient implements ProtocolClient {
     return { status, headers: response.headers, body };
   }
 
-  #post(path: string, body: object, level: Consistency): Promise<Response> {
-    const headers = { 'content-type': 'application/json', 'orlop-level': level };
+  #post(path: string, body: object, level?: Consistency): Promise<Response> {
+    const headers = { 'content-type': 'application/json', ...levelHeader(level) };
     return this.#send('POST', path, headers, Buffer.from(JSON.stringify(body)));
   }
 
-  async #increment(call: Call, level: Consistency): Promise<Outcome> {
+  async #increment(call: Call, level?: Consistency): Promise<Outcome> {
     const { key, delta, initial, ttlMs: ttl_ms, ifPresent: if_present } = call;
     const request = { delta: delta?.toString(), initial: initial?.toString(), ttl_ms, if_present };
     const path = `/v1/counters/${encodeURIComponent(key)}`;
@@ -128,11 +130,11 @@ class RestClient implements ProtocolClient {
     return status === 'OK' ? { status, counter: BigInt(JSON.parse(`${body}`).value) } : { status };
   }
 
-  async call(call: Call, level: Consistency = 'one'): Promise<Outcome> {
+  async call(call: Call, level?: Consistency): Promise<Outcome> {
     const { kind, key, value } = call;
     if (kind === 'increment') return this.#increment(call, level);
     const path = `/v1/keys/${encodeURIComponent(key)}${queryOf(call)}`;
-    const headers = { ...headersOf(call), 'orlop-level': level };
+    const headers = { ...headersOf(call), ...levelHeader(level) };
     const response = await this.#send(METHODS[kind], path, headers, value?.data);
     const { etag, 'orlop-ttl-ms': ttl } = response.headers;
     return {
@@ -143,7 +145,7 @@ class RestClient implements ProtocolClient {
     };
   }
 
-  async batch(calls: readonly Call[], level: Consistency = 'one'): Promise<Outcome[]> {
+  async batch(calls: readonly Call[], level?: Consistency): Promise<Outcome[]> {
     const path = `/v1/batch/${calls[0]?.kind ?? 'get'}`;
     const { status, body } = await this.#post(path, { items: calls.map(itemOf) }, level);
     if (status !== 'OK') return calls.map(() => ({ status }));

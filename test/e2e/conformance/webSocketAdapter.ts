@@ -36,7 +36,7 @@ const FLAGS = {
   initial: wire.FLAG_INITIAL,
 };
 
-function requestOf(call: Call, id: number, consistency: Consistency): Request {
+function requestOf(call: Call, id: number, consistency?: Consistency): Request {
   const { kind, key, value, ttlMs = 0, ifVersion: version = 0n, delta = 0n, initial = 0n } = call;
   const flags = Object.entries(FLAGS)
     .filter(([name]) => name in call)
@@ -99,7 +99,7 @@ class WebSocketClient implements ProtocolClient {
     return (await this.batch([call], consistency))[0] as Outcome;
   }
 
-  async batch(calls: readonly Call[], consistency: Consistency = 'one'): Promise<Outcome[]> {
+  async batch(calls: readonly Call[], consistency?: Consistency): Promise<Outcome[]> {
     if (this.#login !== 'OK') return calls.map(() => ({ status: this.#login }));
     const requests = calls.map((call) => requestOf(call, this.#nextId++, consistency));
     return (await this.#send(requests)).map(outcomeOf);
