@@ -148,6 +148,9 @@ fsync: everysec
 # strategy: multi-master
 # partitioner: hash
 
+# The level of requests that name none, such as those of Redis clients: one, quorum or all.
+# consistency: one
+
 # The number of Raft groups for strong keys and locks, fixed at bootstrap, and their total memory.
 # Default: 64mb, or less if memory is short.
 # strong-shards: 8
@@ -195,6 +198,9 @@ max-work: 1000000
 
 # How long a partially received frame may take to complete.
 frame-timeout: 30s
+
+# Behind an HTTP load balancer: longer than its idle timeout. Selects the portable listener.
+# http-idle-timeout: 620s
 
 # An I/O thread that does not respond for this long fails /livez and /readyz.
 thread-timeout: 15s

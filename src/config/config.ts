@@ -301,6 +301,8 @@ export interface Config {
   readonly maxBackpressureBytes: number;
   /** How long a partially received frame may take to complete. */
   readonly frameTimeoutMs: number;
+  /** Without it, the listener's own default applies. */
+  readonly httpIdleTimeoutMs?: number;
   /** How long an I/O thread may be unresponsive before it counts as stuck. */
   readonly threadTimeoutMs: number;
   /** How long shutdown waits for in-flight requests. */

@@ -235,6 +235,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],
+    ...optional('httpIdleTimeoutMs', values['http-idle-timeout']),
     threadTimeoutMs: values['thread-timeout'],
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],

@@ -258,6 +258,13 @@ const limits = {
     placeholder: 'time',
     help: 'how long a partially received frame may take to complete',
   } satisfies Setting<number>,
+  'http-idle-timeout': {
+    schema: durationField(100, 24 * HOUR_MS),
+    defaultValue: () => undefined,
+    format: (ms) => (ms === undefined ? '' : formatDurationExactly(ms)),
+    placeholder: 'time',
+    help: 'how long an idle HTTP connection stays open: 620s, or 10s on the native listener',
+  } satisfies Setting<number | undefined>,
   'thread-timeout': {
     schema: durationField(1000, HOUR_MS),
     defaultValue: () => 15_000,

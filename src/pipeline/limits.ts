@@ -33,6 +33,8 @@ export interface Limits {
   readonly maxBackpressureBytes: number;
   /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
+  /** Without it, the listener's own default applies. */
+  readonly httpIdleTimeoutMs?: number | undefined;
   /** Without it, the defaults apply. */
   readonly work?: WorkLimits;
   /** Without it, there is no slow log. */
@@ -114,6 +116,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxPipelinedBytes: config.maxPipelinedBytes,
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
+    httpIdleTimeoutMs: config.httpIdleTimeoutMs,
     work: { maxWork: config.maxWork, maxHeapBytes: requestHeapBytes(config.budget) },
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,

@@ -17,7 +17,9 @@ const HOST = '127.0.0.1';
 let node: TestServer;
 
 beforeAll(async () => {
-  node = await startServer({ flags: ['--resp-port', '0', '--threads', '0'] });
+  node = await startServer({
+    flags: ['--resp-port', '0', '--threads', '0', '--http-idle-timeout', '620s'],
+  });
 });
 
 afterAll(() => node.stop('SIGKILL'));
@@ -84,8 +86,8 @@ describe('twemproxy 0.5.0', () => {
 });
 
 // Source: `option redis-check`, `option tcp-check` and `option httpchk` in HAProxy's manual.
-// HTTP/1.0 is the default of `httpchk`, and uWebSockets.js refuses it.
-it('quietly passes the health checks of HAProxy 2.6.12, unless they use HTTP/1.0', async () => {
+// The default of `httpchk` is `OPTIONS / HTTP/1.0`.
+it('quietly passes the health checks of HAProxy 2.6.12', async () => {
   const logged = node.output();
   const port = await startProxy(
     ['haproxy', '-db', '-f'],
@@ -117,7 +119,7 @@ backend ready
   http-check send meth GET uri /readyz ver HTTP/1.1 hdr Host orlop
   server node ${HOST}:${node.port} check inter 300ms
 backend http10
-  option httpchk GET /readyz
+  option httpchk
   server node ${HOST}:${node.port} check inter 300ms
 `,
   );
@@ -126,7 +128,7 @@ backend http10
     const rows = csv.matchAll(/^(\w+),node,.*(L7OK|L7STS,\d+),/gm);
     return [...rows].map(([, backend, result]) => `${backend} ${result}`);
   };
-  await expect.poll(results).toEqual(['ping L7OK', 'role L7OK', 'ready L7OK', 'http10 L7STS,505']);
+  await expect.poll(results).toEqual(['ping L7OK', 'role L7OK', 'ready L7OK', 'http10 L7OK']);
   // On a loaded machine, the node may log other things.
   expect(node.output().slice(logged.length)).not.toMatch(/connection|client|request|socket/i);
 });

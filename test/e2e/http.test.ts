@@ -7,6 +7,7 @@ import { ENCODING_MSGPACK, OP_SET } from '../../src/protocol/wire.js';
 import { LISTENERS } from './support/listeners.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 interface HttpResponse {
   readonly status: number;
@@ -236,6 +237,13 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
     expect((await send(server, `/v1/keys/${'k'.repeat(20_000)}`)).status).toBe(431);
   });
 
+  it('answers health checks that use OPTIONS', async () => {
+    for (const path of ['/', '/livez', '/readyz']) {
+      const reply = await send(server, path, { method: 'OPTIONS' });
+      expect([path, reply.status, `${reply.body}`.trim()]).toEqual([path, 200, '{"status":"ok"}']);
+    }
+  });
+
   it('rejects raw bytes in a path and non-HTTP input', async () => {
     const raw = await sendRaw(
       server,
@@ -425,11 +433,21 @@ describe.each(LISTENERS)('mixed responses ($name)', ({ flags }) => {
   });
 });
 
+it('http-idle-timeout selects a listener that follows it and serves HTTP/1.0', async () => {
+  const server = await startTemporaryServer({ flags: ['--http-idle-timeout', '1s'] });
+  expect(await sendRaw(server, 'OPTIONS / HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1\.1 200 /);
+  // It resolves only when the node has closed the connection.
+  const reply = await sendRaw(server, 'GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n');
+  expect(reply).toMatch(/^keep-alive: timeout=1\r$/im);
+});
+
 it('shutdown is not delayed by a pipelining client that left without reading', async () => {
   const flags = ['--listener', 'portable', '--max-value', '8mb', '--drain-timeout', '20s'];
   const server = await startServer({ flags });
   const body = Buffer.alloc(8_000_000, 'x');
-  await fetch(`${server.httpUrl}/v1/keys/large`, { method: 'PUT', body });
+  const { headers } = await fetch(`${server.httpUrl}/v1/keys/large`, { method: 'PUT', body });
+  // Nor by this connection, which may stay idle for longer than a load balancer keeps it.
+  expect(headers.get('keep-alive')).toBe('timeout=620');
   const socket = connect(server.port, '127.0.0.1');
   await once(socket, 'connect');
   socket.pause();

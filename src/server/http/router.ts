@@ -112,7 +112,7 @@ export class HttpRouter {
   handle(exchange: HttpExchange): void {
     const { access, reserve } = this.#deps;
     reserve.onRequest(exchange);
-    const routes = routesAt(exchange.path);
+    const routes = routesAt(isRootProbe(exchange) ? '/readyz' : exchange.path);
     const caller = access && admitRequest(access, exchange);
     const { method, headers } = exchange;
     const isListed = this.#corsOrigins.includes(headers.origin);
@@ -155,7 +155,8 @@ export class HttpRouter {
   }
 
   #route(exchange: HttpExchange, routes: readonly HttpRoute[], principal: Principal): void {
-    const method = exchange.method === 'HEAD' ? 'GET' : exchange.method;
+    const isProbe = exchange.method === 'OPTIONS' && routes.some(isHealthCheck);
+    const method = isProbe || exchange.method === 'HEAD' ? 'GET' : exchange.method;
     const route = routes.find((candidate) => candidate.method === method);
     const rejection = route
       ? this.#authorize(exchange, route, principal)
@@ -252,8 +253,17 @@ export class HttpRouter {
   }
 }
 
-function isMonitoring({ id, category }: HttpRoute): boolean {
-  return id === 'getLiveness' || id === 'getReadiness' || category === 'monitor';
+/** HAProxy's `option httpchk` uses the method OPTIONS and the path `/`, unless it names others. */
+function isRootProbe({ method, path }: HttpExchange): boolean {
+  return method === 'OPTIONS' && path === '/';
+}
+
+function isHealthCheck({ id }: HttpRoute): boolean {
+  return id === 'getLiveness' || id === 'getReadiness';
+}
+
+function isMonitoring(route: HttpRoute): boolean {
+  return isHealthCheck(route) || route.category === 'monitor';
 }
 
 function mayUseReserve(route: HttpRoute): boolean {

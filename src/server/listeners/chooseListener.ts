@@ -57,15 +57,19 @@ export async function loadListener(name: ListenerName): Promise<ListenerFactory>
 /** Applies the `listener` and `threads` settings to this platform. Throws `InputError`. */
 export async function chooseListener(config: Config, log: Logger): Promise<ListenerChoice> {
   const { listener, threads } = config;
-  const factory = await loadListener(listener === 'auto' ? await detectListener(log) : listener);
+  const factory = await loadListener(
+    listener === 'auto' ? await detectListener(config, log) : listener,
+  );
   if (factory.name === 'native' || threads === 0 || canHandOffSockets())
     return { factory, threads };
   log.warn({}, 'serving on the main thread: I/O threads need the koffi package, on Linux or macOS');
   return { factory, threads: 0 };
 }
 
-async function detectListener(log: Logger): Promise<ListenerName> {
-  const loaded = await loadBinding();
+async function detectListener({ httpIdleTimeoutMs }: Config, log: Logger): Promise<ListenerName> {
+  // The idle timeout of uWebSockets.js is a constant of its binary.
+  const loaded =
+    httpIdleTimeoutMs === undefined ? await loadBinding() : { reason: 'http-idle-timeout is set' };
   if (isBinding(loaded)) return 'native';
   log.info({ reason: loaded.reason }, 'using the portable listener');
   return 'portable';

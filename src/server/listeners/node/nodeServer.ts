@@ -28,6 +28,11 @@ import { NodeSocket } from './nodeSocket.js';
 const MAX_HEADER_BYTES = 16 * 1024;
 /** Matches uWebSockets.js. */
 const HEADERS_TIMEOUT_MS = 10_000;
+/**
+ * A load balancer must close an idle connection first, or it may send a request on one that is
+ * closing, and reply 502. Those of AWS keep it for 60 s by default, and those of Google for 600 s.
+ */
+const DEFAULT_IDLE_TIMEOUT_MS = 620_000;
 const TIMEOUT_CHECK_INTERVAL_MS = 2000;
 /** A connection with more outstanding HTTP requests than this is closed. */
 const MAX_PIPELINED_REQUESTS = 1000;
@@ -68,6 +73,7 @@ export class NodeServer {
     const options = {
       maxHeaderSize: MAX_HEADER_BYTES,
       headersTimeout: HEADERS_TIMEOUT_MS,
+      keepAliveTimeout: thread.limits.httpIdleTimeoutMs ?? DEFAULT_IDLE_TIMEOUT_MS,
       connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
       shouldUpgradeCallback: (request: IncomingMessage) =>
         !UPGRADE_CONSUMES_BODY || !hasBody(request) || isWebSocketUpgrade(request),
