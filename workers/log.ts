@@ -1,5 +1,5 @@
 /** Entry point of the write-ahead log thread; see `src/persistence/wal/groupCommit.ts`. */
-import { setPriority } from 'node:os';
+import { getPriority, setPriority } from 'node:os';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../src/base/clock.js';
 import { systemRandom } from '../src/base/random.js';
@@ -12,14 +12,15 @@ import {
 } from '../src/persistence/wal/groupCommit.js';
 
 /** Nice value of this thread. The default is 0, and lower values are scheduled first. */
-const PRIORITY = -10;
+const HIGH_PRIORITY = -10;
+const NORMAL_PRIORITY = getPriority();
 
 /** Best effort: needs root or CAP_SYS_NICE. */
-function raisePriority(): void {
+function trySetPriority(priority: number): void {
   // Only Linux has per-thread nice values. Elsewhere the call affects the whole process.
   if (process.platform !== 'linux') return;
   try {
-    setPriority(PRIORITY);
+    setPriority(priority);
   } catch {
     // Not permitted: keep the default priority.
   }
@@ -28,12 +29,12 @@ function raisePriority(): void {
 if (parentPort === null) throw new Error('this module must run in a worker thread');
 const port = parentPort;
 const options = workerData as WalThreadOptions;
-// Every write waits for this thread in that mode.
-if (options.fsync === 'always') raisePriority();
 runGroupCommitLoop(options, {
   device: encryptedDevice(new DataKeys(options.secrets)),
   clock: systemClock,
   random: systemRandom,
   notify: (message) => port.postMessage(message),
+  // Every write waits for this thread in that mode.
+  onSyncAlways: (isOn) => trySetPriority(isOn ? HIGH_PRIORITY : NORMAL_PRIORITY),
   receive: () => receiveMessageOnPort(options.commands)?.message as WalThreadCommand | undefined,
 });

@@ -153,10 +153,10 @@ export const H_GHOST_SEGMENTS: u32 = 2048;
 export const H_CLEAR_VERSIONS: u32 = 2560;
 /** Written by the host: the quota of each database, a u32 of bytes (`quota.ts`). */
 export const H_QUOTA_BYTES: u32 = 2752;
-/** Written by the host: masks of the databases with an enforced quota, and with each mode. */
+/** Written by the host: the masks of the databases with a quota, in a u64 (`quota.ts`). */
 export const H_QUOTAS: u32 = 2816;
-export const H_QUOTAS_NOEVICTION: u32 = 2820;
-export const H_QUOTAS_VOLATILE: u32 = 2824;
+/** Written by the host: the most work of one edit, 0 = no limit. */
+export const H_MAX_WORK: u32 = 2824;
 /** Written by the host: the factor by which a merge may exceed a quota, an f32. */
 export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */
@@ -247,10 +247,6 @@ export let itemsMax: u32 = 0;
 export let tierMinBytes: u32 = 0;
 /** The limit on disk data referenced by stubs, in MiB; 0 = none. */
 export let tierMib: u32 = 0;
-/** The masks at H_QUOTAS and after it, limited to the enforced quotas. */
-export let quotas: u32 = 0;
-export let noevictionQuotas: u32 = 0;
-export let volatileQuotas: u32 = 0;
 export let packedBytesMax: u32 = 0;
 export let leafBytesMax: u32 = 0;
 export let childrenMax: u32 = 0;
@@ -301,9 +297,6 @@ export function readGeometry(n: u32): void {
   itemsMax = load<u32>(H_ITEMS_MAX);
   tierMinBytes = load<u32>(H_TIER_MIN_BYTES);
   tierMib = load<u32>(H_TIER_MIB);
-  quotas = load<u32>(H_QUOTAS);
-  noevictionQuotas = quotas & load<u32>(H_QUOTAS_NOEVICTION);
-  volatileQuotas = quotas & load<u32>(H_QUOTAS_VOLATILE);
   key0 = load<u64>(H_KEY0);
   key1 = load<u64>(H_KEY1);
   packedBytesMax = readOrDefault(H_PACKED_BYTES_MAX, PACKED_BYTES_MAX);

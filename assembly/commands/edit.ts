@@ -11,7 +11,7 @@ import {
   COUNTER_SET_OK, count,
 } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { packedBytesMax } from "../base/layout";
+import { H_MAX_WORK, packedBytesMax } from "../base/layout";
 import {
   EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUT, FIELD_BYTES, FLAG_KEEP_TTL,
   FLAG_RETURN_OLD, FLAG_VERSION, OP_MERGE, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND,
@@ -20,6 +20,7 @@ import {
 } from "../base/wire";
 import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
 import { survivorReserve } from "../memory/allocator";
+import { holdsGate } from "../memory/exclusiveSection";
 import {
   ITEM_LOCATED, ITEM_MERGED, expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor,
 } from "../memory/item";
@@ -239,10 +240,16 @@ function mayChangeTree(): bool {
     && fitsAsTree(kind(), keyLength, packedLength(), elementCount());
 }
 
+/** A record has been accepted by another node, and a call has paid for its edits already. */
+function exceedsMaxWork(cost: u64): bool {
+  const maxWork = atomic.load<u32>(H_MAX_WORK);
+  return maxWork != 0 && cost > maxWork && !isRecord() && !holdsGate();
+}
+
 function changePacked(hash: u64): u32 {
   packInScratch(scratchAt());
   const cost = u64(operationCount) * passCost();
-  if (cost > workLimit || (operationCount > 1 && cost > PACKED_COST_MAX)) {
+  if (cost > workLimit || exceedsMaxWork(cost) || (operationCount > 1 && cost > PACKED_COST_MAX)) {
     return REFUSED | (isRecord() ? STATUS_BEHIND : STATUS_TOO_LARGE);
   }
   chargeBudget(u32(cost) + operationCount);

@@ -15,7 +15,8 @@ import {
   releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, treeCharge, usesQuota,
+  ITEM_CHARGE, countRefusal, exceedsQuota, followQuotas, isPersistent, mayExceedQuota, treeCharge,
+  usesQuota,
 } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { headNodeBytes, isTree } from "../memory/treeNode";
@@ -127,6 +128,7 @@ export function checkQuotaAt(database: u32, bytes: i32, persistentBytes: i32, no
   setClock(u64(now));
   pin();
   readClearVersion();
+  followQuotas();
   let result = CONFLICT;
   while (result == CONFLICT) result = checkQuota(database, bytes, persistentBytes, false);
   unpin();

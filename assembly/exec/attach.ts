@@ -4,6 +4,7 @@ import {
   MAGIC, feedBytes_, feedRing, inboxAt_, inboxBytes_, itemsMax, laneAt, laneBlock, outboxAt_,
   outboxBytes_, readGeometry,
 } from "../base/layout";
+import { refreshQuotas } from "../memory/quota";
 import { resetClaims } from "../memory/segment";
 import { resetCandidates } from "../policy/candidates";
 import { openSketch } from "../policy/sketch";
@@ -15,6 +16,7 @@ import { resetExecution } from "./execute";
 export function attach(n: u32): void {
   assert(load<u32>(H_MAGIC) == MAGIC);
   readGeometry(n);
+  refreshQuotas();
   resetExecution();
   resetClaims();
   resetVictims();

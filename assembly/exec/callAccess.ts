@@ -18,6 +18,7 @@ import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
+import { followQuotas } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -100,6 +101,7 @@ function attempt(hash: u64, permissions: u32): bool {
   readClearVersion();
   readFeedConsumers();
   refreshReadOnlyStatus();
+  followQuotas();
   beginBatch();
   setLookupHint(0, 0);
   const isDone = dispatch(opcode(), hash, permissions, u32(nowMs)) == DONE;

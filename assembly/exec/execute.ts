@@ -26,6 +26,7 @@ import { sealFull } from "../memory/allocator";
 import { pin, safeEpoch, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
+import { followQuotas } from "../memory/quota";
 import { growFreeReserve } from "../memory/segment";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -120,6 +121,7 @@ function runBatches(inboxEnd: u32): u32 {
     readClearVersion();
     readFeedConsumers();
     refreshReadOnlyStatus();
+    followQuotas();
     clearBlockedEpoch();
     beginBatch();
     const n = decodeBatch(inboxEnd);

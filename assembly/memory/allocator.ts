@@ -15,9 +15,10 @@
  * between cores.
  */
 import {
-  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, laneAt, laneBlock, quotas, segmentBytes,
+  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, laneAt, laneBlock, segmentBytes,
   segmentShift, segments,
 } from "../base/layout";
+import { enforcedQuotas } from "./quota";
 import {
   NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE,
   SEGMENT_EXPIRES_BY, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge,
@@ -94,7 +95,8 @@ export function hasTrees(): bool {
  */
 @inline
 export function survivorReserve(): u32 {
-  return ((attachedLanes() + 1) << u32(quotas != 0)) + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
+  const forItems = (attachedLanes() + 1) << u32(enforcedQuotas() != 0);
+  return forItems + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
 }
 
 /** The minimum number of free segments for all attached lanes together. */

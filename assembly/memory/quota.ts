@@ -13,11 +13,15 @@
  *
  *   counters, per lane and database   0 bytes i64 | 8 bytes without a TTL i64 | 16 evictions u64
  *                                     24 keys i32 | 28 refused writes u32
+ *
+ * The host may change the quotas at any time. It stores their sizes first, and then H_QUOTAS,
+ * whose three masks a lane reads together:
+ *
+ *   bits   0 enforced | 16 noeviction | 32 volatile | 48 number of changes
  */
 import { databaseOf } from "../base/database";
 import {
-  H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes, noevictionQuotas, quotas,
-  volatileQuotas,
+  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes,
 } from "../base/layout";
 import {
   ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, shortKeyLength,
@@ -41,7 +45,11 @@ export const ITEM_CHARGE: u32 = ITEM_HEADER_BYTES + ENTRY_CHARGE;
 export const NODE_CHARGE_FACTOR: u32 = 2;
 const STEP_BYTES: u32 = 16 << 10;
 
-/** Masks of databases as of the last `refreshQuotas`. */
+/** H_QUOTAS, and masks of databases, as of the last `refreshQuotas`. */
+let quotaWord: u64 = 0;
+let quotas: u32 = 0;
+let noevictionQuotas: u32 = 0;
+let volatileQuotas: u32 = 0;
 let withinQuota: u32 = 0;
 let nearLimit: u32 = 0;
 /** Bytes that this lane may write or evict before the next. */
@@ -124,6 +132,17 @@ function total(database: u32, counter: u32): i64 {
   return sum;
 }
 
+/** The bytes of a database's items, or only of those without a TTL. */
+export function databaseBytes(database: u32, onlyPersistent: bool): f64 {
+  return f64(total(database, onlyPersistent ? DATABASE_PERSISTENT : DATABASE_BYTES));
+}
+
+/** The mask of the databases that have an enforced quota now. */
+@inline
+export function enforcedQuotas(): u32 {
+  return u32(atomic.load<u64>(H_QUOTAS)) & 0xffff;
+}
+
 @inline
 function quotaOf(database: u32): i64 {
   return i64(load<u32>(H_QUOTA_BYTES + (database << 2)));
@@ -137,6 +156,10 @@ function limitedBytes(database: u32): i64 {
 
 /** Sums the counters of the databases with a quota. Call before evicting. */
 export function refreshQuotas(): void {
+  quotaWord = atomic.load<u64>(H_QUOTAS);
+  quotas = u32(quotaWord) & 0xffff;
+  noevictionQuotas = quotas & u32(quotaWord >> 16);
+  volatileQuotas = quotas & u32(quotaWord >> 32);
   withinQuota = nearLimit = 0;
   stepBytesLeft = STEP_BYTES;
   for (let rest = quotas; rest != 0; rest &= rest - 1) {
@@ -145,6 +168,12 @@ export function refreshQuotas(): void {
     if (total(database, DATABASE_BYTES) <= quota) withinQuota |= 1 << database;
     if (limitedBytes(database) + i64(lanes * STEP_BYTES) > quota) nearLimit |= 1 << database;
   }
+}
+
+/** Notices a change of the quotas. Call before each batch. */
+@inline
+export function followQuotas(): void {
+  if (atomic.load<u64>(H_QUOTAS) != quotaWord) refreshQuotas();
 }
 
 /** Returns whether the step was complete, and the masks were refreshed. */

@@ -17,10 +17,11 @@
  */
 import { databaseOf, prefixLength } from "../base/database";
 import {
-  FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT, quotas,
+  FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT,
 } from "../base/layout";
 import { itemDatabase, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { isCleared } from "../memory/itemStatus";
+import { enforcedQuotas } from "../memory/quota";
 import { floorVersion, raise } from "../memory/version";
 
 export const WATERMARK_SLOTS: u32 = 16384;
@@ -69,7 +70,8 @@ function raiseSlotWatermark(item: u32): void {
   const slot = slotOfKey(itemKeyAt(item), itemKeyLength(item));
   raise(table + (slot << 3), itemVersion(item));
   const database = itemDatabase(item);
-  if ((quotas >> database) & 1) raise(H_DATABASE_WATERMARKS + (database << 3), itemVersion(item));
+  if (((enforcedQuotas() >> database) & 1) == 0) return;
+  raise(H_DATABASE_WATERMARKS + (database << 3), itemVersion(item));
 }
 
 /** The eviction watermark of a key's slot, or its version floor if there is no table. */
@@ -78,6 +80,6 @@ export function evictionWatermark(hash: u64, keyAt: u32, keyLength: u32): u64 {
   if (table == 0) return floorVersion(hash);
   const watermark = atomic.load<u64>(table + (slotOfKey(keyAt, keyLength) << 3));
   const database = databaseOf(keyAt, keyLength);
-  if (((quotas >> database) & 1) == 0) return watermark;
+  if (((enforcedQuotas() >> database) & 1) == 0) return watermark;
   return min<u64>(watermark, atomic.load<u64>(H_DATABASE_WATERMARKS + (database << 3)));
 }

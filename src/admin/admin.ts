@@ -11,7 +11,6 @@ import { isPresent } from '../cluster/membership/member.js';
 import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
 import { PendingProposals, type ProposalOutcome } from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
-import { RebalanceSettings } from '../cluster/rebalance/rebalanceSettings.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
@@ -19,12 +18,14 @@ import type {
   CommittedChange,
   MembersDocument,
   PartitioningDocument,
+  RebalanceDocument,
   RebalanceResponse,
   ReplicationDocument,
   StatusDocument,
 } from '../protocol/clusterDocuments.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
+import { UNKNOWN_ORIGIN } from '../security/audit.js';
 import { type Change, ChangeError } from '../topology/change.js';
 import { MAX_SPLIT_BYTES, type Member, memberOf } from '../topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
@@ -43,6 +44,7 @@ import {
   type ReplicaSource,
   replicationDocument,
 } from './responseBodies.js';
+import type { SettingsAdmin } from './settingsAdmin.js';
 import { parseResetRequest, resetChanges } from './shardReset.js';
 import { nameShards, type ShardView, shardViews } from './shardStatus.js';
 import { statusDocument } from './status.js';
@@ -53,7 +55,7 @@ export interface AdminDeps {
   readonly peers: ReplicaSource;
   readonly timers: Timers;
   readonly clock: Clock;
-  readonly thresholdPercent: number;
+  readonly settings: Pick<SettingsAdmin, 'change'>;
 }
 
 const noCluster = (): StatusError =>
@@ -87,7 +89,6 @@ function requireConsent(to: string, refusal: string | undefined): void {
 export class ClusterAdmin {
   readonly #deps: AdminDeps;
   readonly #proposals: PendingProposals;
-  readonly #settings: RebalanceSettings;
   readonly #startMs: number;
 
   constructor(deps: AdminDeps) {
@@ -95,7 +96,6 @@ export class ClusterAdmin {
     this.#startMs = deps.clock.monotonicMs();
     const { node, timers } = deps;
     const propose = (change: Change): void => node.metadata.propose(change);
-    this.#settings = new RebalanceSettings(node, deps.thresholdPercent);
     this.#proposals = new PendingProposals({ view: node.view, timers, propose });
     peerRpcOf(node).serve('stats', () => ({
       ...this.#ownStats(),
@@ -107,6 +107,11 @@ export class ClusterAdmin {
   #ownStats(): NodeStats {
     const { node, stats } = this.#deps;
     return { ...stats(), mayForgetCluster: node.mayForgetCluster() };
+  }
+
+  get #rebalanceSettings(): RebalanceDocument {
+    const { rebalancer, splitter } = this.#deps.node;
+    return { rate: rebalancer.bytesPerSecond, threshold: splitter.thresholdPercent };
   }
 
   nodes(): MembersDocument {
@@ -122,7 +127,7 @@ export class ClusterAdmin {
       ...ownershipOf(topology, placement, reports),
       splitting: reports && splitter.documentOf(reports),
       migration: rebalancer.clusterProgress(),
-      rebalance: this.#settings.document,
+      rebalance: this.#rebalanceSettings,
     };
   }
 
@@ -146,7 +151,7 @@ export class ClusterAdmin {
 
   async status(): Promise<StatusDocument> {
     const { node, clock } = this.#deps;
-    const { thresholdPercent } = this.#settings;
+    const { thresholdPercent } = node.splitter;
     const { gossip, view } = node;
     const nowMs = clock.monotonicMs();
     const members = gossip.members();
@@ -295,9 +300,15 @@ export class ClusterAdmin {
     const update = RebalanceRequest.safeParse(body ?? {}).data;
     if (update === undefined)
       throw badRequest('expected {"rate": <bytes per second>, "threshold": <percent>} or no body');
-    if ((update.rate ?? update.threshold) !== undefined) {
-      const unconfirmed = await this.#settings.broadcast(update);
-      return { isDone: true, document: { ...this.#settings.document, unconfirmed } };
+    const { rate, threshold } = update;
+    if ((rate ?? threshold) !== undefined) {
+      const settings = {
+        ...(rate && { 'rebalance-rate': rate }),
+        ...(threshold && { 'rebalance-threshold': threshold }),
+      };
+      const { nodes } = await this.#deps.settings.change({ settings }, UNKNOWN_ORIGIN);
+      const unconfirmed = nodes.filter((it) => it.outcome !== 'changed').map((it) => it.node);
+      return { isDone: true, document: { ...this.#rebalanceSettings, unconfirmed } };
     }
     const { gossip, view } = this.#deps.node;
     const { topology } = view;

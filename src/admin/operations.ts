@@ -14,10 +14,11 @@ import type {
   ReplicationDocument,
   StatusDocument,
 } from '../protocol/clusterDocuments.js';
-import type { ByNode, Diagnostics, KeyPage } from '../protocol/diagnostics.js';
+import type { ByNode, Diagnostics, KeyPage, SettingsOutcome } from '../protocol/diagnostics.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ScriptRequest } from '../redis/scripting/scriptCache.js';
+import type { Origin } from '../security/audit.js';
 import type { DiagnosticRequest, KeyListRequest, ThreadAction } from './diagnostics/messages.js';
 import type * as requests from './requestSchemas.js';
 import type { AckResult, ScanRequest, ScanResult } from './resp/messages.js';
@@ -48,6 +49,11 @@ interface AdminOperations extends ClusterChanges {
   getReplication: { args: null; result: ReplicationDocument };
   getMetrics: { args: { readonly scope: 'node' | 'cluster' }; result: MetricsPage };
   getStats: { args: null; result: StatsDocument };
+  /** `request` is a client's `SettingsRequest`, and the main thread validates it. */
+  changeSettings: {
+    args: { readonly request: unknown; readonly origin: Origin };
+    result: SettingsOutcome;
+  };
   scanKeys: { args: KeyListRequest; result: KeyPage };
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
   scripts: { args: ScriptRequest; result: string | undefined };

@@ -1,6 +1,8 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
+import type { SettingsChange } from '../config/runningSettings.js';
 import type { Family } from '../metrics/family.js';
+import type { Origin } from '../security/audit.js';
 import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodeStats } from './nodeStats.js';
@@ -11,6 +13,11 @@ interface PeerMethods {
   stats: { args: null; result: NodeStats };
   metrics: { args: null; result: readonly Family[] };
   report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
+  /** `refusal` is empty if the node has applied the change. */
+  changeSettings: {
+    args: { readonly change: SettingsChange; readonly origin: Origin };
+    result: { readonly refusal: string };
+  };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };
   /** Its argument names the members whose writes so far the node must have. */

@@ -1,6 +1,7 @@
 /** The bodies of the admin API's POST requests. The export names appear in `/openapi.json`. */
 import { z } from 'zod';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../config/clusterSettings.js';
+import { MAX_SETTING_NAME, MAX_SETTING_TEXT } from '../config/runningSettings.js';
 import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
 
 export const NodeChangeRequest = z.union([
@@ -31,6 +32,16 @@ export const RebalanceRequest = z.strictObject({
     .max(1000)
     .optional()
     .describe('How far a node may exceed its fair share, in percent.'),
+});
+
+export const SettingsRequest = z.strictObject({
+  settings: z
+    .record(
+      z.string().max(MAX_SETTING_NAME),
+      z.union([z.string().max(MAX_SETTING_TEXT), z.number(), z.null()]),
+    )
+    .describe('Values by name, as in flags. Null returns to the configured value.'),
+  node: z.string().max(64).optional().describe('The only node to change. By default, all members.'),
 });
 
 export const RecoverRequest = z.strictObject({

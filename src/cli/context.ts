@@ -19,6 +19,8 @@ export interface RunningNode {
   readonly decommissioned: Promise<void>;
   /** Decommissions the node if its StatefulSet was scaled down. Never rejects. */
   leaveIfScaledDown(): Promise<void>;
+  /** Applies the configuration that `load` returns, as far as it can. Never rejects. */
+  reload(load: () => Config): Promise<void>;
   /** Drains in-flight requests, closes client connections and releases all resources. */
   close(): Promise<void>;
 }

@@ -12,7 +12,7 @@ import { InputError } from '../base/errors.js';
 import type { ProtocolPorts } from '../config/config.js';
 import { isPortFree } from '../server/listeners/freePort.js';
 import { type Context, print, warn } from './context.js';
-import { SHUTDOWN_SIGNALS } from './shutdown.js';
+import { closedTerminals, SHUTDOWN_SIGNALS } from './shutdown.js';
 
 /** Port spacing between nodes. Each uses one port for clients and the next for gossip. */
 const PORT_STEP = 10;
@@ -89,15 +89,16 @@ function spawnNode(options: LocalClusterOptions, at: number, context: Context): 
 }
 
 /**
- * Forwards the first signal as SIGTERM and later ones as SIGKILL. Repeated SIGHUPs are ignored,
- * because closing a terminal sends several.
+ * Forwards the first signal as SIGTERM and later ones as SIGKILL. SIGHUP is forwarded as it is, so
+ * that the nodes reload, unless the terminal is closed. Closing it sends several.
  */
-function forwardSignals(processes: readonly NodeProcess[]): () => void {
+function forwardSignals(processes: readonly NodeProcess[], context: Context): () => void {
   let count = 0;
   const forward = (signal: NodeJS.Signals): void => {
     if (count > 0 && signal === 'SIGHUP') return;
-    count++;
-    for (const { child } of processes) child.kill(count === 1 ? 'SIGTERM' : 'SIGKILL');
+    const isReload = signal === 'SIGHUP' && closedTerminals(context).length === 0;
+    const forwarded = isReload ? signal : count++ === 0 ? 'SIGTERM' : 'SIGKILL';
+    for (const { child } of processes) child.kill(forwarded);
   };
   for (const signal of SHUTDOWN_SIGNALS) process.on(signal, forward);
   return () => {
@@ -135,7 +136,7 @@ export async function runLocalCluster(
   }
   await requirePorts(options);
   const processes = Array.from({ length: nodes }, (_, at) => spawnNode(options, at, context));
-  const unlisten = forwardSignals(processes);
+  const unlisten = forwardSignals(processes, context);
   const results = await Promise.all(processes.map(({ exited }) => exited));
   unlisten();
   return results.every((succeeded) => succeeded);

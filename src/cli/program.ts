@@ -27,7 +27,7 @@ const COMMANDS: readonly CommandEntry[] = [
   { name: 'serve', summary: 'start a node', load: () => import('./commands/serve.js') },
   {
     name: 'config',
-    summary: 'show the effective settings and their origins',
+    summary: 'show, check and change settings',
     load: () => import('./commands/config.js'),
   },
   { name: 'get', summary: 'print a value', load: () => import('./commands/get.js') },

@@ -2,25 +2,35 @@
  * Graceful shutdown of a serving process. The first signal drains in-flight requests; a further
  * SIGTERM or SIGINT kills the process by re-raising the signal. `process.exit` is not an option: it
  * tears down threads with open sockets, which aborts with a core dump.
+ *
+ * SIGHUP reloads the configuration, unless it comes from a terminal that has been closed.
  */
 
 import { closeSync, openSync } from 'node:fs';
 import { constants, devNull } from 'node:os';
 import { isatty } from 'node:tty';
+import { ignore } from '../base/ignore.js';
 import type { Timers } from '../base/timers.js';
+import type { Config } from '../config/config.js';
 import { type Context, type RunningNode, warn } from './context.js';
+
+/** The standard descriptors whose terminal has been closed. */
+export function closedTerminals({ stdin, stdout, stderr }: Context): number[] {
+  return [stdin, stdout, stderr].flatMap(({ isTTY }, descriptor) =>
+    isTTY === true && !isatty(descriptor) ? [descriptor] : [],
+  );
+}
 
 /**
  * Replaces the descriptors of closed terminals with /dev/null. On exit, Node restores terminal
  * settings and aborts if that fails, unless the descriptor now refers to another file. `open`
  * reuses the lowest free descriptor, which is the one just closed.
  */
-export function detachClosedTerminals({ stdin, stdout, stderr }: Context): void {
-  [stdin, stdout, stderr].forEach(({ isTTY }, descriptor) => {
-    if (isTTY !== true || isatty(descriptor)) return;
+export function detachClosedTerminals(context: Context): void {
+  for (const descriptor of closedTerminals(context)) {
     closeSync(descriptor);
     openSync(devNull, 'r+');
-  });
+  }
 }
 
 /**
@@ -28,7 +38,7 @@ export function detachClosedTerminals({ stdin, stdout, stderr }: Context): void 
  * kernel send it when a terminal closes.
  */
 const FORCE_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-/** Signals that start a graceful shutdown. */
+/** Signals that can start a graceful shutdown. */
 export const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
 /** Time allowed for closing, on top of draining, before shutdown counts as stuck. */
 const CLOSE_TIMEOUT_MS = 6_000;
@@ -39,6 +49,15 @@ type Signal = (typeof SHUTDOWN_SIGNALS)[number];
 function nextSignal(signals: readonly Signal[]): Promise<Signal> {
   return new Promise((resolve) => {
     for (const signal of signals) process.on(signal, () => resolve(signal));
+  });
+}
+
+/** Calls `reload` at each SIGHUP, and resolves at one that means that the terminal is closed. */
+function nextHangUp(reload: () => void, context: Context): Promise<Signal> {
+  return new Promise((resolve) => {
+    process.on('SIGHUP', () =>
+      closedTerminals(context).length > 0 ? resolve('SIGHUP') : reload(),
+    );
   });
 }
 
@@ -100,17 +119,21 @@ function shutdownMessage(cause: Exclude<ShutdownCause, Error>): string {
 
 /**
  * Starts a node and serves until a signal arrives or the node is decommissioned or fails, then
- * closes it. Rejects with the failure, if any. A signal during startup exits immediately.
+ * closes it. Rejects with the failure, if any. A signal during startup exits immediately, and a
+ * reload waits for the end of the startup.
  */
 export async function serveUntilSignal(
   start: () => Promise<RunningNode>,
+  load: () => Config,
   drainMs: number,
   timers: Timers,
   context: Context,
 ): Promise<void> {
   // Listen before starting: PID 1 in a container ignores signals that have no handler.
-  const signal = nextSignal(SHUTDOWN_SIGNALS);
-  const node = await Promise.race([start(), signal]);
+  const reload = (): void => void starting.then((node) => node.reload(load), ignore);
+  const signal = Promise.race([nextSignal(FORCE_SIGNALS), nextHangUp(reload, context)]);
+  const starting = start();
+  const node = await Promise.race([starting, signal]);
   if (typeof node === 'string') return exitBySignal(node, context);
   const left = node.decommissioned.then(() => 'decommissioned' as const);
   const cause: ShutdownCause = await Promise.race([signal, parentExit(), left, node.failure]);

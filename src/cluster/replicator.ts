@@ -11,7 +11,6 @@
  */
 
 import { coalesce } from '../base/coalesce.js';
-import { maskOfModes } from '../base/databases.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
@@ -143,7 +142,7 @@ export class Replicator {
       onPeerClearVersions: (versions) => this.#clusterClear.onPeerVersions(versions),
       isReadOnly: () => store.isRejectingWrites,
       hasUnsavedTopology: deps.hasUnsavedTopology,
-      refusingDatabases: maskOfModes(store.quotas, 'noeviction', 'volatile'),
+      canQuotaRefuse: (database) => store.canQuotaRefuse(database),
       isEmpty: store.stats().items === 0,
       lastContact: deps.lastContact,
       shutdownMarker: deps.shutdownMarker,

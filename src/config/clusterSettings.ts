@@ -1,7 +1,7 @@
 /** The cluster rows of the settings table. */
 import { formatDurationExactly } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, formatSizeExactly } from '../base/sizes.js';
 import { PARTITIONERS, type Partitioner, STRATEGIES, type Strategy } from './config.js';
 import {
   choiceField,
@@ -178,13 +178,15 @@ export const clusterSettings = {
     format: String,
     placeholder: 'percent',
     help: 'percentage above its fair share at which a node makes the cluster unbalanced',
+    isDynamic: true,
   } satisfies Setting<number>,
   'rebalance-rate': {
     schema: sizeField(MIGRATION_RATE_MIN, MIGRATION_RATE_MAX),
     defaultValue: () => 32 * 1024 * 1024,
-    format: formatSize,
+    format: formatSizeExactly,
     placeholder: 'size',
     help: 'maximum bytes per second that this node receives during migration',
+    isDynamic: true,
   } satisfies Setting<number>,
   'split-size': {
     schema: sizeField(0, 1024 ** 4),

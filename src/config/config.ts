@@ -10,6 +10,9 @@ export type Policy = (typeof POLICIES)[number];
 /** Maximum number of arenas per store; the arena index must fit in a byte. */
 export const ARENAS_MAX = 256;
 
+/** The highest value of `max-connections`. */
+export const MAX_CONNECTIONS = 1_000_000;
+
 /** The range of `item-size`. Above it, the table and the ghost take under 0.6 % of memory. */
 export const ITEM_BYTES = { min: 32, default: 208, max: 2048 } as const;
 
@@ -242,6 +245,22 @@ export interface LogOutputsConfig {
   readonly loki: LokiConfig | undefined;
 }
 
+/** Sources of a value, in order of precedence. */
+export const ORIGINS = ['runtime', 'flag', 'environment', 'file', 'default'] as const;
+
+export interface Origin {
+  readonly kind: (typeof ORIGINS)[number];
+  /** `run time`, `flag --port`, `environment ORLOP_PORT`, `file orlop.yaml` or `default`. */
+  readonly label: string;
+}
+
+/** A setting's validated value and its origin. */
+export interface ResolvedSetting {
+  readonly name: string;
+  readonly value: unknown;
+  readonly origin: Origin;
+}
+
 /** The complete, validated configuration of a node. */
 export interface Config {
   /** Listen address. Anything but loopback requires authentication. */
@@ -311,8 +330,8 @@ export interface Config {
   readonly logOutputs: LogOutputsConfig;
   readonly listener: ListenerKind;
   readonly cluster: ClusterConfig;
-  /** The settings that this was loaded from, for display, with secrets masked. */
-  readonly settings?: readonly Readonly<Record<'name' | 'value' | 'origin', string>>[];
+  /** The settings that this was made from, secrets included. */
+  readonly settings: readonly ResolvedSetting[];
 }
 
 /** The largest key plus record headers. */

@@ -98,5 +98,10 @@ export function textField(pattern: RegExp, message: string) {
   return z.string({ error: message }).regex(pattern, message);
 }
 
+/** Also accepts empty text, with which a setting that a lower layer gives is switched off. */
+export function orNone<Value>(schema: z.ZodType<Value>) {
+  return z.preprocess((raw) => (raw === '' ? undefined : raw), schema.optional());
+}
+
 /** The `format` of a text setting without a default. */
 export const showText = (value: string | undefined): string => value ?? '';

@@ -7,18 +7,9 @@ import { createRequire } from 'node:module';
 import type * as Yaml from 'yaml';
 import { InputError } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
+import type { Origin } from './config.js';
 import { readFile } from './readFile.js';
 import { SETTING_NAMES, type SettingName, type Values } from './settings.js';
-
-/** Sources of a value, in order of precedence. */
-export const ORIGINS = ['flag', 'environment', 'file', 'default'] as const;
-export type OriginKind = (typeof ORIGINS)[number];
-
-export interface Origin {
-  readonly kind: OriginKind;
-  /** `flag --port`, `environment ORLOP_PORT`, `file orlop.yaml` or `default`. */
-  readonly label: string;
-}
 
 /** A setting's value before validation. */
 export interface RawSetting {

@@ -5,8 +5,8 @@
 
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
-import type { ClusterConfig, Config } from './config.js';
-import { PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
+import type { ClusterConfig, Config, Origin, ProcessBudget, ResolvedSetting } from './config.js';
+import { ORIGINS, PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
 import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
 import {
@@ -16,8 +16,6 @@ import {
   fileLayer,
   flagLayer,
   type Layer,
-  ORIGINS,
-  type Origin,
   type RawSetting,
 } from './layers.js';
 import { toLogOutputs } from './logSettings.js';
@@ -38,7 +36,7 @@ export interface FormattedSetting {
   readonly origin: string;
 }
 
-function formatValue({ name, value }: EffectiveSetting): string {
+export function formatValue({ name, value }: EffectiveSetting): string {
   if (value === undefined) return '';
   const setting = getSetting(name);
   return setting.secret ? '********' : setting.format(value);
@@ -60,11 +58,8 @@ export interface ConfigSources {
   readonly machine?: Machine;
 }
 
-/** A setting's effective value and its origin. */
-export interface EffectiveSetting {
+export interface EffectiveSetting extends ResolvedSetting {
   readonly name: SettingName;
-  readonly value: unknown;
-  readonly origin: Origin;
 }
 
 /** A complete configuration, and the origin of each value. */
@@ -85,7 +80,8 @@ function readLayers(sources: ConfigSources): Layer[] {
   ];
 }
 
-function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
+/** Throws `InputError`. */
+export function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
   const result = getSetting(name).schema.safeParse(raw.value);
   if (result.success) return { name, value: result.data, origin: raw.origin };
   const reason = result.error.issues[0]?.message ?? 'is not valid';
@@ -200,8 +196,7 @@ function toProtocolPorts(values: Values): ProtocolPorts | undefined {
   return Object.fromEntries(names.map((name) => [name, values[`${name}-port`]]));
 }
 
-function toConfig(values: Values, { budget }: MemoryPlan): Config {
-  const keyFile = values['data-key-file'];
+function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings'> {
   return {
     host: values.host,
     port: values.port,
@@ -223,7 +218,6 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     fsync: values.fsync,
     onDiskFull: values['on-disk-full'],
     dataFileBytes: values['data-file-size'],
-    ...(keyFile === undefined ? {} : { dataKeys: readKeyFile(keyFile) }),
     ...optional('tierBytes', values.tier),
     ...optional('authToken', values['auth-token']),
     ...optional('usersFile', values['users-file']),
@@ -246,6 +240,17 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
   };
 }
 
+/** Checks the rules between the settings, and reads no file. Throws `InputError`. */
+export function configOf(settings: readonly EffectiveSetting[], budget: ProcessBudget): Config {
+  const entries = settings.map(({ name, value }) => [name, value]);
+  // Every setting is present and has passed the schema that `Values` is derived from.
+  const values = Object.fromEntries(entries) as Values;
+  validateSettings(values);
+  const config = { ...toConfig(values, budget), settings };
+  checkPlaintext(config);
+  return config;
+}
+
 /** Loads and validates the configuration. Throws `InputError`. */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
   const layers = readLayers(sources);
@@ -257,13 +262,10 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   resolveSecret(resolved, 'consul-token', readTokenFile);
   resolveSecret(resolved, 'log-loki-token', readTokenFile);
   const settings = [...resolved.values()];
-  const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
-  // Every setting is present and has passed the schema that `Values` is derived from.
-  const complete = values as unknown as Values;
-  validateSettings(complete);
-  const config = toConfig(complete, plan);
-  checkPlaintext(config);
-  return { config: { ...config, settings: formatSettings(settings) }, settings };
+  const config = configOf(settings, plan.budget);
+  const keyFile = resolved.get('data-key-file')?.value;
+  const dataKeys = typeof keyFile === 'string' ? readKeyFile(keyFile) : undefined;
+  return { config: { ...config, ...optional('dataKeys', dataKeys) }, settings };
 }
 
 /**

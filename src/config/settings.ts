@@ -16,6 +16,7 @@ import {
   LISTENERS,
   LOG_FORMATS,
   LOG_LEVELS,
+  MAX_CONNECTIONS,
   POLICIES,
 } from './config.js';
 import { discoverySettings } from './discoverySettings.js';
@@ -23,6 +24,7 @@ import {
   choiceField,
   durationField,
   integerField,
+  orNone,
   type Setting,
   showText,
   sizeField,
@@ -82,6 +84,7 @@ const network = {
     format: String,
     placeholder: 'policy',
     help: 'for an MSET or a transaction on several slots of a cluster: split, or refuse',
+    isDynamic: true,
   } satisfies Setting<(typeof CROSS_SLOT_POLICIES)[number]>,
   threads: {
     schema: integerField(0, 63),
@@ -136,12 +139,13 @@ const store = {
     help: 'reads after which s3fifo promotes an item to its main pool',
   } satisfies Setting<number>,
   quota: {
-    schema: textField(/\S/, 'must be a list such as 1=256mb,2=512mb:noeviction'),
+    schema: orNone(textField(/\S/, 'must be a list such as 1=256mb,2=512mb:noeviction')),
     defaultValue: () => undefined,
     format: showText,
     placeholder: 'quotas',
     help: 'memory reserved for databases, as DATABASE=SIZE[:noeviction|:volatile],…',
     isRepeatable: true,
+    isDynamic: true,
   } satisfies Setting<string | undefined>,
   'max-value': {
     schema: sizeField(1024, 512 * MIB),
@@ -166,6 +170,7 @@ const data = {
     format: String,
     placeholder: 'when',
     help: `when writes are synced to disk: ${FSYNC_POLICIES.join(', ')}`,
+    isDynamic: true,
   } satisfies Setting<(typeof FSYNC_POLICIES)[number]>,
   'on-disk-full': {
     schema: choiceField(DISK_FULL_POLICIES),
@@ -217,11 +222,12 @@ const access = {
 
 const limits = {
   'max-connections': {
-    schema: integerField(1, 1_000_000),
+    schema: integerField(1, MAX_CONNECTIONS),
     defaultValue: () => 16_384,
     format: String,
     placeholder: 'number',
     help: 'maximum number of open client connections',
+    isDynamic: true,
   } satisfies Setting<number>,
   'strong-memory': {
     schema: sizeField(MIB, GIB),
@@ -236,6 +242,7 @@ const limits = {
     format: String,
     placeholder: 'units',
     help: 'work that one request may do; a unit is about a microsecond of CPU time',
+    isDynamic: true,
   } satisfies Setting<number>,
   'max-pipelined': {
     schema: sizeField(MIB, 4 * GIB),
@@ -278,16 +285,17 @@ const limits = {
     format: formatDurationExactly,
     placeholder: 'time',
     help: 'requests that take at least this long enter the slow log',
+    isDynamic: true,
   } satisfies Setting<number>,
   'cors-origins': {
-    schema: textField(/./, ORIGINS_RULE).refine(
-      (it) => it.split(',').every(isOrigin),
-      ORIGINS_RULE,
+    schema: orNone(
+      textField(/./, ORIGINS_RULE).refine((it) => it.split(',').every(isOrigin), ORIGINS_RULE),
     ),
     defaultValue: () => undefined,
     format: showText,
     placeholder: 'origins',
     help: 'web origins that may use the REST API, such as https://app.example.com,…',
+    isDynamic: true,
   } satisfies Setting<Optional>,
 };
 
@@ -298,6 +306,7 @@ const log = {
     format: String,
     placeholder: 'level',
     help: `log level: ${LOG_LEVELS.join(', ')}`,
+    isDynamic: true,
   } satisfies Setting<(typeof LOG_LEVELS)[number]>,
   'log-format': {
     schema: choiceField(LOG_FORMATS),

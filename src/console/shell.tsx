@@ -10,6 +10,7 @@ import { KeysPage } from './keys/keysPage.tsx';
 import { OverviewPage } from './overview/overviewPage.tsx';
 import { ReferencePage } from './reference/referencePage.tsx';
 import { route } from './route.js';
+import { SettingsPage } from './settings/settingsPage.tsx';
 import { useStore } from './store.js';
 import { theme, toggleTheme } from './theme.js';
 import { Button } from './ui/button.tsx';
@@ -24,6 +25,7 @@ const PAGES = [
   { id: 'cluster', title: 'Cluster', Page: ClusterPage },
   KEYS,
   { id: 'diagnostics', title: 'Diagnostics', Page: DiagnosticsPage },
+  { id: 'settings', title: 'Settings', Page: SettingsPage },
   { id: 'api', title: 'API', Page: ReferencePage },
 ] as const;
 

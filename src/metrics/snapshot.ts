@@ -81,7 +81,6 @@ export interface ClusterSource {
 
 export interface LogSource {
   readonly walState: WalState;
-  readonly fsync: FsyncPolicy;
   /** Set if the disk tier is enabled. */
   readonly tier?: object | undefined;
   /** See `DataLog.issue`. */
@@ -114,10 +113,10 @@ export interface LogSnapshot {
 /** Names of the data log states, indexed by state number. */
 export const LOG_STATES = ['running', 'full', 'failed', 'closed', 'short', 'abandoned'] as const;
 
-function snapshotOf({ walState, fsync }: LogSource): LogSnapshot {
+function snapshotOf({ walState }: LogSource): LogSnapshot {
   const stats = WAL_COUNTERS.map((name) => [name, walState.counter(name)] as const);
   return {
-    fsync,
+    fsync: walState.fsync,
     state: LOG_STATES[walState.status],
     stats: Object.fromEntries(stats) as Record<WalCounter, number>,
   };

@@ -10,6 +10,7 @@ import {
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { collectClusterMetrics } from '../admin/peerStats.js';
+import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
@@ -36,12 +37,18 @@ type Operations = {
 export class AdminService {
   readonly #scripts = new NodeScripts();
   readonly #diagnostics: DiagnosticsService;
+  readonly #settings: SettingsAdmin;
   #sources: NodeSources;
   #admin: ClusterAdmin | undefined;
   #replicator: Replicator | undefined;
 
   /** The node is treated as standalone until `attachCluster` is called. */
-  constructor(sources: Omit<MetricSources, 'cluster'>, diagnostics: DiagnosticsService) {
+  constructor(
+    sources: Omit<MetricSources, 'cluster'>,
+    diagnostics: DiagnosticsService,
+    settings: SettingsAdmin,
+  ) {
+    this.#settings = settings;
     this.#sources = sources;
     this.#diagnostics = diagnostics;
   }
@@ -88,6 +95,7 @@ export class AdminService {
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
     },
     getStats: () => this.#stats(),
+    changeSettings: ({ request, origin }) => this.#settings.change(request, origin),
     scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
     diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
     scripts: (request) => this.#scripts.handle(request),

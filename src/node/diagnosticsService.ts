@@ -10,13 +10,13 @@ import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason } from '../cluster/replication/completeness.js';
 import { maxLagMs, type PeerLag } from '../cluster/replication/peerLag.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
-import type { Config } from '../config/config.js';
+import type { RunningSettings } from '../config/runningSettings.js';
 import type { SharedState } from '../pipeline/counters.js';
 import type { ServerThread } from '../server/serverThread.js';
 import type { Store } from '../store/store.js';
 
 export interface DiagnosticsServiceDeps extends Pick<DiagnosticsDeps, 'view' | 'logLines'> {
-  readonly config: Config;
+  readonly settings: () => RunningSettings;
   readonly store: Store;
   readonly shared: SharedState;
   /** The main thread's. */
@@ -65,7 +65,7 @@ export class DiagnosticsService {
 
   async #create(): Promise<NodeDiagnostics> {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
-    const { config, store, thread, view, logLines, inspectIoThreads, progress } = this.#deps;
+    const { settings, store, thread, view, logLines, inspectIoThreads, progress } = this.#deps;
     return new NodeDiagnostics({
       view,
       logLines,
@@ -73,8 +73,8 @@ export class DiagnosticsService {
       timers: systemTimers,
       history: this.#history,
       runId: store.runId,
-      settings: config.settings ?? [],
-      slowlogThresholdMs: config.slowlogThresholdMs,
+      settings: () => settings().describe(),
+      slowlogThresholdMs: () => settings().config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
       inspectThreads: async (topic) => [thread.inspect(topic), ...(await inspectIoThreads(topic))],
       incompleteReason: () => incompleteReason(progress, view),

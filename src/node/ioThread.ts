@@ -21,6 +21,7 @@ import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { WalState } from '../persistence/wal/walState.js';
 import { SharedState } from '../pipeline/counters.js';
+import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';
 import type { ThreadListener } from '../server/listeners/listener.js';
@@ -144,12 +145,18 @@ export class IoThread {
     else if (message.kind === 'act')
       this.#post({ kind: 'report', id: message.id, report: this.#thread.act(message.action) });
     else if (message.kind === 'policy') this.#thread.setPolicy(message.policy);
+    else if (message.kind === 'limits') this.#setLimits(message.limits);
     else if (message.kind === 'keys') this.#thread.replaceKeys(message.keys);
     else if (message.kind === 'drain') void this.#drain(message.drainMs, message.scope);
     else if (message.kind === 'tls') this.#replaceTls(message.tls);
     else if (message.kind === 'close') void this.#close();
     else if (message.kind === 'ping') this.#post({ kind: 'pong' });
     else throw new Error(message.reason);
+  }
+
+  #setLimits(limits: Limits): void {
+    this.#thread.setLimits(limits);
+    this.#post({ kind: 'limitsApplied' });
   }
 
   #replaceTls(tls: TlsCredentials): void {

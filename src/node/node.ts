@@ -8,8 +8,10 @@
 
 import type { Logger } from 'pino';
 import { ClusterAdmin } from '../admin/admin.js';
+import { peerRpcOf } from '../admin/peerMethods.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
 import { type NotReadyReason, notReadyReason } from '../admin/readiness.js';
+import { SettingsAdmin } from '../admin/settingsAdmin.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
@@ -58,6 +60,7 @@ import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import type { RecentLogs } from './recentLogs.js';
+import { reconfigure } from './reconfigure.js';
 import { nodeStatusOf, type ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
@@ -86,6 +89,11 @@ export interface Node {
    * long as the migration. Otherwise does nothing. Call it before `close`. Never rejects.
    */
   leaveIfScaledDown(): Promise<void>;
+  /**
+   * Applies the dynamic settings of the configuration that `load` returns, and logs those that need
+   * a restart. If `load` throws, nothing changes. Never rejects.
+   */
+  reload(load: () => Config): Promise<void>;
   /** Drains in-flight requests for at most `drainMs`, closes connections and frees resources. */
   close(): Promise<void>;
 }
@@ -168,7 +176,9 @@ class RunningNode implements Node {
   readonly failure: Promise<Error>;
   readonly decommissioned: Promise<void>;
   readonly threads: number;
+  /** As at the start. `#settings` has the current values. */
   readonly #config: Config;
+  readonly #settings: SettingsAdmin;
   readonly #listenerFactory: ListenerFactory;
   readonly #log: Logger;
   readonly #recentLogs: RecentLogs;
@@ -228,6 +238,7 @@ class RunningNode implements Node {
       this.#resolveDecommissioned = resolve;
     });
     this.#store = store;
+    store.setMaxWork(config.maxWork);
     this.#dataLog = dataLog;
     this.#loadingServer = loadingServer;
     this.#sharedState = SharedState.create(this.threads + 1);
@@ -254,6 +265,7 @@ class RunningNode implements Node {
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
+    this.#settings = this.#createSettings();
     this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
     new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
@@ -319,9 +331,36 @@ class RunningNode implements Node {
     });
   }
 
+  #createSettings(): SettingsAdmin {
+    const parts = () => ({
+      log: this.#log,
+      security: this.#security,
+      thread: this.#thread,
+      threads: this.threads,
+      supervisor: this.#supervisor,
+      dataLog: this.#dataLog,
+      cluster: this.#cluster,
+      recoveryGate: this.#replicator?.repairs.recoveryGate,
+    });
+    return new SettingsAdmin({
+      config: this.#config,
+      view: this.#view,
+      log: this.#log,
+      writeAudit: (event) => this.#security.writeAudit(event),
+      apply: async (next, previous) => {
+        if (this.#closing !== undefined) throw new Error('the node is shutting down');
+        await reconfigure(parts(), next, previous);
+      },
+    });
+  }
+
+  reload(load: () => Config): Promise<void> {
+    return this.#settings.reload(load);
+  }
+
   #createDiagnostics(): DiagnosticsService {
     return new DiagnosticsService({
-      config: this.#config,
+      settings: () => this.#settings.current,
       store: this.#store,
       shared: this.#sharedState,
       view: this.#view,
@@ -355,7 +394,7 @@ class RunningNode implements Node {
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
     };
-    return new AdminService(sources, this.#diagnostics);
+    return new AdminService(sources, this.#diagnostics, this.#settings);
   }
 
   /** Fatal: the main thread has failed, or an I/O thread that cannot be replaced. */
@@ -373,6 +412,7 @@ class RunningNode implements Node {
     this.#logging.node = expectedNodeName(this.#config, this.port);
     this.#sweeper.start();
     await this.#join();
+    this.#settings.start(this.#cluster && peerRpcOf(this.#cluster));
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
     if (this.#isMember) await this.#becomeReady();
     else {
@@ -429,7 +469,7 @@ class RunningNode implements Node {
       timers: this.#timers,
       clock: this.#clock,
       peers: replicator,
-      thresholdPercent: this.#config.cluster.rebalancePercent,
+      settings: this.#settings,
       stats: this.#adminService.nodeStats,
     });
     this.#adminService.attachCluster(cluster, admin);

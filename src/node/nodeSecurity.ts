@@ -4,7 +4,11 @@ import type { Runtime } from '../base/runtime.js';
 import type { Config } from '../config/config.js';
 import { restrictsAccess, type SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
-import { createSharedTables, type SharedTables } from '../security/rateLimitTables.js';
+import {
+  createSharedTables,
+  growConnectionTable,
+  type SharedTables,
+} from '../security/rateLimitTables.js';
 import { PolicyWatcher } from '../security/securityPolicy.js';
 
 const HASH_KEY_BYTES = 32;
@@ -16,11 +20,16 @@ export class NodeSecurity extends PolicyWatcher {
   /** Throws `InputError` for a broken file. */
   constructor(config: Config, log: Logger, { timers, random }: Runtime) {
     super(config, timers, log);
-    const connections = config.firewallFile === undefined ? 0 : config.maxConnections;
-    this.#tables = createSharedTables(connections, random.bytes(HASH_KEY_BYTES));
-    // A quieter log level must not switch off the audit log.
-    const level = config.logLevel === 'silent' ? 'silent' : 'info';
-    this.#auditLog = log.child({ audit: true }, { level });
+    this.#tables = createSharedTables(0, random.bytes(HASH_KEY_BYTES));
+    this.#auditLog = log.child({ audit: true });
+    this.configure(config);
+  }
+
+  /** Applies the dynamic settings. */
+  configure({ firewallFile, maxConnections, logLevel }: Config): void {
+    if (firewallFile !== undefined) growConnectionTable(this.#tables, maxConnections);
+    // The audit log is off only as long as the node has been silent from its start.
+    if (logLevel !== 'silent') this.#auditLog.level = 'info';
   }
 
   /** For a thread that starts now. Undefined if every client may do everything. */

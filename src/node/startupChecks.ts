@@ -4,13 +4,21 @@ import { budgetWarning } from '../config/processBudget.js';
 import type { Limits } from '../pipeline/limits.js';
 
 /** Warns at startup about limits that exceed the machine's and would only fail under load. */
-export function checkResourceLimits(config: Config, { maxConnections }: Limits, log: Logger): void {
+export function checkResourceLimits(config: Config, limits: Limits, log: Logger): void {
   const { memoryBytes } = config;
   const { limitBytes: machineBytes, requiredBytes } = config.budget;
   const warning = budgetWarning(config);
   if (memoryBytes > machineBytes) {
     log.warn({ memoryBytes, machineBytes }, 'configured memory exceeds the memory of this machine');
   } else if (warning !== undefined) log.warn({ requiredBytes, machineBytes }, warning);
+  checkConnectionLimit(config, limits, log);
+}
+
+export function checkConnectionLimit(
+  config: Config,
+  { maxConnections }: Limits,
+  log: Logger,
+): void {
   if (maxConnections < config.maxConnections) {
     const wanted = config.maxConnections;
     log.warn(

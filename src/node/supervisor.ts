@@ -43,6 +43,7 @@ import type { PortTargets } from './threadPorts.js';
 export interface SupervisorDeps {
   readonly store: StoreHandle;
   readonly sharedState: SharedState;
+  /** The main thread's, which change in place. A thread starts with a copy. */
   readonly limits: Limits;
   readonly security: NodeSecurity;
   readonly listenerName: ListenerName;
@@ -94,6 +95,8 @@ interface Thread {
   /** Why it has failed, if it has. */
   failure: string | undefined;
   drained: boolean;
+  /** The `limits` messages that it has yet to apply. */
+  pendingLimits: number;
 }
 
 /** Node's exit terminates and joins all threads, which with a stuck one would abort or hang. */
@@ -163,7 +166,6 @@ export class Supervisor {
     const { store, sharedState, limits, security, dataLog, clusterState } = this.#deps;
     const log = dataLog && {
       walState: dataLog.walState.buffer,
-      fsync: dataLog.fsync,
       secrets: dataLog.secrets,
       tier: dataLog.tier,
     };
@@ -206,6 +208,7 @@ export class Supervisor {
       isAttached: false,
       failure: undefined,
       drained: false,
+      pendingLimits: 0,
     };
     this.#threads.set(lane, thread);
     worker.on('message', (message: FromIoThread) => this.#receive(thread, message));
@@ -226,6 +229,7 @@ export class Supervisor {
     else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
     else if (message.kind === 'report') this.#inspections.get(message.id)?.(message.report);
     else if (message.kind === 'pong') this.#onHeartbeat(thread);
+    else if (message.kind === 'limitsApplied') thread.pendingLimits--;
     else if (message.kind === 'drained') thread.drained = true;
     else void thread.worker.terminate();
     this.#notify();
@@ -269,6 +273,16 @@ export class Supervisor {
       this.#inspections.set(id, finish);
       this.#post(thread, message(id));
     });
+  }
+
+  /**
+   * Resolves once all threads have the current limits. A stuck thread is not waited for, and
+   * applies them when it runs again.
+   */
+  async sendLimits(): Promise<void> {
+    for (const thread of this.#threads.values()) thread.pendingLimits++;
+    this.#broadcast({ kind: 'limits', limits: this.#deps.limits });
+    await this.#waitUntil(() => this.#responsive.every(({ pendingLimits }) => pendingLimits === 0));
   }
 
   /** Makes all threads use `tls` for new connections. */

@@ -8,7 +8,7 @@ import type {
   AdminResult,
 } from '../admin/operations.js';
 import type { SerializedClusterState } from '../cluster/sharedClusterState.js';
-import type { FsyncPolicy, PortProtocol } from '../config/config.js';
+import type { PortProtocol } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { SecurityState } from '../security/accessControl.js';
@@ -45,7 +45,6 @@ export interface IoThreadData {
   readonly log:
     | {
         readonly walState: SharedArrayBuffer;
-        readonly fsync: FsyncPolicy;
         readonly secrets: readonly Uint8Array[];
         readonly tier: TierSource | undefined;
       }
@@ -79,6 +78,7 @@ export type FromIoThread =
   | { readonly kind: 'report'; readonly id: number; readonly report: unknown }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
   | { readonly kind: 'pong' }
+  | { readonly kind: 'limitsApplied' }
   /** The thread has stopped serving and waits for `close`. */
   | { readonly kind: 'failed'; readonly reason: string; readonly stack: string | undefined }
   /** The connections in the drain's scope are closed. */
@@ -102,6 +102,8 @@ export type ToIoThread =
   | { readonly kind: 'inspect'; readonly id: number; readonly topic: ThreadTopic }
   | { readonly kind: 'act'; readonly id: number; readonly action: ThreadAction }
   | { readonly kind: 'policy'; readonly policy: SecurityPolicy }
+  /** Settings have changed. */
+  | { readonly kind: 'limits'; readonly limits: Limits }
   /** The cluster keys were rotated. */
   | { readonly kind: 'keys'; readonly keys: readonly Uint8Array[] }
   /** The TLS files were reloaded. */

@@ -52,8 +52,7 @@ export interface LogDiskSpace extends DiskSpace {
 const THREAD_FILE = ['dist', 'workers', 'log.js'] as const;
 
 export class DataLog {
-  readonly fsync: FsyncPolicy;
-  readonly walState = WalState.create();
+  readonly walState: WalState;
   readonly #deps: DataLogDeps;
   readonly #opened: OpenedLog;
   #thread: { readonly worker: Worker; readonly commands: MessagePort } | undefined;
@@ -75,7 +74,7 @@ export class DataLog {
   private constructor(deps: DataLogDeps, opened: OpenedLog) {
     this.#deps = deps;
     this.#opened = opened;
-    this.fsync = deps.fsync;
+    this.walState = WalState.create(deps.fsync);
   }
 
   /** Locks and opens the data directory. Throws `InputError` or `LogDamageError`. */
@@ -159,7 +158,7 @@ export class DataLog {
    * lanes.
    */
   async start(store: Store, { jobs, lane, tierLane }: DataLogStartOptions): Promise<void> {
-    const { folder, fsync, onDiskFull, fileBytes } = this.#deps;
+    const { folder, onDiskFull, fileBytes } = this.#deps;
     this.#jobs = jobs;
     this.#store = store;
     const { port1, port2 } = new MessageChannel();
@@ -168,7 +167,6 @@ export class DataLog {
       walState: this.walState.buffer,
       folder,
       manifest: encodeManifest(this.#opened.manifest),
-      fsync,
       onDiskFull,
       fileBytes,
       secrets: this.secrets,

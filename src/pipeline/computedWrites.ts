@@ -31,7 +31,7 @@ import type { Deliver, Stage } from './stage.js';
 export interface ComputedWritesDeps extends CallRunnerDeps {
   readonly store: Pick<
     Store,
-    'clearVersions' | 'quotas' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
+    'clearVersions' | 'canQuotaRefuse' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
   >;
   readonly turns: FairQueue;
   readonly nextDot: () => Dot;

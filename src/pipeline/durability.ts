@@ -11,6 +11,9 @@
  *                      ▼                                                           │
  *               held [sync sequence] ────────── that sequence is durable ──────────┘
  *
+ * The policy can change at any time. A write waits if it was `always` when the write ran, or is
+ * when its response arrives here. The log thread syncs for such a write under any policy.
+ *
  * While the disk is full or has failed, the core rejects writes. Held acknowledgements are then
  * replaced by the same status: their writes were applied but may not survive. When space is only
  * low they keep waiting, because accepted writes are still flushed.
@@ -30,13 +33,16 @@ export interface DurabilityDeps {
 }
 
 interface HeldForSync extends Held {
-  readonly syncSequence: number;
+  /** Undefined if it waits only for earlier responses of its session. */
+  readonly syncSequence: number | undefined;
 }
 
 export class Durability implements Stage {
   readonly #deps: DurabilityDeps;
   readonly #held: HoldQueue<HeldForSync>;
   #syncSequence = 0;
+  /** That of the latest execution under `always`, until it is known to be durable. */
+  #promisedSequence: number | undefined;
   /** The log's progress counter at the last release. */
   #seenProgress = 0;
   /** The sync sequence that the log thread was last woken for. */
@@ -54,24 +60,35 @@ export class Durability implements Stage {
 
   /** Records the group commit that will cover the writes just executed. */
   executed(): void {
-    this.#syncSequence = this.#deps.walState.syncSequence();
+    const { walState } = this.#deps;
+    this.#syncSequence = walState.syncSequence();
+    if (walState.fsync === 'always') this.#promisedSequence = this.#syncSequence;
+  }
+
+  /** The commit that the acknowledgement of a write must wait for, if any. */
+  #requiredSequence(): number | undefined {
+    const { walState } = this.#deps;
+    if (walState.fsync === 'always') return this.#syncSequence;
+    if (this.#promisedSequence !== undefined && walState.isDurable(this.#promisedSequence))
+      this.#promisedSequence = undefined;
+    return this.#promisedSequence;
   }
 
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
     // With many connections, delivering one tick's responses takes longer than an fsync.
     if (!this.idle && this.#deps.walState.progress !== this.#seenProgress) this.release();
-    if (!this.#held.holds(session) && !acknowledgesWrite(responses)) {
-      return this.#deps.deliver(session, responses, closeCode);
-    }
-    return this.#hold(session, responses.slice(), closeCode);
+    const syncSequence = this.#requiredSequence();
+    if (this.#held.holds(session) || (syncSequence !== undefined && acknowledgesWrite(responses)))
+      return this.#hold({ session, responses: responses.slice(), closeCode, syncSequence });
+    return this.#deps.deliver(session, responses, closeCode);
   }
 
-  #hold(session: Session, responses: Uint8Array, closeCode: number): boolean {
-    const { walState } = this.#deps;
-    this.#held.push({ session, responses, closeCode, syncSequence: this.#syncSequence });
-    if (this.#wokenFor !== this.#syncSequence) {
-      this.#wokenFor = this.#syncSequence;
-      walState.wake();
+  #hold(entry: HeldForSync): boolean {
+    const { session, syncSequence } = entry;
+    this.#held.push(entry);
+    if (this.#wokenFor !== syncSequence) {
+      this.#wokenFor = syncSequence;
+      this.#deps.walState.requestSync();
     }
     if (!this.#watching) {
       this.#watching = true;
@@ -84,8 +101,12 @@ export class Durability implements Stage {
     const { walState } = this.#deps;
     const { progress } = walState;
     this.release();
-    if (this.idle) this.#watching = false;
-    else walState.onProgress(progress, () => this.#watch());
+    if (this.idle) {
+      this.#watching = false;
+      return;
+    }
+    if (walState.fsync !== 'always') walState.requestSync();
+    walState.onProgress(progress, () => this.#watch());
   }
 
   /** Delivers the held responses that are durable or can no longer become so. */
@@ -96,7 +117,7 @@ export class Durability implements Stage {
     // Accepted writes are still flushed when space is low.
     const errorStatus = status === LOW_SPACE ? 0 : readOnlyStatusFor(status);
     this.#held.release(({ responses, syncSequence }) => {
-      if (walState.isDurable(syncSequence)) return responses;
+      if (syncSequence === undefined || walState.isDurable(syncSequence)) return responses;
       return errorStatus === 0 ? undefined : failWrites(responses, errorStatus);
     });
   }

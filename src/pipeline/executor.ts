@@ -26,7 +26,6 @@
 
 import type { Clock } from '../base/clock.js';
 import type { Timer, Timers } from '../base/timers.js';
-import type { FsyncPolicy } from '../config/config.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
@@ -48,7 +47,6 @@ const WAITER_CHECK_MS = 100;
 /** The parts of the data log that a server thread needs. */
 export interface LogLink {
   readonly walState: WalState;
-  readonly fsync: FsyncPolicy;
   /** Encryption keys, the current one first; empty if the log is not encrypted. */
   readonly secrets: readonly Uint8Array[];
   /** Set if the disk tier is enabled. */

@@ -48,12 +48,12 @@ function costOf({ opcode, flags, at, end }: RequestReader): number {
 
 export class SlowLog {
   readonly clock: Clock;
-  readonly #thresholdMs: number;
+  thresholdMs: number;
   readonly #entries: SlowRequest[] = [];
 
   constructor(clock: Clock, thresholdMs: number) {
     this.clock = clock;
-    this.#thresholdMs = thresholdMs;
+    this.thresholdMs = thresholdMs;
   }
 
   /** The oldest first. */
@@ -76,7 +76,7 @@ export class SlowLog {
     executedMs: number,
   ): void {
     const durationMs = this.clock.nowMs() - arrivalMs;
-    if (durationMs >= this.#thresholdMs) this.#logBatch(lane, sessions, executedMs, durationMs);
+    if (durationMs >= this.thresholdMs) this.#logBatch(lane, sessions, executedMs, durationMs);
   }
 
   #logBatch(
@@ -109,7 +109,7 @@ export class SlowLog {
 
   /** Call when the current request of `frame`, a CALL, has run without a pause for `elapsedMs`. */
   onCall(source: Source, frame: Uint8Array, request: RequestReader, elapsedMs: number): void {
-    if (elapsedMs < this.#thresholdMs || source.principal.kind === 'node') return;
+    if (elapsedMs < this.thresholdMs || source.principal.kind === 'node') return;
     const key = sampledKey(frame, request.keyAt, request.valueAt);
     const duration_ms = Math.floor(elapsedMs);
     this.#add(source, request.opcode, { duration_ms, phase: 'execution', batch: 1, key });
@@ -118,7 +118,7 @@ export class SlowLog {
   /** Call when responses are released that have been held since `heldMs` on the monotonic clock. */
   onReleased(source: Source, responses: Uint8Array, heldMs: number): void {
     const durationMs = Math.floor(this.clock.monotonicMs() - heldMs);
-    if (durationMs < this.#thresholdMs || source.principal.kind === 'node') return;
+    if (durationMs < this.thresholdMs || source.principal.kind === 'node') return;
     const reader = new ResponseReader();
     let opcode: number | undefined;
     let batch = 0;

@@ -48,6 +48,9 @@ export interface Diagnostics {
   readonly config: Report<typeof schemas.Settings>;
 }
 
+/** `POST /v1/settings`: the outcome on each node. */
+export type SettingsOutcome = DocumentOf<typeof schemas.SettingsOutcome>;
+
 /** A key in JSON. Only the diagnostics truncate it. */
 export type JsonKey = Omit<Diagnostics['bigkeys']['keys'][number], 'bytes'>;
 export type OptionalKey = { readonly [Name in keyof JsonKey]?: JsonKey[Name] | undefined };

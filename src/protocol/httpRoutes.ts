@@ -58,6 +58,7 @@ const ROWS = {
   getClients: ['GET', '/v1/diagnostics/clients', 'clients', 'monitor', 'route'],
   getLogs: ['GET', '/v1/diagnostics/logs', 'logs', 'monitor', 'route'],
   getSettings: ['GET', '/v1/diagnostics/config', 'config', 'monitor', 'route'],
+  changeSettings: ['POST', '/v1/settings', 'change_config', 'admin', 'route'],
   backUp: ['POST', '/cache/backup', 'backup', 'admin', 'route'],
   getBackupSource: ['GET', '/cache/backup/source', 'backup_source', 'monitor', 'route'],
   restore: ['POST', '/cache/restore', 'restore', 'admin', 'route'],

@@ -250,7 +250,23 @@ export const Logs = byNode({
   }),
 });
 
-export const Settings = byNode({ settings: listOf(fields(string, 'name value origin')) });
+export const Settings = byNode({
+  settings: listOf({
+    ...fields(string, 'name value origin help'),
+    dynamic: z.boolean().describe('Whether it can change without a restart.'),
+    after_restart: string.optional().describe('Present if a restart would change the value.'),
+  }),
+});
+
+export const SettingsOutcome = z.object({
+  nodes: listOf({
+    node: string,
+    outcome: z
+      .enum(['changed', 'refused', 'down', 'unknown'])
+      .describe('A node that is `down` was not asked. With `unknown`, it did not respond.'),
+    reason: string.optional().describe('Unless the outcome is `changed`.'),
+  }),
+});
 
 export const BackupSource = z.object({
   node: string.describe('Empty if the node is standalone.'),

@@ -35,6 +35,8 @@ export interface AuditEvent {
   /** The path of an administrative HTTP request, and the status of its reply. */
   readonly path?: string;
   readonly status?: number | undefined;
+  /** The new values of the settings that an action has changed. */
+  readonly settings?: Readonly<Record<string, string>>;
   /** How many events this line stands for, if more than one. */
   readonly count?: number;
 }
@@ -43,6 +45,7 @@ export interface AuditEvent {
 export type Origin = Pick<AuditEvent, 'user' | 'address'>;
 
 export const UNKNOWN_USER = '-';
+export const UNKNOWN_ORIGIN: Origin = { user: UNKNOWN_USER, address: '-' };
 
 /** Lines per second and thread. An attacker must not be able to fill the disk. */
 const LINES_PER_SECOND = { login: 100, refusal: 10, revocation: 100 } as const;
@@ -85,7 +88,7 @@ export class AuditLog {
     this.#windows.set(kind, window);
     if (window.lines++ < maxLines) return true;
     if (window.omitted++ > 0) return false;
-    const summary = { event, outcome, user: UNKNOWN_USER, address: '-', ...(rule && { rule }) };
+    const summary = { event, outcome, ...UNKNOWN_ORIGIN, ...(rule && { rule }) };
     const summarize = (): void => {
       if (this.#windows.get(kind) === window) this.#windows.delete(kind);
       write({ ...summary, count: window.omitted });

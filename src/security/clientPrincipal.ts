@@ -1,4 +1,4 @@
-import type { AuditEvent, AuditLog, Origin, Rule } from './audit.js';
+import { type AuditEvent, type AuditLog, type Origin, type Rule, UNKNOWN_ORIGIN } from './audit.js';
 import type { Identity } from './authenticator.js';
 import { type CallLimits, DEFAULT_USER } from './callLimits.js';
 import type { ClientLimits, Firewall } from './firewall.js';
@@ -119,6 +119,11 @@ const ALL_KEYS = new KeyScope(['']);
 /** Only a client's roles restrict the keys that it may read. */
 export function readableKeys(principal: Principal | undefined): KeyScope {
   return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
+}
+
+/** For the audit log. A node without access control does not know its clients. */
+export function originOf(principal: Principal): Origin {
+  return principal instanceof ClientPrincipal ? principal.origin : UNKNOWN_ORIGIN;
 }
 
 /** The user that shared resources are accounted to. Clients without a name count as one. */

@@ -56,6 +56,7 @@ export interface Operation {
 const SPECIAL_FLAGS = FLAG_PEEK | FLAG_RETURN_OLD;
 /** Commands that are also denied with any of the commands whose work they can do. */
 const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
+  change_config: ['config'],
   lease: ['get', 'set'],
   fill: ['set'],
   elements: ['get', 'call'],

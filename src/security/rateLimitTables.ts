@@ -2,7 +2,9 @@
  * The firewall's state in shared memory, so that a limit applies to the node and not to each of its
  * threads. Entries are identified by a keyed 32-bit hash of an address or a user, which is never 0.
  */
+/// <reference lib="es2024.sharedmemory" />
 import { backoffMs } from '../base/backoff.js';
+import { MAX_CONNECTIONS } from '../config/config.js';
 
 const SLOTS = 16_384;
 const WAYS = 8;
@@ -136,12 +138,12 @@ export class ConnectionTable {
   readonly #owners: Int32Array<SharedArrayBuffer>;
   readonly #owner: number;
 
-  constructor(buffer: SharedArrayBuffer, lane: number) {
-    const entries = buffer.byteLength / 8;
-    this.#keys = new Int32Array(buffer, 0, entries);
-    this.#owners = new Int32Array(buffer, entries * 4, entries);
+  constructor({ keys, owners }: SharedTables['connections'], lane: number) {
+    // Without a length, the views grow with their buffers.
+    this.#keys = new Int32Array(keys);
+    this.#owners = new Int32Array(owners);
     this.#owner = lane + 1;
-    for (let entry = 0; entry < entries; entry++) {
+    for (let entry = 0; entry < this.#keys.length; entry++) {
       if (this.#owners[entry] === this.#owner) this.remove(entry);
     }
   }
@@ -177,15 +179,27 @@ export interface SharedTables {
   readonly hashKey: Uint8Array;
   readonly rates: SharedArrayBuffer;
   readonly logins: SharedArrayBuffer;
-  readonly connections: SharedArrayBuffer;
+  readonly connections: Readonly<Record<'keys' | 'owners', SharedArrayBuffer>>;
+}
+
+/** A connection has an entry for its address and one for its user. */
+const BYTES_PER_CONNECTION = 2 * Int32Array.BYTES_PER_ELEMENT;
+
+/** Makes room for `maxConnections` on all threads. The table never shrinks. */
+export function growConnectionTable({ connections }: SharedTables, maxConnections: number): void {
+  // The owners go first, because an entry is in use as soon as its key exists.
+  for (const buffer of [connections.owners, connections.keys])
+    buffer.grow(Math.max(buffer.byteLength, maxConnections * BYTES_PER_CONNECTION));
 }
 
 export function createSharedTables(maxConnections: number, hashKey: Uint8Array): SharedTables {
+  const maxByteLength = MAX_CONNECTIONS * BYTES_PER_CONNECTION;
+  const column = () =>
+    new SharedArrayBuffer(maxConnections * BYTES_PER_CONNECTION, { maxByteLength });
   return {
     hashKey,
     rates: new SharedArrayBuffer(TimeTable.BYTES),
     logins: new SharedArrayBuffer(TimeTable.BYTES),
-    // A connection has an entry for its address and one for its user.
-    connections: new SharedArrayBuffer(2 * maxConnections * 8),
+    connections: { keys: column(), owners: column() },
   };
 }

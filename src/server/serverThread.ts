@@ -272,6 +272,7 @@ export class ServerThread implements ExchangeHost {
   /** Applies changed settings, also to open connections. */
   setLimits(limits: Limits): void {
     updateLimits(this.limits, limits);
+    this.#slowLog.thresholdMs = limits.slowlogThresholdMs ?? Number.POSITIVE_INFINITY;
   }
 
   /** Applies reloaded users, keys or firewall rules, also to open connections. */

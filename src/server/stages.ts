@@ -70,7 +70,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
           deliver,
         }),
     );
-  if (log?.fsync === 'always') {
+  if (log) {
     pipeline.use((deliver) => new Durability({ walState: log.walState, maxHeldBytes, deliver }));
   }
   if (cluster === undefined || acks === undefined) return pipeline;

@@ -2,18 +2,12 @@
  * An arena is one shared WebAssembly memory holding items and their hash table, plus the compiled
  * core that operates on it. Each thread accesses it through its own lane.
  */
-import {
-  type ClearVersions,
-  DATABASES,
-  maskOfModes,
-  NO_CLEARS,
-  QUOTA_MODES,
-  type Quota,
-} from '../base/databases.js';
+import { type ClearVersions, DATABASES, NO_CLEARS, type Quota } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { formatSize, MIB } from '../base/sizes.js';
 import { ITEM_BYTES, type Policy } from '../config/config.js';
+import { ArenaQuotas } from './arenaQuotas.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
 import { type ArenaGeometry, computeGeometry, type GeometryOptions } from './geometry.js';
@@ -87,13 +81,13 @@ export interface ArenaHandle {
   readonly memory: WasmMemory;
   readonly module: WasmModule;
   readonly geometry: ArenaGeometry;
-  readonly quotas: readonly Quota[];
 }
 
 const FEED_BITS = { log: 'FEED_LOG', peers: 'FEED_PEERS', watch: 'FEED_WATCH' };
 
 export class Arena {
   readonly handle: ArenaHandle;
+  readonly quotas: ArenaQuotas;
   /** A core instance without a lane, used to read counters and constants. */
   readonly #core: Core;
   /** Kept, because the coordinator reads it for each frame. */
@@ -105,6 +99,7 @@ export class Arena {
     this.#core = core;
     core.functions.observe();
     this.#counters = new BigUint64Array(handle.memory.buffer);
+    this.quotas = new ArenaQuotas(core, handle.memory, handle.geometry);
   }
 
   /** Creates an empty arena. Throws `InputError`, naming the limit, if the size is out of range. */
@@ -114,16 +109,15 @@ export class Arena {
       memory: createMemory(geometry.pages),
       module: loadCore(options.build ?? 'release'),
       geometry,
-      quotas: options.quotas ?? [],
     };
     adviseHugePages(handle.memory, geometry.storeBytes);
     const core = instantiateCore(handle.module, handle.memory);
     format(core, geometry, options);
     if (geometry.feedBytes > 0) placeEvictionWatermarks(core, handle);
-    writeQuotas(core, handle);
     if (options.treeShape) writeTreeShape(core, handle, options.treeShape);
     const arena = new Arena(handle, core);
-    arena.enforceQuotas(true);
+    arena.quotas.check(options.quotas ?? []);
+    arena.setQuotas(options.quotas ?? []);
     return arena;
   }
 
@@ -136,10 +130,28 @@ export class Arena {
     return this.handle.geometry;
   }
 
-  /** Applies to the lanes that are opened afterwards. Usage is counted in any case. */
-  enforceQuotas(on: boolean): void {
-    const words = new Uint32Array(this.handle.memory.buffer);
-    words[this.constant('H_QUOTAS') / 4] = on ? maskOfModes(this.handle.quotas, ...QUOTA_MODES) : 0;
+  /** Replaces the quotas with others that have passed `quotas.check`. */
+  setQuotas(quotas: readonly Quota[]): void {
+    // A database's own eviction watermark rises only while it has a quota.
+    const before = this.quotas.all.map(({ database }) => database);
+    const added = quotas.filter(({ database }) => !before.includes(database));
+    const raiseWatermarks = (): void => {
+      for (const { database } of added)
+        this.#raise(this.constant('H_DATABASE_WATERMARKS') / 8 + database, this.highestVersion);
+    };
+    raiseWatermarks();
+    this.quotas.replace(quotas);
+    // An item may have been written and evicted meanwhile.
+    raiseWatermarks();
+  }
+
+  /** Refuses the edits of clients that take more than `units` of work. */
+  setMaxWork(units: number): void {
+    Atomics.store(
+      new Uint32Array(this.handle.memory.buffer),
+      this.constant('H_MAX_WORK') / 4,
+      units,
+    );
   }
 
   /** Opens lane `index` for this thread. The caller must ensure no other thread holds it. */
@@ -331,39 +343,6 @@ function format(core: Core, geometry: ArenaGeometry, options: ArenaOptions): voi
       '(including the main and data log threads) and values of ' +
       `${formatSize(geometry.maxValueBytes)}: it must be at least ${Math.ceil(needed / 1024)}kb`,
   );
-}
-
-/** Segments that a lane may be filling or keeping free. */
-const SEGMENTS_PER_LANE = 7;
-/**
- * Replicated writes may exceed the quotas by this factor, or until they take this share of the
- * segments. A write that one owner has accepted loses a copy if another refuses it, and owners are
- * not equally full: they share different keys with each peer, and take over those of one that left.
- */
-const QUOTA_SLACK = 1.25;
-const QUOTA_SLACK_SHARE = 0.6;
-
-/** Throws `InputError` if the protected items could leave no segment for other writes. */
-function writeQuotas(core: Core, { memory, geometry, quotas }: ArenaHandle): void {
-  if (quotas.length === 0) return;
-  const words = new Uint32Array(memory.buffer);
-  const at = (name: string): number => core.constant(name) / 4;
-  const segments = (words[at('H_SEGMENTS')] ?? 0) - SEGMENTS_PER_LANE * (geometry.lanes + 1);
-  const usableBytes = segments * 2 ** (words[at('H_SEGMENT_SHIFT')] ?? 0);
-  const maxBytes = usableBytes / QUOTA_SLACK;
-  const totalBytes = quotas.reduce((sum, { bytes }) => sum + bytes, 0);
-  if (totalBytes > maxBytes) {
-    throw new InputError(
-      `memory ${formatSize(geometry.storeBytes)} with ${geometry.lanes} threads (including the ` +
-        `main and data log threads) has room for quotas of ${Math.floor(maxBytes / 1024)}kb: ` +
-        'lower the quotas or raise the memory',
-    );
-  }
-  for (const { database, bytes } of quotas) words[at('H_QUOTA_BYTES') + database] = bytes;
-  const slack = Math.max(QUOTA_SLACK, (QUOTA_SLACK_SHARE * usableBytes) / Math.max(1, totalBytes));
-  new Float32Array(memory.buffer)[at('H_QUOTA_SLACK')] = slack;
-  words[at('H_QUOTAS_NOEVICTION')] = maskOfModes(quotas, 'noeviction');
-  words[at('H_QUOTAS_VOLATILE')] = maskOfModes(quotas, 'volatile');
 }
 
 function writeTreeShape(core: Core, { memory }: ArenaHandle, shape: TreeShape): void {

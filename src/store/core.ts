@@ -61,6 +61,8 @@ export interface CoreFunctions {
   openGate(lane: number): void;
   checkFits(keyLength: number, valueLength: number): number;
   checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
+  /** `onlyPersistent` is 0 or 1. */
+  databaseBytes(database: number, onlyPersistent: number): number;
   feedFreeBytes(): number;
   readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number;
   /** Takes and returns 0 or 1. */

@@ -52,12 +52,11 @@ export class Store {
     const { tier } = options;
     const stubs = Math.ceil((tier?.stubs ?? 0) / shares.length);
     const bytes = tier?.bytes && tier.bytes / shares.length;
-    const quotas = options.quotas?.map((quota) => ({
-      ...quota,
-      bytes: Math.floor(quota.bytes / shares.length),
-    }));
+    const quotas = divideQuotas(options.quotas ?? [], shares.length);
     const common = { ...options, hashKey, quotas, tier: tier && { ...tier, bytes, stubs } };
-    const arenas = shares.map((share) => createArena({ ...common, ...share }, shares.length));
+    const arenas = shares.map((share) =>
+      forOneArena(shares.length, share.memoryBytes, () => Arena.create({ ...common, ...share })),
+    );
     // Never use the seeded generator here: two stores would get the same run id.
     return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas);
   }
@@ -125,12 +124,36 @@ export class Store {
   /** The quotas of all arenas together. */
   get quotas(): Quota[] {
     const { length } = this.arenas;
-    return this.#first.handle.quotas.map((quota) => ({ ...quota, bytes: quota.bytes * length }));
+    return this.#first.quotas.all.map((quota) => ({ ...quota, bytes: quota.bytes * length }));
   }
 
-  /** See `Arena.enforceQuotas`. */
+  /** Whether the database has a quota that refuses writes rather than lose keys. */
+  canQuotaRefuse(database: number): boolean {
+    return this.#first.quotas.canRefuse(database);
+  }
+
+  /** Throws `InputError` unless `setQuotas` may be called with these. */
+  checkQuotas(quotas: readonly Quota[]): void {
+    const { length } = this.arenas;
+    const shares = divideQuotas(quotas, length);
+    for (const arena of this.arenas)
+      forOneArena(length, this.geometry.storeBytes, () => arena.quotas.check(shares));
+  }
+
+  /** See `Arena.setQuotas`. */
+  setQuotas(quotas: readonly Quota[]): void {
+    const shares = divideQuotas(quotas, this.arenas.length);
+    for (const arena of this.arenas) arena.setQuotas(shares);
+  }
+
+  /** See `ArenaQuotas.enforce`. */
   enforceQuotas(on: boolean): void {
-    for (const arena of this.arenas) arena.enforceQuotas(on);
+    for (const arena of this.arenas) arena.quotas.enforce(on);
+  }
+
+  /** See `Arena.setMaxWork`. */
+  setMaxWork(units: number): void {
+    for (const arena of this.arenas) arena.setMaxWork(units);
   }
 
   /** See `Arena.setLocalClearVersion`. */
@@ -181,13 +204,17 @@ export class Store {
   }
 }
 
-/** Creates one arena, making clear in errors that sizes are per arena. */
-function createArena(options: ArenaOptions, arenas: number): Arena {
+function divideQuotas(quotas: readonly Quota[], arenas: number): Quota[] {
+  return quotas.map((quota) => ({ ...quota, bytes: Math.floor(quota.bytes / arenas) }));
+}
+
+/** Makes clear in the errors of `task` that sizes are per arena. */
+function forOneArena<T>(arenas: number, arenaBytes: number, task: () => T): T {
   try {
-    return Arena.create(options);
+    return task();
   } catch (error) {
     if (arenas === 1 || !(error instanceof InputError)) throw error;
-    const size = formatSize(options.memoryBytes);
+    const size = formatSize(arenaBytes);
     throw new InputError(`each of ${arenas} arenas has ${size}: ${messageOf(error)}`);
   }
 }

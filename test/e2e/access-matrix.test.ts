@@ -173,6 +173,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/diagnostics/clients': 'monitor',
   'GET /v1/diagnostics/logs': 'monitor',
   'GET /v1/diagnostics/config': 'monitor',
+  'POST /v1/settings': 'admin',
   'POST /cache/backup': 'admin',
   'GET /cache/backup/source': 'monitor',
   'POST /cache/restore': 'admin',

@@ -235,12 +235,37 @@ it.each([
   ['slowlog', /took longer than \d/],
   ['clients', 'shop'],
   ['logs', 'node-3'],
-  ['config', 'cluster-key'],
 ])('shows the diagnostics: %s', async (name, text) => {
   await tab.goTo(`diagnostics/${name}`);
   if (name === 'logs') await tab.page.getByLabel('Node', { exact: true }).selectOption('node-3');
   await tab.see(text, name === 'slowlog' ? tab.page : tab.page.getByRole('table'));
   await tab.inspect(name);
+});
+
+it('changes a setting on one node, shows that the nodes differ, and resets it', async () => {
+  await tab.goTo('settings');
+  const row = tab.page.getByRole('row', { name: /^max-work/ });
+  await tab.button('Change max-work').click();
+  await tab.submit({ Value: '5' });
+  await tab.see('max-work: must be from 1000');
+  await expectFailedRequest(400);
+  await tab.page.getByRole('dialog').getByRole('combobox').selectOption('node-1');
+  await tab.inspect('setting');
+  await tab.submit({ Value: '2000000' });
+  await tab.see('Changed max-work on node-1.');
+  for (const text of ['nodes differ', '2000000', 'node-1 · run time', 'after a restart: 1000000'])
+    await tab.see(text, row);
+  await tab.inspect('settings');
+  await tab.page.getByRole('radio', { name: 'Different' }).check();
+  await tab.see('rack-3');
+  await tab.button('Change max-work').click();
+  await tab.page.getByLabel('Return to the configured value').check();
+  await tab.page.getByRole('dialog').getByRole('combobox').selectOption('node-1');
+  await tab.submit();
+  await row.waitFor({ state: 'detached' });
+  await tab.page.getByRole('radio', { name: 'All', exact: true }).check();
+  await tab.page.getByLabel('Filter').fill('cluster-key');
+  for (const text of ['********', 'Needs a restart']) await tab.see(text);
 });
 
 it('shows the cluster, and restores the backup that it downloaded', async () => {
@@ -285,6 +310,11 @@ it('shows a killed node as dead, and as disconnected in its own console', async 
   await own.inspect('disconnected');
   await own.page.close();
   await tab.see(/node-3 has been dead/, tab.region('Health'));
+  await tab.goTo('settings');
+  await tab.button('Change slowlog-threshold').click();
+  await tab.submit({ Value: '20ms' });
+  await tab.see(/on node-1.* node-3: the node is down/, tab.page.getByRole('dialog'));
+  await tab.page.keyboard.press('Escape');
   await tab.goTo('cluster');
   await tab.see('dead', tab.page.getByRole('row', { name: /node-3 127/ }));
   await tab.inspect('degraded');

@@ -86,7 +86,7 @@ it('shows statistics only to a user who may monitor', async () => {
   expect(await root.call('INFO', 'keyspace')).toMatch(/\ndb0:keys=\d+,expires=-1,avg_ttl=-1\r\n$/);
   expect(await shop.call('INFO')).toMatch(/redis_version:7[\s\S]*loading:0\r\n[\s\S]*role:master/);
   expect(await shop.call('INFO')).not.toMatch(/db0|used_memory/);
-  expect(await root.call('CONFIG', 'GET', 'DATA*')).toEqual(['databases', '16']);
+  expect(await root.call('CONFIG', 'GET', 'DATAB*')).toEqual(['databases', '16']);
   expect(await root.call('SLOWLOG', 'GET', 0)).toEqual([]);
   expect(await shop.raw('CONFIG', 'GET', '*')).toMatch(/^-NOPERM/);
   expect(await shop.raw('SLOWLOG', 'GET')).toMatch(/^-NOPERM/);
@@ -105,7 +105,7 @@ it('selects the sections of INFO in any case, with the fields that clients check
 
 it('does not pretend to have the features that the docs call unsupported', async () => {
   const names = `BLPOP, BZPOPMIN, XADD, BITOP, PFADD, GEOADD, HEXPIRE, HGETEX,
-    HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG SET, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
+    HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);
   const events = 'notify-keyspace-events';

@@ -463,6 +463,8 @@ it('every route responds as the document says', async () => {
   await succeed('POST /cache/partitioning', { split: 'm' });
   await succeed('POST /cache/cluster/rebalance', {});
   await succeed('POST /cache/cluster/rebalance', { rate: 1024 * 1024 });
+  await succeed('POST /v1/settings', { settings: { 'slowlog-threshold': '1s' } });
+  await succeed('GET /v1/diagnostics/config');
   await succeed('POST /cache/cluster/nodes', { id: 'b', weight: 2 });
   await succeed('GET /cache/partitioning');
 

@@ -31,7 +31,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
     cluster|myid client|reply flushall flushdb wait`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
-    client|kill slowlog|reset
+    client|kill slowlog|reset config|set
     cluster|nodes cluster|shards cluster|slots`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, each in a tick of its own': 'dbsize randomkey',

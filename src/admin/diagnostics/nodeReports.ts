@@ -25,10 +25,10 @@ export type Topic = keyof NodeReports;
 export interface NodeReporterDeps extends BigKeysDeps {
   readonly history: Pick<History, 'rows'>;
   readonly inspectThreads: InspectThreads;
-  readonly slowlogThresholdMs: number;
+  readonly slowlogThresholdMs: () => number;
   readonly logLines: () => Diagnostics['logs']['lines'];
   /** With the secret settings masked. */
-  readonly settings: Diagnostics['config']['settings'];
+  readonly settings: () => Diagnostics['config']['settings'];
 }
 
 /** The first items that fit `MAX_LIST_BYTES` as JSON. */
@@ -77,7 +77,7 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
     async slowlog() {
       const all = (await inspectThreads('slowlog')).flat().reverse();
       const newest = all.sort((a, b) => b.time_ms - a.time_ms).slice(0, SLOW_LOG_ENTRIES);
-      return { threshold_ms: slowlogThresholdMs, requests: fitting(newest) };
+      return { threshold_ms: slowlogThresholdMs(), requests: fitting(newest) };
     },
     async clients() {
       const threads = await inspectThreads('clients');
@@ -87,7 +87,11 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
     },
     logs: async (sinceMs) => ({ lines: fitting(logLines().filter((it) => it.time_ms > sinceMs)) }),
     config: async () => ({
-      settings: settings.map((it) => ({ ...it, value: maskUrls(it.value) })),
+      settings: settings().map((it) => ({
+        ...it,
+        value: maskUrls(it.value),
+        ...(it.after_restart && { after_restart: maskUrls(it.after_restart) }),
+      })),
     }),
   };
 }

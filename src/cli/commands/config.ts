@@ -1,12 +1,13 @@
-/** `orlop config`: prints the effective configuration, or only validates it. */
+/** `orlop config`: prints or validates a configuration. Its subcommands talk to running nodes. */
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
 import { loadPolicy } from '../../security/securityPolicy.js';
 import { loadTlsFiles } from '../../security/tlsFiles.js';
-import { type Context, print, warn } from '../context.js';
+import { type Context, print, type Shell, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
+import { defineNodeSettings } from '../nodeSettings.js';
 import { addSettingFlags, loadCliConfig, type SettingFlags } from '../settingFlags.js';
 import { formatTable } from '../table.js';
 
@@ -16,6 +17,10 @@ Examples:
   orlop config --config examples/config/prod.yaml
   orlop config --check --config new.yaml      exits with 0 if valid, otherwise with 2
   ORLOP_MEMORY=2gb orlop config --json
+  orlop config get fsync quota                the values on each running node
+  orlop config set log-level debug            on all nodes, until they restart
+  orlop config set max-work 50000 --node a
+  orlop config reset log-level
 
 Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, then defaults.`;
 
@@ -37,7 +42,10 @@ function show(flags: ConfigFlags, context: Context): void {
     print(context, formatTable(settings.map(({ name, value, origin }) => [name, value, origin])));
 }
 
-export function define(command: Command, context: Context): void {
+export function define(command: Command, context: Shell): void {
+  // The subcommands have flags of the same names, such as `--json` and `--auth-token`.
+  command.parent?.enablePositionalOptions();
+  defineNodeSettings(command.enablePositionalOptions(), context);
   addSettingFlags(command)
     .description('Shows the effective value of each node setting and its origin.')
     .option('--check', 'only validate the settings and the secret files that they name')

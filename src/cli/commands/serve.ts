@@ -27,8 +27,8 @@ Examples:
   ORLOP_AUTH_TOKEN=… orlop serve --host 0.0.0.0 --tls-cert cert.pem --tls-key key.pem
   orlop serve --nodes 3                       a cluster of three on this machine, see orlop dev
 
-SIGTERM, SIGINT and SIGHUP drain in-flight requests and exit with 0. A further SIGTERM or SIGINT
-exits immediately.
+SIGTERM and SIGINT drain in-flight requests and exit with 0. A further one exits immediately.
+SIGHUP reloads the configuration file.
 "orlop config" takes the same flags and shows the effective settings.`;
 
 function nodeUrl(config: Config, port: number): string {
@@ -135,14 +135,15 @@ export async function serveLocalCluster(options: SettingFlags, shell: Shell): Pr
 
 async function serve(options: SettingFlags, context: Shell): Promise<void> {
   if (options.nodes !== undefined) return serveLocalCluster(options, context);
-  const { config } = loadCliConfig(options, context);
+  const load = (): Config => loadCliConfig(options, context).config;
+  const config = load();
   ignoreStdoutErrors(context);
   const start = async (): Promise<RunningNode> => {
     const node = await context.startNode(config);
     announce(config, node, context);
     return node;
   };
-  await serveUntilSignal(start, config.drainMs, systemTimers, context);
+  await serveUntilSignal(start, load, config.drainMs, systemTimers, context);
 }
 
 export function define(command: Command, context: Shell): void {

@@ -57,8 +57,8 @@ export interface RepairSchedulerDeps
   readonly clearVersions: () => ClearVersions;
   /** Called with the latest clears that a peer knows. */
   readonly onPeerClearVersions?: (versions: ClearVersions) => void;
-  /** The databases that refuse writes rather than lose keys, as a mask. */
-  readonly refusingDatabases: number;
+  /** Whether a database refuses writes rather than lose keys. */
+  readonly canQuotaRefuse: (database: number) => boolean;
   /** Whether the node started with no keys. */
   readonly isEmpty: boolean;
   /** Absent without a data directory. */
@@ -414,7 +414,7 @@ export class RepairScheduler {
     let fullDatabase: number | undefined;
     const waitsForRoom = (key: Uint8Array): boolean => {
       const database = databaseOf(key);
-      if (!request.isMigration || !(this.#deps.refusingDatabases & (1 << database))) return false;
+      if (!request.isMigration || !this.#deps.canQuotaRefuse(database)) return false;
       fullDatabase = database;
       return true;
     };

@@ -24,11 +24,6 @@ export interface ClusterMethods {
   leave: { args: null; result: Consent };
   /** The output of `encodeLoads`. */
   ranges: { args: null; result: object };
-  /** The result says whether the settings were valid. */
-  setRebalance: {
-    args: Partial<Record<'rate' | 'threshold', number | undefined>>;
-    result: boolean;
-  };
   /** In milliseconds, if the process has the given boot id. */
   uptime: { args: string; result: number };
 }

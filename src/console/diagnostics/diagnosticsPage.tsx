@@ -166,35 +166,7 @@ const LOGS = tabOf({
   ],
 });
 
-type Setting = Diagnostics['config']['settings'][number];
-
-const CONFIGURATION = tabOf({
-  name: 'config',
-  title: 'Configuration',
-  isLive: false,
-  describe: () => 'The effective settings, without secrets',
-  emptyText: 'No settings',
-  // Nodes that agree share a row, so that differences stand out.
-  rowsOf: (nodes: Nodes<'config'>) => {
-    const rows = new Map<string, Setting & { nodes: string[] }>();
-    for (const { node, ...setting } of nodes.flatMap((one) => tagged(one.node, one.settings))) {
-      const id = JSON.stringify(setting);
-      rows.set(id, { ...setting, nodes: [...(rows.get(id)?.nodes ?? []), node] });
-    }
-    const isShared = (row: { nodes: string[] }): boolean => row.nodes.length === nodes.length;
-    return [...rows.values()]
-      .map((row) => ({ ...row, nodes: nodes.length > 1 && isShared(row) ? ['all'] : row.nodes }))
-      .sort((a, b) => a.name.localeCompare(b.name));
-  },
-  columns: [
-    { title: 'Setting', kind: 'name', cell: (row) => <strong>{row.name}</strong> },
-    { title: 'Origin', cell: (row) => printable(row.origin, 40) },
-    { title: 'Nodes', cell: (row) => printable(row.nodes.join(', '), 60) },
-    { title: 'Value', kind: 'wide', cell: (row) => <code>{printable(row.value) || '–'}</code> },
-  ],
-});
-
-const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, CLIENTS, LOGS, CONFIGURATION];
+const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, CLIENTS, LOGS];
 
 export function DiagnosticsPage() {
   const { tab } = useStore(route);

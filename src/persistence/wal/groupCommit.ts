@@ -17,7 +17,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import type { Random } from '../../base/random.js';
-import type { DiskFullPolicy, FsyncPolicy } from '../../config/config.js';
+import type { DiskFullPolicy } from '../../config/config.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
@@ -33,7 +33,6 @@ export interface WalThreadOptions {
   readonly folder: string;
   /** The encoded manifest, as it is on disk. */
   readonly manifest: string;
-  readonly fsync: FsyncPolicy;
   readonly onDiskFull?: DiskFullPolicy | undefined;
   readonly fileBytes: number;
   readonly existingBytes: number;
@@ -66,6 +65,8 @@ export interface WalThreadDeps {
   readonly notify: (message: WalThreadMessage) => void;
   /** Returns the next command without blocking. */
   readonly receive: () => WalThreadCommand | undefined;
+  /** Called when the policy becomes `always`, and when it ceases to be. */
+  readonly onSyncAlways?: (isOn: boolean) => void;
 }
 
 /** Poll interval while writes are arriving but no request waits for them. */
@@ -106,7 +107,7 @@ class GroupCommitLoop {
   readonly #walState: WalState;
   readonly #writer: WalWriter;
   readonly #pendingBytes: () => number;
-  readonly #syncAlways: boolean;
+  #syncAlways = false;
   #sleepMs = BUSY_POLL_MS;
   #usualBatchBytes = 0;
   #syncMs = 0;
@@ -118,7 +119,7 @@ class GroupCommitLoop {
   #batchPollMs = BATCH_POLL_MS;
 
   constructor(options: WalThreadOptions, deps: WalThreadDeps) {
-    const { folder, fsync, onDiskFull, fileBytes, existingBytes, tierLane } = options;
+    const { folder, onDiskFull, fileBytes, existingBytes, tierLane } = options;
     const { device, clock, random, notify } = deps;
     const store = Store.attach(options.store);
     const feeds = store.openAllFeeds();
@@ -127,14 +128,12 @@ class GroupCommitLoop {
     if (typeof manifest === 'string') throw new Error(manifest);
     this.#deps = deps;
     this.#walState = walState;
-    this.#syncAlways = fsync === 'always';
     this.#pendingBytes = () => feeds.reduce((sum, feed) => sum + feed.pendingBytes, 0);
     const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, clock);
     const where = {
       folder,
       feeds,
       walState,
-      fsync,
       onDiskFull,
       fileBytes,
       existingBytes,
@@ -158,12 +157,19 @@ class GroupCommitLoop {
         return;
       }
       if (command !== undefined) this.#handleCommand(command);
+      this.#followPolicy();
       const sleepMs = this.#commit();
       if (this.#wasBatched && this.#waitForInterval()) continue;
       this.#walState.waitForWork(work, sleepMs);
       this.#walState.sleepFlag.clear();
       if (this.#syncAlways) this.#waitForBatch(this.#commitDelayMs());
     }
+  }
+
+  #followPolicy(): void {
+    const syncAlways = this.#walState.fsync === 'always';
+    if (syncAlways !== this.#syncAlways) this.#deps.onSyncAlways?.(syncAlways);
+    this.#syncAlways = syncAlways;
   }
 
   #handleCommand(command: Exclude<WalThreadCommand, { readonly kind: 'close' }>): void {

@@ -1,7 +1,8 @@
 /**
  * Shared-memory state between the write-ahead log thread and the threads that serve requests.
  *
- *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag, i32 each
+ *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag
+ *   24 fsync policy | 28 sync request, i32 each
  *   64 counters, f64 each
  *
  * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
@@ -10,10 +11,12 @@
  * write's *sync sequence*: it is durable once `durable` reaches it. The numbers wrap around.
  *
  * `work` and `progress` are futexes. `work` wakes the log thread. `progress` changes whenever
- * `durable` or `status` does: a waiter reads it, checks those two, and then waits for it to change.
+ * `durable`, `status` or the policy does: a waiter reads it, checks those, and then waits for it to
+ * change.
  */
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
+import { FSYNC_POLICIES, type FsyncPolicy } from '../../config/config.js';
 import { STATUS } from '../../protocol/status.js';
 
 export const RUNNING = 0;
@@ -47,6 +50,8 @@ const DURABLE = 2;
 const STATUS_WORD = 3;
 const PROGRESS = 4;
 const SLEEP_FLAG = 5;
+const FSYNC_POLICY = 6;
+const SYNC_REQUEST = 7;
 const HEADER_BYTES = 64;
 
 /** Counters and gauges, in their order in shared memory. */
@@ -93,8 +98,21 @@ export class WalState {
   }
 
   /** Allocates new state with status `RUNNING`. */
-  static create(): WalState {
-    return new WalState(new SharedArrayBuffer(HEADER_BYTES + WAL_COUNTERS.length * 8));
+  static create(fsync: FsyncPolicy = 'everysec'): WalState {
+    const state = new WalState(new SharedArrayBuffer(HEADER_BYTES + WAL_COUNTERS.length * 8));
+    state.fsync = fsync;
+    return state;
+  }
+
+  get fsync(): FsyncPolicy {
+    return FSYNC_POLICIES[Atomics.load(this.#words, FSYNC_POLICY)] as FsyncPolicy;
+  }
+
+  /** Applies to all threads at once. */
+  set fsync(policy: FsyncPolicy) {
+    Atomics.store(this.#words, FSYNC_POLICY, FSYNC_POLICIES.indexOf(policy));
+    this.#progress.notify();
+    this.wake();
   }
 
   get status(): WalStatus {
@@ -119,6 +137,17 @@ export class WalState {
   /** Wakes the log thread. */
   wake(): void {
     this.#work.notify();
+  }
+
+  /** Wakes the log thread for a sync, whatever the policy. */
+  requestSync(): void {
+    Atomics.store(this.#words, SYNC_REQUEST, 1);
+    this.wake();
+  }
+
+  /** Whether `requestSync` has been called since the last call of this method. */
+  takeSyncRequest(): boolean {
+    return Atomics.exchange(this.#words, SYNC_REQUEST, 0) === 1;
   }
 
   /** Called after publishing writes that no request waits for. */

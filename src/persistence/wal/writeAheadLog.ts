@@ -24,7 +24,7 @@ import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { formatSize } from '../../base/sizes.js';
-import type { DiskFullPolicy, FsyncPolicy } from '../../config/config.js';
+import type { DiskFullPolicy } from '../../config/config.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Device, isOutOfSpace, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
@@ -40,6 +40,7 @@ import { RotationOverlap } from './rotationOverlap.js';
 
 /** With `fsync=everysec`, the interval between the starts of two syncs. */
 export const SYNC_PERIOD_MS = 1000;
+const SYNC_PERIODS_MS = { always: 0, everysec: SYNC_PERIOD_MS, never: Number.POSITIVE_INFINITY };
 /** The buffer is flushed when it reaches this size. */
 const WRITE_BYTES = 256 * 1024;
 
@@ -55,7 +56,6 @@ export interface WalWriterDeps extends WalHealthDeps {
   readonly folder: string;
   /** One per lane of each arena. */
   readonly feeds: readonly FeedReader[];
-  readonly fsync: FsyncPolicy;
   /** Default: `refuse`. */
   readonly onDiskFull?: DiskFullPolicy | undefined;
   /** File size at which the log rotates. */
@@ -118,12 +118,12 @@ export class WalWriter {
   }
 
   #createFile(): LogFile {
-    const { device, folder, random, clock, fsync, fileBytes } = this.#deps;
+    const { device, folder, random, clock, walState, fileBytes } = this.#deps;
     const { node, next } = this.#manifest;
     const named = { purpose: 'feed', number: next, node } as const;
     const header = { ...named, salt: random.bytes(SALT_BYTES), createdMs: clock.nowMs() };
     // Preallocation pays off only when clients wait for every sync.
-    const preallocLimit = fsync === 'always' ? fileBytes : 0;
+    const preallocLimit = walState.fsync === 'always' ? fileBytes : 0;
     const file = LogFile.create(device, folder, header, preallocLimit);
     this.allocateFileNumber();
     return file;
@@ -221,10 +221,10 @@ export class WalWriter {
   }
 
   #syncIfDue(): void {
-    const { fsync, clock } = this.#deps;
-    if (fsync === 'never') return;
-    if (fsync === 'everysec' && clock.monotonicMs() - this.#syncedMs < SYNC_PERIOD_MS) return;
-    this.#sync();
+    const { walState, clock } = this.#deps;
+    const periodMs = SYNC_PERIODS_MS[walState.fsync];
+    const isRequested = walState.takeSyncRequest();
+    if (isRequested || clock.monotonicMs() - this.#syncedMs >= periodMs) this.#sync();
   }
 
   #sync(): void {

@@ -8,7 +8,7 @@
  * It never waits and refuses nothing. In any doubt it leaves the call, unstarted, to `CallRunner`.
  */
 import type { Clock } from '../../base/clock.js';
-import { maskOfModes, PREFIX_BYTES } from '../../base/databases.js';
+import { PREFIX_BYTES } from '../../base/databases.js';
 import { KIB, MIB } from '../../base/sizes.js';
 import { COST, type WorkLimits } from '../../base/workBudget.js';
 import { viewOf } from '../../protocol/bytes.js';
@@ -80,15 +80,12 @@ export class MultiKeyCalls {
   readonly #snapshot: Snapshot;
   readonly #frames: readonly WriteFrame[];
   readonly #response = new ResponseReader();
-  /** The mask of the databases whose quota can refuse a write. */
-  readonly #limited: number;
 
   constructor(deps: MultiKeyDeps, section: ExclusiveSection, snapshot: Snapshot) {
     this.#deps = deps;
     this.#section = section;
     this.#snapshot = snapshot;
     this.#frames = deps.lane.arenaLanes.map((lane) => ({ lane, requests: new FrameWriter() }));
-    this.#limited = maskOfModes(deps.store.quotas, 'noeviction', 'volatile');
   }
 
   /** Returns the status, with the reply in the output, or undefined if it has done nothing. */
@@ -163,7 +160,7 @@ export class MultiKeyCalls {
   #encode(command: MultiKeyCommand, database: number, args: ArgumentRanges): boolean {
     const frames = this.#frames;
     const isSet = command.opcode === OP_SET;
-    if (isSet && ((this.#limited >> database) & 1) !== 0) return false;
+    if (isSet && this.#deps.store.canQuotaRefuse(database)) return false;
     for (const { requests } of frames) requests.clear(KEEP_BYTES);
     for (let n = 1; n < args.count; n += command.step) {
       const { lane, requests } = frames[arenaOfArgument(args, n, frames.length)] as WriteFrame;

@@ -1,5 +1,5 @@
 /** Synchronous reads and writes on a lane that the executor has lent (`Executor.lendLane`). */
-import { maskOfModes, nameOf, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
+import { nameOf, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
 import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
@@ -26,7 +26,7 @@ import { DirectLane, type KeyedRequest, READ } from './directLane.js';
 
 export type AccessedStore = Pick<
   Store,
-  'arenaOf' | 'geometry' | 'isPublishing' | 'quotas' | 'constant'
+  'arenaOf' | 'geometry' | 'isPublishing' | 'canQuotaRefuse' | 'constant'
 >;
 
 /** An item whose value was read from disk. */
@@ -98,8 +98,6 @@ export class StoreAccess {
   changes: FrameWriter | undefined;
   readonly #lanes: readonly DirectLane[];
   readonly #store: AccessedStore;
-  /** The mask of the databases whose quota can refuse a write. */
-  readonly #limited: number;
   readonly #itemCharge: number;
   readonly #maxPackedBytes: number;
   /** The value of a query or an edit. */
@@ -108,7 +106,6 @@ export class StoreAccess {
   constructor({ arenaLanes }: StoreLane, store: AccessedStore) {
     this.#lanes = arenaLanes.map((lane) => new DirectLane(lane));
     this.#store = store;
-    this.#limited = maskOfModes(store.quotas, 'noeviction', 'volatile');
     this.#itemCharge = store.constant('ITEM_CHARGE');
     this.#maxPackedBytes = store.constant('PACKED_BYTES_MAX');
     this.maxElementBytes = store.constant('ELEMENT_BYTES_MAX');
@@ -351,7 +348,7 @@ export class StoreAccess {
   /** The writes of a call are all in one database. */
   #checkQuota(writes: readonly Write[], nowMs: number): number {
     const database = writes[0]?.database ?? 0;
-    if (((this.#limited >> database) & 1) === 0) return STATUS.OK;
+    if (!this.#store.canQuotaRefuse(database)) return STATUS.OK;
     const changes = new Map<Lane, { bytes: number; persistentBytes: number }>();
     for (const { key, item, stored } of writes) {
       const { lane } = this.#laneOf(key);

@@ -16,6 +16,7 @@ import { tryParseJson } from '../../base/json.js';
 import { StatusError } from '../../protocol/errors.js';
 import { statusOf } from '../../protocol/status.js';
 import type { AccessControl } from '../../security/accessControl.js';
+import { originOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { readAuthorizedBody } from './authorizedBody.js';
 import { parseDiagnosticRequest, parseKeyList, parseScope } from './diagnosticRoutes.js';
@@ -80,6 +81,9 @@ export class AdminRoutes {
     getClients: this.#diagnostic('clients'),
     getLogs: this.#diagnostic('logs'),
     getSettings: this.#diagnostic('config'),
+    changeSettings: this.#withJsonBody((exchange, request, principal) =>
+      this.#changeSettings(exchange, { request, origin: originOf(principal) }),
+    ),
   } satisfies Partial<RouteHandlers>;
 
   constructor(deps: AdminRoutesDeps) {
@@ -114,6 +118,14 @@ export class AdminRoutes {
 
   /** A route whose body has the arguments of a change. */
   #post<Name extends ClusterChange>(name: Name): RouteHandler {
+    return this.#withJsonBody((exchange, body) =>
+      this.#change(exchange, name, body as AdminArgs<Name>),
+    );
+  }
+
+  #withJsonBody(
+    handle: (exchange: HttpExchange, body: unknown, principal: Principal) => void,
+  ): RouteHandler {
     return (exchange, route, principal) => {
       const { access, reply } = this.#deps;
       // A browser cannot send this content type cross-origin without a CORS preflight.
@@ -124,9 +136,17 @@ export class AdminRoutes {
         const body = received.bytes && parseBody(received.bytes);
         if (body === undefined)
           this.#reject(exchange, 'the body is not valid JSON or is too large');
-        else this.#change(exchange, name, body.value as AdminArgs<Name>);
+        else handle(exchange, body.value, received.principal);
       });
     };
+  }
+
+  #changeSettings(exchange: HttpExchange, args: AdminArgs<'changeSettings'>): void {
+    this.#replyWith(exchange, async () => {
+      const result = await this.#deps.handleAdmin('changeSettings', args);
+      const isComplete = result.nodes.every(({ outcome }) => outcome === 'changed');
+      return jsonReply(isComplete ? 200 : 207, result);
+    });
   }
 
   #removeNode(exchange: HttpExchange, idAt: number): void {

@@ -73,20 +73,19 @@ export interface HttpRouterDeps {
 }
 
 const PATHS = [...new Set(HTTP_ROUTES.map(({ path }) => path))];
+const NO_ORIGINS: readonly string[] = [];
 const HEALTHY = jsonReply(200, { status: 'ok' });
 
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
   readonly #handlers: RouteHandlers;
   readonly #backupRoutes: BackupRoutes;
-  readonly #corsOrigins: readonly string[];
   readonly #pendingLogins = new PendingLogins();
   /** Writes the audit line of an administrative request, given the status of its reply. */
   readonly #audits = new WeakMap<HttpExchange, (status: number | undefined) => void>();
 
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
-    this.#corsOrigins = deps.limits.corsOrigins ?? [];
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
     this.#backupRoutes = new BackupRoutes({
       ...deps,
@@ -107,6 +106,10 @@ export class HttpRouter {
       getConsoleFile: (exchange, { parameterAt }) =>
         this.#console(exchange, exchange.path.slice(parameterAt)),
     };
+  }
+
+  get #corsOrigins(): readonly string[] {
+    return this.#deps.limits.corsOrigins ?? NO_ORIGINS;
   }
 
   handle(exchange: HttpExchange): void {

@@ -235,7 +235,7 @@ describe('a local cluster', () => {
     expect(await orlop(['dev', '--name', 'a'])).toMatchObject({ code: 2, stderr });
   });
 
-  it.each(['SIGINT', 'SIGHUP'] as const)('runs in one terminal and exits on %s', async (signal) => {
+  it('runs in one terminal, reloads on SIGHUP and exits on SIGINT', async () => {
     const base = 20_000 + 40 * Math.floor(Math.random() * 300);
     const main = packageFile('dist', 'src', 'main.js');
     const flags = ['dev', '--nodes', '3', '--port', String(base), '--memory', '16mb'];
@@ -254,7 +254,9 @@ describe('a local cluster', () => {
       };
       await expect.poll(memberCount).toBe(3);
       for (const name of ['node-1', 'node-2', 'node-3']) expect(output).toContain(`${name} | `);
-      child.kill(signal);
+      child.kill('SIGHUP');
+      await expect.poll(() => output.match(/configuration reloaded/g)?.length).toBe(3);
+      child.kill('SIGINT');
       expect(await exited).toBe(0);
       expect(output.match(/exited with 0/g)?.length).toBe(3);
     } finally {

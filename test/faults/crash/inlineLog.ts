@@ -34,11 +34,11 @@ export class InlineLog {
     // Closing the previous log left the store read-only.
     rig.arena.rejectWrites(0);
     rig.arena.publish(true);
+    this.walState.fsync = options.fsync;
     this.writer = new WalWriter(
       {
         ...this.#common(),
         feeds: [rig.arena.openFeed(0)],
-        fsync: options.fsync,
         existingBytes: 0,
         setReadOnly: (status) => rig.arena.rejectWrites(status),
         notify: () => undefined,

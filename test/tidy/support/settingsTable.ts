@@ -32,7 +32,8 @@ export function settingsTable(): string {
   const rows = SETTING_NAMES.map((name) => [
     `\`${name}\``,
     describeDefault(name),
+    getSetting(name).isDynamic ? 'at run time' : 'by restart',
     getSetting(name).help.replace(/--[a-z-]+|ORLOP_\w+|HOST:\S+…/g, '`$&`'),
   ]);
-  return markdownTable(['setting', 'default', 'meaning'], rows);
+  return markdownTable(['setting', 'default', 'changes', 'meaning'], rows);
 }

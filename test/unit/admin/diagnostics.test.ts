@@ -37,9 +37,9 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
     runId: store.runId,
     history: { rows: () => [] },
     inspectThreads: async () => [],
-    slowlogThresholdMs: 10,
+    slowlogThresholdMs: () => 10,
     logLines: () => [],
-    settings: [],
+    settings: () => [],
     incompleteReason: () => undefined,
     rpc: () => undefined,
     ...overrides,
@@ -100,15 +100,19 @@ test('a member that is down is not asked, and one that is silent is reported', a
 });
 
 test('a report fits an RPC response, and hides credentials in URLs', async () => {
+  const url = 'https://me:p@ss@host/path?token=t';
   const line = { time_ms: 1, level: 'info', message: '\u0000'.repeat(500), fields: {} };
   const { diagnostics, collect } = createNode({
     logLines: () => Array(500).fill(line),
-    settings: [{ name: 'url', value: 'https://me:p@ss@host/path?token=t', origin: 'flag' }],
+    settings: () => [
+      { name: 'url', value: url, after_restart: url, origin: 'flag', dynamic: false, help: '' },
+    ],
   });
   const { length } = JSON.stringify(await diagnostics.report('logs', 0));
   expect([length > 10_000, length < RPC_BODY_MAX]).toEqual([true, true]);
-  const [{ value }] = (await collect('config')).nodes[0].settings;
+  const [{ value, after_restart }] = (await collect('config')).nodes[0].settings;
   expect(value).toBe('https://********@host/path?********');
+  expect(after_restart).toBe(value);
 });
 
 test('a key list starts again after a restart, and is refused if keys may be missing', async () => {

@@ -109,6 +109,16 @@ describeBuilds('a collection', (open) => {
     expect([statusOf(1000, long), statusOf(1000, ...puts)]).toEqual([STATUS.OK, STATUS.TOO_LARGE]);
   });
 
+  test('is not changed in packed form beyond the max-work of the node', () => {
+    const rig = open();
+    store(rig, members(10_000));
+    const statusUnder = (maxWork: number): number => {
+      rig.store.setMaxWork(maxWork);
+      return rig.call(edit(TYPE_SET, 'k', [put(0, 20_000)])).status;
+    };
+    expect([statusUnder(100), statusUnder(1000)]).toEqual([STATUS.TOO_LARGE, STATUS.OK]);
+  });
+
   test.each<[string, number, number, number[], number?]>([
     ['no query', OP.ELEMENTS, TYPE_SET, []],
     ['a plain type', OP.ELEMENTS, 0, [0]],

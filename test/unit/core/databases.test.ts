@@ -12,6 +12,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { slotOf, slotOfName } from '../../../src/base/slot.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { parseQuotas } from '../../../src/config/quotas.js';
+import { Store } from '../../../src/store/store.js';
 import { describeStores } from '../../support/builds.js';
 import { MIB, Rig } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
@@ -155,6 +156,47 @@ describe('quotas', () => {
         .cursor;
     expect(watermarkOf(0)).toBeGreaterThan(0n);
     expect(watermarkOf(1)).toBe(0n);
+    // A quota that is added later must not forget the evictions before it.
+    const before = watermarkOf(0);
+    rig.store.setQuotas([...quotas, { database: 0, bytes: MIB, mode: 'evict' }]);
+    expect([watermarkOf(0), watermarkOf(1)]).toEqual([before, 0n]);
+  });
+
+  test('a change applies at once to the open lanes of all arenas, also below the use', () => {
+    const first = new Rig({ arenas: 2, lanes: 2, memoryBytes: 32 * MIB });
+    const second = first.onLane(1);
+    expect(fill(first, 'a')).toBe(200);
+    for (const [bytes, accepted] of [
+      [MIB, 200],
+      [10 * KIB, 0],
+    ] as const) {
+      const quotas: Quota[] = [{ database: 1, bytes, mode: 'noeviction' }];
+      first.store.checkQuotas(quotas);
+      first.store.setQuotas(quotas);
+      expect(Store.attach(first.store.handle).quotas).toEqual(quotas);
+      expect([fill(first, `b${bytes}`), fill(second, `c${bytes}`)]).toEqual([accepted, accepted]);
+    }
+    expect([fill(second, 'a'), first.store.stats().databases[1]?.keys]).toEqual([200, 600]);
+    first.store.setQuotas([]);
+    expect([first.store.canQuotaRefuse(1), fill(second, 'd')]).toEqual([false, 200]);
+  });
+
+  test('a full store takes new quotas, unless they would protect too many of its keys', () => {
+    const rig = new Rig({ memoryBytes: 8 * MIB, segmentBytes: 32 * KIB });
+    const flood = (database: number, more: object = {}): number[] => {
+      const keys = Array.from({ length: 1000 }, (_, n) => keyOf(database, `${n}`));
+      return [...new Set(keys.map((key) => rig.set(key, VALUE.repeat(10), more).status))];
+    };
+    flood(1, { ttlMs: 1000 });
+    const quotasOf = (mode: QuotaMode): Quota[] => [
+      { database: 1, bytes: KIB, mode },
+      { database: 2, bytes: 2 * MIB, mode: 'noeviction' },
+    ];
+    expect(() => rig.store.checkQuotas(quotasOf('noeviction'))).toThrow('delete keys first');
+    rig.store.checkQuotas(quotasOf('volatile'));
+    rig.store.setQuotas(quotasOf('volatile'));
+    expect([flood(2), flood(0)]).toEqual([[STATUS.OK, STATUS.NO_SPACE], [STATUS.OK]]);
+    expect(rig.store.stats().databases[2]?.evicted).toBe(0);
   });
 
   test.each([

@@ -42,7 +42,7 @@ describe('the metrics page', () => {
     walState.set('records', 7);
     walState.set('syncMs', 1500);
     walState.status = FULL;
-    const from: MetricSources = { ...sources(), log: { walState, fsync: 'always' } };
+    const from: MetricSources = { ...sources(), log: { walState } };
     const { body } = await renderMetrics(collectNodeMetrics(from));
     expect(body).toMatch(/^orlop_log_records_total 7$/m);
     expect(body).toMatch(/^orlop_log_sync_seconds_total 1.5$/m);

@@ -9,6 +9,8 @@ import {
   type WalStatus,
 } from '../../../src/persistence/wal/walState.js';
 import type { Request } from '../../../src/protocol/request.js';
+import { responseMessage } from '../../../src/protocol/response.js';
+import { OP_SET } from '../../../src/protocol/wire.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness, type RecordingSession } from '../../support/pipelineHarness.js';
 
@@ -16,8 +18,8 @@ const MIB = 1024 * 1024;
 
 /** A pipeline whose log state is driven by the test. */
 function open(fsync: 'always' | 'everysec' = 'always', maxPipelinedBytes = 64 * MIB) {
-  const walState = WalState.create();
-  const harness = new PipelineHarness(1, maxPipelinedBytes, MIB, { walState, fsync, secrets: [] });
+  const walState = WalState.create(fsync);
+  const harness = new PipelineHarness(1, maxPipelinedBytes, MIB, { walState, secrets: [] });
   const send = (session: RecordingSession, ...requests: Request[]): void => {
     harness.pipeline.submit(session, frameOf(...requests));
     harness.timers.runUntilIdle();
@@ -52,6 +54,36 @@ test('a write is acknowledged once its group commit is durable', async () => {
   await tick();
   expect(seen(session)).toEqual([[0, 0]]);
   expect(harness.pipeline.done).toBe(true);
+});
+
+test('a write stays held when the policy is relaxed, and asks for its sync', async () => {
+  const { harness, walState, send } = open();
+  const session = harness.session();
+  send(session, set(0, 'k', 'v'));
+  walState.takeSyncRequest();
+  walState.fsync = 'never';
+  await expect.poll(() => walState.takeSyncRequest()).toBe(true);
+  send(session, get(1, 'k'));
+  expect(seen(session)).toEqual([]);
+  walState.markDurable(walState.beginCommit());
+  await expect.poll(() => seen(session).length).toBe(2);
+  send(session, set(2, 'k', 'w'));
+  expect(seen(session).map(([id]) => id)).toEqual([0, 1, 2]);
+});
+
+test.each([
+  ['always', 'never'],
+  ['everysec', 'always'],
+] as const)('a write that ran under %s and is released under %s waits', async (from, to) => {
+  const { harness, walState, send } = open(from);
+  const session = harness.session();
+  send(harness.session(), set(0, 'k', 'v'));
+  walState.fsync = to;
+  // As from the stage that waits for replicas.
+  harness.pipeline.respond(session, responseMessage({ id: 0, opcode: OP_SET, status: 0 }));
+  expect(seen(session)).toEqual([]);
+  walState.markDurable(walState.beginCommit());
+  await expect.poll(() => seen(session)).toEqual([[0, 0]]);
 });
 
 test('a group commit that began before the write does not release it', async () => {

@@ -9,6 +9,8 @@
  *
  *   acks before fsync   from startup until a clean shutdown with recovery complete
  *   acks after fsync    only while the node is recovering
+ *
+ * The first line applies for the rest of a run once it has applied at all.
  */
 import type { Clock } from '../../../base/clock.js';
 import { messageOf } from '../../../base/errors.js';
@@ -57,6 +59,7 @@ export class RecoveryGate {
    * Whether the marker existed at startup. If so, having bootstrapped the cluster is not enough.
    */
   readonly #wasUnclean: boolean;
+  #acksBeforeSync: boolean;
   #dueMs = 0;
   #attempt = 0;
 
@@ -66,7 +69,8 @@ export class RecoveryGate {
     this.#wasUnclean = deps.shutdownMarker?.load() ?? false;
     this.#mayMissMigrated = this.#wasUnclean;
     if (this.#wasUnclean) deps.progress.replicaState.setLostWrites(true);
-    if (deps.shutdownMarker?.acksBeforeSync === true) this.#saveMarker(true);
+    this.#acksBeforeSync = deps.shutdownMarker?.acksBeforeSync === true;
+    if (this.#acksBeforeSync) this.#saveMarker(true);
     const evaluate = (): void => this.#evaluate();
     deps.view.onTopology(evaluate);
     deps.view.onLiveness(evaluate);
@@ -92,6 +96,12 @@ export class RecoveryGate {
     this.#deps.progress.replicaState.setLostWrites(true);
     this.#saveMarker(true);
     this.#deps.repairAll();
+  }
+
+  /** Call before `fsync` ceases to be `always`. Throws if the marker cannot be saved. */
+  allowAcksBeforeSync(): void {
+    this.#deps.shutdownMarker?.save(true);
+    this.#acksBeforeSync = true;
   }
 
   /** Call at shutdown, once all writes are on disk and no more can arrive. */
@@ -159,7 +169,7 @@ export class RecoveryGate {
     const hasBootstrapped = topology.version === INITIAL_VERSION && !this.#wasUnclean;
     if (!hasBootstrapped && !this.#hasRecovered(topology)) return;
     progress.replicaState.setLostWrites(false);
-    if (this.#deps.shutdownMarker?.acksBeforeSync !== true) this.#saveMarker(false);
+    if (!this.#acksBeforeSync) this.#saveMarker(false);
     log.info({ topologyVersion: topology.version }, 'recovery complete; serving quorum reads');
   }
 

@@ -279,7 +279,21 @@ const MONITORING = {
   getSlowLog: read('List slow requests', 'SlowLog', SCOPE),
   getClients: read('List connections', 'Clients', SCOPE),
   getLogs: read('List recent log lines', 'Logs', SCOPE, SINCE),
+} satisfies Partial<Endpoints>;
+
+const SETTINGS = {
   getSettings: read('List the settings', 'Settings', SCOPE),
+  changeSettings: {
+    summary: 'Change settings until the next restart',
+    description: 'Each node applies all of the settings or none.',
+    body: 'SettingsRequest',
+    responses: {
+      200: ['Every node has the settings.', 'SettingsOutcome'],
+      207: ['Not every node has the settings.', 'SettingsOutcome'],
+      404: ['The node is not a member.'],
+      409: ['Every node refused the settings.'],
+    },
+  },
 } satisfies Partial<Endpoints>;
 
 const BACKUPS = {
@@ -342,6 +356,7 @@ export const ENDPOINTS: Endpoints = {
   ...CLUSTER,
   ...BACKUPS,
   ...MONITORING,
+  ...SETTINGS,
   ...FILES,
 };
 
@@ -352,5 +367,6 @@ export const TAGS = [
   { name: 'Cluster', description: 'Members, partitions and replicas.', endpoints: CLUSTER },
   { name: 'Backups', description: 'Backup and restore.', endpoints: BACKUPS },
   { name: 'Monitoring', description: 'Health, metrics and diagnostics.', endpoints: MONITORING },
+  { name: 'Settings', description: 'The settings of running nodes.', endpoints: SETTINGS },
   { name: 'Files', description: 'This document and the web console.', endpoints: FILES },
 ];

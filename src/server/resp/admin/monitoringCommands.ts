@@ -1,49 +1,13 @@
 /** The commands that report on the node. */
-import { DATABASES } from '../../../base/databases.js';
-import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
-import { map, OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
+import { OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
 import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
-import { matchesGlob } from '../../../redis/datatypes/glob.js';
 import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
-import { inTurn } from '../inTurn.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
-import { info, maxmemoryPolicyOf } from './info.js';
+import { CONFIG_COMMANDS } from './configCommands.js';
+import { info } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
 
 const DEFAULT_SLOWLOG_COUNT = 10;
-
-/** The Redis parameters that have a counterpart, with its value. */
-async function parametersOf(client: RespClient): Promise<Record<string, string | number>> {
-  const { settings, log } = await client.host.thread.handleAdmin('getStats', null);
-  const { maxConnections, slowlogThresholdMs = Number.POSITIVE_INFINITY } =
-    client.host.thread.limits;
-  return {
-    appendonly: log === undefined ? 'no' : 'yes',
-    ...(log && { appendfsync: log.fsync }),
-    databases: DATABASES,
-    'io-threads': Math.max(1, settings.threads),
-    maxclients: maxConnections,
-    maxmemory: settings.memory_bytes,
-    'maxmemory-policy': maxmemoryPolicyOf(client),
-    'notify-keyspace-events': '',
-    port: client.socket.localPort ?? 0,
-    save: '',
-    'slowlog-log-slower-than': Number.isFinite(slowlogThresholdMs) ? slowlogThresholdMs * 1000 : -1,
-    'slowlog-max-len': SLOW_LOG_ENTRIES,
-  };
-}
-
-async function getConfig(client: RespClient, args: Arguments): Promise<Reply> {
-  const parameters = Object.entries(await parametersOf(client));
-  const matching = await inTurn(client, 'config|get', () => {
-    const patterns = args.slice(2).map((bytes) => Buffer.from(bytes.toString().toLowerCase()));
-    return parameters.filter(([name]) => {
-      const text = Buffer.from(name);
-      return patterns.some((pattern) => matchesGlob(pattern, text));
-    });
-  });
-  return map(matching.flat().map(String));
-}
 
 /** An entry's id is its time in milliseconds, because the threads keep separate logs. */
 async function getSlowLog(client: RespClient, args: Arguments): Promise<Reply> {
@@ -72,15 +36,7 @@ export const MONITORING_COMMANDS: readonly ServerCommand[] = [
     summary: 'Describes the node. Its statistics need the `monitor` permission.',
     run: info,
   },
-  {
-    name: 'config|get',
-    arity: -3,
-    group: 'server',
-    category: 'monitor',
-    countsAs: ['config'],
-    summary: 'Returns the Redis parameters that have a counterpart in Orlop.',
-    run: getConfig,
-  },
+  ...CONFIG_COMMANDS,
   {
     name: 'slowlog|get',
     arity: -2,

@@ -80,7 +80,7 @@ class Fixture {
       clearVersions: () => NO_CLEARS,
       isReadOnly: () => this.isReadOnly,
       isEmpty: false,
-      refusingDatabases: 0,
+      canQuotaRefuse: () => false,
       connected: (id) => (id === 'b' ? peer : undefined),
     });
     this.repairs.serve(this.#links());

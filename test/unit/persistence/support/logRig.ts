@@ -57,6 +57,7 @@ export class LogRig {
     this.feeds = this.rig.store.arenas.flatMap((arena) =>
       this.rigs.map((_, lane) => arena.openFeed(lane)),
     );
+    this.walState.fsync = options.fsync ?? 'always';
     this.writer = new WalWriter(
       {
         device: options.device ?? systemDevice,
@@ -65,7 +66,6 @@ export class LogRig {
         folder: this.folder,
         feeds: this.feeds,
         walState: this.walState,
-        fsync: options.fsync ?? 'always',
         onDiskFull: options.onDiskFull,
         fileBytes: options.fileBytes ?? 1 << 30,
         existingBytes: 0,

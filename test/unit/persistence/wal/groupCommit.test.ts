@@ -41,7 +41,6 @@ function waitsAroundWrite(): Wait[] {
       walState: walState.buffer,
       folder,
       manifest: encodeManifest(startingManifest(folder)),
-      fsync: 'everysec',
       fileBytes: 64 * MIB,
       existingBytes: 0,
       secrets: [],

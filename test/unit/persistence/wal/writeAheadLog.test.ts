@@ -95,6 +95,20 @@ test('group commit: writes from all lanes share one sync', () => {
   expect(walState.counter('records')).toBe(30);
 });
 
+test('a commit follows a change of the policy, and syncs on request under any', () => {
+  const { rig, walState, writer } = new LogRig({ fsync: 'never' });
+  const isSynced = (): boolean => {
+    rig.set('key', 'v');
+    const sequence = walState.syncSequence();
+    writer.commit();
+    return walState.isDurable(sequence);
+  };
+  walState.requestSync();
+  expect([isSynced(), isSynced()]).toEqual([true, false]);
+  walState.fsync = 'always';
+  expect([isSynced(), isSynced()]).toEqual([true, true]);
+});
+
 test('fsync=everysec syncs once a second, and fsync=never does not sync', () => {
   const log = new LogRig({ fsync: 'everysec' });
   const { rig, walState, writer } = log;

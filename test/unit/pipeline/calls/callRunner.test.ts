@@ -274,7 +274,7 @@ describe('with a change feed of 4 MiB', () => {
 
   /** Nothing reads the feed until `drain`, which returns the keys of its records. */
   async function startWithFeed(): Promise<{ f: Fixture; drain: () => string[] }> {
-    const f = await Fixture.start({ walState: WalState.create(), fsync: 'everysec', secrets: [] });
+    const f = await Fixture.start({ walState: WalState.create(), secrets: [] });
     const feeds = f.store.openFeeds(0);
     f.store.publish(true);
     const drain = (): string[] =>

@@ -67,7 +67,7 @@ class Node extends PipelineHarness {
 
 /** A node with a change feed. */
 function loggingNode(fsync: 'always' | 'everysec'): Node {
-  return new Node(1, 64 * MIB, MIB, { walState: WalState.create(), fsync, secrets: [] });
+  return new Node(1, 64 * MIB, MIB, { walState: WalState.create(fsync), secrets: [] });
 }
 
 describe('a write', () => {

@@ -22,7 +22,8 @@ it('every server command that needs a permission says which native commands deny
 it.each([
   ['scan', 'scan keys dbsize randomkey'],
   ['clients', 'client|list client|kill'],
-  ['config', 'config|get'],
+  ['config', 'config|get config|set'],
+  ['change_config', 'config|set'],
   ['slowlog', 'slowlog|get slowlog|len slowlog|reset'],
   ['clear', 'flushall flushdb'],
   ['publish', 'publish spublish'],

@@ -69,6 +69,15 @@ test('with acks after fsync, a kill only resumes an unfinished recovery', () => 
   expect([next.progress.replicaState.isRecovering, next.hasMarker()]).toEqual([false, false]);
 });
 
+test('a kill after fsync was relaxed at run time is an unclean shutdown', () => {
+  const { gate, hasMarker } = start(false);
+  gate.allowAcksBeforeSync();
+  expect(hasMarker()).toBe(true);
+  gate.beginRecovery();
+  for (const id of ['b', 'c']) gate.onRepaired(id, true);
+  expect(start(false).progress.replicaState.isRecovering).toBe(true);
+});
+
 test('joining another cluster restarts recovery, even with the same peers', () => {
   const { view, progress, gate, repairAll } = start(false);
   gate.beginRecovery();

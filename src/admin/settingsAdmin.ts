@@ -1,0 +1,154 @@
+/**
+ * Changes the settings of this node and of its peers. Each node validates, applies and audits a
+ * change by itself, and keeps it only in memory. See ADR 66.
+ */
+import { messageOf } from '../base/errors.js';
+import { ignore } from '../base/ignore.js';
+import type { Logger } from '../base/logger.js';
+import type { Config } from '../config/config.js';
+import { parseChange, RunningSettings, type SettingsChange } from '../config/runningSettings.js';
+import type { SettingsOutcome } from '../protocol/diagnostics.js';
+import { StatusError } from '../protocol/errors.js';
+import { STATUS } from '../protocol/status.js';
+import { type AuditEvent, type Origin, UNKNOWN_ORIGIN } from '../security/audit.js';
+import { membersOf } from '../topology/topology.js';
+import type { ClusterView } from '../topology/view.js';
+import { STANDALONE } from './diagnostics/messages.js';
+import { RefusedChange } from './operations.js';
+import type { PeerRpc } from './peerMethods.js';
+import { SettingsRequest } from './requestSchemas.js';
+
+export interface SettingsAdminDeps {
+  readonly config: Config;
+  readonly view: ClusterView;
+  readonly log: Logger;
+  readonly writeAudit: (event: AuditEvent) => void;
+  /** Resolves once all threads follow `next`. If it rejects, nothing has changed. */
+  readonly apply: (next: Config, previous: Config) => Promise<void>;
+}
+
+type NodeOutcome = SettingsOutcome['nodes'][number];
+type SettingsRpc = Pick<PeerRpc, 'serve' | 'call'>;
+
+const EXPECTED = 'expected {"settings": {NAME: VALUE, …}}, and optionally "node"';
+
+/** Throws `StatusError` for a request that no node would accept. */
+function parseRequest(body: unknown) {
+  const request = SettingsRequest.safeParse(body).data;
+  if (request === undefined) throw new StatusError(STATUS.BAD_REQUEST, EXPECTED);
+  try {
+    parseChange(request.settings);
+  } catch (error) {
+    throw new StatusError(STATUS.BAD_REQUEST, messageOf(error));
+  }
+  return request;
+}
+
+/** Runs on the main thread. */
+export class SettingsAdmin {
+  readonly #deps: SettingsAdminDeps;
+  #current: RunningSettings;
+  #rpc: SettingsRpc | undefined;
+  #onStart: () => void = ignore;
+  /** Updates run one at a time, and only after `start`. */
+  #queue: Promise<unknown> = new Promise<void>((resolve) => {
+    this.#onStart = resolve;
+  });
+
+  constructor(deps: SettingsAdminDeps) {
+    this.#deps = deps;
+    this.#current = new RunningSettings(deps.config);
+  }
+
+  get current(): RunningSettings {
+    return this.#current;
+  }
+
+  /** Call once all parts of the node exist. A standalone node has no `rpc`. */
+  start(rpc: SettingsRpc | undefined): void {
+    this.#rpc = rpc;
+    rpc?.serve('changeSettings', ({ change, origin }) => this.#changeHere(change, origin));
+    this.#onStart();
+  }
+
+  /** Rejects with `StatusError` if the request is invalid, or if every node refuses it. */
+  async change(body: unknown, origin: Origin): Promise<SettingsOutcome> {
+    const { settings, node } = parseRequest(body);
+    const members = membersOf(this.#deps.view.topology).map(({ id }) => id);
+    const all = [...new Set([this.#self, ...members])].sort();
+    if (node !== undefined && !all.includes(node))
+      throw new StatusError(STATUS.NOT_FOUND, `${node} is not a member`);
+    const ids = node === undefined ? all : [node];
+    const nodes = await Promise.all(ids.map((id) => this.#changeOn(id, settings, origin)));
+    if (nodes.some(({ outcome }) => outcome !== 'refused')) return { nodes };
+    throw new RefusedChange([...new Set(nodes.map(({ reason }) => reason))].join('; '));
+  }
+
+  get #self(): string {
+    return this.#deps.view.self || STANDALONE;
+  }
+
+  async #changeOn(node: string, change: SettingsChange, origin: Origin): Promise<NodeOutcome> {
+    const isSelf = node === this.#self;
+    if (!isSelf && !this.#deps.view.isAlive(node))
+      return { node, outcome: 'down', reason: 'the node is down, and was not asked' };
+    const response = isSelf
+      ? await this.#changeHere(change, origin)
+      : await this.#rpc?.call(node, 'changeSettings', { change, origin });
+    if (response === undefined)
+      return { node, outcome: 'unknown', reason: 'the node did not respond, and may have changed' };
+    const { refusal } = response;
+    return refusal ? { node, outcome: 'refused', reason: refusal } : { node, outcome: 'changed' };
+  }
+
+  async #changeHere(change: SettingsChange, origin: Origin): Promise<{ refusal: string }> {
+    try {
+      await this.#update('apply_config', origin, (current) => current.withChange(change));
+      return { refusal: '' };
+    } catch (error) {
+      return { refusal: messageOf(error) };
+    }
+  }
+
+  /** Applies the dynamic settings of a new configuration, and logs the outcome. Never rejects. */
+  async reload(load: () => Config): Promise<void> {
+    const { log } = this.#deps;
+    try {
+      await this.#update('reload_config', UNKNOWN_ORIGIN, (it) => it.withReloaded(load()));
+    } catch (error) {
+      log.error({ reason: messageOf(error) }, 'configuration not reloaded; nothing has changed');
+      return;
+    }
+    const pending = this.#current.describe().filter((it) => it.after_restart !== undefined);
+    const warn = (dynamic: boolean, message: string): void => {
+      const settings = pending.filter((it) => it.dynamic === dynamic).map(({ name }) => name);
+      if (settings.length > 0) log.warn({ settings }, message);
+    };
+    warn(false, 'changed settings need a restart');
+    warn(true, 'settings that were set at run time keep their values');
+    log.info({}, 'configuration reloaded');
+  }
+
+  #update(
+    action: string,
+    { user, address }: Origin,
+    compute: (current: RunningSettings) => RunningSettings,
+  ): Promise<void> {
+    const { apply, writeAudit } = this.#deps;
+    const event = { event: 'admin', action, user, address } as const;
+    const done = this.#queue.then(async () => {
+      const previous = this.#current;
+      try {
+        const next = compute(previous);
+        await apply(next.config, previous.config);
+        this.#current = next;
+        writeAudit({ ...event, outcome: 'succeeded', settings: next.changesSince(previous) });
+      } catch (error) {
+        writeAudit({ ...event, outcome: 'failed' });
+        throw error;
+      }
+    });
+    this.#queue = done.catch(ignore);
+    return done;
+  }
+}

@@ -1,0 +1,93 @@
+/** `orlop config get`, `set` and `reset`: the settings of running nodes. */
+import type { Command } from 'commander';
+import { InputError } from '../base/errors.js';
+import { parseChange, parseSettingName, type SettingsChange } from '../config/runningSettings.js';
+import type { ByNode, Diagnostics, SettingsOutcome } from '../protocol/diagnostics.js';
+import { ROUTE_BY_ID } from '../protocol/httpRoutes.js';
+import { groupSettings } from '../protocol/settingGroups.js';
+import { addConnectionFlags, type ConnectionFlags } from './connectionFlags.js';
+import { print, type Shell, warn } from './context.js';
+import { EXIT } from './exitCodes.js';
+import { jsonText } from './formatValue.js';
+import { fetchFromAnyNode, fetchFromNode, pickReachableNode } from './nodeHttp.js';
+import { formatTable } from './table.js';
+
+type Flags = ConnectionFlags & { readonly node?: string };
+type Report = ByNode<Diagnostics['config']>;
+
+function select(report: Report, names: readonly string[], only: string | undefined): Report {
+  const isSelected = (node: string): boolean => only === undefined || node === only;
+  const nodes = report.nodes
+    .filter(({ node }) => isSelected(node))
+    .map(({ node, settings }) => ({
+      node,
+      settings: settings.filter(({ name }) => names.length === 0 || names.includes(name)),
+    }));
+  const unreachable = report.unreachable.filter(isSelected);
+  if (nodes.length + unreachable.length === 0) throw new InputError(`${only} is not a member`);
+  return { ...report, nodes, unreachable };
+}
+
+async function get(texts: readonly string[], flags: Flags, shell: Shell): Promise<void> {
+  const names = texts.map(parseSettingName);
+  const all: unknown = await fetchFromAnyNode(ROUTE_BY_ID.getSettings.path, flags, shell);
+  const report = select(all as Report, names, flags.node);
+  if (report.nodes.length === 0) shell.exitCode = EXIT.connection;
+  if (flags.json) return print(shell, jsonText(report));
+  const rows = groupSettings(report.nodes).flatMap(({ name, dynamic, variants }) =>
+    variants.map(({ value, origin, nodes, after_restart }) => [
+      name,
+      value || '-',
+      origin,
+      nodes.join(','),
+      dynamic ? 'at run time' : 'by restart',
+      after_restart === '' ? '-' : (after_restart ?? ''),
+    ]),
+  );
+  const titles = ['SETTING', 'VALUE', 'ORIGIN', 'NODES', 'CHANGES', 'AFTER RESTART'];
+  print(shell, formatTable([titles, ...rows]));
+  if (report.unreachable.length > 0)
+    warn(shell, `no response from ${report.unreachable.join(', ')}`);
+}
+
+async function change(settings: SettingsChange, flags: Flags, shell: Shell): Promise<void> {
+  parseChange(settings);
+  const target = await pickReachableNode(ROUTE_BY_ID.whoAmI.path, flags, shell);
+  const request = { method: 'POST', body: { settings, node: flags.node } };
+  const result: unknown = await fetchFromNode(
+    ROUTE_BY_ID.changeSettings.path,
+    target,
+    shell,
+    request,
+  );
+  const { nodes } = result as SettingsOutcome;
+  const rows = nodes.map(({ node, outcome, reason = '' }) => [node, outcome, reason]);
+  print(shell, flags.json ? jsonText(result) : formatTable(rows));
+  if (nodes.some(({ outcome }) => outcome !== 'changed')) shell.exitCode = EXIT.server;
+}
+
+function parsePairs(words: readonly string[]): SettingsChange {
+  if (words.length % 2 !== 0) throw new InputError('expected NAME VALUE [NAME VALUE…]');
+  const pairs = words.flatMap((name, at) => (at % 2 === 0 ? [[name, words[at + 1]]] : []));
+  const settings = Object.fromEntries(pairs);
+  if (Object.keys(settings).length < pairs.length) throw new InputError('a setting is given twice');
+  return settings;
+}
+
+export function defineNodeSettings(parent: Command, shell: Shell): void {
+  const define = (name: string, description: string): Command =>
+    addConnectionFlags(parent.command(name))
+      .description(description)
+      .option('--node <name>', 'only this node; by default all members');
+  define('get', 'Shows the settings of running nodes.')
+    .argument('[names...]', 'by default, all settings')
+    .action((names: string[], flags: Flags) => get(names, flags, shell));
+  define('set', 'Changes settings of running nodes until they restart.')
+    .argument('<name value...>', 'one or more settings, each followed by its value')
+    .action((words: string[], flags: Flags) => change(parsePairs(words), flags, shell));
+  define('reset', 'Returns settings of running nodes to their configured values.')
+    .argument('<names...>', 'one or more settings')
+    .action((names: string[], flags: Flags) =>
+      change(Object.fromEntries(names.map((name) => [name, null])), flags, shell),
+    );
+}

@@ -1,0 +1,131 @@
+/**
+ * The settings of a running node. A dynamic setting has the value that was set at run time, or else
+ * that of the configuration as it was last loaded. The others keep the values of the start.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { InputError } from '../base/errors.js';
+import { didYouMean } from '../base/suggestion.js';
+import type { Config, Origin } from './config.js';
+import { configOf, type EffectiveSetting, formatValue, validate } from './load.js';
+import { getSetting, SETTING_NAMES, type SettingName } from './settings.js';
+
+/** Values by name, as a flag would have them. Null returns to the configured value. */
+export type SettingsChange = Readonly<Record<string, string | number | null>>;
+
+export interface SettingDescription {
+  readonly name: SettingName;
+  /** Secrets are masked, here and in `after_restart`. */
+  readonly value: string;
+  readonly origin: string;
+  readonly dynamic: boolean;
+  /** Present if a restart would change the value. */
+  readonly after_restart?: string;
+  readonly help: string;
+}
+
+/** The longest name and value in a change. Errors quote them. */
+export const MAX_SETTING_NAME = 64;
+export const MAX_SETTING_TEXT = 4096;
+
+const RUN_TIME: Origin = { kind: 'runtime', label: 'run time' };
+
+/** Secrets that the node itself reads again from their files. */
+const WATCHED_SECRETS: readonly SettingName[] = ['cluster-key', 'remote-key', 'consul-token'];
+
+const isDynamic = (name: SettingName): boolean => getSetting(name).isDynamic === true;
+
+export const DYNAMIC_SETTINGS = SETTING_NAMES.filter(isDynamic);
+
+/** Throws `InputError`. */
+export function parseSettingName(text: string): SettingName {
+  const name = SETTING_NAMES.find((known) => known === text);
+  if (name !== undefined) return name;
+  throw new InputError(`unknown setting "${text}"${didYouMean(text, SETTING_NAMES)}`);
+}
+
+/** Checks each value by itself, which needs no node. Throws `InputError`. */
+export function parseChange(change: SettingsChange): Map<SettingName, EffectiveSetting | null> {
+  const entries = Object.entries(change).map(([text, value]) => {
+    const name = parseSettingName(text);
+    if (!isDynamic(name)) throw new InputError(`${name} cannot change without a restart`);
+    return [name, value === null ? null : validate(name, { value, origin: RUN_TIME })] as const;
+  });
+  if (entries.length === 0) throw new InputError('no setting is given');
+  return new Map(entries);
+}
+
+const settingsOf = ({ settings }: Config) => settings as readonly EffectiveSetting[];
+
+/** Immutable, so that a change can be checked completely before it is applied. */
+export class RunningSettings {
+  readonly config: Config;
+  readonly #loaded: Config;
+
+  constructor(config: Config, loaded = config) {
+    this.config = config;
+    this.#loaded = loaded;
+  }
+
+  /** Throws `InputError`. */
+  withChange(change: SettingsChange): RunningSettings {
+    const parsed = parseChange(change);
+    return this.#with(this.#loaded, (current) =>
+      parsed.has(current.name) ? (parsed.get(current.name) ?? undefined) : current,
+    );
+  }
+
+  /** Throws `InputError` if the new dynamic settings do not fit those that need a restart. */
+  withReloaded(loaded: Config): RunningSettings {
+    return this.#with(loaded, (current) =>
+      isDynamic(current.name) && current.origin.kind !== 'runtime' ? undefined : current,
+    );
+  }
+
+  /** A setting for which `choose` returns undefined is taken from `loaded`. */
+  #with(
+    loaded: Config,
+    choose: (current: EffectiveSetting) => EffectiveSetting | undefined,
+  ): RunningSettings {
+    const { config } = this;
+    const settings = settingsOf(config).map((it) => choose(it) ?? find(loaded, it.name));
+    const before = configOf(settingsOf(config), config.budget);
+    const after = configOf(settings, config.budget);
+    // The other fields stay: the program that started the node may have replaced some.
+    const changed = (Object.keys({ ...before, ...after }) as (keyof Config)[])
+      .filter((field) => !isDeepStrictEqual(before[field], after[field]))
+      .map((field) => [field, after[field]]);
+    return new RunningSettings({ ...config, ...Object.fromEntries(changed) }, loaded);
+  }
+
+  /** The settings whose values differ from those in `before`, with the new values. */
+  changesSince(before: RunningSettings): Record<string, string> {
+    const changed = settingsOf(this.config).filter(
+      ({ name, value }) => value !== find(before.config, name).value,
+    );
+    return Object.fromEntries(changed.map((setting) => [setting.name, formatValue(setting)]));
+  }
+
+  describe(): SettingDescription[] {
+    return settingsOf(this.config).map((setting) => {
+      const { name, origin } = setting;
+      const loaded = find(this.#loaded, name);
+      const isCurrent = loaded.value === setting.value || this.#isWatched(name);
+      return {
+        name,
+        value: formatValue(setting),
+        origin: origin.label,
+        dynamic: isDynamic(name),
+        ...(!isCurrent && { after_restart: formatValue(loaded) }),
+        help: getSetting(name).help,
+      };
+    });
+  }
+
+  #isWatched(name: SettingName): boolean {
+    return WATCHED_SECRETS.includes(name) && find(this.config, `${name}-file`).value !== undefined;
+  }
+}
+
+function find(config: Config, name: string): EffectiveSetting {
+  return settingsOf(config).find((setting) => setting.name === name) as EffectiveSetting;
+}

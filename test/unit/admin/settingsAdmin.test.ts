@@ -1,0 +1,116 @@
+import { expect, test, vi } from 'vitest';
+import type { PeerRpc } from '../../../src/admin/peerMethods.js';
+import { SettingsAdmin } from '../../../src/admin/settingsAdmin.js';
+import type { Config } from '../../../src/config/config.js';
+import type { Flags } from '../../../src/config/layers.js';
+import { configFromFlags } from '../../../src/config/load.js';
+import { DYNAMIC_SETTINGS } from '../../../src/config/runningSettings.js';
+import { getSetting } from '../../../src/config/settings.js';
+import { ClusterView } from '../../../src/topology/view.js';
+import { firstTopology, member } from '../support/clusters.js';
+
+const ORIGIN = { user: 'ann', address: '10.0.0.1' };
+const BASE = { memory: '64mb', 'max-work': 5000 };
+
+function start(flags: Flags = {}, view = new ClusterView(), rpc?: object) {
+  const apply = vi.fn(async (_next: Config, _previous: Config) => {});
+  const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const writeAudit = vi.fn();
+  const config = configFromFlags({ ...BASE, ...flags });
+  const admin = new SettingsAdmin({ config, view, log, writeAudit, apply });
+  admin.start(rpc as PeerRpc | undefined);
+  const set = (settings: object) => admin.change({ settings }, ORIGIN);
+  const describe = (name: string) => admin.current.describe().find((it) => it.name === name);
+  const reload = (more: Flags) => admin.reload(() => configFromFlags({ ...BASE, ...more }));
+  return { admin, apply, log, writeAudit, set, describe, reload };
+}
+
+test('no dynamic setting is a secret, because changes are logged', () => {
+  expect(DYNAMIC_SETTINGS.filter((name) => getSetting(name).secret)).toEqual([]);
+});
+
+test('a change is audited, shown with its origin, and undone by null', async () => {
+  const { admin, set, describe, writeAudit } = start({ quota: '1=1mb' });
+  await set({ 'max-work': '7000', quota: '' });
+  expect([admin.current.config.maxWork, admin.current.config.quotas]).toEqual([7000, undefined]);
+  const shown = { value: '7000', origin: 'run time', after_restart: '5000' };
+  expect(describe('max-work')).toMatchObject(shown);
+  const settings = { 'max-work': '7000', quota: '' };
+  expect(writeAudit).toHaveBeenCalledWith(expect.objectContaining({ ...ORIGIN, settings }));
+  await set({ 'max-work': null });
+  expect(describe('max-work')).toMatchObject({ value: '5000', origin: 'flag --max-work' });
+});
+
+test.each([
+  [{ 'log-levl': 'info' }, 'did you mean "log-level"'],
+  [{ 'auth-token': 'hunter2' }, /^auth-token cannot change without a restart$/],
+  [{ 'max-connections': 0 }, 'must be from 1 to'],
+  [{ fsync: 'always' }, 'fsync always requires a data log'],
+  [{ quota: '1=60mb' }, 'more than 60 % of memory'],
+  [{ fsync: [] }, 'expected {"settings"'],
+])('%j changes nothing, not even the valid setting beside it', async (settings, message) => {
+  const { set, apply, describe } = start();
+  await expect(set({ 'max-work': 7000, ...settings })).rejects.toThrow(message);
+  expect([apply.mock.calls.length, describe('max-work')?.value]).toEqual([0, '5000']);
+});
+
+test('concurrent changes build on each other, but not on one that failed', async () => {
+  const { admin, set, apply } = start();
+  apply.mockRejectedValueOnce(new Error('no room'));
+  const changes = [{ fsync: 'never' }, { 'max-work': 7000 }, { 'log-level': 'warn' }];
+  const results = await Promise.allSettled(changes.map(set));
+  expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
+  expect(admin.current.config).toMatchObject({
+    fsync: 'everysec',
+    maxWork: 7000,
+    logLevel: 'warn',
+  });
+});
+
+test('a reload keeps values from run time, and names the settings that need a restart', async () => {
+  const { admin, set, reload, log, describe } = start();
+  await set({ 'max-work': 7000 });
+  await reload({ 'max-work': 9000, 'log-level': 'debug', policy: 'lru', 'auth-token': 'hunter2' });
+  expect(admin.current.config).toMatchObject({
+    maxWork: 7000,
+    logLevel: 'debug',
+    policy: 's3fifo',
+  });
+  expect(log.warn.mock.calls).toEqual([
+    [{ settings: ['policy', 'auth-token'] }, 'changed settings need a restart'],
+    [{ settings: ['max-work'] }, 'settings that were set at run time keep their values'],
+  ]);
+  expect(describe('auth-token')).toMatchObject({ value: '', after_restart: '********' });
+  await set({ 'max-work': null });
+  expect(admin.current.config.maxWork).toBe(9000);
+});
+
+test.each<[string, Flags]>([
+  ['is invalid', { policy: 'none' }],
+  ['fits only after a restart', { memory: '1gb', quota: '1=100mb' }],
+])('a reload that %s changes nothing', async (_, flags) => {
+  const { admin, reload, log } = start();
+  const before = admin.current;
+  await reload({ 'log-level': 'debug', ...flags });
+  expect(admin.current).toBe(before);
+  expect(log.error).toHaveBeenCalledOnce();
+});
+
+test('a change for all nodes gives the outcome on each, and does not ask one that is down', async () => {
+  const members = [...'abcde'].map((id) => member(id));
+  const view = new ClusterView();
+  view.identify('a', members[0]?.instanceId);
+  view.setTopology(firstTopology(members));
+  view.setDown(['e']);
+  const responses: Record<string, object> = { b: { refusal: '' }, c: { refusal: 'no room' } };
+  const call = vi.fn(async (id: string) => responses[id]);
+  const { admin, set } = start({}, view, { serve: vi.fn(), call });
+  const { nodes } = await set({ 'max-work': 7000 });
+  const outcomes = nodes.map(({ node, outcome }) => `${node} ${outcome}`);
+  expect(outcomes).toEqual(['a changed', 'b changed', 'c refused', 'd unknown', 'e down']);
+  expect(call.mock.calls.map(([id]) => id)).toEqual(['b', 'c', 'd']);
+  const only = (node: string) => admin.change({ settings: { fsync: 'never' }, node }, ORIGIN);
+  await expect(only('c')).rejects.toThrow('no room');
+  await expect(only('x')).rejects.toThrow('x is not a member');
+  expect(admin.current.config.fsync).toBe('everysec');
+});
