@@ -251,6 +251,7 @@ it('reloads its file on SIGHUP, unless that is invalid', async () => {
 });
 
 it('gives a restarted I/O thread the current settings', async () => {
+  await change({ 'log-level': 'debug', 'max-connections': 100, 'max-work': 1001 });
   await untilLogged(a, 'I/O thread ready', () => a.process.kill('SIGUSR2'));
   for (const { socket } of clients.splice(0)) socket.destroy();
   clients.push(...(await openClients(8)));

@@ -100,7 +100,7 @@ export class WalState {
   /** Allocates new state with status `RUNNING`. */
   static create(fsync: FsyncPolicy = 'everysec'): WalState {
     const state = new WalState(new SharedArrayBuffer(HEADER_BYTES + WAL_COUNTERS.length * 8));
-    state.fsync = fsync;
+    state.#words[FSYNC_POLICY] = FSYNC_POLICIES.indexOf(fsync);
     return state;
   }
 

@@ -7,7 +7,7 @@ import { configFromFlags } from '../../../src/config/load.js';
 import { DYNAMIC_SETTINGS } from '../../../src/config/runningSettings.js';
 import { getSetting } from '../../../src/config/settings.js';
 import { ClusterView } from '../../../src/topology/view.js';
-import { firstTopology, member } from '../support/clusters.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const ORIGIN = { user: 'ann', address: '10.0.0.1' };
 const BASE = { memory: '64mb', 'max-work': 5000 };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Flags } from '../../../src/config/layers.js';
-import { configFromFlags } from '../../../src/config/load.js';
+import { configFromFlags, formatSettings, loadConfig } from '../../../src/config/load.js';
 
 const clusterKey = '0'.repeat(64);
 const consul = { discovery: 'consul' };
@@ -43,8 +43,8 @@ describe('the discovery settings', () => {
   });
 
   it('masks the Consul token', () => {
-    const { settings } = configFromFlags({ ...consul, consulToken: 'secret-token' });
-    expect(settings).toContainEqual(
+    const { settings } = loadConfig({ flags: { ...consul, consulToken: 'secret-token' } });
+    expect(formatSettings(settings)).toContainEqual(
       expect.objectContaining({ name: 'consul-token', value: '********' }),
     );
   });

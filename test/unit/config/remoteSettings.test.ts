@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Flags } from '../../../src/config/layers.js';
-import { configFromFlags } from '../../../src/config/load.js';
+import { configFromFlags, formatSettings, loadConfig } from '../../../src/config/load.js';
 
 const clusterKey = '0'.repeat(64);
 const KEY = Buffer.alloc(32, 7).toString('base64');
@@ -9,8 +9,10 @@ const eu = { clusterKey, remote: 'eu=ws://a:1' };
 describe('the settings for remote clusters', () => {
   it('give each cluster its seeds and its key, which is not shown', () => {
     const remote = 'eu=ws://a:1, https://[fd00::1]:2/,us=wss://b:3';
-    const { cluster, settings } = configFromFlags({ clusterKey, remote, remoteKey: `us=${KEY}` });
-    expect(cluster.remotes).toEqual([
+    const { config, settings } = loadConfig({
+      flags: { clusterKey, remote, remoteKey: `us=${KEY}` },
+    });
+    expect(config.cluster.remotes).toEqual([
       {
         name: 'eu',
         seeds: [
@@ -24,7 +26,7 @@ describe('the settings for remote clusters', () => {
         key: new Uint8Array(32).fill(7),
       },
     ]);
-    expect(JSON.stringify(settings)).not.toContain(KEY);
+    expect(JSON.stringify(formatSettings(settings))).not.toContain(KEY);
   });
 
   it.each<[Flags, string]>([

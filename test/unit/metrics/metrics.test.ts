@@ -38,7 +38,7 @@ describe('the metrics page', () => {
 
   test('includes data log metrics only with persistence', async () => {
     expect((await renderMetrics(collectNodeMetrics(sources()))).body).not.toMatch(/orlop_log/);
-    const walState = WalState.create();
+    const walState = WalState.create('always');
     walState.set('records', 7);
     walState.set('syncMs', 1500);
     walState.status = FULL;
