@@ -1,4 +1,5 @@
 /** The validated configuration of a node, and the allowed values of its enumerated settings. */
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { HostPort } from '../base/hosts.js';
@@ -153,6 +154,8 @@ export interface ClusterConfig {
   readonly partitioner: Partitioner;
   /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
   readonly strongShards: number;
+  /** The level of the requests that arrive at this node and name none. */
+  readonly consistency: ConsistencyLevel;
   /** How long a node may be down before it is replaced. */
   readonly replaceAfterMs: number;
   /** Maximum clock skew between nodes. */
@@ -317,6 +320,8 @@ export interface Config {
   readonly maxBackpressureBytes: number;
   /** How long a partially received frame may take to complete. */
   readonly frameTimeoutMs: number;
+  /** Without it, the listener's own default applies. */
+  readonly httpIdleTimeoutMs?: number;
   /** How long an I/O thread may be unresponsive before it counts as stuck. */
   readonly threadTimeoutMs: number;
   /** How long shutdown waits for in-flight requests. */

@@ -471,6 +471,7 @@ class RunningNode implements Node {
       peers: replicator,
       settings: this.#settings,
       stats: this.#adminService.nodeStats,
+      defaultLevel: () => this.#thread.limits.consistency ?? 'one',
     });
     this.#adminService.attachCluster(cluster, admin);
     void cluster.decommission.done.then(() => this.#onDecommissioned());

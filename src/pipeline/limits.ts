@@ -2,6 +2,7 @@
  * Per-connection and per-node resource limits, derived from the configuration and the process's
  * open file limit.
  */
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { WorkLimits } from '../base/workBudget.js';
@@ -32,6 +33,8 @@ export interface Limits {
   readonly maxBackpressureBytes: number;
   /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
+  /** Without it, the listener's own default applies. */
+  readonly httpIdleTimeoutMs?: number | undefined;
   /** Without it, the defaults apply. */
   readonly work?: WorkLimits;
   /** Without it, there is no slow log. */
@@ -40,6 +43,8 @@ export interface Limits {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without it, `split`. */
   readonly respCrossSlot?: Config['respCrossSlot'];
+  /** The level of the requests that name none. Without it, `one`. */
+  readonly consistency?: ConsistencyLevel;
   /** For reports; the store enforces them. */
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
@@ -111,10 +116,12 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     maxPipelinedBytes: config.maxPipelinedBytes,
     maxBackpressureBytes: config.maxBackpressureBytes,
     frameTimeoutMs: config.frameTimeoutMs,
+    httpIdleTimeoutMs: config.httpIdleTimeoutMs,
     work: { maxWork: config.maxWork, maxHeapBytes: requestHeapBytes(config.budget) },
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
+    consistency: config.cluster.consistency,
     quotas: config.quotas,
     budget: threadBudget(config, threads),
   };

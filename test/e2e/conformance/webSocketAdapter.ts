@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
-import { CONSISTENCY_LEVELS } from '../../../src/protocol/consistencyLevel.js';
+import { encodeLevel } from '../../../src/protocol/consistencyLevel.js';
 import { passwordToken } from '../../../src/protocol/hello.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS, type StatusName, statusName } from '../../../src/protocol/status.js';
@@ -36,12 +36,12 @@ const FLAGS = {
   initial: wire.FLAG_INITIAL,
 };
 
-function requestOf(call: Call, id: number, consistency: Consistency): Request {
+function requestOf(call: Call, id: number, consistency?: Consistency): Request {
   const { kind, key, value, ttlMs = 0, ifVersion: version = 0n, delta = 0n, initial = 0n } = call;
   const flags = Object.entries(FLAGS)
     .filter(([name]) => name in call)
     .reduce((all, [, flag]) => all | flag, wire.FLAG_WITH_META);
-  const level = CONSISTENCY_LEVELS.indexOf(consistency);
+  const level = encodeLevel(consistency);
   const fields = { ttlMs, version, delta, initial, ...(value && toStoredValue(value)) };
   return { id, opcode: OPCODES[kind], level, flags, key, ...fields };
 }
@@ -99,7 +99,7 @@ class WebSocketClient implements ProtocolClient {
     return (await this.batch([call], consistency))[0] as Outcome;
   }
 
-  async batch(calls: readonly Call[], consistency: Consistency = 'one'): Promise<Outcome[]> {
+  async batch(calls: readonly Call[], consistency?: Consistency): Promise<Outcome[]> {
     if (this.#login !== 'OK') return calls.map(() => ({ status: this.#login }));
     const requests = calls.map((call) => requestOf(call, this.#nextId++, consistency));
     return (await this.#send(requests)).map(outcomeOf);
