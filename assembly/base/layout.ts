@@ -270,6 +270,12 @@ export function laneBlock(n: u32): u32 {
   return lanesAt + n * LANE_BYTES;
 }
 
+/** The mask of the databases that have an enforced quota now. */
+@inline
+export function enforcedQuotas(): u32 {
+  return u32(atomic.load<u64>(H_QUOTAS)) & 0xffff;
+}
+
 /** Reads the geometry into this instance, as lane `n`. */
 export function readGeometry(n: u32): void {
   lane = n;

@@ -15,10 +15,9 @@
  * between cores.
  */
 import {
-  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, laneAt, laneBlock, segmentBytes,
-  segmentShift, segments,
+  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, enforcedQuotas, laneAt, laneBlock,
+  segmentBytes, segmentShift, segments,
 } from "../base/layout";
-import { enforcedQuotas } from "./quota";
 import {
   NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE,
   SEGMENT_EXPIRES_BY, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge,

@@ -137,12 +137,6 @@ export function databaseBytes(database: u32, onlyPersistent: bool): f64 {
   return f64(total(database, onlyPersistent ? DATABASE_PERSISTENT : DATABASE_BYTES));
 }
 
-/** The mask of the databases that have an enforced quota now. */
-@inline
-export function enforcedQuotas(): u32 {
-  return u32(atomic.load<u64>(H_QUOTAS)) & 0xffff;
-}
-
 @inline
 function quotaOf(database: u32): i64 {
   return i64(load<u32>(H_QUOTA_BYTES + (database << 2)));

@@ -17,11 +17,10 @@
  */
 import { databaseOf, prefixLength } from "../base/database";
 import {
-  FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT,
+  FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT, enforcedQuotas,
 } from "../base/layout";
 import { itemDatabase, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { isCleared } from "../memory/itemStatus";
-import { enforcedQuotas } from "../memory/quota";
 import { floorVersion, raise } from "../memory/version";
 
 export const WATERMARK_SLOTS: u32 = 16384;

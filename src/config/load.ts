@@ -85,7 +85,8 @@ export function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
   const result = getSetting(name).schema.safeParse(raw.value);
   if (result.success) return { name, value: result.data, origin: raw.origin };
   const reason = result.error.issues[0]?.message ?? 'is not valid';
-  throw new InputError(`${name}: ${reason} (${raw.origin.label})`);
+  const where = raw.origin.kind === 'runtime' ? '' : ` (${raw.origin.label})`;
+  throw new InputError(`${name}: ${reason}${where}`);
 }
 
 function findRaw(name: string, layers: readonly Layer[]): RawSetting | undefined {

@@ -257,7 +257,7 @@ it('changes a setting on one node, shows that the nodes differ, and resets it', 
     await tab.see(text, row);
   await tab.inspect('settings');
   await tab.page.getByRole('radio', { name: 'Different' }).check();
-  await tab.see('rack-3');
+  await tab.see('rack-1');
   await tab.button('Change max-work').click();
   await tab.page.getByLabel('Return to the configured value').check();
   await tab.page.getByRole('dialog').getByRole('combobox').selectOption('node-1');

@@ -134,6 +134,8 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
         return (await getJson('/v1/stats')).log.syncs > before;
       }),
   ],
+  // With one copy, all levels behave alike. default-level.test.ts shows the effect on requests.
+  consistency: ['all', async () => [(await getJson('/cache/replication')).consistency === 'all']],
   'rebalance-threshold': [
     '25',
     async () => [(await getJson('/cache/partitioning')).rebalance.threshold === 25],

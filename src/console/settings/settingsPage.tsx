@@ -83,7 +83,7 @@ function Settings() {
       (it) =>
         VIEWS[view](it) && `${it.name} ${it.help}`.toLowerCase().includes(filter.toLowerCase()),
     )
-    .sort((a, b) => Number(b.dynamic) - Number(a.dynamic));
+    .sort((a, b) => Number(b.dynamic) - Number(a.dynamic) || a.name.localeCompare(b.name));
   const columns = columnsOf(
     nodes.map(({ node }) => node),
     report.reload,

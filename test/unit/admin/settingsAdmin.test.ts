@@ -67,7 +67,7 @@ test('concurrent changes build on each other, but not on one that failed', async
   });
 });
 
-test('a reload keeps values from run time, and names the settings that need a restart', async () => {
+test('a reload keeps values from run time, and names those that need a restart', async () => {
   const { admin, set, reload, log, describe } = start();
   await set({ 'max-work': 7000 });
   await reload({ 'max-work': 9000, 'log-level': 'debug', policy: 'lru', 'auth-token': 'hunter2' });
@@ -96,7 +96,7 @@ test.each<[string, Flags]>([
   expect(log.error).toHaveBeenCalledOnce();
 });
 
-test('a change for all nodes gives the outcome on each, and does not ask one that is down', async () => {
+test('a change for all nodes gives each outcome, and does not ask one that is down', async () => {
   const members = [...'abcde'].map((id) => member(id));
   const view = new ClusterView();
   view.identify('a', members[0]?.instanceId);
