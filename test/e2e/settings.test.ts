@@ -165,7 +165,9 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
       onEach(async (client) => {
         const key = `slow:${nextKey++}`;
         await client.call('SET', key, 1);
-        return (await client.raw('SLOWLOG', 'GET', -1)).includes(key);
+        const isLogged = async () => (await client.raw('SLOWLOG', 'GET', -1)).includes(key);
+        // A report omits a thread that is slow to respond.
+        return (await isLogged()) || isLogged();
       }),
   ],
   'cors-origins': [
