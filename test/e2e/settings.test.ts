@@ -134,6 +134,8 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
         return (await getJson('/v1/stats')).log.syncs > before;
       }),
   ],
+  // With one copy, all levels behave alike. default-level.test.ts shows the effect on requests.
+  consistency: ['all', async () => [(await getJson('/cache/replication')).consistency === 'all']],
   'rebalance-threshold': [
     '25',
     async () => [(await getJson('/cache/partitioning')).rebalance.threshold === 25],
@@ -163,7 +165,9 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
       onEach(async (client) => {
         const key = `slow:${nextKey++}`;
         await client.call('SET', key, 1);
-        return (await client.raw('SLOWLOG', 'GET', -1)).includes(key);
+        const isLogged = async () => (await client.raw('SLOWLOG', 'GET', -1)).includes(key);
+        // A report omits a thread that is slow to respond.
+        return (await isLogged()) || isLogged();
       }),
   ],
   'cors-origins': [
