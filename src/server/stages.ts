@@ -42,11 +42,8 @@ function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined 
   return new WatchService({ ring, timers, onFailure, defaultLevel });
 }
 
-export function buildPipeline(deps: StagesDeps): Pipeline {
-  const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
-  const pipeline = new Pipeline(deps);
-  if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
-  if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
+function addServices(pipeline: Pipeline, deps: StagesDeps): void {
+  const { view, cluster } = deps;
   const topology = new TopologyService(view);
   const services = [
     topology,
@@ -56,6 +53,14 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
     addWatching(pipeline, deps),
   ];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
+}
+
+export function buildPipeline(deps: StagesDeps): Pipeline {
+  const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const pipeline = new Pipeline(deps);
+  if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
+  if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
+  addServices(pipeline, deps);
   const { connectStrong: connect } = deps;
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));
   const acks =

@@ -257,7 +257,7 @@ it('a script waits for the replicas of keys that it has not declared', async () 
   expect(holders).toEqual(OWNERS);
 });
 
-it('only the default of the node where a request arrives applies, and only if it names none', () => {
+it('a request without a level gets the default of the node where it arrives', () => {
   const cluster = new Cluster();
   const get = { opcode: wire.OP_GET, key: cluster.tag };
   const one = { ...get, level: wire.LEVEL_ONE };

@@ -277,7 +277,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'token-ignored': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/coordinator.js',
-    find: 'this.readYourWrites.hold(session, tokenState, frame)',
+    find: 'this.readYourWrites.hold(session, tokenState, resolved)',
     replace: 'false',
     description: 'reads do not wait for the read-your-writes token',
   },
