@@ -15,8 +15,8 @@
  * between cores.
  */
 import {
-  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, laneAt, laneBlock, quotas, segmentBytes,
-  segmentShift, segments,
+  H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, enforcedQuotas, laneAt, laneBlock,
+  segmentBytes, segmentShift, segments,
 } from "../base/layout";
 import {
   NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE,
@@ -94,7 +94,8 @@ export function hasTrees(): bool {
  */
 @inline
 export function survivorReserve(): u32 {
-  return ((attachedLanes() + 1) << u32(quotas != 0)) + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
+  const forItems = (attachedLanes() + 1) << u32(enforcedQuotas() != 0);
+  return forItems + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
 }
 
 /** The minimum number of free segments for all attached lanes together. */

@@ -22,6 +22,11 @@ export interface Setting<Value> {
   readonly help: string;
   /** The value is masked in all output. */
   readonly secret?: true;
+  /**
+   * A running node can change it, unlike the others, which need a restart. Its value must reach
+   * the server threads in `Limits`, or be applied in `node/reconfigure.ts`.
+   */
+  readonly isDynamic?: true;
   /** The flag may be given without a value, which means `true`. */
   readonly isSwitch?: true;
   /** The flag may be given several times. Its values are joined with commas. */
@@ -91,6 +96,11 @@ export function choiceField<const Words extends readonly [string, ...string[]]>(
 /** Text matching `pattern`. `message` must not echo the input, which may be a secret. */
 export function textField(pattern: RegExp, message: string) {
   return z.string({ error: message }).regex(pattern, message);
+}
+
+/** Also accepts empty text, with which a setting that a lower layer gives is switched off. */
+export function orNone<Value>(schema: z.ZodType<Value>) {
+  return z.preprocess((raw) => (raw === '' ? undefined : raw), schema.optional());
 }
 
 /** The `format` of a text setting without a default. */

@@ -5,8 +5,8 @@
 
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
-import type { ClusterConfig, Config } from './config.js';
-import { PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
+import type { ClusterConfig, Config, Origin, ProcessBudget, ResolvedSetting } from './config.js';
+import { ORIGINS, PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
 import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
 import {
@@ -16,8 +16,6 @@ import {
   fileLayer,
   flagLayer,
   type Layer,
-  ORIGINS,
-  type Origin,
   type RawSetting,
 } from './layers.js';
 import { toLogOutputs } from './logSettings.js';
@@ -38,7 +36,7 @@ export interface FormattedSetting {
   readonly origin: string;
 }
 
-function formatValue({ name, value }: EffectiveSetting): string {
+export function formatValue({ name, value }: EffectiveSetting): string {
   if (value === undefined) return '';
   const setting = getSetting(name);
   return setting.secret ? '********' : setting.format(value);
@@ -60,11 +58,8 @@ export interface ConfigSources {
   readonly machine?: Machine;
 }
 
-/** A setting's effective value and its origin. */
-export interface EffectiveSetting {
+export interface EffectiveSetting extends ResolvedSetting {
   readonly name: SettingName;
-  readonly value: unknown;
-  readonly origin: Origin;
 }
 
 /** A complete configuration, and the origin of each value. */
@@ -85,11 +80,13 @@ function readLayers(sources: ConfigSources): Layer[] {
   ];
 }
 
-function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
+/** Throws `InputError`. */
+export function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
   const result = getSetting(name).schema.safeParse(raw.value);
   if (result.success) return { name, value: result.data, origin: raw.origin };
   const reason = result.error.issues[0]?.message ?? 'is not valid';
-  throw new InputError(`${name}: ${reason} (${raw.origin.label})`);
+  const where = raw.origin.kind === 'runtime' ? '' : ` (${raw.origin.label})`;
+  throw new InputError(`${name}: ${reason}${where}`);
 }
 
 function findRaw(name: string, layers: readonly Layer[]): RawSetting | undefined {
@@ -172,6 +169,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     strategy: values.strategy,
     partitioner: values.partitioner,
     strongShards: values['strong-shards'],
+    consistency: values.consistency,
     replaceAfterMs: values['replace-after'],
     maxSkewMs: values['max-skew'],
     rebalancePercent: values['rebalance-threshold'],
@@ -200,8 +198,7 @@ function toProtocolPorts(values: Values): ProtocolPorts | undefined {
   return Object.fromEntries(names.map((name) => [name, values[`${name}-port`]]));
 }
 
-function toConfig(values: Values, { budget }: MemoryPlan): Config {
-  const keyFile = values['data-key-file'];
+function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings'> {
   return {
     host: values.host,
     port: values.port,
@@ -223,7 +220,6 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     fsync: values.fsync,
     onDiskFull: values['on-disk-full'],
     dataFileBytes: values['data-file-size'],
-    ...(keyFile === undefined ? {} : { dataKeys: readKeyFile(keyFile) }),
     ...optional('tierBytes', values.tier),
     ...optional('authToken', values['auth-token']),
     ...optional('usersFile', values['users-file']),
@@ -234,6 +230,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],
+    ...optional('httpIdleTimeoutMs', values['http-idle-timeout']),
     threadTimeoutMs: values['thread-timeout'],
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],
@@ -244,6 +241,17 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     listener: values.listener,
     cluster: toClusterConfig(values),
   };
+}
+
+/** Checks the rules between the settings, and reads no file. Throws `InputError`. */
+export function configOf(settings: readonly EffectiveSetting[], budget: ProcessBudget): Config {
+  const entries = settings.map(({ name, value }) => [name, value]);
+  // Every setting is present and has passed the schema that `Values` is derived from.
+  const values = Object.fromEntries(entries) as Values;
+  validateSettings(values);
+  const config = { ...toConfig(values, budget), settings };
+  checkPlaintext(config);
+  return config;
 }
 
 /** Loads and validates the configuration. Throws `InputError`. */
@@ -257,13 +265,10 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   resolveSecret(resolved, 'consul-token', readTokenFile);
   resolveSecret(resolved, 'log-loki-token', readTokenFile);
   const settings = [...resolved.values()];
-  const values = Object.fromEntries(settings.map(({ name, value }) => [name, value]));
-  // Every setting is present and has passed the schema that `Values` is derived from.
-  const complete = values as unknown as Values;
-  validateSettings(complete);
-  const config = toConfig(complete, plan);
-  checkPlaintext(config);
-  return { config: { ...config, settings: formatSettings(settings) }, settings };
+  const config = configOf(settings, plan.budget);
+  const keyFile = resolved.get('data-key-file')?.value;
+  const dataKeys = typeof keyFile === 'string' ? readKeyFile(keyFile) : undefined;
+  return { config: { ...config, ...optional('dataKeys', dataKeys) }, settings };
 }
 
 /**

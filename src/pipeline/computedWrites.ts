@@ -31,7 +31,7 @@ import type { Deliver, Stage } from './stage.js';
 export interface ComputedWritesDeps extends CallRunnerDeps {
   readonly store: Pick<
     Store,
-    'clearVersions' | 'quotas' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
+    'clearVersions' | 'canQuotaRefuse' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
   >;
   readonly turns: FairQueue;
   readonly nextDot: () => Dot;
@@ -144,6 +144,17 @@ export class ComputedWrites implements Stage {
       if (backlog === undefined || session.deferredBytes === 0) done();
       else backlog.waiters.push({ untilBytes: backlog.receivedBytes, callback });
     });
+  }
+
+  /** See `CallRunner.keysOf`. Undefined until the commands are loaded. */
+  keysOf(call: Uint8Array): Uint8Array[] | undefined {
+    return this.#calls?.keysOf(call);
+  }
+
+  /** Loads the commands, and then calls back. */
+  whenLoaded(callback: () => void): void {
+    this.#loadingCalls ??= this.#loadCalls().catch(this.#deps.onFailure);
+    this.#loadingCalls.then(() => this.#calls && callback()).catch(this.#deps.onFailure);
   }
 
   /** Tells the stage that a session was resumed or closed. */

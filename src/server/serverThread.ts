@@ -30,7 +30,7 @@ import {
 import type { LogLink, TierLink } from '../pipeline/executor.js';
 import { HotKeys } from '../pipeline/hotKeys.js';
 import { commandTotals, LatencySampler } from '../pipeline/latency.js';
-import type { Limits } from '../pipeline/limits.js';
+import { type Limits, updateLimits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
@@ -269,6 +269,12 @@ export class ServerThread implements ExchangeHost {
     this.counters[COUNTER.topologyVersion] = this.#deps.cluster.topology?.version ?? 0;
   }
 
+  /** Applies changed settings, also to open connections. */
+  setLimits(limits: Limits): void {
+    updateLimits(this.limits, limits);
+    this.#slowLog.thresholdMs = limits.slowlogThresholdMs ?? Number.POSITIVE_INFINITY;
+  }
+
   /** Applies reloaded users, keys or firewall rules, also to open connections. */
   setPolicy(policy: SecurityPolicy): void {
     this.access?.update(policy);
@@ -329,6 +335,7 @@ export class ServerThread implements ExchangeHost {
       hotKeys: this.#hotKeys,
       slowLog: this.#slowLog,
       connectStrong,
+      defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,

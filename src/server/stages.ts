@@ -11,6 +11,7 @@ import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
 import type { ClusterView } from '../topology/view.js';
@@ -18,6 +19,8 @@ import type { ClusterView } from '../topology/view.js';
 export interface StagesDeps extends PipelineDeps {
   readonly store: PipelineDeps['store'] & CoordinatorDeps['store'];
   readonly view: ClusterView;
+  /** The level of the requests that name none. Without it, `one`. */
+  readonly defaultLevel?: (() => ConsistencyLevel) | undefined;
   /** Without it, requests for the strong keyspace get BAD_NAMESPACE. */
   readonly connectStrong?: ConnectStrong | undefined;
   readonly isDraining?: (() => boolean) | undefined;
@@ -29,19 +32,18 @@ export interface StagesDeps extends PipelineDeps {
   readonly cluster?: Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> | undefined;
 }
 
+const levelOne = (): ConsistencyLevel => 'one';
+
 function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined {
-  const { changeRing, lane, timers, onFailure } = deps;
+  const { changeRing, lane, timers, onFailure, defaultLevel = levelOne } = deps;
   if (changeRing === undefined) return undefined;
   const ring = new ChangeRing(changeRing);
   pipeline.use(() => new FeedWaker(lane, () => ring.wakeIfAsleep()));
-  return new WatchService({ ring, timers, onFailure });
+  return new WatchService({ ring, timers, onFailure, defaultLevel });
 }
 
-export function buildPipeline(deps: StagesDeps): Pipeline {
-  const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
-  const pipeline = new Pipeline(deps);
-  if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
-  if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
+function addServices(pipeline: Pipeline, deps: StagesDeps): void {
+  const { view, cluster } = deps;
   const topology = new TopologyService(view);
   const services = [
     topology,
@@ -51,6 +53,14 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
     addWatching(pipeline, deps),
   ];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
+}
+
+export function buildPipeline(deps: StagesDeps): Pipeline {
+  const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const pipeline = new Pipeline(deps);
+  if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
+  if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
+  addServices(pipeline, deps);
   const { connectStrong: connect } = deps;
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));
   const acks =
@@ -70,7 +80,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
           deliver,
         }),
     );
-  if (log?.fsync === 'always') {
+  if (log) {
     pipeline.use((deliver) => new Durability({ walState: log.walState, maxHeldBytes, deliver }));
   }
   if (cluster === undefined || acks === undefined) return pipeline;
@@ -87,6 +97,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         timers,
         store: deps.store,
         acks,
+        calls: pipeline.calls,
+        defaultLevel: deps.defaultLevel ?? levelOne,
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),
         whenExecuted: pipeline.whenExecuted.bind(pipeline),

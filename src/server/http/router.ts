@@ -73,20 +73,19 @@ export interface HttpRouterDeps {
 }
 
 const PATHS = [...new Set(HTTP_ROUTES.map(({ path }) => path))];
+const NO_ORIGINS: readonly string[] = [];
 const HEALTHY = jsonReply(200, { status: 'ok' });
 
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
   readonly #handlers: RouteHandlers;
   readonly #backupRoutes: BackupRoutes;
-  readonly #corsOrigins: readonly string[];
   readonly #pendingLogins = new PendingLogins();
   /** Writes the audit line of an administrative request, given the status of its reply. */
   readonly #audits = new WeakMap<HttpExchange, (status: number | undefined) => void>();
 
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
-    this.#corsOrigins = deps.limits.corsOrigins ?? [];
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
     this.#backupRoutes = new BackupRoutes({
       ...deps,
@@ -109,10 +108,14 @@ export class HttpRouter {
     };
   }
 
+  get #corsOrigins(): readonly string[] {
+    return this.#deps.limits.corsOrigins ?? NO_ORIGINS;
+  }
+
   handle(exchange: HttpExchange): void {
     const { access, reserve } = this.#deps;
     reserve.onRequest(exchange);
-    const routes = routesAt(exchange.path);
+    const routes = routesAt(isRootProbe(exchange) ? '/readyz' : exchange.path);
     const caller = access && admitRequest(access, exchange);
     const { method, headers } = exchange;
     const isListed = this.#corsOrigins.includes(headers.origin);
@@ -155,7 +158,8 @@ export class HttpRouter {
   }
 
   #route(exchange: HttpExchange, routes: readonly HttpRoute[], principal: Principal): void {
-    const method = exchange.method === 'HEAD' ? 'GET' : exchange.method;
+    const isProbe = exchange.method === 'OPTIONS' && routes.some(isHealthCheck);
+    const method = isProbe || exchange.method === 'HEAD' ? 'GET' : exchange.method;
     const route = routes.find((candidate) => candidate.method === method);
     const rejection = route
       ? this.#authorize(exchange, route, principal)
@@ -252,8 +256,17 @@ export class HttpRouter {
   }
 }
 
-function isMonitoring({ id, category }: HttpRoute): boolean {
-  return id === 'getLiveness' || id === 'getReadiness' || category === 'monitor';
+/** HAProxy's `option httpchk` uses the method OPTIONS and the path `/`, unless it names others. */
+function isRootProbe({ method, path }: HttpExchange): boolean {
+  return method === 'OPTIONS' && path === '/';
+}
+
+function isHealthCheck({ id }: HttpRoute): boolean {
+  return id === 'getLiveness' || id === 'getReadiness';
+}
+
+function isMonitoring(route: HttpRoute): boolean {
+  return isHealthCheck(route) || route.category === 'monitor';
 }
 
 function mayUseReserve(route: HttpRoute): boolean {

@@ -339,6 +339,7 @@ describe('cluster settings', () => {
     expect(configured({})).toEqual({
       gossipEnabled: true,
       cluster: 'orlop',
+      consistency: 'one',
       join: [],
       zone: '',
       weight: 1,
@@ -477,6 +478,11 @@ describe('cluster settings', () => {
     expect(() => load({ 'grpc-port': '9', 'thrift-port': '9' })).toThrow(
       'grpc-port and thrift-port',
     );
+  });
+
+  it('refuse an idle timeout that the listener cannot follow', () => {
+    const flags = { listener: 'native', 'http-idle-timeout': '620s' };
+    expect(() => loadConfig({ flags })).toThrow('Set listener to auto or portable');
   });
 
   it('require a valid gossip port', () => {
