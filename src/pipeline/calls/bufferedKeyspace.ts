@@ -7,11 +7,13 @@ import { COST, chargeWork } from '../../base/workBudget.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { Query } from '../../protocol/elements.js';
 import { maxNameBytes } from '../../protocol/request.js';
+import type { Lookups } from '../../protocol/resp/call.js';
 import { ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
 import { FORM_TREE, MAX_KEY_BYTES, MAX_TTL_MS, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { INVALID_CURSOR } from '../../redis/datatypes/keyScan.js';
 import type { Access, Item, KeyPage, Keyspace } from '../../redis/datatypes/keyspace.js';
+import { countsLookups } from '../../redis/datatypes/lookups.js';
 import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
 import { Overlay, type Tree } from '../../redis/datatypes/overlay.js';
 import { CORRUPT } from '../../redis/datatypes/packed.js';
@@ -123,7 +125,7 @@ function sizeOf(item: Item | undefined): number {
 const commitOrderOf = ({ item }: Entry): number =>
   item === undefined ? 2 : item instanceof Overlay ? 0 : 1;
 
-export class BufferedKeyspace implements Keyspace {
+export class BufferedKeyspace implements Keyspace, Lookups {
   readonly user: string;
   readonly database: number;
   readonly nowMs: number;
@@ -135,6 +137,8 @@ export class BufferedKeyspace implements Keyspace {
   readonly keysOnDisk: Buffer[] = [];
   /** To be sent once the writes are stored. */
   readonly messages: ScriptMessage[] = [];
+  hits = 0;
+  misses = 0;
   readonly #deps: KeyspaceDeps;
   readonly #call: KeyspaceCall;
   /** In the exclusive section: the entries by `mapKeyOf`. */
@@ -144,6 +148,9 @@ export class BufferedKeyspace implements Keyspace {
   /** The entries that the current command has written, as they were before. */
   #undoLog: (readonly [Entry, Item | undefined, boolean])[] = [];
   #bytes = 0;
+  #countsLookups = false;
+  /** A command may read the same argument twice in a row, which is one lookup. */
+  #lastLookup: Buffer | undefined;
 
   constructor(deps: KeyspaceDeps, call: KeyspaceCall, nowMs: number) {
     const { maxValueBytes } = deps;
@@ -174,13 +181,20 @@ export class BufferedKeyspace implements Keyspace {
 
   beginCommand(name: string, args: readonly Buffer[]): void {
     if (this.#undoLog.length > 0) this.#undoLog = [];
+    this.#countsLookups = countsLookups(name);
     const refusal = this.#call.guard?.refuseCommand(name, args);
     if (refusal !== undefined) this.#fail(refusal);
   }
 
   get(key: Buffer, access: Access = 'read'): Item | undefined {
     this.#authorize(key, access);
-    return this.#read(key).item;
+    const { item } = this.#read(key);
+    if (access === 'read' && this.#countsLookups && key !== this.#lastLookup) {
+      this.#lastLookup = key;
+      if (item === undefined) this.misses++;
+      else this.hits++;
+    }
+    return item;
   }
 
   /** Call it before any write. */

@@ -25,7 +25,7 @@ import {
 } from '../../base/workBudget.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
-import { NOTHING_STORED } from '../../protocol/resp/call.js';
+import { NOTHING_STORED, writeLookups } from '../../protocol/resp/call.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
@@ -206,8 +206,9 @@ export class CallRunner {
     const output = this.#output;
     const start = output.at;
     const { id } = prepared;
-    const flags = prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
+    const flags = wire.RESPONSE_CURSOR | (prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0);
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
+    const bodyAt = output.at;
     const changes = prepared.listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
     this.#access.changes = changes;
     const status = this.#advance(queue, prepared);
@@ -216,8 +217,10 @@ export class CallRunner {
       output.reserve(wire.FIELD_BYTES);
       output.u64(changes.at);
     }
-    if (status === STATUS.OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
-    else output.at = start;
+    if (status === STATUS.OK) {
+      output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
+      writeLookups(output.view, bodyAt, prepared);
+    } else output.at = start;
     if (status === undefined) return false;
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
     this.#report(prepared);
@@ -345,6 +348,8 @@ export class CallRunner {
       prepared.isOverBudget = thrown instanceof OverBudgetError;
       return this.#refuse(prepared, errorTextOf(thrown));
     }
+    prepared.hits = keyspace.hits;
+    prepared.misses = keyspace.misses;
     if (!Array.isArray(result)) return result;
     const { nowMs, messages } = keyspace;
     this.#messages = messages;
@@ -369,8 +374,10 @@ export class CallRunner {
     return room === MUST_WAIT ? 'stalled' : room;
   }
 
-  #refuse({ commandCount }: PreparedCall, text: string): number {
-    for (let n = 0; n < commandCount; n++) this.#output.write(error(text));
+  #refuse(prepared: PreparedCall, text: string): number {
+    prepared.hits = 0;
+    prepared.misses = 0;
+    for (let n = 0; n < prepared.commandCount; n++) this.#output.write(error(text));
     return STATUS.OK;
   }
 

@@ -107,24 +107,27 @@ export class MultiKeyCalls {
     if (command.opcode !== OP_GET)
       return mayWrite ? this.#write(command, database, withView(args), output, nowMs) : undefined;
     const maxBytes = Math.min(MAX_REPLY_BYTES, Math.floor(workLeft / REPLY_BYTE_COST));
-    return this.#read(command, database, args, maxBytes, output, nowMs);
+    return this.#read(command, call, args, maxBytes, output, nowMs);
   }
 
   #read(
     { reply }: MultiKeyCommand,
-    database: number,
+    call: PreparedCall,
     args: CallReader<Buffer>,
     maxBytes: number,
     output: ReplyWriter,
     nowMs: number,
   ): number | undefined {
     const snapshot = this.#snapshot;
+    const { database } = call;
     const form = reply === 'count' ? FORM.count : args.version;
     if (!snapshot.setKeys(args)) return undefined;
     for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
       const found = snapshot.read(database, form, maxBytes, nowMs);
       if (found === undefined) break;
       if (!snapshot.isUnchanged(database, true)) continue;
+      call.hits = found;
+      call.misses = args.count - 1 - found;
       if (reply === 'count') output.integer(found);
       else {
         output.arrayHeader(args.count - 1);

@@ -7,7 +7,7 @@ import { databaseOf, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
 import { RequestReader } from '../../protocol/requestReader.js';
-import { CallReader, decodeLimits } from '../../protocol/resp/call.js';
+import { CallReader, decodeLimits, type Lookups } from '../../protocol/resp/call.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_WITH_META, LEVEL_ONE } from '../../protocol/wire.js';
 import {
@@ -53,7 +53,7 @@ export class CallFrame {
   }
 }
 
-export class PreparedCall implements KeyspaceCall {
+export class PreparedCall implements KeyspaceCall, Lookups {
   readonly id: number;
   readonly deadlineMs: number;
   /** Whether the response lists the writes. */
@@ -75,6 +75,9 @@ export class PreparedCall implements KeyspaceCall {
   onlyCommand: CallReader<Buffer> | undefined;
   isOverBudget = false;
   conflicts = 0;
+  /** Those of the latest attempt, so that a repeated call does not count them twice. */
+  hits = 0;
+  misses = 0;
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
   stalledSinceMs: number | undefined;
   takenSinceMs: number | undefined;

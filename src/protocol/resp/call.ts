@@ -11,6 +11,8 @@
 import { chargeObjects } from '../../base/workBudget.js';
 import { u32At, u64Of } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
+import type { ResponseReader } from '../responseReader.js';
+import { RESPONSE_CURSOR } from '../wire.js';
 import type { RespVersion } from './reply.js';
 import { copyRange } from './replyWriter.js';
 
@@ -30,6 +32,15 @@ export interface Call {
   /** The name and the arguments of each command. */
   readonly commands: readonly (readonly Uint8Array[])[];
   readonly watched: readonly WatchedKey[];
+}
+
+/**
+ * The keys that the commands have found and not found. A response with the status OK has them in
+ * its `CURSOR` field, as two u32, so that the node which received the call can count them.
+ */
+export interface Lookups {
+  hits: number;
+  misses: number;
 }
 
 /** Its byte arrays are views on the encoded value, and of the same class. */
@@ -67,6 +78,8 @@ export const NOTHING_STORED = '; nothing was stored';
 const LIMITS_TAG = 0;
 const LENGTH_BYTES = 4;
 const VERSION_BYTES = 8;
+const HITS_BEFORE_BODY = 8;
+const MISSES_BEFORE_BODY = 4;
 
 function writeLength(writer: FrameWriter, length: number): void {
   writer.reserve(LENGTH_BYTES);
@@ -287,6 +300,21 @@ export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
     this.isMalformed = count === 0 || at > end;
     return !this.isMalformed;
   }
+}
+
+/** Fills in the field of a response whose body starts at `bodyAt`. */
+export function writeLookups(view: DataView, bodyAt: number, { hits, misses }: Lookups): void {
+  view.setInt32(bodyAt - HITS_BEFORE_BODY, hits, true);
+  view.setInt32(bodyAt - MISSES_BEFORE_BODY, misses, true);
+}
+
+/** For the response to a CALL, like the next one. */
+export function hitsOf({ flags, view, bodyAt }: ResponseReader): number {
+  return flags & RESPONSE_CURSOR ? view.getInt32(bodyAt - HITS_BEFORE_BODY, true) : 0;
+}
+
+export function missesOf({ flags, view, bodyAt }: ResponseReader): number {
+  return flags & RESPONSE_CURSOR ? view.getInt32(bodyAt - MISSES_BEFORE_BODY, true) : 0;
 }
 
 /** Returns undefined if the value is malformed. Charges like `CallReader`. */

@@ -1,21 +1,33 @@
 /** Finds the ends of replies that `ReplyWriter` has encoded. They are trusted, not validated. */
 
-const BLOBS = '$=';
-const AGGREGATES = '*~>%';
+const CR = 0x0d;
+const ZERO = 0x30;
+const MINUS = 0x2d;
+const MAP = 0x25;
+const BLOB = 1;
+const AGGREGATE = 2;
+
+/** By a reply's first byte. The others have one line. */
+const KINDS = new Uint8Array(256);
+for (const type of '$=') KINDS[type.charCodeAt(0)] = BLOB;
+for (const type of '*~>%') KINDS[type.charCodeAt(0)] = AGGREGATE;
+
+export function isErrorReply(bytes: Uint8Array, at: number): boolean {
+  return bytes[at] === MINUS;
+}
 
 /** The offset after the reply that starts at `start`. */
-export function replyEnd(bytes: Buffer, start: number): number {
+export function replyEnd(bytes: Uint8Array, start: number): number {
   let at = start;
-  for (let left = 1; left > 0; left--) {
-    const type = String.fromCharCode(bytes[at] as number);
-    const lineEnd = bytes.indexOf('\r\n', at);
-    const isBlob = BLOBS.includes(type);
-    const hasLength = isBlob || AGGREGATES.includes(type);
-    const length = hasLength ? Number(bytes.toString('latin1', at + 1, lineEnd)) : -1;
-    at = lineEnd + 2;
-    if (length < 0) continue;
-    if (isBlob) at += length + 2;
-    else left += type === '%' ? 2 * length : length;
+  for (let left = 1; left > 0 && at < bytes.length; left--) {
+    const type = bytes[at++] as number;
+    const kind = bytes[at] === MINUS ? 0 : KINDS[type];
+    let length = 0;
+    for (; at < bytes.length && bytes[at] !== CR; at++)
+      if (kind !== 0) length = 10 * length + (bytes[at] as number) - ZERO;
+    at += 2;
+    if (kind === BLOB) at += length + 2;
+    else left += type === MAP ? 2 * length : length;
   }
   return at;
 }

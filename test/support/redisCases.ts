@@ -1,0 +1,92 @@
+/**
+ * A valid line for each Redis command on keys, with the lookups that Redis counts for it in
+ * `keyspace_hits` and `keyspace_misses`. `test/compat/statistics.test.ts` checks them against Redis.
+ */
+
+/** `K` and `J` are keys of the command's type, `D` is an absent key, and `T` a future Unix time. */
+type Lines = Readonly<Record<KeyType, string>>;
+type KeyType = keyof typeof FILLS;
+
+const FILLS = {
+  string: 'set K 10',
+  hash: 'hset K a 1',
+  list: 'rpush K a b',
+  set: 'sadd K a b',
+  zset: 'zadd K 1 a 2 b',
+};
+
+/** These look up `K` and `J`. */
+const WITH_LOOKUPS: Lines = {
+  string: `get K, set K 1 get, getset K 1, getdel K, getex K, getex K ex 99, getex K persist,
+    delex K ifeq 10,
+    digest K, mget K, mget K J K, strlen K, getrange K 0 1, substr K 0 1, getbit K 1, bitcount K,
+    exists K, exists K J, touch K J, type K, copy K D, ttl K, pttl K, expiretime K, pexpiretime K`,
+  hash: `hget K a, hget K absent, hmget K a b, hexists K absent, hstrlen K a, hlen K, hgetall K,
+    hkeys K, hvals K, hrandfield K, hscan K 0`,
+  list: 'llen K, lindex K 0, lindex K 9, lrange K 0 -1, lpos K a',
+  set: `srandmember K, scard K, smembers K, sismember K absent, smismember K a b, sscan K 0,
+    sunion K J, sunionstore D K J, sinter K J, sinterstore D K J, sdiff K J, sdiffstore D K J,
+    sintercard 2 K J`,
+  zset: `zcard K, zscore K absent, zmscore K a b, zrank K a, zrevrank K a, zrandmember K, zscan K 0,
+    zrange K 0 -1, zrevrange K 0 -1, zrangebyscore K 0 9, zrevrangebyscore K 9 0,
+    zrangebylex K - +, zrevrangebylex K + -, zrangestore D K 0 -1, zcount K 0 9, zlexcount K - +,
+    zunion 2 K J, zunionstore D 2 K J, zinter 2 K J, zinterstore D 2 K J, zdiff 2 K J,
+    zdiffstore D 2 K J, zintercard 2 K J`,
+};
+
+const WITHOUT_LOOKUPS: Lines = {
+  string: `set K 1, set K 1 nx, set K 1 keepttl, setnx K 1, setex K 99 1,
+    psetex K 99000 1, delex K, mset K 1 J 1, msetnx K 1 J 1, msetex 2 K 1 J 1,
+    append K 1, setrange K 0 1, incr K, decr K, incrby K 2, decrby K 2, incrbyfloat K 0.5,
+    increx K, setbit K 1 1, del K, del K J, unlink K J, rename K D, renamenx K D, memory usage K,
+    expire K 99, expire K 99 gt, pexpire K 99000, expireat K T, pexpireat K T000, persist K`,
+  hash: `hset K b 1, hmset K b 1, hsetnx K a 1, hincrby K a 1, hincrbyfloat K a 0.5, hdel K a,
+    hgetdel K fields 1 a`,
+  list: `lpush K c, rpush K c, lpushx K c, rpushx K c, lpop K, rpop K 2, lmpop 2 K J left,
+    lmove K D left right, rpoplpush K D, lset K 0 c, linsert K before a c, ltrim K 0 0, lrem K 0 a`,
+  set: 'sadd K c, srem K a, smove K D a, spop K',
+  zset: `zadd K 3 c, zincrby K 1 a, zrem K a, zpopmin K, zpopmax K, zmpop 2 K J min,
+    zremrangebyrank K 0 0, zremrangebyscore K 0 1, zremrangebylex K - +`,
+};
+
+export interface RedisCase {
+  /** As in the command table. */
+  readonly name: string;
+  /** The commands that prepare its keys, each with one key. */
+  readonly setup: readonly string[][];
+  readonly words: readonly string[];
+  readonly hits: number;
+  readonly misses: number;
+}
+
+const isSource = (word: string): boolean => word === 'K' || word === 'J';
+
+function* casesOf(lines: Lines, hasLookups: boolean): Generator<RedisCase> {
+  const inAnHour = `${Math.floor(Date.now() / 1000) + 3600}`;
+  for (const [type, text] of Object.entries(lines) as [KeyType, string][]) {
+    for (const line of text.split(/,\s+/)) {
+      const words = line.replace('T', inAnHour).split(' ');
+      const name = words[0] === 'memory' ? 'memory|usage' : (words[0] as string);
+      const sources = words.filter(isSource);
+      const fill = (as: KeyType): string[][] =>
+        [...new Set(sources)].map((key) => FILLS[as].replace('K', key).split(' '));
+      const lookups = hasLookups ? sources.length : 0;
+      yield { name, words, setup: fill(type), hits: lookups, misses: 0 };
+      yield { name, words, setup: [], hits: 0, misses: lookups };
+      // A command that fails at its first key does not look up the others.
+      if (sources.length > 1) continue;
+      const setup = fill(type === 'string' ? 'list' : 'string');
+      yield { name, words, setup, hits: lookups, misses: 0 };
+    }
+  }
+}
+
+/** Each line on keys that exist, on absent keys, and on a key of another type. */
+export const REDIS_CASES = [...casesOf(WITH_LOOKUPS, true), ...casesOf(WITHOUT_LOOKUPS, false)];
+
+/** The case on keys of its own, whose names start with `prefix`. */
+export function withKeys(redisCase: RedisCase, prefix: string): RedisCase {
+  const rename = (words: readonly string[]): string[] =>
+    words.map((word) => (isSource(word) || word === 'D' ? prefix + word : word));
+  return { ...redisCase, setup: redisCase.setup.map(rename), words: rename(redisCase.words) };
+}
