@@ -1,4 +1,5 @@
 /** The Prometheus data model (metric families and samples), with helpers to build it. */
+import { LATENCY_BOUNDS_US, type LatencyHistogram } from '../base/latencyHistogram.js';
 
 /**
  * One labelled value. `metricName` is set for the `_bucket`, `_sum` and `_count` of a histogram.
@@ -63,4 +64,23 @@ export function histogram(name: string, labels: Sample['labels'], data: Histogra
     { value: data.sum, labels, metricName: `${name}_sum` },
     { value: count, labels, metricName: `${name}_count` },
   ];
+}
+
+/** A part of `LATENCY_BOUNDS_US`, because each bucket is a time series. */
+const EXPORTED_BOUNDS_US = [
+  25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 100_000, 250_000, 1_000_000, 10_000_000,
+];
+
+/** The samples of a latency histogram, in seconds. */
+export function latencySamples(
+  name: string,
+  labels: Sample['labels'],
+  { buckets, sumUs }: LatencyHistogram,
+): Sample[] {
+  const ends = [...EXPORTED_BOUNDS_US.map((us) => LATENCY_BOUNDS_US.indexOf(us) + 1), undefined];
+  return histogram(name, labels, {
+    bounds: EXPORTED_BOUNDS_US.map((us) => us / 1e6),
+    counts: ends.map((end, at) => buckets.slice(ends[at - 1], end).reduce((a, b) => a + b, 0)),
+    sum: sumUs / 1e6,
+  });
 }

@@ -4,48 +4,32 @@
  */
 
 import { X509Certificate } from 'node:crypto';
+import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
 import { RPC_PROTOCOLS } from '../config/config.js';
 import {
   COUNTER,
-  HISTOGRAM_WORDS,
-  HISTOGRAMS_AT,
-  LATENCY_BOUNDS_US,
   type SharedState,
   type ThreadCounters,
   TIER_HISTOGRAM_AT,
 } from '../pipeline/counters.js';
 import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
-import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
-import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
+import { type Family, labelled, latencySamples, scalar } from './family.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
+import { requestFamilies } from './requests.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
 
 const US_PER_S = 1e6;
 const MS_PER_S = 1000;
 
-function operations({ store }: Snapshot): Family {
-  const samples = Object.entries(store.commands).flatMap(([command, counts]) =>
-    Object.entries(counts).map(([outcome, value]) => ({
-      value,
-      labels: { command, outcome },
-    })),
-  );
-  const help = 'Operations by command and outcome; a miss is an absent key or a failed condition';
-  return { name: 'orlop_operations_total', help, type: 'counter', samples };
-}
-
 function storeFamilies(snapshot: Snapshot): Family[] {
   const { store } = snapshot;
   const { memory, segments } = store;
   return [
-    operations(snapshot),
-    scalar('counter', 'orlop_hits_total', 'Reads that found their key', store.hits),
-    scalar('counter', 'orlop_misses_total', 'Reads that did not find their key', store.misses),
     labelled('counter', 'orlop_evictions_total', 'Items evicted, by cause', 'cause', [
       ...Object.entries(store.evicted),
     ]),
@@ -201,40 +185,6 @@ function loopDelays(shared: SharedState): Family {
   return { name: 'orlop_event_loop_delay_seconds', help, type: 'gauge', samples };
 }
 
-const DURATION = 'orlop_request_duration_seconds';
-
-function commandHistogram(
-  threads: readonly ThreadCounters[],
-  command: string,
-  index: number,
-): Sample[] {
-  const start = HISTOGRAMS_AT + index * HISTOGRAM_WORDS;
-  return histogramAt(threads, start, DURATION, { command });
-}
-
-/** Sums the histogram at offset `start` over the counters of all threads. */
-function histogramAt(
-  threads: readonly ThreadCounters[],
-  start: number,
-  name: string,
-  labels: Sample['labels'],
-): Sample[] {
-  const sum = (at: number): number =>
-    threads.reduce((all, counters) => all + (counters[at] ?? 0), 0);
-  return histogram(name, labels, {
-    bounds: LATENCY_BOUNDS_US.map((us) => us / US_PER_S),
-    counts: Array.from({ length: HISTOGRAM_WORDS - 1 }, (_, at) => sum(start + at)),
-    sum: sum(start + HISTOGRAM_WORDS - 1) / US_PER_S,
-  });
-}
-
-function durations(shared: SharedState): Family {
-  const threads = threadCountersOf(shared);
-  const samples = COMMANDS.flatMap((command, index) => commandHistogram(threads, command, index));
-  const help = 'Time from request arrival to response, sampled in every 16th batch';
-  return { name: DURATION, help, type: 'histogram', samples };
-}
-
 function processFamilies(snapshot: Snapshot, { info }: MetricSources): Family[] {
   const cpu = process.cpuUsage();
   const { version, policy, listener } = info;
@@ -370,7 +320,8 @@ function tierFamilies({ store, sums, tiered }: Snapshot, shared: SharedState): F
   const counter = (name: string, help: string, value: number): Family =>
     scalar('counter', `orlop_tier_${name}_total`, help, value);
   const name = 'orlop_tier_read_duration_seconds';
-  const samples = histogramAt(threadCountersOf(shared), TIER_HISTOGRAM_AT, name, {});
+  const threads = threadCountersOf(shared).map((words) => readHistogram(words, TIER_HISTOGRAM_AT));
+  const samples = latencySamples(name, {}, mergeHistograms(threads));
   return [
     scalar('gauge', 'orlop_tier_items', 'Items whose value is only on disk', tier.items),
     scalar('gauge', 'orlop_tier_bytes', "Bytes of the disk tier's records", tier.bytes),
@@ -394,6 +345,7 @@ function logOutputFamilies({ logOutputs }: MetricSources): Family[] {
 /** All metric families of a node. */
 export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family[] {
   return [
+    ...requestFamilies(snapshot.requests),
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
     ...dataLogFamilies(snapshot),
@@ -409,7 +361,6 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     rpcCalls(snapshot),
     loopDelays(sources.shared),
     ...threadFamilies(sources.shared),
-    durations(sources.shared),
     ...processFamilies(snapshot, sources),
   ];
 }

@@ -20,6 +20,8 @@ import {
   type CounterName,
   type SharedState,
 } from '../pipeline/counters.js';
+import { readRequests } from '../pipeline/requests/requestStats.js';
+import type { SeriesStats } from '../pipeline/requests/requestTable.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
@@ -95,6 +97,8 @@ export interface Snapshot {
   readonly store: ArenaStats;
   readonly arenas: readonly ArenaStats[];
   readonly quotas: readonly Quota[];
+  /** The requests of clients, summed over all threads. */
+  readonly requests: readonly SeriesStats[];
   readonly connections: number;
   readonly uptimeMs: number;
   /** Summed over all threads. Meaningless for event loop delays, which are read per thread. */
@@ -137,6 +141,7 @@ export function takeSnapshot({ store, shared, info, clock, log }: MetricSources)
     store: sumStats(arenas),
     arenas,
     quotas: store.quotas,
+    requests: readRequests(shared),
     connections: shared.connections,
     uptimeMs: Math.max(0, clock.nowMs() - info.startedMs),
     sums: Object.fromEntries(sums) as Record<CounterName, number>,

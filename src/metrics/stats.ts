@@ -2,6 +2,7 @@
 
 import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
+import { requestSections } from './requests.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
 function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
@@ -47,9 +48,9 @@ export type StatsDocument = ReturnType<typeof statsDocument> & {
 
 /** Reads all sources once and builds the document. */
 export function statsDocument(sources: MetricSources) {
-  const { store, arenas, connections, uptimeMs, sums, log, tiered } = takeSnapshot(sources);
+  const { store, arenas, connections, uptimeMs, sums, log, tiered, requests } =
+    takeSnapshot(sources);
   const { info } = sources;
-  const reads = store.hits + store.misses;
   return {
     server: { version: info.version, node: process.version, pid: process.pid, uptime_ms: uptimeMs },
     settings: {
@@ -69,12 +70,7 @@ export function statsDocument(sources: MetricSources) {
       evicted: store.evicted,
       relocated: store.relocated,
     },
-    reads: {
-      hits: store.hits,
-      misses: store.misses,
-      hit_ratio: reads === 0 ? 0 : Number((store.hits / reads).toFixed(4)),
-    },
-    operations: store.commands,
+    ...requestSections(requests),
     memory: memorySection(store.memory),
     arenas: arenas.map(arenaSection),
     databases: databaseSections(store, sources.store.quotas),

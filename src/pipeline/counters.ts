@@ -1,7 +1,7 @@
 /**
  * The memory that all threads of a node share besides the arena: the node's lifecycle state, the
  * numbers of open connections and sockets, the counter of the siblings' dots, and one block of
- * counters per lane that only its thread writes.
+ * counters per lane that only its thread writes. A block ends with the lane's `RequestTable`.
  *
  *    0            4             8            16       28                   576
  *   +------------+-------------+------------+--------+--------------------+-----------------+ …
@@ -12,10 +12,11 @@
  * Each block has a single writer and needs no atomics. A reader on another thread may see two
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
  */
+import { HISTOGRAM_WORDS, recordLatency } from '../base/latencyHistogram.js';
 import { RPC_PROTOCOLS } from '../config/config.js';
 import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
-import { COMMANDS } from '../store/stats.js';
+import { REQUEST_TABLE_BYTES, RequestTable } from './requests/requestTable.js';
 
 export const STARTING = 0;
 export const SERVING = 1;
@@ -80,45 +81,19 @@ export const COUNTER = Object.fromEntries(
   COUNTER_NAMES.map((name, index) => [name, index]),
 ) as Readonly<Record<CounterName, number>>;
 
-/** Upper bounds of the latency buckets in microseconds; an overflow bucket follows. */
-export const LATENCY_BOUNDS_US = [
-  10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 100_000, 1_000_000,
-] as const;
-
-/** A histogram is its buckets followed by the sum of the latencies in microseconds. */
-export const HISTOGRAM_WORDS = LATENCY_BOUNDS_US.length + 2;
-/** Index of the first per-command histogram in `ThreadCounters`. */
-export const HISTOGRAMS_AT = COUNTER_NAMES.length;
-
-/** Index of the tier read histogram, which follows the per-command ones. */
-export const TIER_HISTOGRAM_AT = HISTOGRAMS_AT + COMMANDS.length * HISTOGRAM_WORDS;
+/** Index of the histogram of tier reads in `ThreadCounters`. */
+export const TIER_HISTOGRAM_AT = COUNTER_NAMES.length;
 
 const COUNTERS_WORDS = TIER_HISTOGRAM_AT + HISTOGRAM_WORDS;
 /** Rounded up to whole cache lines to avoid false sharing between threads. */
 const COUNTERS_BYTES = Math.ceil((COUNTERS_WORDS * 8) / 64) * 64;
+const LANE_BYTES = COUNTERS_BYTES + REQUEST_TABLE_BYTES;
 
-/** One thread's counters, indexed by `COUNTER`, followed by its latency histograms. */
+/** One thread's counters, indexed by `COUNTER`, followed by the histogram of tier reads. */
 export type ThreadCounters = Float64Array<SharedArrayBuffer>;
 
 export function increment(counters: ThreadCounters, at: number, amount = 1): void {
   counters[at] = (counters[at] ?? 0) + amount;
-}
-
-function bucketOf(latencyUs: number): number {
-  let bucket = 0;
-  while (latencyUs > (LATENCY_BOUNDS_US[bucket] ?? Number.POSITIVE_INFINITY)) bucket++;
-  return bucket;
-}
-
-/** Records `count` observations of one latency in the histogram that starts at `histogramAt`. */
-export function recordLatency(
-  counters: ThreadCounters,
-  histogramAt: number,
-  latencyUs: number,
-  count = 1,
-): void {
-  increment(counters, histogramAt + bucketOf(latencyUs), count);
-  increment(counters, histogramAt + HISTOGRAM_WORDS - 1, count * latencyUs);
 }
 
 export function recordTierRead(counters: ThreadCounters, latencyUs: number): void {
@@ -133,16 +108,17 @@ export class SharedState {
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #lastDot: BigUint64Array<SharedArrayBuffer>;
   readonly #counters: (ThreadCounters | undefined)[] = [];
+  readonly #requests: (RequestTable | undefined)[] = [];
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
-    this.lanes = (buffer.byteLength - HEADER_BYTES) / COUNTERS_BYTES;
+    this.lanes = (buffer.byteLength - HEADER_BYTES) / LANE_BYTES;
     this.#words = new Int32Array(buffer, 0, HEADER_BYTES / 4);
     this.#lastDot = new BigUint64Array(buffer, LAST_DOT_AT, 1);
   }
 
   static create(lanes: number): SharedState {
-    return new SharedState(new SharedArrayBuffer(HEADER_BYTES + lanes * COUNTERS_BYTES));
+    return new SharedState(new SharedArrayBuffer(HEADER_BYTES + lanes * LANE_BYTES));
   }
 
   /** `STARTING`, `SERVING` or `DRAINING`. */
@@ -235,8 +211,14 @@ export class SharedState {
   }
 
   counters(lane: number): ThreadCounters {
-    const at = HEADER_BYTES + lane * COUNTERS_BYTES;
+    const at = HEADER_BYTES + lane * LANE_BYTES;
     this.#counters[lane] ??= new Float64Array(this.buffer, at, COUNTERS_WORDS);
     return this.#counters[lane];
+  }
+
+  requests(lane: number): RequestTable {
+    const at = HEADER_BYTES + lane * LANE_BYTES + COUNTERS_BYTES;
+    this.#requests[lane] ??= new RequestTable(this.buffer, at);
+    return this.#requests[lane];
   }
 }

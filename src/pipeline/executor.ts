@@ -33,10 +33,8 @@ import type { WalState } from '../persistence/wal/walState.js';
 import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
-import type { LatencySampler } from './latency.js';
 import { LogWaker } from './logWaker.js';
 import type { Session } from './session.js';
-import type { SlowLog } from './slowLog.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
 
@@ -64,8 +62,6 @@ export interface ExecutorDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly counters: ThreadCounters;
-  readonly latency: LatencySampler;
-  readonly slowLog?: SlowLog | undefined;
   /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
@@ -254,7 +250,6 @@ export class Executor {
     if (this.#scheduled || this.#failed) return;
     this.#scheduled = true;
     this.#arrivalMs = this.#deps.clock.nowMs();
-    this.#deps.latency.start();
     this.#deps.timers.soon(this.#task);
   }
 
@@ -306,20 +301,16 @@ export class Executor {
 
   #run(): void {
     if (this.#tier?.full) return;
-    const { clock, counters, latency, slowLog } = this.#deps;
+    const { clock, counters } = this.#deps;
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
-      const nowMs = clock.nowMs();
-      const result = this.#lane.execute(nowMs);
-      if (result === DONE || round === ROUNDS_PER_TICK - 1)
-        slowLog?.onExecuted(this.#lane, this.#slots, this.#arrivalMs, nowMs);
+      const result = this.#lane.execute(clock.nowMs());
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
       this.#logWaker?.wakeIfNeeded();
       const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
       const backpressured = this.#deliver() || stalled;
       if (result === DONE) {
-        latency.stop();
         this.#onInboxEmpty();
         return;
       }
@@ -330,7 +321,6 @@ export class Executor {
       this.#deps.log?.walState.wake();
       return;
     }
-    latency.stop();
     this.#requeueUnexecuted();
   }
 
@@ -357,7 +347,6 @@ export class Executor {
 
   /** Moves the unexecuted frames from the inbox back to their sessions' queues, in order. */
   #requeueUnexecuted(): void {
-    this.#deps.latency.cancel();
     const taken = this.#lane.takeUnexecuted(this.#deps.clock.nowMs());
     const interrupted = this.#slots[taken[0]?.connection ?? -1];
     const waiting = new Set<Session>();

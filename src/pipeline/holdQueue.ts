@@ -11,8 +11,6 @@ export interface Held {
   /** A copy that the queue owns. */
   readonly responses: Uint8Array;
   readonly closeCode: number;
-  /** When it was pushed, on the monotonic clock. Set by the queue, for the slow log. */
-  heldMs?: number;
 }
 
 /** A message without responses only closes the session, but still has its place in the queue. */
@@ -50,7 +48,6 @@ export class HoldQueue<T extends Held> {
 
   push(entry: T): void {
     const { session } = entry;
-    entry.heldMs = session.slowLog?.clock.monotonicMs() ?? 0;
     this.#entries.push(entry);
     this.#counts.set(session, (this.#counts.get(session) ?? 0) + 1);
     session.heldBytes += sizeOf(entry);
@@ -92,7 +89,6 @@ export class HoldQueue<T extends Held> {
     this.#counts.set(session, (this.#counts.get(session) ?? 0) - 1);
     session.heldBytes -= sizeOf(entry);
     if (session.slot < 0) return;
-    session.slowLog?.onReleased(session, responses, entry.heldMs ?? 0);
     if (this.#deliver(session, responses, entry.closeCode)) session.pause();
     else if (session.paused && !this.holds(session)) session.resumeIfWritable();
   }

@@ -11,12 +11,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
-import { u32At } from '../protocol/bytes.js';
-import { isRouted, isWrite } from '../protocol/commands.js';
-import { RequestReader } from '../protocol/requestReader.js';
-import { REQUEST_HEADER_BYTES, SIZE_AT } from '../protocol/wire.js';
-import { BACKUP, type Principal } from '../security/principal.js';
-import { sampledKey } from './sampledKey.js';
+import type { SampledKey } from './sampledKey.js';
 
 const FRAME_INTERVAL = 32;
 /** Of a second's candidate frames, so many are all sampled, then as many at 1/2, 1/3 and so on. */
@@ -26,19 +21,20 @@ const WINDOW_MS = 30_000;
 const MIN_SPAN_MS = 1000;
 const TABLE_KEYS = 256;
 
-export interface HotKey {
-  /** See `sampledKey`. */
-  readonly key: string;
+export interface HotKey extends SampledKey {
   readonly samples: number;
   readonly perSecond: number;
   readonly writesPerSecond: number;
 }
 
-interface Count {
+interface Count extends SampledKey {
   samples: number;
   requests: number;
   writes: number;
 }
+
+/** A strong key and a key of the cache may have the same name. */
+export const hotKeyId = ({ key, strong }: SampledKey): string => (strong ? 's' : 'c') + key;
 
 export class HotKeys {
   readonly #clock: Clock;
@@ -57,13 +53,27 @@ export class HotKeys {
     this.#random = random;
   }
 
-  /** Call for every authorized frame; most are skipped. */
-  sample(principal: Principal, frame: Uint8Array): void {
-    if (this.#skip-- > 0) return;
+  /**
+   * Call once for the requests that arrive together. Mostly returns 0; otherwise pass a random one
+   * of them to `add`, with the result times their number as its weight.
+   */
+  weigh(): number {
+    if (this.#skip-- > 0) return 0;
     this.#skip = this.#random.below(2 * FRAME_INTERVAL - 1);
-    if (principal.kind !== 'client' || principal === BACKUP) return;
     const thinning = this.#nextThinning();
-    if (this.#random.below(thinning) === 0) this.#sampleRequest(frame, thinning * FRAME_INTERVAL);
+    return this.#random.below(thinning) === 0 ? thinning * FRAME_INTERVAL : 0;
+  }
+
+  /** Chooses the request to `add`: a random index below `count`. */
+  choose(count: number): number {
+    return this.#random.below(Math.max(1, count));
+  }
+
+  add(key: SampledKey, isWrite: boolean, weight: number): void {
+    const count = this.#countOf(key);
+    count.samples++;
+    count.requests += weight;
+    if (isWrite) count.writes += weight;
   }
 
   /** Counts a candidate frame, and returns the inverse of the probability to sample it with. */
@@ -74,34 +84,16 @@ export class HotKeys {
     return Math.ceil(++this.#candidates / CANDIDATES_PER_STEP);
   }
 
-  /** `frames` is the number of frames that this one stands for. */
-  #sampleRequest(frame: Uint8Array, frames: number): void {
-    const offsets: number[] = [];
-    for (let at = 0; at + REQUEST_HEADER_BYTES <= frame.length; ) {
-      offsets.push(at);
-      at += Math.max(REQUEST_HEADER_BYTES, u32At(frame, at + SIZE_AT));
-    }
-    const request = new RequestReader(frame);
-    request.reset(offsets[this.#random.below(Math.max(1, offsets.length))] ?? 0, frame.length);
-    if (!request.next() || !isRouted(request.opcode) || request.namespace !== 0) return;
-    if (request.keyAt === request.valueAt) return;
-    const count = this.#countOf(sampledKey(frame, request.keyAt, request.valueAt));
-    const weight = offsets.length * frames;
-    count.samples++;
-    count.requests += weight;
-    if (isWrite(request.opcode)) count.writes += weight;
-  }
-
-  #countOf(key: string): Count {
+  #countOf(key: SampledKey): Count {
     this.#rotate(this.#clock.monotonicMs());
-    const known = this.#current.get(key);
+    const known = this.#current.get(hotKeyId(key));
     if (known !== undefined) return known;
     if (this.#current.size >= TABLE_KEYS) {
       const ranked = [...this.#current].sort((a, b) => b[1].requests - a[1].requests);
       this.#current = new Map(ranked.slice(0, TABLE_KEYS / 2));
     }
-    const count = { samples: 0, requests: 0, writes: 0 };
-    this.#current.set(key, count);
+    const count = { ...key, samples: 0, requests: 0, writes: 0 };
+    this.#current.set(hotKeyId(key), count);
     return count;
   }
 
@@ -120,8 +112,9 @@ export class HotKeys {
     if (this.#current.size + this.#previous.size > 0) this.#rotate(nowMs);
     const spanMs = nowMs - this.#startMs + (this.#previous.size > 0 ? WINDOW_MS : 0);
     const seconds = Math.max(MIN_SPAN_MS, spanMs) / 1000;
-    return [...this.#previous, ...this.#current].map(([key, { samples, requests, writes }]) => {
-      return { key, samples, perSecond: requests / seconds, writesPerSecond: writes / seconds };
+    const counts = [...this.#previous.values(), ...this.#current.values()];
+    return counts.map(({ requests, writes, ...key }) => {
+      return { ...key, perSecond: requests / seconds, writesPerSecond: writes / seconds };
     });
   }
 }

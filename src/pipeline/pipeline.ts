@@ -21,7 +21,6 @@ import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { FairQueue } from './fairQueue.js';
-import type { HotKeys } from './hotKeys.js';
 import {
   FrameCall,
   type FrameCallback,
@@ -31,7 +30,6 @@ import {
 } from './localClient.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
-import type { SlowLog } from './slowLog.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
@@ -41,7 +39,6 @@ export interface PipelineDeps
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;
-  readonly hotKeys?: HotKeys | undefined;
 }
 
 const toSession: Deliver = (session, responses, closeCode) => {
@@ -56,8 +53,6 @@ export class Pipeline {
   readonly #turns: FairQueue;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
-  readonly #hotKeys: HotKeys | undefined;
-  readonly #slowLog: SlowLog | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
   /** The response stages in order, followed by the session. */
@@ -69,8 +64,6 @@ export class Pipeline {
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.#turns = new FairQueue(deps.clock, deps.timers);
     this.#counters = deps.counters;
-    this.#hotKeys = deps.hotKeys;
-    this.#slowLog = deps.slowLog;
     this.#executor = new Executor({
       ...deps,
       deliver: this.#responsePathFrom(0),
@@ -125,7 +118,6 @@ export class Pipeline {
 
   open(session: Session): void {
     session.memory = this.#memory;
-    session.slowLog = this.#slowLog;
     this.#executor.open(session);
   }
 
@@ -138,9 +130,7 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
-    const authorized = authorize(session, frame);
-    if (authorized !== undefined) this.#hotKeys?.sample(session.principal, authorized);
-    const local = this.#runRequestStages(session, authorized);
+    const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#computed.submit(session, local);
   }
 

@@ -5,6 +5,13 @@ import type { JsonKey } from '../protocol/diagnostics.js';
 /** Of a longer key, only this prefix is shown. */
 const MAX_SHOWN_BYTES = 256;
 
+export interface SampledKey {
+  /** A result of `sampledKey`, which includes the database. */
+  readonly key: string;
+  /** Set for a key of the strong keyspace. */
+  readonly strong?: true | undefined;
+}
+
 /** The key `bytes[at, end)`. A long one keeps one byte more than is shown, to mark it as cut. */
 export function sampledKey(bytes: Uint8Array, at: number, end: number): string {
   const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SHOWN_BYTES + 1);
@@ -16,10 +23,13 @@ export function jsonKeyOf(bytes: Buffer): JsonKey {
   return Buffer.from(key).equals(bytes) ? { key } : { key, key_base64: bytes.toString('base64') };
 }
 
-/** Converts a result of `sampledKey`. */
-export function jsonKeyOfSample(key: string): JsonKey {
+export function jsonKeyOfSample({ key, strong }: SampledKey): JsonKey {
   const stored = Buffer.from(key, 'latin1');
-  const [database, name] = [databaseOf(stored), nameOf(stored)];
-  const shown = { ...jsonKeyOf(name.subarray(0, MAX_SHOWN_BYTES)), ...(database && { database }) };
+  const [database, name] = strong ? [0, stored] : [databaseOf(stored), nameOf(stored)];
+  const shown = {
+    ...jsonKeyOf(name.subarray(0, MAX_SHOWN_BYTES)),
+    ...(database && { database }),
+    ...(strong && { strong }),
+  };
   return name.length > MAX_SHOWN_BYTES ? { ...shown, key_truncated: true } : shown;
 }

@@ -9,7 +9,6 @@ import type { Principal } from '../security/principal.js';
 import type { KeyScope } from '../security/roles.js';
 import { FrameQueue } from './frameQueue.js';
 import type { SessionMemory } from './sessionMemory.js';
-import type { SlowLog } from './slowLog.js';
 import type { TokenState } from './tokenState.js';
 
 /** The conditions of CLIENT KILL. */
@@ -47,8 +46,6 @@ export abstract class Session {
   isReroutingEarlierFrames = false;
   /** The limit that it shares with the thread's other sessions. Set when it is opened. */
   memory: SessionMemory | undefined;
-  /** Set when it is opened. */
-  slowLog: SlowLog | undefined;
 
   /** Index in the executor's table, which tags the session's frames in the lane; -1 if closed. */
   slot = -1;

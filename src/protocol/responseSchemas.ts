@@ -143,6 +143,8 @@ export const WhoAmI = z.object({
   version: string,
 });
 
+const PROTOCOL = z.enum(['websocket', 'http', 'grpc', 'thrift', 'resp']);
+
 export const Stats = z.object({
   server: z.object({ version: string, node: string, pid: int, uptime_ms: number }),
   settings: z.object({
@@ -153,8 +155,19 @@ export const Stats = z.object({
     ...fields(int, 'count tombstones bytes added removed expired relocated'),
     evicted: counts('policy chain forced'),
   }),
+  requests: counts('total reads writes errors refused total_us p50_us p99_us p999_us').describe(
+    'The requests of clients that arrived at this node. The times are of reads and writes.',
+  ),
   reads: z.object({ hits: int, misses: int, hit_ratio: number }),
-  operations: z.record(string, counts('ok miss error')).describe('By command.'),
+  commands: z
+    .array(
+      counts('calls hit miss ok error refused canceled total_us p50_us p99_us p999_us').extend({
+        protocol: PROTOCOL,
+        command: string,
+        access: z.enum(['read', 'write', 'none']),
+      }),
+    )
+    .describe('The requests of clients, for each command that has had any.'),
   memory: counts(
     'store_bytes table_bytes ghost_bytes used_bytes dead_bytes min_store_bytes resident_bytes',
   ),
@@ -192,6 +205,7 @@ function byNode<Shape extends z.ZodRawShape>(shape: Shape) {
 const SAMPLED_KEY = {
   ...KEY,
   database: z.int().optional().describe('Absent for database 0.'),
+  strong: z.literal(true).optional().describe('The key is in the strong keyspace.'),
   key_truncated: z.literal(true).optional().describe('The key is longer than 256 bytes.'),
 };
 
@@ -199,7 +213,7 @@ export const History = byNode({
   interval_ms: int,
   samples: listOf({
     // `time_ms` is a multiple of `interval_ms`, so that the samples of different nodes line up.
-    // `writes` includes those that other nodes have replicated here, which `replicated` counts.
+    // `reads` and `writes` are requests of clients; `replicated` counts writes from other nodes.
     ...fields(number, 'time_ms reads writes replicated hits misses evictions'),
     // Null without requests.
     ...fields(number.nullable(), 'p50_us p99_us p999_us'),
@@ -220,10 +234,9 @@ export const SlowLog = byNode({
     ...SAMPLED_KEY,
     key: KEY.key.optional(),
     ...fields(number, 'time_ms duration_ms'),
-    // `commit` is the wait for replicas or for an fsync; such an entry has no key.
-    phase: z.enum(['execution', 'commit']),
+    protocol: PROTOCOL,
     command: string,
-    // The requests that were executed together with this one, including itself.
+    // The slow requests that were answered together with this one, including itself.
     batch: int,
     client: string,
   }),

@@ -28,13 +28,11 @@ import {
   type ThreadCounters,
 } from '../pipeline/counters.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
-import { HotKeys } from '../pipeline/hotKeys.js';
-import { commandTotals, LatencySampler } from '../pipeline/latency.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
+import { RequestRecorder } from '../pipeline/requests/recorder.js';
 import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
-import { SlowLog } from '../pipeline/slowLog.js';
 import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { AccessControl, Refusal, type SecurityState } from '../security/accessControl.js';
 import type { AuditEvent, Rule } from '../security/audit.js';
@@ -127,8 +125,7 @@ export class ServerThread implements ExchangeHost {
   /** Absent if every client may do everything. */
   readonly access: AccessControl | undefined;
   readonly #timeoutTimer: Timer;
-  readonly #hotKeys: HotKeys;
-  readonly #slowLog: SlowLog;
+  readonly recorder: RequestRecorder;
   /** The servers of the protocols with ports of their own, which are drained with the thread. */
   ports: { readonly isIdle: boolean; close(): void } | undefined;
   #failed = false;
@@ -159,8 +156,12 @@ export class ServerThread implements ExchangeHost {
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
     this.pubSub = this.#createPubSub();
-    this.#hotKeys = new HotKeys(clock, seededRandom(lane.index));
-    this.#slowLog = new SlowLog(clock, limits.slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
+    this.recorder = new RequestRecorder({
+      table: sharedState.requests(lane.index),
+      clock,
+      random: seededRandom(lane.index),
+      slowlogThresholdMs: limits.slowlogThresholdMs,
+    });
     this.pipeline = this.#createPipeline();
     this.#connectionDeps = this.#createConnectionDeps();
     this.router = this.#createRouter();
@@ -230,8 +231,8 @@ export class ServerThread implements ExchangeHost {
   /** This thread's part of a diagnostic. */
   inspect<Topic extends ThreadTopic>(topic: Topic): ThreadReports[Topic] {
     const reports: { [Name in ThreadTopic]: () => ThreadReports[Name] } = {
-      hotkeys: () => this.#hotKeys.rates(),
-      slowlog: () => this.#slowLog.entries,
+      hotkeys: () => this.recorder.hotKeys.rates(),
+      slowlog: () => this.recorder.slowLog.entries,
       clients: () => listClients(this.pipeline.sessions, this.clock.monotonicMs()),
     };
     return reports[topic]();
@@ -241,7 +242,7 @@ export class ServerThread implements ExchangeHost {
   act(action: ThreadAction): number {
     if (action.kind === 'killClients')
       return [...this.pipeline.sessions].filter((session) => session?.kill(action.filter)).length;
-    this.#slowLog.reset();
+    this.recorder.slowLog.reset();
     return 0;
   }
 
@@ -299,10 +300,9 @@ export class ServerThread implements ExchangeHost {
   #createPipeline(): Pipeline {
     const { store, lane, clock, timers, limits, log } = this.#deps;
     const { counters } = this;
-    const latency = new LatencySampler(commandTotals(store, lane), counters, clock);
     const { maxPipelinedBytes, budget, work } = limits;
     const onFailure = (error: unknown): void => this.fail(error);
-    const shared = { lane, clock, timers, counters, latency, maxPipelinedBytes, budget, work };
+    const shared = { lane, clock, timers, counters, maxPipelinedBytes, budget, work };
     const tier = this.#createTierLink();
     const { clusterState, cluster: view, random, connectStrong } = this.#deps;
     const { forwarder } = this;
@@ -326,8 +326,6 @@ export class ServerThread implements ExchangeHost {
       store,
       nextDot,
       recordRefusal: this.access?.recordRefusal.bind(this.access),
-      hotKeys: this.#hotKeys,
-      slowLog: this.#slowLog,
       connectStrong,
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),

@@ -14,7 +14,6 @@ import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import { RPC_TOPICS } from '../../src/cluster/transport/rpc.js';
 import { SharedState } from '../../src/pipeline/counters.js';
-import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
@@ -134,7 +133,6 @@ export class DataNode implements Process {
     this.#progress = progress;
     view.identify(host.id, INSTANCE_ID);
     const counters = SharedState.create(2).counters(0);
-    const latency = new LatencySampler(commandTotals(this.store, lane), counters, clock);
     this.#transport = new SimTransport(host, progress.runId, this.#serve.bind(this));
     const makeLink = this.#transport.link.bind(this.#transport);
     const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };

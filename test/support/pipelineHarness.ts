@@ -2,7 +2,6 @@ import type { Quota } from '../../src/base/databases.js';
 import type { WorkLimits } from '../../src/base/workBudget.js';
 import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
-import { commandTotals, LatencySampler } from '../../src/pipeline/latency.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
@@ -93,7 +92,6 @@ export class PipelineHarness {
       work,
       log,
       tier: reader && { reader },
-      latency: new LatencySampler(commandTotals(this.store, lane), counters, timers),
       recordRefusal: (rule, { user, address }, action) =>
         this.refusals.push(`${rule} ${action} ${user} ${address}`),
       publisher: {

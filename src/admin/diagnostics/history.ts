@@ -1,14 +1,15 @@
 /** The last 15 minutes of a node's rates and gauges, computed from its counters. */
 import type { Clock } from '../../base/clock.js';
+import { quantileUs } from '../../base/latencyHistogram.js';
 import type { Timer, Timers } from '../../base/timers.js';
+import type { SharedState } from '../../pipeline/counters.js';
 import {
-  HISTOGRAM_WORDS,
-  HISTOGRAMS_AT,
-  LATENCY_BOUNDS_US,
-  type SharedState,
-} from '../../pipeline/counters.js';
+  type RequestTotals,
+  readRequests,
+  totalsOf,
+} from '../../pipeline/requests/requestStats.js';
 import type { HistorySample } from '../../protocol/diagnostics.js';
-import { type ArenaStats, COMMANDS, type Command } from '../../store/stats.js';
+import type { ArenaStats } from '../../store/stats.js';
 
 export const HISTORY_INTERVAL_MS = 2000;
 const CAPACITY = (15 * 60_000) / HISTORY_INTERVAL_MS;
@@ -36,12 +37,6 @@ const FIELDS = [
 /** NaN stands for null, which it also becomes in JSON. */
 export type HistoryRow = readonly number[];
 
-const WRITES: readonly Command[] = ['set', 'delete', 'touch', 'incr', 'merge'];
-/** The histograms of the commands that clients send for one key. */
-const TIMED_AT = (['get', 'set', 'delete', 'touch', 'incr'] as const).map(
-  (command) => HISTOGRAMS_AT + COMMANDS.indexOf(command) * HISTOGRAM_WORDS,
-);
-
 export interface HistoryDeps {
   readonly stats: () => ArenaStats;
   readonly shared: SharedState;
@@ -53,23 +48,7 @@ export interface HistoryDeps {
 interface Totals {
   readonly monotonicMs: number;
   readonly stats: ArenaStats;
-  readonly buckets: readonly number[];
-}
-
-/** Interpolates within a bucket, like Prometheus's `histogram_quantile`. NaN without counts. */
-function quantileUs(buckets: readonly number[], quantile: number): number {
-  let rank = quantile * buckets.reduce((sum, count) => sum + count, 0);
-  for (const [at, count] of buckets.entries()) {
-    const lowUs = LATENCY_BOUNDS_US[at - 1] ?? 0;
-    const highUs = LATENCY_BOUNDS_US[at] ?? lowUs;
-    if (count > 0 && rank <= count) return Math.round(lowUs + ((highUs - lowUs) * rank) / count);
-    rank -= count;
-  }
-  return Number.NaN;
-}
-
-function executed({ commands }: ArenaStats, names: readonly Command[]): number {
-  return names.reduce((sum, name) => sum + commands[name].ok + commands[name].miss, 0);
+  readonly requests: RequestTotals;
 }
 
 export function sampleOf(row: HistoryRow): HistorySample {
@@ -113,15 +92,8 @@ export class History {
 
   #totals(): Totals {
     const { shared, stats, clock } = this.#deps;
-    const buckets = new Array<number>(LATENCY_BOUNDS_US.length + 1).fill(0);
-    for (let lane = 0; lane < shared.lanes; lane++) {
-      const counters = shared.counters(lane);
-      for (const at of TIMED_AT) {
-        for (let n = 0; n < buckets.length; n++)
-          buckets[n] = (buckets[n] ?? 0) + (counters[at + n] ?? 0);
-      }
-    }
-    return { monotonicMs: clock.monotonicMs(), stats: stats(), buckets };
+    const requests = totalsOf(readRequests(shared));
+    return { monotonicMs: clock.monotonicMs(), stats: stats(), requests };
   }
 
   #record(): void {
@@ -129,18 +101,19 @@ export class History {
     const [before, now] = [this.#before, this.#totals()];
     this.#before = now;
     const seconds = (now.monotonicMs - before.monotonicMs) / 1000;
-    const rate = (total: (stats: ArenaStats) => number): number =>
-      Math.round((10 * (total(now.stats) - total(before.stats))) / seconds) / 10;
-    const buckets = now.buckets.map((count, at) => count - (before.buckets[at] ?? 0));
+    const rate = (total: (totals: Totals) => number): number =>
+      Math.round((10 * (total(now) - total(before))) / seconds) / 10;
+    const earlier = before.requests.latency.buckets;
+    const buckets = now.requests.latency.buckets.map((count, at) => count - (earlier[at] ?? 0));
     const { memory, segments, itemBytes } = now.stats;
     const sample: Record<keyof HistorySample, number> = {
       time_ms: Math.round(clock.nowMs() / HISTORY_INTERVAL_MS) * HISTORY_INTERVAL_MS,
-      reads: rate((stats) => executed(stats, ['get'])),
-      writes: rate((stats) => executed(stats, WRITES)),
-      replicated: rate((stats) => executed(stats, ['merge'])),
-      hits: rate(({ hits }) => hits),
-      misses: rate(({ misses }) => misses),
-      evictions: rate(({ evicted }) => evicted.policy + evicted.chain + evicted.forced),
+      reads: rate(({ requests }) => requests.reads),
+      writes: rate(({ requests }) => requests.writes),
+      replicated: rate(({ stats }) => stats.commands.merge.ok + stats.commands.merge.miss),
+      hits: rate(({ requests }) => requests.hits),
+      misses: rate(({ requests }) => requests.misses),
+      evictions: rate(({ stats: { evicted } }) => evicted.policy + evicted.chain + evicted.forced),
       p50_us: quantileUs(buckets, 0.5),
       p99_us: quantileUs(buckets, 0.99),
       p999_us: quantileUs(buckets, 0.999),

@@ -1,5 +1,5 @@
 /** One node's part of each diagnostic, small enough for an RPC response. */
-import type { HotKey } from '../../pipeline/hotKeys.js';
+import { type HotKey, hotKeyId } from '../../pipeline/hotKeys.js';
 import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/diagnostics.js';
 import { type BigKeySample, BigKeys, type BigKeysDeps } from './bigKeys.js';
@@ -42,10 +42,11 @@ function fitting<Item>(items: readonly Item[]): readonly Item[] {
 
 function hottest(rates: readonly HotKey[]): HotKey[] {
   const sums = new Map<string, HotKey>();
-  for (const { key, samples, perSecond, writesPerSecond } of rates) {
-    const sum = sums.get(key);
-    sums.set(key, {
-      key,
+  for (const rate of rates) {
+    const { samples, perSecond, writesPerSecond } = rate;
+    const sum = sums.get(hotKeyId(rate));
+    sums.set(hotKeyId(rate), {
+      ...rate,
       samples: samples + (sum?.samples ?? 0),
       perSecond: perSecond + (sum?.perSecond ?? 0),
       writesPerSecond: writesPerSecond + (sum?.writesPerSecond ?? 0),

@@ -18,7 +18,7 @@ const PRESENTERS: {
   hotkeys: ({ keys }, scope) => ({
     keys: keys
       .filter(({ key }) => mayRead(scope, key))
-      .map(({ key, perSecond, writesPerSecond }) => ({
+      .map(({ perSecond, writesPerSecond, ...key }) => ({
         ...jsonKeyOfSample(key),
         per_second: Number(perSecond.toFixed(1)),
         write_share: Number((writesPerSecond / perSecond).toFixed(2)),
@@ -28,12 +28,14 @@ const PRESENTERS: {
     sampled,
     keys: keys
       .filter(({ key }) => mayRead(scope, key))
-      .map(({ key, bytes }) => ({ ...jsonKeyOfSample(key), bytes })),
+      .map(({ key, bytes }) => ({ ...jsonKeyOfSample({ key }), bytes })),
   }),
   slowlog: ({ threshold_ms, requests }, scope) => ({
     threshold_ms,
-    requests: requests.map(({ key, ...request }) =>
-      key !== undefined && mayRead(scope, key) ? { ...request, ...jsonKeyOfSample(key) } : request,
+    requests: requests.map(({ key, strong, ...request }) =>
+      key !== undefined && mayRead(scope, key)
+        ? { ...request, ...jsonKeyOfSample({ key, strong }) }
+        : request,
     ),
   }),
   clients: (report) => report,

@@ -137,7 +137,6 @@ export class CallRunner {
   /** The end of the current `run`. */
   #endMs = 0;
   /** The start of the current call's turn. */
-  #startMs = 0;
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;
@@ -164,8 +163,7 @@ export class CallRunner {
   run(queue: CallQueue): Uint8Array {
     this.#output.clear(KEEP_BYTES);
     const hasRun = this.#deps.executor.lendLane(() => {
-      this.#startMs = this.#deps.clock.monotonicMs();
-      this.#endMs = this.#startMs + SLICE_MS;
+      this.#endMs = this.#deps.clock.monotonicMs() + SLICE_MS;
       while (this.#runFrame(queue) && queue.calls.length > 0);
       return true;
     });
@@ -186,16 +184,13 @@ export class CallRunner {
       const prepared = resumed ?? new PreparedCall(frame, view, work);
       resumed = undefined;
       const hasFinished = this.#runCall(queue, prepared);
-      const nowMs = clock.monotonicMs();
-      queue.session.slowLog?.onCall(queue.session, frame.bytes, request, nowMs - this.#startMs);
-      this.#startMs = nowMs;
       if (!hasFinished) {
         prepared.guard?.endAttempt();
         queue.calls.skip(request.at);
         queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
         return false;
       }
-      hasTime = this.#output.at < SLICE_BYTES && nowMs < this.#endMs;
+      hasTime = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
     }
     queue.calls.skip(request.end);
     return hasTime;

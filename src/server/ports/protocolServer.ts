@@ -25,7 +25,7 @@ type ThreadServices = Pick<
   ServerThread,
   | ('pipeline' | 'limits' | 'clock' | 'timers' | 'isDraining' | 'guard' | 'fail' | 'count')
   | ('counters' | 'lane' | 'sharedState' | 'access' | 'view' | 'progress' | 'pubSub')
-  | ('handleAdmin' | 'forwarder' | 'followChanges')
+  | ('handleAdmin' | 'forwarder' | 'followChanges' | 'recorder')
 >;
 
 /** Carries messages between the node's threads, which are named by their lanes. */

@@ -27,6 +27,7 @@ export class ThreadProtocolHost implements ProtocolHost {
   readonly clock;
   readonly timers;
   readonly counters;
+  readonly recorder;
   readonly lane;
   readonly sharedState;
   readonly access;
@@ -46,6 +47,7 @@ export class ThreadProtocolHost implements ProtocolHost {
     this.clock = thread.clock;
     this.timers = thread.timers;
     this.counters = thread.counters;
+    this.recorder = thread.recorder;
     this.lane = thread.lane;
     this.sharedState = thread.sharedState;
     this.access = thread.access;

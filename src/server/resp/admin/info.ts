@@ -90,7 +90,7 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
     },
     Stats: {
       total_connections_received: connections.opened,
-      total_commands_processed: sum(Object.values(stats.operations).map(sum)),
+      total_commands_processed: stats.requests.total,
       total_net_input_bytes: connections.bytes_in,
       total_net_output_bytes: connections.bytes_out,
       rejected_connections: connections.rejected,

@@ -6,7 +6,6 @@ import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredential
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { SharedState } from '../../../../src/pipeline/counters.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
-import { commandTotals, LatencySampler } from '../../../../src/pipeline/latency.js';
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
 import type { SessionMemoryLimits } from '../../../../src/pipeline/sessionMemory.js';
@@ -72,7 +71,6 @@ export class LinkedNode {
       budget,
       log: undefined,
       tier: reader && { reader },
-      latency: new LatencySampler(commandTotals(store, lane), counters, timers),
       cluster: { progress, forwarder: this.forwarder },
       store,
       nextDot: dotSource(store.runId, SharedState.create(1)),
