@@ -4,6 +4,7 @@
  */
 import type { z } from 'zod';
 import type { MetricsPage } from '../metrics/prometheus.js';
+import type { RespActivity } from '../metrics/resp.js';
 import type { StatsDocument } from '../metrics/stats.js';
 import type {
   CommittedChange,
@@ -55,6 +56,8 @@ interface AdminOperations extends ClusterChanges {
   /** The result is the number of connections that were closed. */
   actOnThreads: { args: ThreadAction; result: number };
   respAcks: { args: null; result: AckResult };
+  respActivity: { args: null; result: RespActivity };
+  resetRespActivity: { args: null; result: null };
 }
 
 export type AdminOperation = keyof AdminOperations;

@@ -20,6 +20,7 @@ import { type Family, labelled, latencySamples, scalar } from './family.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { requestFamilies } from './requests.js';
+import { respFamilies } from './resp.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
 import { strongFamilies } from './strongFamilies.js';
 
@@ -359,6 +360,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...tierFamilies(snapshot, sources.shared),
     ...(sources.tls === undefined ? [] : [certificateExpiry(sources.tls.current.cert)]),
     rpcCalls(snapshot),
+    ...respFamilies(snapshot),
     loopDelays(sources.shared),
     ...threadFamilies(sources.shared),
     ...processFamilies(snapshot, sources),

@@ -15,7 +15,8 @@ import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
-import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
+import { respActivity } from '../metrics/resp.js';
+import { type MetricSources, type Snapshot, takeSnapshot } from '../metrics/snapshot.js';
 import { type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
@@ -39,6 +40,8 @@ export class AdminService {
   #sources: NodeSources;
   #admin: ClusterAdmin | undefined;
   #replicator: Replicator | undefined;
+  /** The counters at the latest CONFIG RESETSTAT. */
+  #atRespReset: Snapshot | undefined;
 
   /** The node is treated as standalone until `attachCluster` is called. */
   constructor(sources: Omit<MetricSources, 'cluster'>, diagnostics: DiagnosticsService) {
@@ -94,6 +97,11 @@ export class AdminService {
     respScan: async (request) => (await this.#diagnostics.loadResp()).scan.page(request),
     actOnThreads: (action) => this.#diagnostics.actOnThreads(action),
     respAcks: async () => (await this.#diagnostics.loadResp()).acks(),
+    respActivity: () => respActivity(takeSnapshot(this.#sources), this.#atRespReset),
+    resetRespActivity: () => {
+      this.#atRespReset = takeSnapshot(this.#sources);
+      return null;
+    },
   };
 
   get #clusterAdmin(): ClusterAdmin {

@@ -52,6 +52,10 @@ function checkMask(session: Session, frame: Uint8Array): Uint8Array | undefined 
   );
 }
 
+function actionOf(session: Session, { id, opcode }: RequestReader): string | undefined {
+  return session.commandNameOf(id) ?? commandOf(opcode)?.name;
+}
+
 function rejectAfter(
   session: Session,
   frame: Uint8Array,
@@ -59,9 +63,9 @@ function rejectAfter(
   allowed: number,
 ): Uint8Array | undefined {
   let seen = 0;
-  return filter(session, frame, ({ opcode }) => {
+  return filter(session, frame, (request) => {
     if (seen++ < allowed) return STATUS.OK;
-    principal.recordRefusal(principal.exceededRate, commandOf(opcode)?.name);
+    principal.recordRefusal(principal.exceededRate, actionOf(session, request));
     return STATUS.RATE_LIMITED;
   });
 }
@@ -82,7 +86,7 @@ function checkEach(
       isExempt || session.isRateCounted || principal.takeRequests(count, count) === count;
     const rule = isWithinRate ? privileges.checkRequest(frame, request) : principal.exceededRate;
     if (rule !== undefined) {
-      principal.recordRefusal(rule, command?.name);
+      principal.recordRefusal(rule, actionOf(session, request));
       return STATUS[STATUS_BY_RULE[rule]];
     }
     // Logged now, because a client that disconnects gets no response although its request runs.

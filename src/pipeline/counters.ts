@@ -14,6 +14,7 @@
  */
 import { HISTOGRAM_WORDS, recordLatency } from '../base/latencyHistogram.js';
 import { RPC_PROTOCOLS } from '../config/config.js';
+import { ERROR_CODES } from '../protocol/resp/errorCodes.js';
 import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { REQUEST_TABLE_BYTES, RequestTable } from './requests/requestTable.js';
@@ -64,11 +65,15 @@ export const COUNTER_NAMES = [
   'tierFailed',
   'tierReads',
   'topologyVersion',
+  'trackingClients',
+  'trackedKeys',
+  'trackedItems',
   // The supervisor keeps these three, in the main thread's block.
   'threadFailures',
   'stuckThreads',
   'unavailableThreads',
   ...RULES.map((rule) => `refused_${rule}` as const),
+  ...ERROR_CODES.map((code) => `respErrors_${code}` as const),
   ...RPC_PROTOCOLS.flatMap((protocol) =>
     STATUSES.map(({ name }) => `calls_${protocol}_${name}` as const),
   ),

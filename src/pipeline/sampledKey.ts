@@ -4,6 +4,8 @@ import type { JsonKey } from '../protocol/diagnostics.js';
 
 /** Of a longer key, only this prefix is shown. */
 const MAX_SHOWN_BYTES = 256;
+/** A long name keeps one byte more than is shown, to mark it as cut. */
+export const MAX_SAMPLED_BYTES = MAX_SHOWN_BYTES + 1;
 
 export interface SampledKey {
   /** A result of `sampledKey`, which includes the database. */
@@ -12,9 +14,9 @@ export interface SampledKey {
   readonly strong?: true | undefined;
 }
 
-/** The key `bytes[at, end)`. A long one keeps one byte more than is shown, to mark it as cut. */
+/** The key `bytes[at, end)`. */
 export function sampledKey(bytes: Uint8Array, at: number, end: number): string {
-  const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SHOWN_BYTES + 1);
+  const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SAMPLED_BYTES);
   return Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString('latin1');
 }
 

@@ -82,6 +82,11 @@ export abstract class Session {
     return false;
   }
 
+  /** The client's own name for the command of a request in progress, if it was translated. */
+  commandNameOf(_id: number): string | undefined {
+    return undefined;
+  }
+
   get isPeer(): boolean {
     return this.principal.kind === 'peer';
   }

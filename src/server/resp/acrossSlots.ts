@@ -14,7 +14,7 @@ import {
   slotOfArgument,
   startOf,
 } from '../../protocol/resp/argumentRanges.js';
-import { encodedSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
+import { encodedSizeOf, hitsOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { error } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -129,6 +129,7 @@ class SlotReplies implements PartCollector {
   readonly #values: ReplyWriter | undefined;
   readonly #bounds: number[];
   #pendingKeys: number;
+  /** The keys that a read has found, or that were deleted. */
   #found = 0;
   #failure: string | undefined;
   #mayHaveRun = false;
@@ -178,6 +179,7 @@ class SlotReplies implements PartCollector {
     if (reply[0] === ERROR_MARK) this.#failure ??= reply.toString('utf8', 1).trimEnd();
     else if (this.#command.reply === 'count') this.#found += Number(reply.toString('latin1', 1));
     else if (values !== undefined) {
+      this.#found += hitsOf(response);
       let at = reply.indexOf('\n') + 1;
       for (let n = first; n !== 0; n = this.#nextInSlot[n] as number) {
         this.#bounds[2 * n] = values.at + at;
@@ -197,7 +199,9 @@ class SlotReplies implements PartCollector {
     else if (this.#command.reply === 'ok') writer.ascii('+OK\r\n');
     else writer.integer(this.#found);
     this.#client.collectedBytes -= values?.at ?? 0;
-    replies.commit(this.#sequence, writer);
+    const misses = this.#nextInSlot.length - 1 - this.#found;
+    if (this.#failure !== undefined) replies.commit(this.#sequence, writer);
+    else replies.commit(this.#sequence, writer, this.#found, misses);
     values?.clear(KEEP_BYTES);
     if (values !== undefined && spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(values);
   }

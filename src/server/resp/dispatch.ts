@@ -23,7 +23,7 @@ import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { execInPlace, startInPlace } from './inPlaceCalls.js';
 import { inTurn } from './inTurn.js';
 import { startKeyedCommand } from './keyedCommands.js';
-import { EncodedReplies, type Outcome, type RewrittenCommand } from './serverCommand.js';
+import type { Outcome, RewrittenCommand } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
 import { isSplit, runSplit } from './splitBatch.js';
 import { execAbortError, queueCommand } from './transactionCommands.js';
@@ -77,6 +77,7 @@ function reply(client: ConnectionState, outcome: Outcome): void {
 function refuse(client: ConnectionState, name: string, thrown: unknown): void {
   if (name === 'exec' && thrown instanceof ReplyError) {
     client.transaction = new Transaction();
+    client.replies.recorder.onDiscarded();
     reply(client, errorReplyOf(execAbortError(thrown.message)));
     return;
   }
@@ -90,6 +91,8 @@ function run(
   command: ConnectionCommand,
   args: Arguments,
 ): Promise<void> | undefined {
+  // INFO and SLOWLOG must see the times of the commands before them.
+  if (command.group === 'server') client.replies.flush();
   const sequence = client.replies.reserve();
   const complete = (outcome: Outcome): void => client.complete(sequence, outcome);
   let outcome: Outcome | Promise<Outcome>;
@@ -115,7 +118,7 @@ function startKeyed(
   }
   const sequence = client.replies.reserve();
   void runSplit(client, command.name, [{ command, args }])
-    .then((bytes) => new EncodedReplies(bytes), errorReplyOf)
+    .catch(errorReplyOf)
     .then((outcome) => client.complete(sequence, outcome));
 }
 

@@ -1,8 +1,10 @@
 /** The error replies for statuses and for refused commands. */
 import { messageOf } from '../../base/errors.js';
+import { outcomeOf } from '../../pipeline/requests/recorder.js';
+import { OUTCOME } from '../../pipeline/requests/requestTable.js';
 import { StatusError } from '../../protocol/errors.js';
 import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
-import { type StatusName, statusName, statusOf } from '../../protocol/status.js';
+import { STATUSES, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { NOT_AN_INTEGER } from '../../redis/datatypes/arguments.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
@@ -37,6 +39,20 @@ const ERROR_CODES: Readonly<Partial<Record<string, string>>> = {
 export function statusErrorText(status: number, message = statusOf(status)?.message): string {
   const name = statusName(status);
   return REDIS_ERRORS[name] ?? `${ERROR_CODES[name] ?? 'ERR'} ${message ?? name}`;
+}
+
+const REFUSING_CODES = ['NOAUTH', 'NOPERM', 'WRONGPASS', 'OOM', 'MOVED'];
+const REFUSALS = [
+  ...REFUSING_CODES.map((code) => `${code} `),
+  ...STATUSES.filter(({ code }) => outcomeOf(code, false) === OUTCOME.refused).map(({ code }) =>
+    statusErrorText(code),
+  ),
+];
+const OVER_LIMIT = /^ERR .* exceeds (the size limit|its budget|maximum allowed size)/;
+
+/** Whether an error reply says that access control, a limit or a redirect has stopped a command. */
+export function isRefusal(text: string): boolean {
+  return REFUSALS.some((start) => text.startsWith(start)) || OVER_LIMIT.test(text);
 }
 
 /**

@@ -17,6 +17,8 @@ import {
 import {
   decodeCommand,
   encodedSizeOf,
+  hitsOf,
+  missesOf,
   NOT_WATCHING,
   writeCommand,
 } from '../../protocol/resp/call.js';
@@ -186,6 +188,7 @@ export function execInPlace(client: ConnectionState): boolean {
   if (!session.fitsCall(keyEnd - keyAt, head)) return false;
   client.transaction = new Transaction();
   const onResponse = execReplier(client, client.replies.reserve(), commands.length);
+  client.replies.recorder.onExec();
   const frame = session.beginCall(key, keyAt, keyEnd, head, onResponse);
   for (const { bytes } of commands) frame.data(bytes);
   client.submit();
@@ -207,6 +210,6 @@ function execReplier({ replies }: ConnectionState, sequence: number, count: numb
       const text = statusErrorText(status);
       writer.write(error(status === STATUS.FORBIDDEN ? execAbortError(text).message : text));
     }
-    replies.commit(sequence, writer);
+    replies.commit(sequence, writer, hitsOf(response), missesOf(response));
   };
 }

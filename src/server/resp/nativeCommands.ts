@@ -14,7 +14,6 @@ import {
   appendArgument,
   beginRequest,
   endOf,
-  isKey,
   lengthOf,
   spanOf,
   startOf,
@@ -268,14 +267,6 @@ export const NATIVE_COMMANDS: readonly NativeCommand[] = [
   edit('rpop', TYPE_LIST, popRight, 'element', FLAG_RETURN_OLD),
   edit('lset', TYPE_LIST, indexAndElement, 'replaced', wire.FLAG_IF_PRESENT),
 ];
-
-const BY_NAME = new NameTable(NATIVE_COMMANDS);
-
-/** The command's row, if it has one and its first argument is a valid key. */
-export function nativeCommandOf(args: ArgumentRanges): NativeCommand | undefined {
-  const command = BY_NAME.find(args.bytes, startOf(args, 0), endOf(args, 0));
-  return command !== undefined && args.count > 1 && isKey(args, 1) ? command : undefined;
-}
 
 /**
  * Builds the request for a shape, and is reused for every command of a thread. The `set…` methods

@@ -14,6 +14,7 @@ import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
 
+import type { CommandRecorder } from './commandRecorder.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
 /**
@@ -87,6 +88,7 @@ export class ReplyQueue {
   earlyBytes = 0;
   /** All bytes that the socket has been given. */
   sentBytes = 0;
+  readonly recorder: CommandRecorder;
   readonly #socket: Socket;
   readonly #descriptor: number;
   readonly #counters: ThreadCounters;
@@ -103,7 +105,8 @@ export class ReplyQueue {
   #flushTimer: Timer | undefined;
   readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
 
-  constructor(socket: Socket, counters: ThreadCounters, onBuffered: (bytes: number) => void) {
+  constructor(socket: Socket, counters: ThreadCounters, recorder: CommandRecorder, onBuffered: (bytes: number) => void) {
+    this.recorder = recorder;
     this.#socket = socket;
     this.#descriptor = descriptorOf(socket);
     this.#counters = counters;
@@ -133,11 +136,17 @@ export class ReplyQueue {
       this.#muted.add(this.#nextToReserve);
       if (this.#mode === 'SKIP') this.#mode = 'ON';
     }
-    return this.reserveForPush();
+    this.recorder.onReserved(this.#nextToReserve);
+    return this.#takeSequence();
   }
 
   /** Like `reserve`, for a message that is sent in every mode. */
   reserveForPush(): number {
+    this.recorder.onPushReserved(this.#nextToReserve);
+    return this.#takeSequence();
+  }
+
+  #takeSequence(): number {
     const sequence = this.#nextToReserve;
     this.#nextToReserve = (sequence + 1) & SEQUENCE_MASK;
     return sequence;
@@ -155,7 +164,9 @@ export class ReplyQueue {
     return writer;
   }
 
-  commit(sequence: number, writer: ReplyWriter): void {
+  /** `hits` and `misses` are the keys that the command has found and not found. */
+  commit(sequence: number, writer: ReplyWriter, hits = 0, misses = 0): void {
+    this.recorder.onReply(sequence, writer, this.#begunAt, hits, misses);
     if (this.#muted?.delete(sequence)) writer.at = this.#begunAt;
     if (writer === earlyWriter) {
       this.#keepEarly(sequence);
@@ -171,7 +182,8 @@ export class ReplyQueue {
     if (outcome instanceof SeveralReplies) this.#muted?.delete(sequence);
     const writer = this.begin(sequence);
     writeOutcome(writer, outcome);
-    this.commit(sequence, writer);
+    const lookups = outcome instanceof EncodedReplies ? outcome.lookups : undefined;
+    this.commit(sequence, writer, lookups?.hits, lookups?.misses);
   }
 
   #keepEarly(sequence: number): void {
@@ -211,6 +223,7 @@ export class ReplyQueue {
     this.#output = undefined;
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
+    this.recorder.onSent(this.length);
     const socket = this.#socket;
     if (socket.writable && writer.at > 0) {
       writeDirectly(socket, this.#descriptor, [writer.frame()]);

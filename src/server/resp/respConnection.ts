@@ -33,13 +33,18 @@ import { CommandParser, RespProtocolError } from './commandParser.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
-import { type NativeCommand, type NativeRequest, nativeCommandOf } from './nativeCommands.js';
+import type { NativeCommand, NativeRequest } from './nativeCommands.js';
+import { portCommandOf } from './portCommands.js';
+import type { CommandSeries } from './recordedCommand.js';
+import { CommandRecorder } from './commandRecorder.js';
+import { isKey } from '../../protocol/resp/argumentRanges.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
 import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
 
 export interface ConnectionHost extends RespHost {
   readonly nativeRequest: NativeRequest;
+  readonly commandSeries: CommandSeries;
 }
 
 const MAX_UNANSWERED_COMMANDS = 4096;
@@ -70,6 +75,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
   readonly #parser: CommandParser;
+  readonly #recorder: CommandRecorder;
   readonly openedMs: number;
   #resetListeners: (() => void)[] = [];
   /** The token of the login, if there is one. */
@@ -111,7 +117,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       isAuthenticated: () => this.isAuthenticated(),
     });
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
-    this.replies = new ReplyQueue(socket, thread.counters, onBuffered);
+    this.#recorder = new CommandRecorder(host.commandSeries, thread.counters, this);
+    this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
     // Without a login, the first command could not take the fast path.
     if (!thread.access?.requiresCredentials) this.isAuthenticated();
@@ -223,6 +230,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
     this.#isOneRead = this.replies.length === 0;
+    this.#recorder.onInput();
     this.#parser.push(bytes, view);
     this.#process();
     if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
@@ -232,6 +240,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#isProcessing = true;
     try {
       this.#startCommands();
+      this.#recorder.endBatch();
       this.session.submit();
     } catch (thrown) {
       this.#thread.fail(thrown);
@@ -280,6 +289,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const maxUnanswered = this.#isForwarding
       ? MAX_UNANSWERED_WHEN_FORWARDING
       : MAX_UNANSWERED_COMMANDS;
+    if (this.#token !== undefined && this.#parser.unreadBytes > 0) this.#recorder.sampleBatch();
     while (this.#canStartCommand(maxUnanswered)) {
       if (!this.#nextCommand()) {
         this.#isStalled = false;
@@ -287,11 +297,18 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
         return;
       }
       if (this.#takePublish()) continue;
-      this.#commands++;
-      if (this.#startNative()) continue;
+      if (this.#startNative(this.#begin())) continue;
       if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
       else dispatch(this, this.#parser);
     }
+  }
+
+  /** Counts the parser's command as started, and returns its translation if it has one. */
+  #begin(): NativeCommand | undefined {
+    const command = portCommandOf(this.#parser);
+    this.#commands++;
+    this.#recorder.begin(command, this.#parser, this.session.database);
+    return command.native;
   }
 
   /**
@@ -310,7 +327,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     }
     this.#isPublishing = isPublish;
     if (!isPublish) return false;
-    this.#commands++;
+    this.#begin();
     this.session.addPublish(this.#parser);
     return true;
   }
@@ -351,11 +368,10 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   }
 
   /** A command that would be refused, queued or tracked is left to `dispatch`. */
-  #startNative(): boolean {
+  #startNative(command: NativeCommand | undefined): boolean {
     if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
     if (this.tracking !== undefined) return false;
     const parser = this.#parser;
-    const command = nativeCommandOf(parser);
     if (command !== undefined && this.#startOnOneKey(command)) return true;
     const maySpanSlots = parser.count <= MAX_UNCHARGED_ARGUMENTS && this.host.hasPeers;
     return maySpanSlots && startAcrossSlots(this, parser);
@@ -364,6 +380,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   #startOnOneKey(command: NativeCommand): boolean {
     const parser = this.#parser;
     const { principal } = this.session;
+    if (parser.count === 1 || !isKey(parser, 1)) return false;
     if ((command.permissions & ~principal.permissions) !== 0) return false;
     const keyAt = parser.bounds[2] as number;
     const keyEnd = parser.bounds[3] as number;
@@ -492,6 +509,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   reset(): void {
     this.#callResetListeners();
     this.transaction = new Transaction();
+    this.#recorder.onDiscarded();
     this.version = 2;
     this.replies.setMode('ON');
     this.name = '';
@@ -509,6 +527,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const { socket, replies } = this;
     this.#refreshLogin();
     this.#resumeIfAllSent();
+    this.#recorder.trim();
     if (this.#isStalled) this.#processSoon();
     const isUnread = socket.writableLength > 0;
     const awaitsInput = !this.#isStalled && this.#parser.unreadBytes > 0;
@@ -533,6 +552,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
 
   destroy(): void {
     this.#isClosing = true;
+    this.#recorder.onClosed();
     this.session.close();
     this.socket.destroy();
   }

@@ -8,6 +8,8 @@ import type {
 } from '../ports/protocolServer.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { NativeRequest } from './nativeCommands.js';
+import { PORT_COMMANDS } from './portCommands.js';
+import { CommandSeries } from './recordedCommand.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
 import { ID_STEP } from './serverCommand.js';
 import { ThreadTracking } from './tracking/threadTracking.js';
@@ -15,6 +17,7 @@ import { ThreadTracking } from './tracking/threadTracking.js';
 class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
   readonly nativeRequest: NativeRequest;
+  readonly commandSeries: CommandSeries;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
   #lastId: number;
@@ -25,6 +28,7 @@ class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost
     this.thread = thread;
     this.#tracking = ThreadTracking.of(thread);
     this.nativeRequest = new NativeRequest(thread.limits, () => thread.clock.nowMs());
+    this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
     this.#lastId = thread.lane.index + (isClusterPort ? ID_STEP / 2 : 0);
   }
 

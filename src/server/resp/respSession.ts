@@ -2,7 +2,6 @@
 
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
-import { COUNTER, increment } from '../../pipeline/counters.js';
 import { type KillFilter, Session } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
@@ -19,6 +18,8 @@ import {
   type Call,
   type CallHead,
   commandsSizeOf,
+  hitsOf,
+  missesOf,
   NOT_WATCHING,
   valueSizeOf,
   writeCallHead,
@@ -27,12 +28,13 @@ import {
 } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUSES } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
   FLAG_WITH_META,
   ID_AT,
   OP_CALL,
   OP_PUBLISH,
+  OP_SET,
   REQUEST_DEADLINE_AT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
@@ -60,6 +62,7 @@ export interface PartCollector {
 /** A range of request ids, one for each argument of a command. */
 interface Parts {
   readonly collector: PartCollector;
+  readonly commandName: string;
   readonly first: number;
   readonly count: number;
 }
@@ -91,13 +94,11 @@ const CALL_MARGIN_BYTES = 1024;
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const KIND_BITS = REPLY_KIND_BITS;
 const KIND_MASK = (1 << KIND_BITS) - 1;
-const { callback: CALLBACK, part: PART } = REPLY_KIND;
+const { callback: CALLBACK, part: PART, encoded: ENCODED } = REPLY_KIND;
+const { NOT_FOUND } = STATUS;
 
 const partId = ({ first }: Parts, n: number): number =>
   (((first + n) & SEQUENCE_MASK) << KIND_BITS) | PART;
-
-const STATUS_COUNTERS = new Uint16Array(256).fill(COUNTER.calls_resp_INTERNAL);
-for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_resp_${name}`];
 
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
@@ -114,7 +115,7 @@ export class RespSession extends Session {
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
   readonly #reader = new ResponseReader();
-  readonly #callbacks = new Map<number, ResponseCallback>();
+  readonly #callbacks = new Map<number, { callback: ResponseCallback; commandName: string }>();
   #nextCallback = 0;
   /** The oldest first, which is about the order of their responses. */
   readonly #openParts: Parts[] = [];
@@ -140,6 +141,14 @@ export class RespSession extends Session {
 
   override kill(filter: KillFilter): boolean {
     return this.#owner.kill(filter);
+  }
+
+  override commandNameOf(id: number): string | undefined {
+    const [kind, sequence] = [id & KIND_MASK, id >>> KIND_BITS];
+    if (kind === CALLBACK) return this.#callbacks.get(sequence)?.commandName;
+    if (kind !== PART) return this.#replies.recorder.nameAt(sequence);
+    const hasPart = ({ first, count }: Parts) => ((sequence - first) & SEQUENCE_MASK) < count;
+    return this.#openParts.find(hasPart)?.commandName;
   }
 
   override get isIdle(): boolean {
@@ -169,7 +178,7 @@ export class RespSession extends Session {
 
   /** Prepares for the requests of a command with `count` arguments. */
   openParts(collector: PartCollector, count: number): Parts {
-    const parts = { collector, first: this.#nextPart, count };
+    const parts = { collector, commandName: this.#replies.recorder.name, first: this.#nextPart, count };
     this.#nextPart = (this.#nextPart + count) & SEQUENCE_MASK;
     this.#partCount += count;
     this.#openParts.push(parts);
@@ -276,7 +285,7 @@ export class RespSession extends Session {
   #register(callback: ResponseCallback): number {
     this.#nextCallback = (this.#nextCallback + 1) & SEQUENCE_MASK;
     if (this.slot < 0) callback(undefined);
-    else this.#callbacks.set(this.#nextCallback, callback);
+    else this.#callbacks.set(this.#nextCallback, { callback, commandName: this.#replies.recorder.name });
     return (this.#nextCallback << REPLY_KIND_BITS) | REPLY_KIND.callback;
   }
 
@@ -298,10 +307,9 @@ export class RespSession extends Session {
   override deliver(responses: Uint8Array, closeCode: number): boolean {
     const reader = this.#reader;
     const replies = this.#replies;
-    const { counters, limits } = this.#thread;
+    const { limits } = this.#thread;
     reader.reset(responses);
     while (reader.next()) {
-      increment(counters, STATUS_COUNTERS[reader.status] as number);
       this.callObserver?.onResponse(reader);
       const kind = reader.id & KIND_MASK;
       const sequence = reader.id >>> KIND_BITS;
@@ -310,7 +318,7 @@ export class RespSession extends Session {
         continue;
       }
       if (kind === CALLBACK) {
-        const callback = this.#callbacks.get(sequence);
+        const callback = this.#callbacks.get(sequence)?.callback;
         this.#callbacks.delete(sequence);
         callback?.(reader);
         continue;
@@ -318,7 +326,11 @@ export class RespSession extends Session {
       const writer = replies.begin(sequence);
       if (reader.opcode === OP_PUBLISH) writePublishReply(writer, reader);
       else writeNativeReply(writer, kind, reader, limits.maxValueBytes);
-      replies.commit(sequence, writer);
+      if (kind === ENCODED) replies.commit(sequence, writer, hitsOf(reader), missesOf(reader));
+      // SET reads its key only with options that are not translated.
+      else if (reader.opcode === OP_SET || reader.status >= FIRST_ERROR) replies.commit(sequence, writer);
+      else if (reader.status === NOT_FOUND) replies.commit(sequence, writer, 0, 1);
+      else replies.commit(sequence, writer, 1, 0);
     }
     if (!isShared(responses)) reader.release();
     this.#owner.onProgress();
@@ -339,6 +351,6 @@ export class RespSession extends Session {
     this.#thread.pipeline.close(this);
     const callbacks = [...this.#callbacks.values()];
     this.#callbacks.clear();
-    for (const callback of callbacks) callback(undefined);
+    for (const { callback } of callbacks) callback(undefined);
   }
 }

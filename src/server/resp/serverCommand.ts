@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import type { Request } from '../../protocol/request.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
+import type { CommandBytes, Lookups } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redisCommand.js';
@@ -68,9 +68,12 @@ export interface RespClient {
 /** Bytes that are sent as they are. */
 export class EncodedReplies {
   readonly bytes: Uint8Array;
+  /** Those of the CALLs that the replies came from. */
+  readonly lookups: Lookups | undefined;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, lookups?: Lookups) {
     this.bytes = bytes;
+    this.lookups = lookups;
   }
 }
 

@@ -9,13 +9,12 @@
  * CALL is sent.
  */
 
-import { asBuffer } from '../../base/asBuffer.js';
 import { storedKey } from '../../base/databases.js';
 import { SLOTS, slotOfName } from '../../base/slot.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { StatusError } from '../../protocol/errors.js';
-import { commandsSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
+import { commandsSizeOf, hitsOf, missesOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { error, OK } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -34,6 +33,7 @@ import type { ConnectionState } from './connectionState.js';
 import { partialError, statusErrorText } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { checkKey, routingKeyOf, spansSlots } from './keyedCommands.js';
+import { EncodedReplies } from './serverCommand.js';
 
 export interface BatchCommand {
   readonly command: Pick<KeyspaceCommand, 'name' | 'category' | 'keys'>;
@@ -118,6 +118,7 @@ class SplitBatch {
   /** Its part of the client's `collectedBytes`. */
   #heldBytes = 0;
   #replyBytes = 0;
+  readonly #lookups = { hits: 0, misses: 0 };
 
   constructor(client: ConnectionState) {
     this.#client = client;
@@ -232,6 +233,8 @@ class SplitBatch {
     }
     if (this.#replyBytes + response.size > maxUnreadBytes(this.#client.host.thread.limits))
       return 'ERR the reply exceeds the size limit';
+    this.#lookups.hits += hitsOf(response);
+    this.#lookups.misses += missesOf(response);
     this.#replyBytes += response.size;
     this.#hold(response.size);
     const replies = Buffer.from(response.body().buffer);
@@ -245,14 +248,14 @@ class SplitBatch {
   }
 
   /** Rejects with `StatusError` if nothing ran, so that a client may retry it as usual. */
-  async replies(): Promise<Buffer> {
+  async replies(): Promise<EncodedReplies> {
     await Promise.all(this.#responses);
     const [refusal] = this.#refusals;
     if (refusal !== undefined && this.#refusals.length === this.#calls.size)
       throw new StatusError(refusal);
     const writer = new ReplyWriter(this.#client.version, this.#replyBytes + 16);
     for (const write of this.#replies) write(writer);
-    return asBuffer(writer.frame());
+    return new EncodedReplies(writer.frame(), this.#lookups);
   }
 
   #hold(bytes: number): void {
@@ -283,7 +286,7 @@ export function runSplit(
   client: ConnectionState,
   name: string,
   commands: readonly BatchCommand[],
-): Promise<Buffer> {
+): Promise<EncodedReplies> {
   const batch = new SplitBatch(client);
   const sent = inTurn(client, name, () => batch.plan(commands, name)).then(() => batch.send());
   client.holdUntil(sent.catch(() => undefined));

@@ -4,9 +4,10 @@
  * put in their places.
  */
 
+import { asBuffer } from '../../base/asBuffer.js';
 import { OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
-import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
+import { hitsOf, missesOf, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
 import {
   error,
   NULL_ARRAY,
@@ -17,6 +18,7 @@ import {
 } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
 import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
@@ -91,7 +93,13 @@ export function queueEncoded(
   if (!('keys' in command) && USES_KEYSPACE.test(command.name))
     transaction.keyspaceCommand = command.name;
   transaction.queued?.push(entry);
+  client.replies.recorder.onQueued();
   return QUEUED;
+}
+
+function repliesOf(response: ResponseReader): EncodedReplies {
+  const lookups = { hits: hitsOf(response), misses: missesOf(response) };
+  return new EncodedReplies(response.body(), lookups);
 }
 
 /** Resolves to the encoded replies, or to undefined if a watched key has changed. */
@@ -99,15 +107,15 @@ function call(
   client: ConnectionState,
   keyed: readonly BatchCommand[],
   watched: readonly WatchedKey[],
-): Promise<Buffer | undefined> {
-  if (keyed.length + watched.length === 0) return Promise.resolve(Buffer.alloc(0));
+): Promise<EncodedReplies | undefined> {
+  if (keyed.length + watched.length === 0) return Promise.resolve(new EncodedReplies(Buffer.alloc(0)));
   const keys = keyed.flatMap(({ command, args }) => keysOf(command.keys, args));
   if (watched.length === 0 && isSplit(client, keys)) return runSplit(client, 'exec', keyed);
   const key = routingKeyOf(client, [...keys, ...watched.map((entry) => entry.key)]);
   const commands = keyed.map(({ args }) => args);
   return new Promise((resolve, reject) => {
     client.session.addCall(key, { version: client.version, commands, watched }, (response) => {
-      if (response?.status === STATUS.OK) resolve(Buffer.from(response.body().buffer));
+      if (response?.status === STATUS.OK) resolve(repliesOf(response));
       else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
       else reject(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
     });
@@ -171,6 +179,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   const { queued, watched, hasErrors } = client.transaction;
   if (queued === undefined) throw new ReplyError('ERR EXEC without MULTI');
   client.transaction = new Transaction();
+  client.replies.recorder.onExec();
   if (hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   authorizeAll(client, queued);
@@ -185,13 +194,14 @@ async function exec(client: ConnectionState): Promise<Outcome> {
       throw execAbortError(COMMAND_TOO_LARGE);
   }
   const keyed = queued.filter(isKeyed);
-  const replies = await call(client, keyed, [...watched.values()]).catch(abortIfForbidden);
-  if (replies === undefined) return NULL_ARRAY;
+  const result = await call(client, keyed, [...watched.values()]).catch(abortIfForbidden);
+  if (result === undefined) return NULL_ARRAY;
+  const replies = asBuffer(result.bytes);
   const writer = new ReplyWriter(client.version, replies.length + 16);
   writer.arrayHeader(queued.length);
   if (keyed.length === queued.length) {
     writer.data(replies);
-    return new EncodedReplies(writer.frame());
+    return new EncodedReplies(writer.frame(), result.lookups);
   }
   const maxBytes = replies.length + client.host.thread.limits.maxFrameBytes;
   const abort = abortReplyIn(replies);
@@ -205,7 +215,7 @@ async function exec(client: ConnectionState): Promise<Outcome> {
     else if (writer.at > maxBytes) writer.write(error(COMMAND_TOO_LARGE));
     else writeOutcome(writer, await runQueued(client, entry));
   }
-  return new EncodedReplies(writer.frame());
+  return new EncodedReplies(writer.frame(), result.lookups);
 }
 
 async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
@@ -275,6 +285,7 @@ export const TRANSACTION_COMMANDS: readonly ConnectionCommand[] = [
       if (client.transaction.queued === undefined)
         throw new ReplyError('ERR DISCARD without MULTI');
       client.transaction = new Transaction();
+      client.replies.recorder.onDiscarded();
       return OK;
     },
   },

@@ -1,5 +1,6 @@
 /** INFO. It has only the fields for which Orlop has a figure with Redis' meaning. */
 import { VERSION } from '../../../base/version.js';
+import type { CommandActivity, RespActivity } from '../../../metrics/resp.js';
 import type { StatsDocument } from '../../../metrics/stats.js';
 import { type Reply, verbatim } from '../../../protocol/resp/reply.js';
 import { keyword } from '../../../redis/datatypes/arguments.js';
@@ -19,10 +20,14 @@ const SECTIONS = [
   'Stats',
   'Replication',
   'CPU',
+  'Commandstats',
+  'Errorstats',
+  'Latencystats',
   'Cluster',
   'Keyspace',
 ];
-const ALL_SECTIONS = ['ALL', 'DEFAULT', 'EVERYTHING'];
+const NOT_DEFAULT = ['Commandstats', 'Latencystats'];
+const PERCENTILES = ['p50', 'p99', 'p99.9'];
 
 /** Redis' name for the eviction mode of the client's database. */
 export function maxmemoryPolicyOf({ host, database }: RespClient): string {
@@ -61,8 +66,7 @@ function basicSections(client: RespClient): Sections {
 }
 
 function statsSections(client: RespClient, stats: StatsDocument): Sections {
-  const { server, settings, items, reads, memory, connections, log } = stats;
-  const sum = (counts: object): number => Object.values(counts).reduce((a, b) => a + b, 0);
+  const { server, settings, items, memory, connections, log } = stats;
   const selected = stats.databases.find(({ database }) => database === client.database);
   const cpu = process.cpuUsage();
   return {
@@ -88,17 +92,6 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
       aof_enabled: Number(log !== undefined),
       ...(log && { aof_current_size: log.log_bytes }),
     },
-    Stats: {
-      total_connections_received: connections.opened,
-      total_commands_processed: stats.requests.total,
-      total_net_input_bytes: connections.bytes_in,
-      total_net_output_bytes: connections.bytes_out,
-      rejected_connections: connections.rejected,
-      expired_keys: items.expired,
-      evicted_keys: sum(items.evicted),
-      keyspace_hits: reads.hits,
-      keyspace_misses: reads.misses,
-    },
     CPU: {
       used_cpu_sys: (cpu.system / 1e6).toFixed(6),
       used_cpu_user: (cpu.user / 1e6).toFixed(6),
@@ -112,22 +105,57 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
   };
 }
 
+function commandLine({ calls, totalUs, rejected, failed }: CommandActivity): string {
+  // Rejected calls are timed too.
+  const usPerCall = (totalUs / (calls + rejected)).toFixed(2);
+  const failures = `rejected_calls=${rejected},failed_calls=${failed}`;
+  return `calls=${calls},usec=${totalUs},usec_per_call=${usPerCall},${failures}`;
+}
+
+function latencyLine({ percentilesUs }: CommandActivity): string {
+  return percentilesUs.map((us, at) => `${PERCENTILES[at]}=${us.toFixed(3)}`).join();
+}
+
+function activitySections({ stats, trackingClients, errors, commands }: RespActivity): Sections {
+  const timed = commands.filter(({ percentilesUs }) => percentilesUs.length > 0);
+  return {
+    Clients: { tracking_clients: trackingClients },
+    Stats: stats,
+    Commandstats: Object.fromEntries(commands.map((it) => [`cmdstat_${it.name}`, commandLine(it)])),
+    Errorstats: Object.fromEntries(
+      Object.entries(errors).map(([code, count]) => [`errorstat_${code}`, `count=${count}`]),
+    ),
+    Latencystats: Object.fromEntries(
+      timed.map((it) => [`latency_percentiles_usec_${it.name}`, latencyLine(it)]),
+    ),
+  };
+}
+
 function maySeeStats({ principal }: RespClient): boolean {
   if (!(principal instanceof ClientPrincipal)) return true;
   return principal.privileges.checkOperation({ name: 'stats', category: 'monitor' }) === undefined;
 }
 
+function isSelected(section: string, names: readonly string[]): boolean {
+  if (['ALL', 'EVERYTHING', section.toUpperCase()].some((name) => names.includes(name))) return true;
+  return (names.length === 0 || names.includes('DEFAULT')) && !NOT_DEFAULT.includes(section);
+}
+
 export async function info(client: RespClient, args: Arguments): Promise<Reply> {
   const names = args.slice(1).map(keyword);
-  const hasAll = names.length === 0 || names.some((name) => ALL_SECTIONS.includes(name));
-  const basic = basicSections(client);
-  const figures = maySeeStats(client)
-    ? statsSections(client, await client.host.thread.handleAdmin('getStats', null))
-    : {};
-  const texts = SECTIONS.filter((name) => hasAll || names.includes(name.toUpperCase()))
-    .filter((name) => name in basic || name in figures)
+  const { thread } = client.host;
+  const parts = [basicSections(client)];
+  if (maySeeStats(client)) {
+    const [stats, activity] = await Promise.all([
+      thread.handleAdmin('getStats', null),
+      thread.handleAdmin('respActivity', null),
+    ]);
+    parts.push(statsSections(client, stats), activitySections(activity));
+  }
+  const texts = SECTIONS.filter((name) => isSelected(name, names))
+    .filter((name) => parts.some((part) => name in part))
     .map((name) => {
-      const fields = Object.entries({ ...basic[name], ...figures[name] });
+      const fields = parts.flatMap((part) => Object.entries(part[name] ?? {}));
       return `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`;
     });
   return verbatim(texts.join('\r\n'));

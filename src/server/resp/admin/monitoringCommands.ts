@@ -57,7 +57,7 @@ async function getSlowLog(client: RespClient, args: Arguments): Promise<Reply> {
   return requests.slice(0, count < 0 ? undefined : count).map((request) => {
     const { time_ms, duration_ms, command, key, key_base64 } = request;
     const name = key_base64 === undefined ? key : Buffer.from(key_base64, 'base64');
-    const words = name === undefined ? [command] : [command, name];
+    const words = [...command.split('|'), ...(name === undefined ? [] : [name])];
     const times = [time_ms, time_ms / 1000, duration_ms * 1000].map(Math.floor);
     return [...times, words, request.client, ''];
   });
@@ -80,6 +80,18 @@ export const MONITORING_COMMANDS: readonly ServerCommand[] = [
     countsAs: ['config'],
     summary: 'Returns the Redis parameters that have a counterpart in Orlop.',
     run: getConfig,
+  },
+  {
+    name: 'config|resetstat',
+    arity: 2,
+    group: 'server',
+    category: 'admin',
+    countsAs: ['stats'],
+    summary: 'Resets the statistics of `INFO` on the node, but not its metrics.',
+    async run({ host }) {
+      await host.thread.handleAdmin('resetRespActivity', null);
+      return OK;
+    },
   },
   {
     name: 'slowlog|get',

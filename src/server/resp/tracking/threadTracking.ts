@@ -2,6 +2,7 @@
 
 import { sleep, type Timer } from '../../../base/timers.js';
 import { peekFlags } from '../../../cluster/replication/replicaRequests.js';
+import { COUNTER } from '../../../pipeline/counters.js';
 import type { ResponseCallback } from '../../../pipeline/localClient.js';
 import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../../protocol/changes.js';
 import { requestFrame } from '../../../protocol/request.js';
@@ -53,7 +54,18 @@ export class ThreadTracking implements ClusterChangesListener {
   private constructor(thread: ProtocolHost) {
     this.#thread = thread;
     this.redirects = new Redirects(thread);
-    this.table = new TrackedKeys({ timers: thread.timers, peek: this.#peek });
+    const onResize = (keys: number, items: number): void => {
+      thread.counters[COUNTER.trackedKeys] = keys;
+      thread.counters[COUNTER.trackedItems] = items;
+    };
+    this.table = new TrackedKeys({ timers: thread.timers, peek: this.#peek, onResize });
+    // A thread that has failed leaves its figures behind.
+    onResize(0, 0);
+    this.#countClients();
+  }
+
+  #countClients(): void {
+    this.#thread.counters[COUNTER.trackingClients] = this.#trackers.size;
   }
 
   trackerOf(client: ConnectionState): Tracker | undefined {
@@ -71,6 +83,7 @@ export class ThreadTracking implements ClusterChangesListener {
       await sleep(thread.timers, START_POLL_MS);
     const tracker = new Tracker(client, options, this);
     this.#trackers.set(client, tracker);
+    this.#countClients();
     if (options.mode === 'bcast') this.#broadcasts.add(tracker);
     client.tracking = tracker;
     if (this.#known.has(client)) return;
@@ -86,6 +99,7 @@ export class ThreadTracking implements ClusterChangesListener {
     if (tracker === undefined) return;
     tracker.stop();
     this.#trackers.delete(client);
+    this.#countClients();
     this.#broadcasts.delete(tracker);
     client.tracking = undefined;
   }

@@ -33,6 +33,8 @@ export interface TrackedKeysDeps {
   /** Asks the key's master for its metadata, without counting as an access. */
   readonly peek: (key: string, callback: ResponseCallback) => void;
   readonly maxBytes?: number;
+  /** Gets the number of keys, and their number for all readers together. */
+  readonly onResize?: (keys: number, items: number) => void;
 }
 
 interface Entry {
@@ -65,6 +67,7 @@ export class TrackedKeys {
   /** The keys that exist, in the order of their next peeks. */
   readonly #present = new Set<Entry>();
   #peeks = 0;
+  #items = 0;
 
   constructor(deps: TrackedKeysDeps) {
     const { maxBytes = MAX_THREAD_BYTES } = deps;
@@ -109,28 +112,32 @@ export class TrackedKeys {
       entry = { key, readers: new Set(), version: undefined, expiry: undefined };
       this.#entries.set(key, entry);
     }
-    if (!reader.keys.has(key)) this.#charge(reader, ENTRY_BYTES + key.length);
+    if (!reader.keys.has(key)) this.#charge(reader, key, 1);
     reader.keys.add(entry.key);
     entry.readers.add(reader);
     return entry;
   }
 
-  #charge(reader: Reader, bytes: number): void {
+  #charge(reader: Reader, key: string, sign: 1 | -1): void {
+    const bytes = sign * (ENTRY_BYTES + key.length);
     reader.keyBytes += bytes;
     this.#pool.add(reader.user, bytes);
+    this.#items += sign;
+    this.#deps.onResize?.(this.#entries.size, this.#items);
   }
 
   /** Returns false if the reader did not have the key. */
   remove(reader: Reader, key: string): boolean {
     if (!reader.keys.delete(key)) return false;
-    this.#charge(reader, -ENTRY_BYTES - key.length);
     const entry = this.#entries.get(key) as Entry;
     entry.readers.delete(reader);
-    if (entry.readers.size > 0) return true;
-    entry.expiry?.cancel();
-    this.#entries.delete(key);
-    this.#written.delete(entry);
-    this.#present.delete(entry);
+    if (entry.readers.size === 0) {
+      entry.expiry?.cancel();
+      this.#entries.delete(key);
+      this.#written.delete(entry);
+      this.#present.delete(entry);
+    }
+    this.#charge(reader, key, -1);
     return true;
   }
 

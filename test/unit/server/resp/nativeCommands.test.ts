@@ -6,9 +6,10 @@ import { MIB } from '../../../../src/base/sizes.js';
 import { BufferedKeyspace } from '../../../../src/pipeline/calls/bufferedKeyspace.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import type { Limits } from '../../../../src/pipeline/limits.js';
+import { portCommandOf } from '../../../../src/server/resp/portCommands.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
-import { rangesOf } from '../../../../src/protocol/resp/argumentRanges.js';
+import { isKey, rangesOf } from '../../../../src/protocol/resp/argumentRanges.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import {
   MULTI_KEY_COMMANDS,
@@ -19,7 +20,6 @@ import { BACKUP, CLIENT, type Principal } from '../../../../src/security/princip
 import {
   NATIVE_COMMANDS,
   NativeRequest,
-  nativeCommandOf,
 } from '../../../../src/server/resp/nativeCommands.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
@@ -56,7 +56,7 @@ const ELEMENT_OPERANDS = [
 function isTranslated(line: string): boolean {
   const args = rangesOf(line.split(' ').map((word) => Buffer.from(word)));
   const request = new NativeRequest({ maxValueBytes: MAX_VALUE_BYTES } as Limits, () => NOW_MS);
-  const command = nativeCommandOf(args);
+  const command = args.count > 1 && isKey(args, 1) ? portCommandOf(args).native : undefined;
   if (command !== undefined && request.encode(new FrameWriter(), args, command, 0)) return true;
   return multiKeyCommandOf(args, MAX_VALUE_BYTES) !== undefined;
 }

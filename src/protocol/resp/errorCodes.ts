@@ -1,0 +1,26 @@
+/** The first words of the Redis port's error replies. A script's own codes count as `OTHER`. */
+export const ERROR_CODES = [
+  'CLUSTERDOWN',
+  'CROSSSLOT',
+  'ERR',
+  'EXECABORT',
+  'MISCONF',
+  'MOVED',
+  'NOAUTH',
+  'NOPERM',
+  'NOPROTO',
+  'NOSCRIPT',
+  'NOTBUSY',
+  'OOM',
+  'OTHER',
+  'TRYAGAIN',
+  'WRONGPASS',
+  'WRONGTYPE',
+] as const;
+
+export type ErrorCode = (typeof ERROR_CODES)[number];
+
+export function errorCodeOf(text: string): ErrorCode {
+  const [word] = text.split(' ', 1);
+  return ERROR_CODES.find((code) => code === word) ?? 'OTHER';
+}
