@@ -1,7 +1,7 @@
 /**
  * Writes responses directly into the outbox, grouped into messages:
  *
- *   0 connection u32 | 4 length u32 | 8 close code u32 | 12 zero u32 | responses, padded to 8
+ *   0 connection u32 | 4 length u32 | 8 close code u32 | 12 summary | 48 responses, padded to 8
  *
  * Consecutive responses to one connection share a message of up to MESSAGE_BYTES_MAX.
  */
@@ -9,17 +9,18 @@ import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_ELEMENTS, OP_GET, RESPONSE_CURSOR,
   RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
-  STATUS_OK,
+  STATUS_OK, TYPE_TAGGED,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
 import { has, opcode, requestId } from "./request";
+import { clearSummary } from "./summary";
 
-export const MESSAGE_HEADER_BYTES: u32 = 16;
+export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;
 const MESSAGE_CLOSE: u32 = 8;
-const SCRATCH_GAP_BYTES: u32 = 128;
+const SCRATCH_GAP_BYTES: u32 = 160;
 const FIELDS: u32 = RESPONSE_VERSION | RESPONSE_TTL | RESPONSE_CURSOR | RESPONSE_EXPIRY;
 
 /** The write position in the outbox. */
@@ -31,6 +32,9 @@ let messageConnection: u32 = 0;
 let messageLimit: u32 = 0;
 /** The connection of the current request. */
 let connection: u32 = 0;
+/** The status that `respond` was last given, or NO_STATUS. */
+let lastStatus: u32 = 0;
+const NO_STATUS: u32 = 0xff;
 
 export function openOutbox(): void {
   next = outboxAt_;
@@ -65,6 +69,20 @@ export function currentConnection(): u32 {
   return connection;
 }
 
+/** The message that holds the latest response. */
+@inline
+export function currentMessage(): u32 {
+  return message;
+}
+
+/** Returns the status of the latest `respond`, once. It is NO_STATUS if it named a tagged entry. */
+@inline
+export function takeStatus(): u32 {
+  const status = lastStatus;
+  lastStatus = NO_STATUS;
+  return status;
+}
+
 /** Completes the open message; returns the end of the outbox. */
 export function closeMessage(): u32 {
   if (message != 0) {
@@ -90,7 +108,7 @@ function beginMessage(): void {
   messageConnection = connection;
   store<u32>(message, connection);
   store<u32>(message, 0, MESSAGE_CLOSE);
-  store<u32>(message, 0, MESSAGE_CLOSE + 4);
+  clearSummary(message);
   next += MESSAGE_HEADER_BYTES;
   messageLimit = next + MESSAGE_BYTES_MAX;
 }
@@ -107,6 +125,7 @@ export function requestClose(code: u32): void {
  * exactly the fields selected by `flags`, then `bodyBytes` of body.
  */
 export function respond(status: u32, flags: u32, kind: u32, bodyBytes: u32): u32 {
+  lastStatus = select<u32>(NO_STATUS, status, kind == TYPE_TAGGED);
   return respondTo(requestId(), opcode(), status, flags, kind, bodyBytes);
 }
 

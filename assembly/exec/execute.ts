@@ -19,7 +19,8 @@ import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
-  BUSY_AFTER_MS, CLOSE_MALFORMED, OP_ELEMENTS, OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY,
+  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_RETURN_OLD, OP_ELEMENTS, OP_GET, OP_SET,
+  STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -32,13 +33,17 @@ import { readFeedConsumers } from "../table/feed";
 import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
 import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
-import { dispatch, reject, waitedMs } from "../commands/dispatch";
+import { KIND_MAX, dispatch, reject, waitedMs } from "../commands/dispatch";
 import { DONE as COMMAND_DONE, ON_DISK } from "../commands/outcome";
 import { pendingReadsFull, resetPendingReads } from "../commands/pendingReads";
-import { opcodeAt, readRequest, requestSize } from "../commands/request";
 import {
-  closeMessage, openOutbox, outboxFull, requestClose, respondMalformed, setConnection,
+  flags, keyAt, keyLength, kind, opcodeAt, readRequest, requestSize,
+} from "../commands/request";
+import {
+  closeMessage, currentMessage, openOutbox, outboxFull, requestClose, respondMalformed,
+  setConnection, takeStatus,
 } from "../commands/response";
+import { isSummarized, summarize, summarizeMiss } from "../commands/summary";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
 } from "./batch";
@@ -211,11 +216,13 @@ function runSlot(slot: u32): bool {
   setLookupHint(load<u32>(slot, SLOT_ENTRY), freeEntryOf(slot));
   const op = opcodeAt(at);
   const arrivalMs = load<u32>(frame, FRAME_ARRIVAL);
+  takeStatus();
   const outcome = dispatch(
     op, load<u64>(slot, SLOT_HASH), load<u32>(frame, FRAME_PERMISSIONS), arrivalMs,
   );
   if (outcome == COMMAND_DONE) {
     if (op != OP_GET && op != OP_ELEMENTS) stalledSinceMs = 0;
+    if (isSummarized(op)) summarizeSlot(op, requestSize(at));
     return true;
   }
   if (!isStalledTooLong(arrivalMs)) {
@@ -227,6 +234,17 @@ function runSlot(slot: u32): bool {
   count(COUNTER_BUSY);
   reject(op, STATUS_BUSY);
   return true;
+}
+
+/** Adds the request that `dispatch` has just run to the summary, if it belongs there. */
+@inline
+function summarizeSlot(op: u32, size: u32): void {
+  const status = takeStatus();
+  // A client creates the token of a tag with both flags.
+  const mayCreateTag = (~flags & (FLAG_IF_ABSENT | FLAG_RETURN_OLD)) == 0;
+  if (status > STATUS_VERSION_MISMATCH || kind() > KIND_MAX || mayCreateTag) return;
+  summarize(currentMessage(), op, size, keyAt, keyLength);
+  if (op == OP_GET && status == STATUS_NOT_FOUND) summarizeMiss(currentMessage());
 }
 
 /** Whether a deferred request should get BUSY. Only time spent stalled counts, not queueing. */

@@ -41,8 +41,9 @@ import {
   requestSize, simpleOpcodeAt,
 } from "../commands/request";
 import {
-  outboxFull, respondTo, respondValue, respondWrite, setConnection,
+  currentMessage, outboxFull, respondTo, respondValue, respondWrite, setConnection,
 } from "../commands/response";
+import { summarize, summarizeMiss } from "../commands/summary";
 import { WRITTEN, abortWrite, checkFits, prepare, publish } from "../commands/write";
 import {
   BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH,
@@ -95,7 +96,9 @@ export function runFastGets(slot: u32, end: u32): u32 {
       if (find(load<u64>(slot, SLOT_HASH), keyAt, keyLength)) break;
       count(COUNTER_GET_MISS);
       respondTo(idAt(at), OP_GET, STATUS_NOT_FOUND, 0, 0, 0);
+      summarizeMiss(currentMessage());
     }
+    summarize(currentMessage(), OP_GET, REQUEST_HEADER_BYTES + keyLength, keyAt, keyLength);
     slot += BATCH_SLOT_BYTES;
     if (outboxFull()) break;
   } while (slot != end);
@@ -138,6 +141,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
     setConnection(load<u32>(load<u32>(slot, SLOT_FRAME)));
     if (flagsAt(at) & FLAG_WITH_META) respondWithMeta(at, item);
     else respondTo(idAt(at), OP_SET, STATUS_OK, 0, 0, 0);
+    summarize(currentMessage(), OP_SET, requestSize(at), keyAt, keyLength);
     slot += BATCH_SLOT_BYTES;
     if (outboxFull()) break;
   } while (slot != end);

@@ -1,6 +1,5 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
-import type { Family } from '../metrics/family.js';
 import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodeStats } from './nodeStats.js';
@@ -9,7 +8,8 @@ import type { ScanSource } from './resp/numericScan.js';
 
 interface PeerMethods {
   stats: { args: null; result: NodeStats };
-  metrics: { args: null; result: readonly Family[] };
+  /** See `packFamilies`. */
+  metrics: { args: null; result: string };
   report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };

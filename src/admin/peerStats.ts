@@ -1,7 +1,7 @@
 /** Collects statistics and metrics from the other nodes for cluster-wide views. */
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { Contact } from '../cluster/remote/remoteContacts.js';
-import { aggregate, parseFamilies } from '../metrics/aggregation.js';
+import { aggregate, unpackFamilies } from '../metrics/aggregation.js';
 import type { Family } from '../metrics/family.js';
 import { membersOf } from '../topology/topology.js';
 import { type NodeStats, parseNodeStats } from './nodeStats.js';
@@ -43,6 +43,6 @@ export async function collectClusterMetrics(
   const ids = new Set([...membersOf(view.topology), ...seen].map(({ id }) => id));
   ids.delete(gossip.self.id);
   const responses = await peerRpcOf(node).callAll([...ids], 'metrics', null);
-  const others = [...ids].sort().map((id) => ({ id, families: parseFamilies(responses.get(id)) }));
+  const others = [...ids].sort().map((id) => ({ id, families: unpackFamilies(responses.get(id)) }));
   return aggregate([{ id: gossip.self.id, families: own }, ...others]);
 }

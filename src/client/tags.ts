@@ -3,6 +3,7 @@
  * tokens of its tags, and is a miss unless all of them are still there. Invalidation deletes the
  * key of the tag, so a tag that is evicted or lost also causes only misses.
  */
+import { ignore } from '../base/ignore.js';
 import type { Key, Meta, SetOptions } from '../protocol/apiTypes.js';
 import { toBase64Url } from '../protocol/base64Url.js';
 import { copyBytes } from '../protocol/bytes.js';
@@ -34,7 +35,8 @@ import {
   TOKEN_LENGTH,
 } from '../protocol/taggedEntry.js';
 import { readText } from '../protocol/text.js';
-import { TYPE_TAGGED } from '../protocol/wire.js';
+import { FLAG_NO_VALUE, TYPE_TAGGED } from '../protocol/wire.js';
+import { CachedResponse } from './nearCache/entry.js';
 import type { CallOptions } from './options.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
@@ -66,6 +68,9 @@ type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) =>
 const NO_TAGS: TagSnapshot = new Map();
 
 const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
+
+/** Its encoding tells the node not to count it as a hit or a miss. */
+const tokenRequest = (tag: string): Request => ({ ...getRequest(keyOf(tag), false), encoding: TYPE_TAGGED });
 
 /** Rethrows the failure of a request for a tag's key, which the caller never named as a key. */
 export function rethrowTagError(error: unknown): never {
@@ -198,8 +203,16 @@ export class Tags {
     const names = checkTags(tags);
     const request = { ...getRequest(key, true, call), encoding: TYPE_TAGGED };
     const step = this.#begin(call);
-    const [item, named] = await Promise.all([step(request, readEntry), this.#read(names, step)]);
-    return item && (await this.#isValid(item.value, named, step)) ? item : undefined;
+    let isNodeHit = false;
+    const read: typeof readEntry = (response) => {
+      isNodeHit = !(response instanceof CachedResponse);
+      return readEntry(response);
+    };
+    const [item, named] = await Promise.all([step(request, read), this.#read(names, step)]);
+    if (item === undefined || (await this.#isValid(item.value, named, step))) return item;
+    // The node has counted a hit. This request makes it count a miss instead.
+    if (isNodeHit) await step({ ...request, flags: FLAG_NO_VALUE }, ignore).catch(ignore);
+    return undefined;
   }
 
   /** Whether the entry has all of `required`, and none of its tags has been invalidated. */
@@ -231,7 +244,7 @@ export class Tags {
   }
 
   async #read(tags: readonly string[], step: Step): Promise<Map<string, string | undefined>> {
-    const reads = tags.map((tag) => step(getRequest(keyOf(tag), false), readToken));
+    const reads = tags.map((tag) => step(tokenRequest(tag), readToken));
     const tokens = await Promise.all(reads).catch(rethrowTagError);
     return new Map(tokens.map((token, at) => [tags[at] as string, token]));
   }

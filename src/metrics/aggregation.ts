@@ -2,6 +2,7 @@
  * Aggregates the metrics of all members into cluster-wide metrics. `orlop_cluster_node_up` shows
  * which members responded, so that a partial sum is not mistaken for the total.
  */
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Family, Sample } from './family.js';
 import { STRONG_PREFIX } from './strongFamilies.js';
 
@@ -33,6 +34,7 @@ const LOCAL_ONLY: ReadonlySet<string> = new Set([
   'orlop_cluster_lost_copies',
   'orlop_cluster_foreign_nodes',
 ]);
+const MAX_JSON_BYTES = 16 * 1024 * 1024;
 const TYPES = ['counter', 'gauge', 'histogram'];
 
 function isRecord(value: unknown): value is Record<string, unknown> {
@@ -49,6 +51,22 @@ function isFamily(value: unknown): value is Family {
   if (!isRecord(value) || !Array.isArray(value.samples)) return false;
   const named = typeof value.name === 'string' && typeof value.help === 'string';
   return named && TYPES.includes(String(value.type)) && value.samples.every(isSample);
+}
+
+/** A response to a peer is limited to 256 KiB, which a node with many commands would exceed. */
+export function packFamilies(families: readonly Family[]): string {
+  return deflateRawSync(JSON.stringify(families)).toString('base64');
+}
+
+/** Returns undefined if the response is malformed. */
+export function unpackFamilies(response: unknown): readonly Family[] | undefined {
+  try {
+    const packed = Buffer.from(String(response), 'base64');
+    const text = inflateRawSync(packed, { maxOutputLength: MAX_JSON_BYTES }).toString();
+    return parseFamilies(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
 }
 
 /** Validates a peer's response. Returns undefined if it is malformed. */

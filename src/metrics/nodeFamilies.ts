@@ -5,14 +5,12 @@
 
 import { X509Certificate } from 'node:crypto';
 import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
-import { RPC_PROTOCOLS } from '../config/config.js';
 import {
   COUNTER,
   type SharedState,
   type ThreadCounters,
   TIER_HISTOGRAM_AT,
 } from '../pipeline/counters.js';
-import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
@@ -142,18 +140,6 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
     ),
     counter('orlop_memory_waits_total', 'Batches that had to wait for memory', sums.memoryWaits),
   ];
-}
-
-/** A status appears with its first call, so a node without these ports has no samples. */
-function rpcCalls({ sums }: Snapshot): Family {
-  const samples = RPC_PROTOCOLS.flatMap((protocol) =>
-    STATUSES.map(({ name }) => ({
-      value: sums[`calls_${protocol}_${name}`],
-      labels: { protocol, status: name },
-    })),
-  ).filter(({ value }) => value > 0);
-  const help = 'gRPC and Thrift calls and Redis commands on keys, by status';
-  return { name: 'orlop_rpc_calls_total', help, type: 'counter', samples };
 }
 
 function threadCountersOf(shared: SharedState): ThreadCounters[] {
@@ -345,7 +331,7 @@ function logOutputFamilies({ logOutputs }: MetricSources): Family[] {
 /** All metric families of a node. */
 export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family[] {
   return [
-    ...requestFamilies(snapshot.requests),
+    ...requestFamilies(snapshot.requests, sources.shared),
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
     ...dataLogFamilies(snapshot),
@@ -358,7 +344,6 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...(sources.strong === undefined ? [] : strongFamilies(sources.strong.status())),
     ...tierFamilies(snapshot, sources.shared),
     ...(sources.tls === undefined ? [] : [certificateExpiry(sources.tls.current.cert)]),
-    rpcCalls(snapshot),
     loopDelays(sources.shared),
     ...threadFamilies(sources.shared),
     ...processFamilies(snapshot, sources),

@@ -14,6 +14,7 @@ import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
+import { packFamilies } from '../metrics/aggregation.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
 import { type StatsDocument, statsDocument } from '../metrics/stats.js';
@@ -55,7 +56,7 @@ export class AdminService {
     this.#sources = { ...this.#sources, cluster };
     this.#admin = admin;
     this.#diagnostics.attachCluster(cluster);
-    peerRpcOf(cluster).serve('metrics', this.localMetrics);
+    peerRpcOf(cluster).serve('metrics', () => packFamilies(this.localMetrics()));
   }
 
   /** Rejects only with `StatusError`. */

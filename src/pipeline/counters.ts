@@ -13,8 +13,6 @@
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
  */
 import { HISTOGRAM_WORDS, recordLatency } from '../base/latencyHistogram.js';
-import { RPC_PROTOCOLS } from '../config/config.js';
-import { STATUSES } from '../protocol/status.js';
 import { RULES } from '../security/audit.js';
 import { REQUEST_TABLE_BYTES, RequestTable } from './requests/requestTable.js';
 
@@ -69,9 +67,6 @@ export const COUNTER_NAMES = [
   'stuckThreads',
   'unavailableThreads',
   ...RULES.map((rule) => `refused_${rule}` as const),
-  ...RPC_PROTOCOLS.flatMap((protocol) =>
-    STATUSES.map(({ name }) => `calls_${protocol}_${name}` as const),
-  ),
 ] as const;
 
 export type CounterName = (typeof COUNTER_NAMES)[number];

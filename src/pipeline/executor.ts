@@ -338,6 +338,7 @@ export class Executor {
       const session = this.#slots[lane.messageConnection];
       if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
+      session.tracker?.onExecuted(responses, lane.summary);
       if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
       session.pause();
       backpressured = true;

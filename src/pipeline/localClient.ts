@@ -2,6 +2,7 @@
 import { ResponseReader } from '../protocol/responseReader.js';
 import { ID_AT } from '../protocol/wire.js';
 import type { Principal } from '../security/principal.js';
+import type { Protocol } from './requests/requestTable.js';
 import { Session } from './session.js';
 
 /** Called once, with a response that is valid during the call, or with `undefined` on failure. */
@@ -75,13 +76,26 @@ export class FrameCall extends Session {
   }
 }
 
+export interface RecordedClient {
+  readonly protocol: Protocol;
+  /** Names it in the slow log. */
+  readonly label: string;
+}
+
 /** A session with one request and one response. */
 export class OneRequestSession extends Session {
   readonly callback: (response: ResponseReader) => void;
+  readonly #client: RecordedClient | undefined;
 
-  constructor(principal: Principal, callback: (response: ResponseReader) => void) {
+  constructor(principal: Principal, callback: (response: ResponseReader) => void, client?: RecordedClient) {
     super(principal);
     this.callback = callback;
+    this.protocol = client?.protocol;
+    this.#client = client;
+  }
+
+  override get label(): string {
+    return this.#client?.label ?? super.label;
   }
 
   override deliver(responses: Uint8Array): boolean {

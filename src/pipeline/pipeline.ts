@@ -26,8 +26,13 @@ import {
   type FrameCallback,
   LocalClient,
   OneRequestSession,
+  type RecordedClient,
   type ResponseCallback,
 } from './localClient.js';
+import { CopyBuffer } from './requests/pendingRequests.js';
+import type { FailedRequest, RequestRecorder } from './requests/recorder.js';
+import type { Protocol } from './requests/requestTable.js';
+import { RequestTracker } from './requests/requestTracker.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
 import type { Deliver, Stage } from './stage.js';
@@ -39,10 +44,12 @@ export interface PipelineDeps
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;
+  readonly recorder?: RequestRecorder | undefined;
 }
 
 const toSession: Deliver = (session, responses, closeCode) => {
   const { scanScope } = session;
+  session.tracker?.onResponses(responses);
   return session.deliver(scanScope ? filterScans(responses, scanScope) : responses, closeCode);
 };
 
@@ -53,6 +60,8 @@ export class Pipeline {
   readonly #turns: FairQueue;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
+  readonly #recorder: RequestRecorder | undefined;
+  readonly #copies = new CopyBuffer(() => this.sessions.map((it) => it?.tracker?.pending));
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
   /** The response stages in order, followed by the session. */
@@ -64,6 +73,7 @@ export class Pipeline {
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.#turns = new FairQueue(deps.clock, deps.timers);
     this.#counters = deps.counters;
+    this.#recorder = deps.recorder;
     this.#executor = new Executor({
       ...deps,
       deliver: this.#responsePathFrom(0),
@@ -117,12 +127,17 @@ export class Pipeline {
   }
 
   open(session: Session): void {
+    const { protocol } = session;
     session.memory = this.#memory;
+    if (protocol !== undefined && this.#recorder !== undefined)
+      session.tracker = new RequestTracker(this.#recorder, this.#copies, protocol, session);
     this.#executor.open(session);
   }
 
   /** Drops the session's queued frames. Those already in the inbox run without a response. */
   close(session: Session): void {
+    session.tracker?.onClose();
+    session.tracker = undefined;
     this.#executor.close(session);
     this.#computed.wake(session);
     for (const stage of this.#requestStages) stage.close?.(session);
@@ -130,6 +145,7 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
+    if (!session.isPeer) session.tracker?.onFrame(frame);
     const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#computed.submit(session, local);
   }
@@ -156,6 +172,11 @@ export class Pipeline {
   /** Like `runInTurn`, for a user who has no connection here. The task brings its own budgets. */
   runInTurnOf<T>(user: string, source: object, task: () => T): Promise<T> {
     return this.#turns.run(user, source, task);
+  }
+
+  /** Counts a client's request that has failed before it could be submitted. */
+  recordFailure(protocol: Protocol, request: FailedRequest, status: number): void {
+    this.#recorder?.countFailure(protocol, request, status);
   }
 
   /** Counts a request that has exceeded its budget, and audits it if there is access control. */
@@ -186,17 +207,19 @@ export class Pipeline {
   /**
    * Submits one request in a session of its own, for protocols without connection state.
    * `callback` gets a view that is valid only during the call. Returns a function that cancels it.
+   * The request is recorded only if it has a `client`.
    */
   call(
     principal: Principal,
     request: Uint8Array,
     callback: OneRequestSession['callback'],
     tokenState?: TokenState,
+    client?: RecordedClient,
   ): () => void {
     const session = new OneRequestSession(principal, (response) => {
       this.close(session);
       callback(response);
-    });
+    }, client);
     session.tokenState = tokenState;
     this.open(session);
     this.submit(session, request);

@@ -1,9 +1,11 @@
 /** Keys as the diagnostics keep them: strings with one character for each byte. */
-import { databaseOf, nameOf, prefixLength } from '../base/databases.js';
+import { databaseOf, nameOf, PREFIX_BYTES, prefixLength } from '../base/databases.js';
 import type { JsonKey } from '../protocol/diagnostics.js';
 
 /** Of a longer key, only this prefix is shown. */
 const MAX_SHOWN_BYTES = 256;
+/** The most bytes of a stored key that `sampledKey` reads. */
+export const SAMPLED_KEY_BYTES = PREFIX_BYTES + MAX_SHOWN_BYTES + 1;
 
 export interface SampledKey {
   /** A result of `sampledKey`, which includes the database. */

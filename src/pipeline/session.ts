@@ -8,6 +8,8 @@ import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { Principal } from '../security/principal.js';
 import type { KeyScope } from '../security/roles.js';
 import { FrameQueue } from './frameQueue.js';
+import type { Protocol } from './requests/requestTable.js';
+import type { RequestTracker } from './requests/requestTracker.js';
 import type { SessionMemory } from './sessionMemory.js';
 import type { TokenState } from './tokenState.js';
 
@@ -21,7 +23,16 @@ export interface KillFilter {
   readonly skipsCaller: boolean;
 }
 
+/** Names an HTTP client in the slow log. */
+export function labelOf(principal: Principal): string {
+  return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
+}
+
 export abstract class Session {
+  /** Set if its frames are requests of a client, which the pipeline then records. */
+  protocol: Protocol | undefined;
+  /** Set when a session with a `protocol` is opened. */
+  tracker: RequestTracker | undefined;
   /** Replaced when a connection authenticates. */
   principal: Principal;
   /** Its access has ended: it gets no messages, and new frames are dropped until it is closed. */
@@ -68,8 +79,7 @@ export abstract class Session {
 
   /** Names the client in the slow log. A client's session without a connection is an HTTP call. */
   get label(): string {
-    const { principal } = this;
-    return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
+    return labelOf(this.principal);
   }
 
   /** Its entry in the list of connections, if it has one. `nowMs` is monotonic. */
@@ -104,7 +114,7 @@ export abstract class Session {
 
   /** The bytes that the stages buffer for it, except `forwardedBytes`, which has its own budget. */
   get pipelineBytes(): number {
-    return this.queuedBytes + this.heldBytes;
+    return this.queuedBytes + this.heldBytes + (this.tracker?.pending.memoryBytes ?? 0);
   }
 
   /**
@@ -146,6 +156,7 @@ export abstract class Session {
 
   /** Sends responses at once, ahead of any that a stage is holding. Used by services. */
   send(responses: Uint8Array): void {
+    this.tracker?.onResponses(responses);
     if (this.deliver(responses, 0)) this.pause();
   }
 

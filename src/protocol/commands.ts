@@ -90,6 +90,8 @@ export interface Command {
    * `leader-read` is routed like one, because a quorum read can only compare whole values.
    */
   readonly access: 'none' | 'read' | 'leader-read' | 'write' | 'read-modify-write';
+  /** Its class in the metrics. That follows `access`, unless it stores nothing for its client. */
+  readonly countsAs: 'read' | 'write' | 'none';
   /** Whether the coordinator sends it to the owners of its key. */
   readonly routed: boolean;
   /** The permission that a role needs; undefined if any authenticated client may send it. */
@@ -110,12 +112,21 @@ const TOUCH_CONDITION_FLAGS =
 
 type Traits = Partial<Omit<Command, 'opcode' | 'name'>>;
 
+const COUNTS_AS = {
+  none: 'none',
+  read: 'read',
+  'leader-read': 'read',
+  write: 'write',
+  'read-modify-write': 'write',
+} as const;
+
 function command(opcode: number, name: string, traits: Traits): Command {
   return {
     opcode,
     name,
     handler: traits.handler ?? 'core',
     access: traits.access ?? 'none',
+    countsAs: traits.countsAs ?? COUNTS_AS[traits.access ?? 'none'],
     routed: traits.routed ?? false,
     category: traits.category,
     permission: traits.permission ?? 0,
@@ -217,6 +228,7 @@ export const COMMANDS: readonly Command[] = [
   }),
   command(OP_LEASE, 'lease', {
     access: 'read-modify-write',
+    countsAs: 'none',
     routed: true,
     category: 'write',
     permission: PERMISSION.set,

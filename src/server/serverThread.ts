@@ -159,7 +159,7 @@ export class ServerThread implements ExchangeHost {
     this.recorder = new RequestRecorder({
       table: sharedState.requests(lane.index),
       clock,
-      random: seededRandom(lane.index),
+      random: seededRandom(deps.random.below(2 ** 32)),
       slowlogThresholdMs: limits.slowlogThresholdMs,
     });
     this.pipeline = this.#createPipeline();
@@ -224,6 +224,7 @@ export class ServerThread implements ExchangeHost {
       cluster,
       access: this.access,
       reserve: this.reserve,
+      recorder: this.recorder,
       refusesClients: this.refusesClients,
     });
   }
@@ -326,6 +327,7 @@ export class ServerThread implements ExchangeHost {
       store,
       nextDot,
       recordRefusal: this.access?.recordRefusal.bind(this.access),
+      recorder: this.recorder,
       connectStrong,
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),

@@ -4,10 +4,10 @@
  * exclusive section (`exclusiveSection.ts`).
  *
  *   inbox    frames back to back    | descriptor 16 | requests …  | padded to 8 |
- *   outbox   messages back to back  | descriptor 16 | responses … | padded to 8 |
+ *   outbox   messages back to back  | descriptor 48 | responses … | padded to 8 |
  *
  *   inbox descriptor    u32 connection   u32 length   u32 permissions   u32 arrival ms, low bits
- *   outbox descriptor   u32 connection   u32 length   u32 close code    u32 zero
+ *   outbox descriptor   u32 connection   u32 length   u32 close code    `MessageSummary`
  *
  * The core keeps its inbox position across calls, so frames are appended until it reports DONE; the
  * inbox then restarts at the beginning. Nothing is allocated per message: `next` advances the
@@ -20,6 +20,39 @@ import type { WasmMemory } from './wasm.js';
 
 /** The core's NO_MEMORY, as a result of `checkQuotaAt`. */
 const QUOTA_WAIT = 2;
+
+/** The requests behind a message, as far as the core has counted them: see `summary.ts` there. */
+export class MessageSummary {
+  requestBytes = 0;
+  /** A bit for the database of each. */
+  databases = 0;
+  /** The GETs that found nothing. */
+  misses = 0;
+  /** The number of GETs, SETs, DELETEs, TOUCHes and INCRs, which have consecutive opcodes. */
+  readonly counts = new Int32Array(5);
+
+  /** Reads the summary in the descriptor at `words[word]`. */
+  read(words: Uint32Array, word: number): void {
+    this.requestBytes = words[word + 3] as number;
+    this.databases = words[word + 4] as number;
+    this.misses = words[word + 5] as number;
+    for (let n = 0; n < this.counts.length; n++) this.counts[n] = words[word + 6 + n] as number;
+  }
+
+  clear(): void {
+    this.requestBytes = 0;
+    this.databases = 0;
+    this.misses = 0;
+    for (let n = 0; n < this.counts.length; n++) this.counts[n] = 0;
+  }
+
+  add({ requestBytes, databases, misses, counts }: MessageSummary): void {
+    this.requestBytes += requestBytes;
+    this.databases |= databases;
+    this.misses += misses;
+    for (let n = 0; n < counts.length; n++) (this.counts[n] as number) += counts[n] as number;
+  }
+}
 
 /**
  * One thread's access to a store with any number of arenas: frames in, messages out. `Lane`
@@ -41,6 +74,8 @@ export interface StoreLane {
   readonly messageLength: number;
   /** If nonzero, close the connection with this code after sending the current message. */
   readonly closeCode: number;
+  /** Of the current message. */
+  readonly summary: MessageSummary;
   /** Bytes awaiting execution, including descriptors; 0 once everything is executed. */
   readonly queuedBytes: number;
 
@@ -87,8 +122,9 @@ export const MORE = 1;
 /** Other threads hold the memory or the gate: drain the outbox and execute on the next tick. */
 export const WAIT = 2;
 
-/** Size of an inbox or outbox descriptor. */
+/** Size of an inbox descriptor. */
 export const DESCRIPTOR_BYTES = 16;
+export const OUTBOX_DESCRIPTOR_BYTES = 48;
 
 /** Rounds up to 8. The result is unsigned because offsets can exceed 2 GiB. */
 const padded = (bytes: number): number => ((bytes + 7) & -8) >>> 0;
@@ -116,6 +152,7 @@ export class Lane implements StoreLane {
   messageAt = 0;
   messageLength = 0;
   closeCode = 0;
+  readonly summary = new MessageSummary();
 
   readonly #core: CoreFunctions;
   readonly #words: Uint32Array<SharedArrayBuffer>;
@@ -124,9 +161,6 @@ export class Lane implements StoreLane {
   readonly #inboxLimit: number;
   readonly #outboxAt: number;
   #inboxEnd: number;
-  /** The inbox end and the time of the last `execute`. */
-  #executedEnd = 0;
-  #executedMs = 0;
   #outboxNext = 0;
   #outboxEnd = 0;
   /** Execution stopped in the middle of a frame. */
@@ -186,11 +220,6 @@ export class Lane implements StoreLane {
     return this.#outboxEnd - this.#outboxAt;
   }
 
-  /** Offset of this lane's counters in `memory`, indexed by the core's `COUNTER_…` constants. */
-  get countersAt(): number {
-    return this.#core.countersAt(this.index) >>> 0;
-  }
-
   /**
    * Queues a frame of complete requests. `permissions` is the bit set of allowed commands and
    * `arrivalMs` is Unix milliseconds. Returns false, queuing nothing, if the frame does not fit.
@@ -217,28 +246,8 @@ export class Lane implements StoreLane {
     this.#outboxNext = this.#outboxAt;
     this.#outboxEnd = this.#core.outboxEnd() >>> 0;
     this.#stopped = result !== DONE;
-    this.#executedEnd = this.#inboxEnd;
-    this.#executedMs = nowMs;
     if (result === DONE) this.#inboxEnd = this.#inboxAt;
     return result;
-  }
-
-  /**
-   * Visits the frames that the last `execute` was given, if it was called with `nowMs`. A frame is
-   * `memory[at, end)`, until the next `push`.
-   */
-  forEachExecutedFrame(
-    nowMs: number,
-    visit: (connection: number, at: number, end: number) => void,
-  ): void {
-    const end = nowMs === this.#executedMs ? this.#executedEnd : 0;
-    for (let at = this.#inboxAt; at < end; ) {
-      const connection = this.#words[at >>> 2] ?? 0;
-      const length = this.#words[(at >>> 2) + 1] ?? 0;
-      at += DESCRIPTOR_BYTES;
-      visit(connection, at, at + length);
-      at += padded(length);
-    }
   }
 
   #run(nowMs: number): ExecuteResult {
@@ -309,8 +318,9 @@ export class Lane implements StoreLane {
     this.messageConnection = words[word] ?? 0;
     this.messageLength = length;
     this.closeCode = words[word + 2] ?? 0;
-    this.messageAt = at + DESCRIPTOR_BYTES;
-    this.#outboxNext = at + DESCRIPTOR_BYTES + padded(length);
+    this.summary.read(words, word);
+    this.messageAt = at + OUTBOX_DESCRIPTOR_BYTES;
+    this.#outboxNext = this.messageAt + padded(length);
     return true;
   }
 

@@ -2,7 +2,7 @@
  * Drives one lane in a scenario. A script is a generator that yields calls into the core. The
  * scheduler can switch lanes inside those calls; the code between them is atomic.
  */
-import { DESCRIPTOR_BYTES, DONE, WAIT } from '../../src/store/lane.js';
+import { DESCRIPTOR_BYTES, DONE, OUTBOX_DESCRIPTOR_BYTES, WAIT } from '../../src/store/lane.js';
 import { ALL_PERMISSIONS, START_MS } from '../support/rig.js';
 import {
   decodeKeys,
@@ -157,7 +157,7 @@ export class Actor {
     while (at < end) {
       const length = words[(at >>> 2) + 1] ?? 0;
       if ((words[(at >>> 2) + 2] ?? 0) !== 0) throw new Error('the core closed the connection');
-      const from = at + DESCRIPTOR_BYTES;
+      const from = at + OUTBOX_DESCRIPTOR_BYTES;
       responses.push(...decodeResponses(bytes.subarray(from, from + length)));
       at = from + padded(length);
     }

@@ -45,7 +45,7 @@ function copierOf(template: object, depth: number, seen: Set<object>): Copy | un
 }
 
 /** A stored response, with the TTL that remains of it. */
-class CachedResponse extends ResponseReader {
+export class CachedResponse extends ResponseReader {
   readonly #remainingMs: number;
 
   constructor(bytes: Uint8Array, remainingMs: number) {

@@ -268,7 +268,8 @@ function responseOf(
   const omitsValue = (flags & FLAG_NO_VALUE) !== 0;
   const stored = encoding & TYPE_MASK;
   const isAccepted = stored === type || (stored === 0 && type === TYPE_TAGGED);
-  if (!isAccepted && !omitsValue) return statusResponse(STATUS.WRONG_TYPE);
+  if (!isAccepted && !omitsValue)
+    return statusResponse(STATUS.WRONG_TYPE, stored === TYPE_TAGGED ? TYPE_TAGGED : 0);
   const meta = metaFlagsFor(flags, expiryMs);
   return responseMessage({
     id: 0,
@@ -283,6 +284,6 @@ function responseOf(
   });
 }
 
-function statusResponse(status: number): Uint8Array {
-  return responseMessage({ id: 0, status, opcode: OP_GET });
+function statusResponse(status: number, encoding = 0): Uint8Array {
+  return responseMessage({ id: 0, status, opcode: OP_GET, encoding });
 }

@@ -6,7 +6,7 @@ import type { Request } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import * as wire from '../../protocol/wire.js';
 import { LOCAL_WRITER } from '../../security/principal.js';
-import { DESCRIPTOR_BYTES, DONE, type Lane, WAIT } from '../../store/lane.js';
+import { DONE, type Lane, OUTBOX_DESCRIPTOR_BYTES, WAIT } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 
 /** The results of `read`, as the core numbers them. */
@@ -149,8 +149,8 @@ export class DirectLane {
   }
 
   #firstResponse(): ResponseReader {
-    const size = this.#outboxView.getInt32(DESCRIPTOR_BYTES + wire.SIZE_AT, true);
-    this.#response.reset(this.#outbox, DESCRIPTOR_BYTES, size);
+    const size = this.#outboxView.getInt32(OUTBOX_DESCRIPTOR_BYTES + wire.SIZE_AT, true);
+    this.#response.reset(this.#outbox, OUTBOX_DESCRIPTOR_BYTES, size);
     this.#response.next();
     return this.#response;
   }

@@ -1,7 +1,7 @@
 /**
  * One thread's record of client requests (ADR 65). A request is counted once, on the thread where
  * it arrives, when its response is sent. The pipeline does that for the sessions that have a
- * `protocol`. The Redis port, whose commands are not native requests, does it itself:
+ * `protocol`. HTTP and the Redis port, whose requests are not native ones, do it themselves:
  *
  *   const arrivalMs = recorder.clock.monotonicMs();           // once for all that a read returned
  *   const weight = recorder.hotKeys.weigh();                  // once for them too; mostly 0
@@ -12,19 +12,23 @@
  *   if (recorder.slowLog.isSlow(durationMs)) recorder.slowLog.add(…);
  */
 import type { Clock } from '../../base/clock.js';
+import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { STATUS, STATUSES } from '../../protocol/status.js';
 import { HotKeys } from '../hotKeys.js';
 import { SlowLog } from '../slowLog.js';
+import { NativeSeries } from './nativeSeries.js';
 import {
+  NO_DATABASE,
   OUTCOME,
   type Outcome,
+  type Protocol,
   type RequestTable,
   type Series,
   type SeriesName,
 } from './requestTable.js';
 
-const RESULTS: readonly number[] = [STATUS.OK, STATUS.NOT_FOUND, STATUS.EXISTS];
+const RESULTS: readonly number[] = [STATUS.OK, STATUS.NOT_FOUND, STATUS.EXISTS, STATUS.VERSION_MISMATCH];
 const REFUSALS: readonly number[] = [
   STATUS.UNAUTHENTICATED,
   STATUS.FORBIDDEN,
@@ -39,7 +43,7 @@ const REFUSALS: readonly number[] = [
 
 const OUTCOME_BY_STATUS = new Uint8Array(256).fill(OUTCOME.error);
 for (const { code } of STATUSES) {
-  if (RESULTS.includes(code) || code === STATUS.VERSION_MISMATCH)
+  if (RESULTS.includes(code))
     OUTCOME_BY_STATUS[code] = OUTCOME.ok;
   else if (REFUSALS.includes(code)) OUTCOME_BY_STATUS[code] = OUTCOME.refused;
 }
@@ -51,10 +55,18 @@ export function outcomeOf(status: number, isLookup: boolean): Outcome {
   return OUTCOME_BY_STATUS[status] as Outcome;
 }
 
+/** As much as is known of a request that was not submitted. Opcode 0 counts as `unknown`. */
+export interface FailedRequest {
+  readonly opcode: number;
+  readonly isStrong?: boolean | undefined;
+  /** Not validated. */
+  readonly database?: number | undefined;
+}
+
 export interface RecorderDeps {
   readonly table: RequestTable;
   readonly clock: Clock;
-  /** For sampling; it need not be cryptographically secure. */
+  /** For sampling and hashing; it need not be cryptographically secure. */
   readonly random: Random;
   readonly slowlogThresholdMs?: number | undefined;
 }
@@ -63,17 +75,33 @@ export class RequestRecorder {
   readonly clock: Clock;
   readonly slowLog: SlowLog;
   readonly hotKeys: HotKeys;
+  /** See `RequestIndex`. */
+  readonly hashSeed: number;
   readonly #table: RequestTable;
+  readonly #native: Partial<Record<Protocol, NativeSeries>> = {};
 
   constructor({ table, clock, random, slowlogThresholdMs }: RecorderDeps) {
     this.#table = table;
     this.clock = clock;
     this.slowLog = new SlowLog(clock, slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
     this.hotKeys = new HotKeys(clock, random);
+    this.hashSeed = random.below(2 ** 32);
   }
 
   /** The counters of a command. The lookup is slow, so keep the result. */
   series(name: SeriesName): Series {
     return this.#table.series(name);
+  }
+
+  countFailure(protocol: Protocol, request: FailedRequest, status: number): void {
+    const { opcode, isStrong, database } = request;
+    const known = isDatabase(database) && !isStrong ? database : NO_DATABASE;
+    this.native(protocol).of(opcode, isStrong).count(known, outcomeOf(status, false));
+  }
+
+  /** The counters of the commands of the command table. */
+  native(protocol: Protocol): NativeSeries {
+    this.#native[protocol] ??= new NativeSeries(this.#table, protocol);
+    return this.#native[protocol];
   }
 }

@@ -92,6 +92,13 @@ export class Series implements SeriesName {
     (this.#words[COUNTS_AT + database * DATABASE_WORDS + outcome] as number) += requests;
   }
 
+  /** For a read of a tagged entry, which only the client can find to be invalid. */
+  turnHitIntoMiss(database: number): void {
+    if (this.#words[COUNTS_AT + database * DATABASE_WORDS + OUTCOME.hit] === 0) return;
+    this.count(database, OUTCOME.hit, -1);
+    this.count(database, OUTCOME.miss);
+  }
+
   /** Counts the keys of a request that reads several, and whose own outcome is `ok`. */
   countLookups(database: number, hits: number, misses: number): void {
     const at = COUNTS_AT + database * DATABASE_WORDS;

@@ -6,6 +6,7 @@ import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 import {
   isError,
   messageOf,
+  OPCODES,
   type Operation,
   type OperationResult,
 } from '../operations/operations.js';
@@ -46,7 +47,7 @@ export function addKeyMethods(service: ServiceBuilder, isStrong: boolean): void 
       call.execute([operationOf(kind, request)], level, isStrong, (results) => {
         const result = results[0] as OperationResult;
         if (isError(result)) reply(new StatusError(result.status, messageOf(result)));
-        else reply(responseOf(kind, result), result.status);
+        else reply(responseOf(kind, result));
       });
     });
   }
@@ -74,6 +75,9 @@ function runBatch(kind: Kind, batch: BatchRequest, call: GrpcCall, reply: Reply)
     }
   });
   call.execute(operations, level, false, (results) => {
+    const failed = { opcode: OPCODES[kind], database: batch.database };
+    for (const refusal of refusals)
+      if (refusal) call.owner.host.pipeline.recordFailure('grpc', failed, refusal.status);
     let next = 0;
     const responses = refusals.map((refusal) =>
       responseOf(kind, refusal ?? (results[next++] as OperationResult)),
@@ -91,7 +95,8 @@ async function* scan(request: ScanRequest, call: GrpcCall): AsyncGenerator<objec
     const refusal = await new Promise((resolve) => call.login(resolve));
     if (refusal !== undefined) throw refusal;
     if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
-    const page = await host.scanPage(call.principal, { database, prefix, limit, cursor });
+    call.isRecorded = true;
+    const page = await host.scanPage(call.client, call.principal, { database, prefix, limit, cursor });
     cursor = page.cursor ?? undefined;
     const keys = page.keys.map(({ key, key_base64 }) =>
       key_base64 === undefined ? Buffer.from(key) : Buffer.from(key_base64, 'base64'),

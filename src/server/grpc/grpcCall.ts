@@ -7,6 +7,7 @@ import { constants, type ServerHttp2Stream } from 'node:http2';
 import { status as Code, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { ignore } from '../../base/ignore.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
+import type { RecordedClient } from '../../pipeline/localClient.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';
@@ -17,6 +18,7 @@ import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { grpcStatusOf, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
+import { requestOfPath } from './operationMessages.js';
 
 /** The connection of a call. */
 export interface CallOwner extends Pick<ClientConnection, 'label' | 'login'> {
@@ -30,6 +32,8 @@ export interface CallOwner extends Pick<ClientConnection, 'label' | 'login'> {
 }
 
 export interface CallOptions {
+  /** The service and the method. */
+  readonly path: string;
   readonly token: string;
   /** The client sends a stream of messages. */
   readonly isDuplex: boolean;
@@ -54,8 +58,8 @@ export const CONNECTION_FULL = new StatusError(
 class CallSession extends OperationSession {
   readonly #call: GrpcCall;
 
-  constructor(call: GrpcCall, { host, label }: CallOwner) {
-    super(host.pipeline, host.limits, call.principal, label);
+  constructor(call: GrpcCall, { host }: CallOwner) {
+    super(host.pipeline, host.limits, call.principal, call.client);
     this.#call = call;
   }
 
@@ -82,6 +86,8 @@ export class GrpcCall {
   principal: Principal = UNAUTHENTICATED;
   /** Requests that have started, and whose responses have not been sent. */
   inFlight = 0;
+  /** Its requests have been passed on, and are counted there whatever becomes of the call. */
+  isRecorded = false;
   /** Cancels work outside the call's session. */
   onClose: (() => void) | undefined;
   /** Ends a stream that would otherwise stay open. */
@@ -106,6 +112,10 @@ export class GrpcCall {
     this.#framing = new MessageFraming(options.maxMessageBytes);
     this.#charge(CALL_BYTES + options.token.length);
     this.#watchRequest();
+  }
+
+  get client(): RecordedClient {
+    return { protocol: 'grpc', label: this.owner.label };
   }
 
   get isClosed(): boolean {
@@ -220,6 +230,7 @@ export class GrpcCall {
     this.#session.principal = this.principal;
     this.#hasReads ||= operations[0]?.kind === 'get';
     this.#session.execute(operations, { level, isStrong, deadlineMs: this.remainingMs() }, done);
+    this.isRecorded = true;
   }
 
   /** Accounts for responses of the pipeline. Returns false if there is no room for their values. */
@@ -256,9 +267,11 @@ export class GrpcCall {
     this.#session?.resumeIfWritable();
   }
 
-  /** The status with which to end the call. Counts the call in the metrics. */
+  /** The status with which to end the call. Counts it if it has not run. */
   failure(error: StatusError): ReturnType<typeof grpcStatusOf> {
-    this.owner.host.countCall('grpc', error.status);
+    const request = this.isRecorded ? undefined : requestOfPath(this.options.path);
+    if (request !== undefined) this.owner.host.pipeline.recordFailure('grpc', request, error.status);
+    this.isRecorded = true;
     return grpcStatusOf(error);
   }
 

@@ -166,6 +166,7 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
     const path = headers[':path'] ?? '';
     const timeoutMs = timeoutMsOf(headers['grpc-timeout']);
     const call = new GrpcCall(connection, stream, {
+      path,
       token: tokenIn(headers.authorization ?? ''),
       isDuplex: path.endsWith('/Pipeline') || path.endsWith('/ServerReflectionInfo'),
       maxMessageBytes: path.startsWith('/orlop.')

@@ -1,10 +1,13 @@
 /** Translates the messages for operations on keys, which `Cache` and `Strong` have in common. */
+import type { FailedRequest } from '../../pipeline/requests/recorder.js';
 import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
+import { OP_SCAN, OP_TXN } from '../../protocol/wire.js';
 import {
   isError,
   messageOf,
+  OPCODES,
   type Operation,
   type OperationResult,
 } from '../operations/operations.js';
@@ -21,6 +24,19 @@ export const METHODS: readonly (readonly [string, Kind])[] = [
   ['Touch', 'touch'],
   ['Increment', 'increment'],
 ];
+
+const OPCODE_BY_METHOD = new Map([
+  ...METHODS.map(([name, kind]) => [name, OPCODES[kind]] as const),
+  ['Scan', OP_SCAN],
+  ['Transact', OP_TXN],
+]);
+
+/** The request that a call stands for; undefined unless it is for `Cache` or `Strong`. */
+export function requestOfPath(path: string): FailedRequest | undefined {
+  const [, service, method = ''] = /^\/orlop\.v1\.(Cache|Strong)\/(?:Batch)?(\w+)$/.exec(path) ?? [];
+  if (service === undefined) return undefined;
+  return { opcode: OPCODE_BY_METHOD.get(method) ?? 0, isStrong: service === 'Strong' };
+}
 
 export interface ValueMessage {
   readonly data: Uint8Array;

@@ -2,9 +2,10 @@
 
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { isFromBudget } from '../../pipeline/budgetedTask.js';
+import type { FailedRequest } from '../../pipeline/requests/recorder.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
-import type { OperationResult } from '../operations/operations.js';
+import { OPCODES, type OperationResult } from '../operations/operations.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import {
@@ -35,6 +36,7 @@ export class PipelineStream {
   }
 
   start(): void {
+    this.#call.isRecorded = true;
     this.#stream.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#stream.on('end', () => this.#end(undefined));
     this.#call.onShutdown = () => this.#end(new StatusError(STATUS.SHUTTING_DOWN));
@@ -70,7 +72,7 @@ export class PipelineStream {
 
   #fail(error: unknown): void {
     this.#call.inFlight--;
-    this.#end(toStatusError(error));
+    this.#end(this.#count(error, { opcode: 0 }));
     this.#finishOne();
   }
 
@@ -89,8 +91,15 @@ export class PipelineStream {
       this.#call.execute([operation], levelOf(message.consistency), false, respond);
     } catch (error) {
       if (isFromBudget(error)) throw error;
-      respond([toStatusError(error)]);
+      respond([this.#count(error, { opcode: OPCODES[kind], database: message.database })]);
     }
+  }
+
+  /** Counts a request that has failed before it ran. */
+  #count(error: unknown, request: FailedRequest): StatusError {
+    const failure = toStatusError(error);
+    this.#call.owner.host.pipeline.recordFailure('grpc', request, failure.status);
+    return failure;
   }
 
   #finishOne(): void {
@@ -112,9 +121,6 @@ export class PipelineStream {
   #endIfAnswered(): void {
     if (!this.#isEnding || this.#pending > 0) return;
     if (this.#error !== undefined) this.#stream.emit('error', this.#call.failure(this.#error));
-    else {
-      this.#call.owner.host.countCall('grpc', STATUS.OK);
-      this.#stream.end();
-    }
+    else this.#stream.end();
   }
 }

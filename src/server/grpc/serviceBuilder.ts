@@ -14,8 +14,8 @@ import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
 import { decode, encode } from './schema.js';
 
-/** Ends a unary call. `status` is the result that the metrics count; by default `OK`. */
-export type Reply = (response: object | StatusError, status?: number) => void;
+/** Ends a unary call. */
+export type Reply = (response: object | StatusError) => void;
 
 export interface MessageTypes {
   readonly request: protobuf.Type;
@@ -56,11 +56,9 @@ export class ServiceBuilder {
       const call = this.#callOf(unary.metadata);
       if (call === undefined) return;
       const { host } = call.owner;
-      const reply: Reply = (response, status = STATUS.OK) => {
+      const reply: Reply = (response) => {
         if (response instanceof StatusError) return send(call.failure(response));
-        const bytes = encode(types.response, response);
-        host.countCall('grpc', status);
-        call.sendResponse(bytes);
+        call.sendResponse(encode(types.response, response));
       };
       call.inFlight = 1;
       // The credentials may have been revoked while the message arrived.
@@ -100,7 +98,6 @@ export class ServiceBuilder {
           call.onSent(bytes.length);
           if (call.isClosed) return;
         }
-        call.owner.host.countCall('grpc', STATUS.OK);
         stream.end();
       } catch (error) {
         stream.emit('error', call.failure(toStatusError(error)));

@@ -105,7 +105,8 @@ function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void 
     });
     reply({ succeeded, results });
   };
-  call.onClose = withoutCharge(() => pipeline.call(call.principal, frame, respond));
+  call.isRecorded = true;
+  call.onClose = withoutCharge(() => pipeline.call(call.principal, frame, respond, undefined, call.client));
 }
 
 export function addStrongService(service: ServiceBuilder): void {

@@ -45,7 +45,7 @@ export function codeReply(code: number, message?: string): Reply {
       : row.http === 503 || row.http === 429
         ? [['retry-after', '1']]
         : [];
-  return errorReply(row.http, row.name, message ?? row.message, headers);
+  return { ...errorReply(row.http, row.name, message ?? row.message, headers), code };
 }
 
 /** Built once, because a miss is as common as a hit. */

@@ -22,6 +22,7 @@ import {
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic, routesAt } from '../../protocol/httpRoutes.js';
 import { SOCKET_PATH } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
@@ -45,6 +46,7 @@ import {
   statusReply,
   TOO_MANY_CONNECTIONS,
 } from './replies.js';
+import { RequestCounter } from './requestCounter.js';
 
 export interface HttpRouterDeps {
   readonly pipeline: Pipeline;
@@ -65,6 +67,7 @@ export interface HttpRouterDeps {
   readonly refusesClients?: boolean;
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
+  readonly recorder: RequestRecorder;
   readonly handleAdmin: AdminHandler;
   /** Runs a callback. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
@@ -80,12 +83,14 @@ export class HttpRouter {
   readonly #handlers: RouteHandlers;
   readonly #backupRoutes: BackupRoutes;
   readonly #corsOrigins: readonly string[];
+  readonly #requests: RequestCounter;
   readonly #pendingLogins = new PendingLogins();
   /** Writes the audit line of an administrative request, given the status of its reply. */
   readonly #audits = new WeakMap<HttpExchange, (status: number | undefined) => void>();
 
   constructor(deps: HttpRouterDeps) {
     this.#deps = deps;
+    this.#requests = new RequestCounter(deps.recorder);
     this.#corsOrigins = deps.limits.corsOrigins ?? [];
     const reply = (exchange: HttpExchange, reply: Reply): void => this.#reply(exchange, reply);
     this.#backupRoutes = new BackupRoutes({
@@ -113,6 +118,7 @@ export class HttpRouter {
     const { access, reserve } = this.#deps;
     reserve.onRequest(exchange);
     const routes = routesAt(exchange.path);
+    this.#requests.onArrival(exchange, routeOf(exchange, routes));
     const caller = access && admitRequest(access, exchange);
     const { method, headers } = exchange;
     const isListed = this.#corsOrigins.includes(headers.origin);
@@ -155,8 +161,8 @@ export class HttpRouter {
   }
 
   #route(exchange: HttpExchange, routes: readonly HttpRoute[], principal: Principal): void {
-    const method = exchange.method === 'HEAD' ? 'GET' : exchange.method;
-    const route = routes.find((candidate) => candidate.method === method);
+    const route = routeOf(exchange, routes);
+    this.#requests.onLogin(exchange, principal);
     const rejection = route
       ? this.#authorize(exchange, route, principal)
       : noRoute(exchange.path, routes);
@@ -238,6 +244,7 @@ export class HttpRouter {
       (reserve.isInUse && (given.status >= 400 || routesAt(exchange.path).some(isPublic)));
     const reply = closesConnection ? { ...given, closesConnection } : given;
     this.#count(exchange, reply.status);
+    this.#requests.onReply(exchange, reply);
     if (this.#corsOrigins.length === 0) exchange.respond(reply);
     else {
       const headers = [...reply.headers, ...corsHeaders(this.#corsOrigins, exchange)];
@@ -250,6 +257,11 @@ export class HttpRouter {
     const counter = COUNTER.http2xx + Math.min(3, Math.max(0, Math.floor(status / 100) - 2));
     increment(this.#deps.counters, counter);
   }
+}
+
+function routeOf(exchange: HttpExchange, routes: readonly HttpRoute[]): HttpRoute | undefined {
+  const method = exchange.method === 'HEAD' ? 'GET' : exchange.method;
+  return routes.find((candidate) => candidate.method === method);
 }
 
 function isMonitoring({ id, category }: HttpRoute): boolean {

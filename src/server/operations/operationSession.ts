@@ -4,6 +4,7 @@
  */
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import type { Limits } from '../../pipeline/limits.js';
+import type { RecordedClient } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import { isWrite } from '../../protocol/commands.js';
@@ -74,23 +75,24 @@ let spareWriter: FrameWriter | undefined;
 export class OperationSession extends Session {
   readonly #pipeline: Pipeline;
   readonly #limits: Limits;
-  readonly #label: string;
+  readonly #client: RecordedClient;
   /** The unfinished batch of each request id. */
   readonly #batches = new Map<number, Batch>();
   #nextId = 0;
   #valueBytes = 0;
 
-  /** Opens the session, which the caller must close. `label` names the client in the slow log. */
-  constructor(pipeline: Pipeline, limits: Limits, principal: Principal, label: string) {
+  /** Opens the session, which the caller must close. */
+  constructor(pipeline: Pipeline, limits: Limits, principal: Principal, client: RecordedClient) {
     super(principal);
     this.#pipeline = pipeline;
     this.#limits = limits;
-    this.#label = label;
+    this.#client = client;
+    this.protocol = client.protocol;
     pipeline.open(this);
   }
 
   override get label(): string {
-    return this.#label;
+    return this.#client.label;
   }
 
   /** True when no operation waits for its response. */
@@ -112,7 +114,8 @@ export class OperationSession extends Session {
 
   #execute(operations: readonly Operation[], options: BatchOptions, done: BatchCallback): void {
     if (operations.length > MAX_BATCH_OPERATIONS || this.slot < 0) {
-      done(operations.map(() => (this.slot < 0 ? NOT_READ : TOO_MANY)));
+      const refusal = this.slot < 0 ? NOT_READ : TOO_MANY;
+      done(operations.map((operation) => this.#refuse(operation, options, refusal)));
       return;
     }
     if (this.#nextId > 2 ** 30) this.#nextId = 0;
@@ -121,12 +124,25 @@ export class OperationSession extends Session {
     this.#nextId += operations.length;
     const writer = spareWriter ?? new FrameWriter();
     spareWriter = undefined;
-    for (let index = 0; index < operations.length; index++)
-      results[index] = this.#encode(writer, batch, index, options);
+    for (let index = 0; index < operations.length; index++) {
+      const refusal = this.#encode(writer, batch, index, options);
+      results[index] = refusal && this.#refuse(operations[index] as Operation, options, refusal);
+    }
     if (batch.pending === 0) done(results as OperationResult[]);
     else this.#pipeline.submit(this, writer.frame());
     writer.clear(KEEP_BYTES);
     spareWriter = writer;
+  }
+
+  /** Counts an operation that is not submitted, and returns its result. */
+  #refuse(
+    { kind, database = 0 }: Operation,
+    { isStrong }: BatchOptions,
+    result: OperationResult,
+  ): OperationResult {
+    const request = { opcode: OPCODES[kind], isStrong, database };
+    this.#pipeline.recordFailure(this.#client.protocol, request, result.status);
+    return result;
   }
 
   /** Appends a request to the frame, or returns the result that refuses the operation. */

@@ -6,6 +6,7 @@
 
 import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
+import type { RecordedClient } from '../../pipeline/localClient.js';
 import type { StatusDocument } from '../../protocol/clusterDocuments.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
@@ -13,8 +14,6 @@ import { STATUS } from '../../protocol/status.js';
 import type { Principal } from '../../security/principal.js';
 import type { ServerThread } from '../serverThread.js';
 import type { ClientConnection } from './clientConnection.js';
-
-export type RpcProtocol = 'grpc' | 'thrift';
 
 export function badRequest(message: string): StatusError {
   return new StatusError(STATUS.BAD_REQUEST, message);
@@ -42,10 +41,11 @@ export interface ProtocolHost extends Readonly<ThreadServices> {
   readonly mailbox: Mailbox;
   /** As `/readyz` reports it. */
   readonly isReady: boolean;
-  /** Counts a finished call in the metrics, by its `STATUS` code. */
-  countCall(protocol: RpcProtocol, status: number): void;
-  /** One page of the cluster's keys that the principal may read. Rejects with `StatusError`. */
-  scanPage(principal: Principal, request: ScanPageRequest): Promise<KeyPage>;
+  /**
+   * One page of the cluster's keys that the principal may read, recorded as a request of `client`.
+   * Rejects with `StatusError`.
+   */
+  scanPage(client: RecordedClient, principal: Principal, request: ScanPageRequest): Promise<KeyPage>;
   /** Rejects with `StatusError`. */
   clusterStatus(principal: Principal): Promise<StatusDocument>;
   /** Authorizes, runs and audits a change as its HTTP route does. Rejects with `StatusError`. */

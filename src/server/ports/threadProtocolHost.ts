@@ -2,24 +2,21 @@
 
 import { keyListRequest, type ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
-import { COUNTER, type CounterName, increment } from '../../pipeline/counters.js';
+import type { CounterName } from '../../pipeline/counters.js';
+import type { RecordedClient } from '../../pipeline/localClient.js';
+import { OUTCOME } from '../../pipeline/requests/requestTable.js';
 import type { StatusDocument } from '../../protocol/clusterDocuments.js';
 import type { KeyPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { ROUTE_BY_ID, type RouteId } from '../../protocol/httpRoutes.js';
-import { STATUS, STATUSES } from '../../protocol/status.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_SCAN } from '../../protocol/wire.js';
 import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { changeStatus, failureStatus } from '../http/adminRoutes.js';
 import type { ServerThread } from '../serverThread.js';
-import type { Mailbox, ProtocolHost, RpcProtocol } from './protocolServer.js';
-
-function countersOf(protocol: RpcProtocol): ReadonlyMap<number, number> {
-  return new Map(STATUSES.map(({ code, name }) => [code, COUNTER[`calls_${protocol}_${name}`]]));
-}
-
-const CALL_COUNTERS = { grpc: countersOf('grpc'), thrift: countersOf('thrift') };
+import type { Mailbox, ProtocolHost } from './protocolServer.js';
 
 export class ThreadProtocolHost implements ProtocolHost {
   readonly pipeline;
@@ -80,14 +77,28 @@ export class ThreadProtocolHost implements ProtocolHost {
     this.#thread.count(name);
   }
 
-  countCall(protocol: RpcProtocol, status: number): void {
-    const counter = CALL_COUNTERS[protocol].get(status);
-    increment(this.#thread.counters, counter ?? COUNTER[`calls_${protocol}_INTERNAL`]);
-  }
-
-  async scanPage(principal: Principal, request: ScanPageRequest): Promise<KeyPage> {
-    this.#authorize(principal, 'scanKeys');
-    return this.#thread.handleAdmin('scanKeys', keyListRequest(request, principal));
+  async scanPage(
+    { protocol, label }: RecordedClient,
+    principal: Principal,
+    request: ScanPageRequest,
+  ): Promise<KeyPage> {
+    const arrivalMs = this.clock.monotonicMs();
+    const { database = 0 } = request;
+    try {
+      this.#authorize(principal, 'scanKeys');
+      const page = await this.#thread.handleAdmin('scanKeys', keyListRequest(request, principal));
+      const { slowLog } = this.recorder;
+      const series = this.recorder.native(protocol).of(OP_SCAN);
+      const durationMs = this.clock.monotonicMs() - arrivalMs;
+      series.count(database, OUTCOME.ok);
+      series.time(durationMs);
+      if (slowLog.isSlow(durationMs)) slowLog.add(series, durationMs, { client: label, batch: 1 });
+      return page;
+    } catch (error) {
+      const status = error instanceof StatusError ? error.status : STATUS.INTERNAL;
+      this.recorder.countFailure(protocol, { opcode: OP_SCAN, database }, status);
+      throw error;
+    }
   }
 
   async clusterStatus(principal: Principal): Promise<StatusDocument> {

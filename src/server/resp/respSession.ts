@@ -2,7 +2,6 @@
 
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
-import { COUNTER, increment } from '../../pipeline/counters.js';
 import { type KillFilter, Session } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
@@ -27,7 +26,6 @@ import {
 } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUSES } from '../../protocol/status.js';
 import {
   FLAG_WITH_META,
   ID_AT,
@@ -96,8 +94,6 @@ const { callback: CALLBACK, part: PART } = REPLY_KIND;
 const partId = ({ first }: Parts, n: number): number =>
   (((first + n) & SEQUENCE_MASK) << KIND_BITS) | PART;
 
-const STATUS_COUNTERS = new Uint16Array(256).fill(COUNTER.calls_resp_INTERNAL);
-for (const { code, name } of STATUSES) STATUS_COUNTERS[code] = COUNTER[`calls_resp_${name}`];
 
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
@@ -298,10 +294,9 @@ export class RespSession extends Session {
   override deliver(responses: Uint8Array, closeCode: number): boolean {
     const reader = this.#reader;
     const replies = this.#replies;
-    const { counters, limits } = this.#thread;
+    const { limits } = this.#thread;
     reader.reset(responses);
     while (reader.next()) {
-      increment(counters, STATUS_COUNTERS[reader.status] as number);
       this.callObserver?.onResponse(reader);
       const kind = reader.id & KIND_MASK;
       const sequence = reader.id >>> KIND_BITS;

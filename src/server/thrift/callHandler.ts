@@ -10,7 +10,7 @@ import type { OperationSession } from '../operations/operationSession.js';
 import type { Failure } from '../operations/operations.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
-import { type Call, readCall } from './calls.js';
+import { type Call, opcodeOf, readCall } from './calls.js';
 import { APPLICATION_ERROR } from './library.js';
 import type { MessageReader } from './messageReader.js';
 import { applicationErrorReply, errorReply, keyReply, scanReply, voidReply } from './replies.js';
@@ -91,14 +91,14 @@ export class CallHandler {
     const call = this.#decode(request);
     const { header } = request.reader;
     if (call?.type === 'keys') {
-      this.#session.execute(call.operations, call, (results) => {
-        const status = call.isBatch ? STATUS.OK : (results[0]?.status ?? STATUS.INTERNAL);
-        this.#finish(request, status, keyReply(header, call, results));
-      });
+      this.#session.execute(call.operations, call, (results) =>
+        request.reply(keyReply(header, call, results)),
+      );
     } else if (call?.type === 'scan') {
-      this.#host.scanPage(this.#session.principal, call.request).then(
-        (page) => this.#finish(request, STATUS.OK, scanReply(header, page)),
-        (error) => this.#fail(request, error instanceof StatusError ? error : INTERNAL),
+      const client = { protocol: 'thrift', label: this.#connection.label } as const;
+      this.#host.scanPage(client, this.#session.principal, call.request).then(
+        (page) => request.reply(scanReply(header, page)),
+        (error) => request.reply(errorReply(header, error instanceof StatusError ? error : INTERNAL)),
       );
     }
     return call?.type === 'login' ? this.#login(call.token, request) : undefined;
@@ -114,7 +114,8 @@ export class CallHandler {
       else {
         const type = APPLICATION_ERROR.UNKNOWN_METHOD;
         const reply = applicationErrorReply(reader.header, type, 'unknown method');
-        this.#finish(request, STATUS.UNSUPPORTED, reply);
+        this.#count(request, STATUS.UNSUPPORTED);
+        request.reply(reply);
       }
     } catch (error) {
       if (isFromBudget(error)) throw error;
@@ -129,23 +130,25 @@ export class CallHandler {
     this.#isAuthenticated = !(login instanceof Refusal);
     this.#credential = login instanceof Refusal ? login : token;
     if (login instanceof Refusal) this.#fail(request, { status: STATUS[login.status] });
-    else this.#finish(request, STATUS.OK, voidReply(request.reader.header));
+    else request.reply(voidReply(request.reader.header));
   }
 
   #failMalformed(request: Request, error: unknown): void {
     // The library's error for a message that ends too early has no text.
     const message = `malformed message: ${messageOf(error) || 'it ends too early'}`;
     const type = APPLICATION_ERROR.PROTOCOL_ERROR;
-    this.#host.countCall('thrift', STATUS.BAD_REQUEST);
+    this.#count(request, STATUS.BAD_REQUEST);
     request.reply(applicationErrorReply(request.reader.header, type, message), true);
   }
 
   #fail(request: Request, failure: Failure): void {
-    this.#finish(request, failure.status, errorReply(request.reader.header, failure));
+    this.#count(request, failure.status);
+    request.reply(errorReply(request.reader.header, failure));
   }
 
-  #finish(request: Request, status: number, frame: Buffer): void {
-    this.#host.countCall('thrift', status);
-    request.reply(frame);
+  /** Counts a call that fails before it runs. Logins have counters of their own. */
+  #count({ reader: { header } }: Request, status: number): void {
+    if (header.name === 'login') return;
+    this.#host.pipeline.recordFailure('thrift', { opcode: opcodeOf(header.name) }, status);
   }
 }

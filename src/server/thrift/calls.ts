@@ -11,8 +11,9 @@ import { StatusError } from '../../protocol/errors.js';
 import { passwordToken } from '../../protocol/hello.js';
 import { STATUS } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
+import { OP_SCAN } from '../../protocol/wire.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
-import type { Operation } from '../operations/operations.js';
+import { OPCODES, type Operation } from '../operations/operations.js';
 import { badRequest } from '../ports/protocolServer.js';
 import type { MessageReader } from './messageReader.js';
 
@@ -162,6 +163,13 @@ const METHODS = new Map([
 for (const [name, kind] of Object.entries(KINDS)) {
   METHODS.set(name, (reader) => readKeyCall(reader, kind, false));
   METHODS.set(`${name}_batch`, (reader) => readKeyCall(reader, kind, true));
+}
+
+/** The command that a method stands for, or 0. */
+export function opcodeOf(method: string): number {
+  if (!METHODS.has(method)) return 0;
+  const kind = KINDS[method.replace('_batch', '')];
+  return kind === undefined ? OP_SCAN : OPCODES[kind];
 }
 
 /**

@@ -17,7 +17,7 @@ export class ThriftSession extends OperationSession {
   readonly #owner: SessionOwner;
 
   constructor(host: ProtocolHost, { socket, label }: ClientConnection, owner: SessionOwner) {
-    super(host.pipeline, host.limits, UNAUTHENTICATED, label);
+    super(host.pipeline, host.limits, UNAUTHENTICATED, { protocol: 'thrift', label });
     this.#host = host;
     this.#socket = socket;
     this.#owner = owner;

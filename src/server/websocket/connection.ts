@@ -84,6 +84,7 @@ export class Connection extends Session {
 
   constructor(deps: ConnectionDeps, socket: Socket, nowMs: number, initiator: Initiator) {
     super(UNAUTHENTICATED);
+    this.protocol = 'websocket';
     this.#initiator = initiator;
     this.#deps = deps;
     this.#socket = socket;

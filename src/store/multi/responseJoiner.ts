@@ -12,7 +12,7 @@
  * the same responses.
  */
 
-import type { Lane } from '../lane.js';
+import { type Lane, MessageSummary } from '../lane.js';
 import { copyShared } from '../sharedMemoryCopy.js';
 
 const EMPTY = new Uint8Array(0);
@@ -27,6 +27,7 @@ export class ResponseJoiner {
   messageAt = 0;
   messageLength = 0;
   closeCode = 0;
+  readonly summary = new MessageSummary();
 
   readonly #messageBytesMax: number;
   /** Lanes that still have a current message. */
@@ -82,6 +83,7 @@ export class ResponseJoiner {
 
   /** Advances to the next message; false if there is none. */
   next(): boolean {
+    this.summary.clear();
     const [first] = this.#open;
     if (first === undefined) return this.#nextLast();
     const { length } = this.#order;
@@ -112,6 +114,7 @@ export class ResponseJoiner {
       if (sources > 0 && bytes + lane.messageLength > this.#messageBytesMax) break;
       source ??= lane;
       sources++;
+      this.summary.add(lane.summary);
       bytes += lane.messageLength;
     }
     if (source === undefined) return false;

@@ -16,7 +16,7 @@
  * Requests for keys in different arenas may be reordered.
  */
 import type { Arena } from '../arena.js';
-import type { StoreLane } from '../lane.js';
+import type { MessageSummary, StoreLane } from '../lane.js';
 import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
 import { ArenaSplitter } from './arenaSplitter.js';
 import {
@@ -84,6 +84,10 @@ export class SplitLane implements StoreLane {
 
   get closeCode(): number {
     return this.#joiner.closeCode;
+  }
+
+  get summary(): MessageSummary {
+    return this.#joiner.summary;
   }
 
   get queuedBytes(): number {

@@ -1,0 +1,271 @@
+/**
+ * Records the native requests of one client session, between `Pipeline.submit` and the delivery of
+ * their responses. It sees neither the stages in between nor the work that they cause, so each
+ * request is counted once and timed whole, whichever way it takes.
+ *
+ * A message from the core comes with a summary. If that covers all the session's pending requests,
+ * they are counted from it, and no request or response is looked at.
+ */
+import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
+import { commandOf, usesDatabase } from '../../protocol/commands.js';
+import { isWaitingLock } from '../../protocol/lock.js';
+import { hitsOf, missesOf } from '../../protocol/resp/call.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
+import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
+import * as wire from '../../protocol/wire.js';
+import type { MessageSummary } from '../../store/lane.js';
+import { type SampledKey, sampledKey } from '../sampledKey.js';
+import type { NativeSeries } from './nativeSeries.js';
+import { type CopiedFrame, type CopyBuffer, PendingRequests } from './pendingRequests.js';
+import { outcomeOf, type RequestRecorder } from './recorder.js';
+import { NO_DATABASE, OUTCOME, type Protocol, type Series } from './requestTable.js';
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { OP_GET, OP_SET, OP_CALL, OP_CLEAR, OP_FILL, OP_LEASE, OP_LOCK, TYPE_TAGGED } = wire;
+const { REQUEST_OPCODE_AT, REQUEST_NAMESPACE_AT, REQUEST_FLAGS_AT, REQUEST_ENCODING_AT } = wire;
+const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS, NAMESPACE_STRONG } = wire;
+const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
+const RESP_ERROR = '-'.charCodeAt(0);
+
+const byOpcode = (valueOf: (opcode: number) => number): Uint8Array =>
+  Uint8Array.from({ length: 256 }, (_, opcode) => valueOf(opcode));
+const HAS_DATABASE = byOpcode((opcode) => Number(usesDatabase(opcode)));
+const IS_LOOKUP = byOpcode((opcode) => Number(opcode === OP_GET || opcode === wire.OP_ELEMENTS));
+const FIELDS_BYTES = byOpcode((flags) => FIELD_BYTES * wire.fieldsIn(flags));
+
+/** A cursor on a copied request. Its key may be cut or, if it is malformed, missing. */
+class CopiedRequest {
+  view: DataView = new DataView(new ArrayBuffer(0));
+  at = 0;
+  opcode = 0;
+  flags = 0;
+  encoding = 0;
+  isStrong = false;
+  keyAt = 0;
+  keyEnd = 0;
+
+  moveTo({ view }: CopiedFrame, at: number): void {
+    const flagsAndKeyLength = view.getInt32(at + REQUEST_FLAGS_AT, true);
+    this.view = view;
+    this.at = at;
+    this.opcode = view.getUint8(at + REQUEST_OPCODE_AT);
+    this.flags = flagsAndKeyLength & 0xffff;
+    this.encoding = view.getUint8(at + REQUEST_ENCODING_AT);
+    this.isStrong = view.getUint16(at + REQUEST_NAMESPACE_AT, true) === NAMESPACE_STRONG;
+    this.keyAt = at + REQUEST_HEADER_BYTES + (FIELDS_BYTES[this.flags & FIELD_FLAGS] as number);
+    this.keyEnd = Math.min(this.keyAt + (flagsAndKeyLength >>> 16), at + view.getInt32(at, true));
+  }
+
+  get database(): number {
+    const { view, keyAt, opcode, encoding } = this;
+    if (opcode === OP_CLEAR && encoding > 0) return Math.min(encoding - 1, NO_DATABASE);
+    if (this.isStrong || HAS_DATABASE[opcode] === 0) return NO_DATABASE;
+    if (this.keyEnd - keyAt < PREFIX_BYTES || view.getUint8(keyAt) !== PREFIX_MARK) return 0;
+    const database = view.getUint8(keyAt + 1);
+    return database < DATABASES ? database : 0;
+  }
+
+  get key(): SampledKey | undefined {
+    if (this.keyEnd <= this.keyAt || this.opcode === wire.OP_HELLO) return undefined;
+    const key = sampledKey(new Uint8Array(this.view.buffer), this.keyAt, this.keyEnd);
+    return this.isStrong ? { key, strong: true } : { key };
+  }
+
+  get hasTagKey(): boolean {
+    const nameAt = this.keyAt + (this.database === 0 ? 0 : PREFIX_BYTES);
+    if (this.isStrong || this.keyEnd - nameAt < TAG_KEY_PREFIX.length) return false;
+    for (let n = 0; n < TAG_KEY_PREFIX.length; n++)
+      if (this.view.getUint8(nameAt + n) !== TAG_KEY_PREFIX.charCodeAt(n)) return false;
+    return true;
+  }
+}
+
+/** Shared by a thread's trackers, none of which calls out while it uses them. */
+const request = new CopiedRequest();
+const response = new ResponseReader();
+
+interface SlowCandidate {
+  readonly series: Series;
+  readonly durationMs: number;
+  readonly bytes: number;
+  readonly key: SampledKey | undefined;
+}
+
+export class RequestTracker {
+  readonly pending: PendingRequests;
+  readonly #recorder: RequestRecorder;
+  readonly #series: NativeSeries;
+  readonly #client: { readonly label: string };
+  /** Only the native client takes several steps to read a tagged entry. */
+  readonly #checksTags: boolean;
+  #summarized: Uint8Array | undefined;
+  #summary: MessageSummary | undefined;
+  #slowest: SlowCandidate | undefined;
+  #slowCount = 0;
+
+  constructor(
+    recorder: RequestRecorder,
+    buffer: CopyBuffer,
+    protocol: Protocol,
+    client: { readonly label: string },
+  ) {
+    this.pending = new PendingRequests(buffer, recorder.hashSeed);
+    this.#recorder = recorder;
+    this.#series = recorder.native(protocol);
+    this.#client = client;
+    this.#checksTags = protocol === 'websocket';
+  }
+
+  onFrame(frame: Uint8Array): void {
+    this.pending.add(frame, this.#recorder.clock.monotonicMs());
+  }
+
+  /** The summary is used only if the stages pass this very message on at once. */
+  onExecuted(message: Uint8Array, summary: MessageSummary): void {
+    this.#summarized = message;
+    this.#summary = summary;
+  }
+
+  /** Call just before the session gets a message. */
+  onResponses(message: Uint8Array): void {
+    const summary = message === this.#summarized ? this.#summary : undefined;
+    this.#summarized = undefined;
+    if (this.pending.isEmpty) return;
+    const nowMs = this.#recorder.clock.monotonicMs();
+    const weight = this.#recorder.hotKeys.weigh();
+    if (weight === 0 && summary !== undefined && this.#recordAll(summary, nowMs)) return;
+    this.#recordEach(message, nowMs, weight);
+  }
+
+  /** Counts the requests that will get no response. */
+  onClose(): void {
+    if (this.pending.isEmpty) return;
+    this.pending.takeAll((frame) => {
+      request.moveTo(frame, this.pending.at);
+      this.#series.of(request.opcode, request.isStrong).count(request.database, OUTCOME.canceled);
+    });
+  }
+
+  #recordAll(summary: MessageSummary, nowMs: number): boolean {
+    const { databases, requestBytes, misses, counts } = summary;
+    const durationMs = nowMs - this.pending.arrivalOfAll(requestBytes);
+    if (Number.isNaN(durationMs) || this.#recorder.slowLog.isSlow(durationMs)) return false;
+    if ((databases & (databases - 1)) !== 0) return false;
+    const database = 31 - Math.clz32(databases);
+    for (let n = 0; n < counts.length; n++) {
+      const count = counts[n] as number;
+      if (count === 0) continue;
+      const series = this.#series.of(OP_GET + n);
+      series.time(durationMs, count);
+      if (n > 0) series.count(database, OK, count);
+      else {
+        series.count(database, HIT, count - misses);
+        series.count(database, MISS, misses);
+      }
+    }
+    this.pending.dropAll();
+    return true;
+  }
+
+  /** With a `weight`, one of the requests is a sample for the hot keys. */
+  #recordEach(message: Uint8Array, nowMs: number, weight: number): void {
+    const { pending } = this;
+    const { slowLog, hotKeys } = this.#recorder;
+    const responses = weight > 0 ? countResponses(message) : 0;
+    let untilSample = weight > 0 ? hotKeys.choose(responses) : -1;
+    // Consecutive requests of one command and frame are timed together.
+    let run: Series | undefined;
+    let runMs = 0;
+    let runLength = 0;
+    for (response.reset(message); response.next(); untilSample--) {
+      const frame = pending.take(response.id);
+      if (frame === undefined) continue;
+      request.moveTo(frame, pending.at);
+      const series = this.#seriesOfRequest();
+      if (untilSample === 0) this.#sample(series, weight * responses);
+      if (!this.#count(series)) continue;
+      const durationMs = nowMs - frame.arrivalMs;
+      if (slowLog.isSlow(durationMs)) this.#onSlow(series, durationMs);
+      if (series !== run || durationMs !== runMs) {
+        run?.time(runMs, runLength);
+        run = series;
+        runMs = durationMs;
+        runLength = 0;
+      }
+      runLength++;
+    }
+    run?.time(runMs, runLength);
+    if (this.#slowest !== undefined) this.#logSlowest(this.#slowest);
+  }
+
+  #seriesOfRequest(): Series {
+    const { opcode } = request;
+    if (opcode === OP_CALL && response.flags & wire.RESPONSE_READ_ONLY)
+      return this.#series.readOnlyCall;
+    // A FILL without a value only renews or releases its lease.
+    const isLease = opcode === OP_FILL && (request.flags & wire.FLAG_NO_VALUE) !== 0;
+    return this.#series.of(isLease ? OP_LEASE : opcode, request.isStrong);
+  }
+
+  /** Counts the current request. Returns whether it is to be timed. */
+  #count(series: Series): boolean {
+    const { opcode, database } = request;
+    let outcome = outcomeOf(response.status, IS_LOOKUP[opcode] === 1);
+    if (opcode <= OP_SET && this.#checksTags && this.#isTagStep(series, outcome)) return false;
+    if (opcode === OP_CALL && response.status === STATUS.OK) {
+      series.countLookups(database, hitsOf(response), missesOf(response));
+      const hasReply = response.bodyAt < response.bodyEnd;
+      if (hasReply && response.bytes[response.bodyAt] === RESP_ERROR) outcome = OUTCOME.error;
+    }
+    series.count(database, outcome);
+    return opcode !== OP_LOCK || !isWaitingLock(request);
+  }
+
+  /**
+   * Whether the current request only prepares or checks a request for a tagged entry, which is
+   * counted for all of them. See "Tagged entries" in `docs/internals/protocol.md`.
+   */
+  #isTagStep(series: Series, outcome: number): boolean {
+    const { opcode, flags, encoding } = request;
+    if (opcode === OP_SET)
+      return outcome === OK && (flags & wire.FLAG_IF_ABSENT) !== 0 && request.hasTagKey;
+    if (opcode !== OP_GET) return false;
+    if (encoding !== TYPE_TAGGED) return response.encoding === TYPE_TAGGED;
+    if ((flags & wire.FLAG_NO_VALUE) === 0) return outcome <= MISS && request.hasTagKey;
+    series.turnHitIntoMiss(request.database);
+    return true;
+  }
+
+  #sample(series: Series, weight: number): void {
+    const { key, opcode } = request;
+    const isKey = commandOf(opcode)?.key === 'required';
+    if (key !== undefined && isKey) this.#recorder.hotKeys.add(key, series.access === 'write', weight);
+  }
+
+  /** Keeps the request that has waited longest, and of those the one that moved the most data. */
+  #onSlow(series: Series, durationMs: number): void {
+    const command = commandOf(request.opcode);
+    if (command?.category === undefined) return;
+    this.#slowCount++;
+    const visitsManyKeys = command.key !== 'required' && command.access !== 'none';
+    const size = request.view.getInt32(request.at, true) + response.size;
+    const bytes = visitsManyKeys ? Number.POSITIVE_INFINITY : size;
+    const known = this.#slowest;
+    if (known && (durationMs - known.durationMs || bytes - known.bytes || 0) <= 0) return;
+    this.#slowest = { series, durationMs, bytes, key: request.key };
+  }
+
+  #logSlowest({ series, durationMs, key }: SlowCandidate): void {
+    const details = { client: this.#client.label, batch: this.#slowCount, ...key };
+    this.#recorder.slowLog.add(series, durationMs, details);
+    this.#slowest = undefined;
+    this.#slowCount = 0;
+  }
+}
+
+function countResponses(message: Uint8Array): number {
+  let count = 0;
+  for (response.reset(message); response.next(); ) count++;
+  return count;
+}

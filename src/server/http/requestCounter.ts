@@ -1,0 +1,117 @@
+/**
+ * Records the HTTP requests for keys, from their headers to their reply. That includes those which
+ * never reach the pipeline, and a route that takes several steps is one request. Each operation of
+ * a batch that runs is a request of its own, and is recorded by the batch's session.
+ */
+import { isDatabase, storedKey } from '../../base/databases.js';
+import { outcomeOf, type RequestRecorder } from '../../pipeline/requests/recorder.js';
+import { NO_DATABASE, OUTCOME, type Series } from '../../pipeline/requests/requestTable.js';
+import { type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
+import { labelOf } from '../../pipeline/session.js';
+import { COMMANDS } from '../../protocol/commands.js';
+import { HTTP_ROUTES, type HttpRoute } from '../../protocol/httpRoutes.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_GET } from '../../protocol/wire.js';
+import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
+import { parseDatabaseParameter } from './databaseParameter.js';
+import type { HttpExchange, Reply } from './exchange.js';
+import { percentDecode } from './percentEncoding.js';
+
+interface CountedRoute {
+  readonly route: HttpRoute;
+  readonly opcode: number;
+  readonly isStrong: boolean;
+  readonly isBatch: boolean;
+}
+
+interface Arrival {
+  readonly counted: CountedRoute;
+  readonly arrivalMs: number;
+  principal: Principal;
+}
+
+/** The routes that are named after a command. Monitoring and administration are not counted. */
+const COUNTED_ROUTES = new Map(
+  HTTP_ROUTES.flatMap((route) => {
+    const opcode = COMMANDS.find(({ name }) => name === route.name)?.opcode;
+    if (opcode === undefined) return [];
+    const isStrong = route.path.startsWith('/v1/strong/');
+    const counted = { route, opcode, isStrong, isBatch: route.path.startsWith('/v1/batch/') };
+    return [[route, counted] as const];
+  }),
+);
+
+function statusOf({ status, code }: Reply): number {
+  if (code !== undefined) return code;
+  if (status === 403) return STATUS.FORBIDDEN;
+  return status < 400 || status === 412 ? STATUS.OK : STATUS.BAD_REQUEST;
+}
+
+function databaseOf({ query }: HttpExchange, { isStrong }: CountedRoute): number {
+  const database = isStrong ? NO_DATABASE : parseDatabaseParameter(query);
+  return isDatabase(database) ? database : NO_DATABASE;
+}
+
+function keyOf(exchange: HttpExchange, counted: CountedRoute): SampledKey | undefined {
+  const { parameterAt } = counted.route;
+  const name = parameterAt < 0 ? undefined : percentDecode(exchange.path.slice(parameterAt));
+  if (!name?.length) return undefined;
+  if (counted.isStrong) return { key: sampledKey(name, 0, name.length), strong: true };
+  const database = databaseOf(exchange, counted);
+  if (database === NO_DATABASE) return undefined;
+  const key = storedKey(database, name);
+  return { key: sampledKey(key, 0, key.length) };
+}
+
+export class RequestCounter {
+  readonly #recorder: RequestRecorder;
+  readonly #arrivals = new WeakMap<HttpExchange, Arrival>();
+
+  constructor(recorder: RequestRecorder) {
+    this.#recorder = recorder;
+  }
+
+  onArrival(exchange: HttpExchange, route: HttpRoute | undefined): void {
+    const counted = route && COUNTED_ROUTES.get(route);
+    if (counted === undefined) return;
+    const arrivalMs = this.#recorder.clock.monotonicMs();
+    this.#arrivals.set(exchange, { counted, arrivalMs, principal: UNAUTHENTICATED });
+    exchange.onAborted(() => {
+      if (this.#arrivals.delete(exchange) && !counted.isBatch)
+        this.#seriesOf(counted).count(databaseOf(exchange, counted), OUTCOME.canceled);
+    });
+  }
+
+  /** Names the client in the slow log. */
+  onLogin(exchange: HttpExchange, principal: Principal): void {
+    const arrival = this.#arrivals.get(exchange);
+    if (arrival !== undefined) arrival.principal = principal;
+  }
+
+  onReply(exchange: HttpExchange, reply: Reply): void {
+    const arrival = this.#arrivals.get(exchange);
+    if (arrival === undefined) return;
+    this.#arrivals.delete(exchange);
+    const { counted, arrivalMs, principal } = arrival;
+    if (counted.isBatch && reply.status === 200) return;
+    const { clock, slowLog, hotKeys } = this.#recorder;
+    const series = this.#seriesOf(counted);
+    const outcome = outcomeOf(statusOf(reply), counted.opcode === OP_GET);
+    const durationMs = clock.monotonicMs() - arrivalMs;
+    series.count(databaseOf(exchange, counted), outcome);
+    series.time(durationMs);
+    // A client without a login must not fill the diagnostics with keys of its choice.
+    if (principal === UNAUTHENTICATED) return;
+    if (slowLog.isSlow(durationMs)) {
+      const details = { client: labelOf(principal), batch: 1, ...keyOf(exchange, counted) };
+      slowLog.add(series, durationMs, details);
+    }
+    const weight = hotKeys.weigh();
+    const key = weight > 0 ? keyOf(exchange, counted) : undefined;
+    if (key !== undefined) hotKeys.add(key, series.access === 'write', weight);
+  }
+
+  #seriesOf({ opcode, isStrong }: CountedRoute): Series {
+    return this.#recorder.native('http').of(opcode, isStrong);
+  }
+}
