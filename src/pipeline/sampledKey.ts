@@ -1,11 +1,11 @@
 /** Keys as the diagnostics keep them: strings with one character for each byte. */
-import { databaseOf, nameOf, prefixLength } from '../base/databases.js';
+import { databaseOf, nameOf, PREFIX_BYTES, prefixLength } from '../base/databases.js';
 import type { JsonKey } from '../protocol/diagnostics.js';
 
 /** Of a longer key, only this prefix is shown. */
 const MAX_SHOWN_BYTES = 256;
-/** A long name keeps one byte more than is shown, to mark it as cut. */
-export const MAX_SAMPLED_BYTES = MAX_SHOWN_BYTES + 1;
+/** The most bytes of a stored key that `sampledKey` reads. */
+export const SAMPLED_KEY_BYTES = PREFIX_BYTES + MAX_SHOWN_BYTES + 1;
 
 export interface SampledKey {
   /** A result of `sampledKey`, which includes the database. */
@@ -16,7 +16,7 @@ export interface SampledKey {
 
 /** The key `bytes[at, end)`. */
 export function sampledKey(bytes: Uint8Array, at: number, end: number): string {
-  const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SAMPLED_BYTES);
+  const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SHOWN_BYTES + 1);
   return Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString('latin1');
 }
 

@@ -100,11 +100,16 @@ export class CommandRecorder {
     this.#sample = undefined;
   }
 
-  begin(command: RecordedCommand, args: CommandBytes, selected: number): void {
+  /** `selected` is the connection's database. */
+  begin(command: RecordedCommand, selected: number): void {
     const database = command.hasDatabase ? selected : NO_DATABASE;
     const flags = command.isTimed ? TO_COUNT | TO_TIME : TO_COUNT;
     this.#tag = command.index | (database << DATABASE_SHIFT) | flags;
     this.#arrivalMs = this.#readMs;
+  }
+
+  /** Lets the slow log and the hot keys see the keys of the command that has just begun. */
+  offerKeys(command: RecordedCommand, args: CommandBytes, selected: number): void {
     if (this.#costliest.offer(command, args, selected)) this.#costliestAt = UNRESERVED;
     this.#sample?.offer(command, args, selected);
   }

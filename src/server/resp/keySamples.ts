@@ -2,7 +2,7 @@
 import { copyInto } from '../../base/byteRanges.js';
 import { storedKey } from '../../base/databases.js';
 import type { HotKeys } from '../../pipeline/hotKeys.js';
-import { MAX_SAMPLED_BYTES, type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
+import { SAMPLED_KEY_BYTES, type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
 import { endOf, spanOf, startOf } from '../../protocol/resp/argumentRanges.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';
 import type { RecordedCommand } from './recordedCommand.js';
@@ -10,7 +10,7 @@ import type { RecordedCommand } from './recordedCommand.js';
 const NO_BYTES = new Uint8Array(0);
 
 function sampleOf(database: number, name: Uint8Array): SampledKey {
-  const stored = storedKey(database, name.subarray(0, MAX_SAMPLED_BYTES));
+  const stored = storedKey(database, name.subarray(0, SAMPLED_KEY_BYTES));
   return { key: sampledKey(stored, 0, stored.length) };
 }
 
@@ -71,7 +71,7 @@ export class CostliestCommand {
 
   #keepKey(args: CommandBytes, n: number): void {
     const at = startOf(args, n);
-    const length = n === 0 ? 0 : Math.min(endOf(args, n) - at, MAX_SAMPLED_BYTES);
+    const length = n === 0 ? 0 : Math.min(endOf(args, n) - at, SAMPLED_KEY_BYTES);
     if (length > this.#key.length) this.#key = new Uint8Array(2 * length);
     this.#keyBytes = copyInto(this.#key, 0, args.bytes, at, at + length);
   }

@@ -289,7 +289,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const maxUnanswered = this.#isForwarding
       ? MAX_UNANSWERED_WHEN_FORWARDING
       : MAX_UNANSWERED_COMMANDS;
-    if (this.#token !== undefined && this.#parser.unreadBytes > 0) this.#recorder.sampleBatch();
+    if (this.#parser.unreadBytes > 0) this.#recorder.sampleBatch();
     while (this.#canStartCommand(maxUnanswered)) {
       if (!this.#nextCommand()) {
         this.#isStalled = false;
@@ -307,7 +307,9 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   #begin(): NativeCommand | undefined {
     const command = portCommandOf(this.#parser);
     this.#commands++;
-    this.#recorder.begin(command, this.#parser, this.session.database);
+    this.#recorder.begin(command, this.database);
+    // A client without a login must not fill the diagnostics with keys of its choice.
+    if (this.#token !== undefined) this.#recorder.offerKeys(command, this.#parser, this.database);
     return command.native;
   }
 
