@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
+import { REDIS_CASES, withKeys } from '../support/redisCases.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
 
 let orlop: TestServer;
@@ -82,5 +83,38 @@ it('empties the slow logs of all threads', async () => {
   const [client] = clients as [RespClient];
   expect(await client.call('SLOWLOG', 'LEN')).toBeGreaterThan(0);
   expect(await client.call('SLOWLOG', 'RESET')).toBe('OK');
-  expect(await client.call('SLOWLOG', 'LEN')).toBe(0);
+  // As in Redis, the command that has emptied it is its first entry.
+  const entries = (await client.call('SLOWLOG', 'GET')) as RespValue[][];
+  expect(entries.map((entry) => entry[3])).toEqual([['slowlog', 'reset']]);
+});
+
+const COMPARED = /^(cmdstat|errorstat|latency_p|keyspace_|total_error|tracking_(?!total_prefixes))/;
+
+/** The fields of INFO, with only the format of each time. */
+async function statisticsOf(client: RespClient): Promise<string[]> {
+  const times = /(?<=(?:usec|usec_per_call|p50|p99|p99\.9)=)\d+(?:\.(\d+))?/g;
+  const lines = String(await client.call('INFO', 'all')).split('\r\n');
+  return lines
+    .filter((line) => COMPARED.test(line))
+    .map((line) => line.replace(times, (_, decimals = '') => `(${decimals.length} decimals)`))
+    .sort();
+}
+
+it('reports the statistics that Redis reports for the same commands', async () => {
+  const cases = REDIS_CASES.map((one, n) => withKeys(one, `${n}:`));
+  const commands = [
+    ...cases.flatMap(({ setup, words }) => [...setup, words]),
+    ...`nothing; set s a; multi; incr s; get s; exec; multi; hlen h; discard; evalsha a 0
+      client tracking on; mget tracked1 tracked2; client id`
+      .split(/; |\n */)
+      .map((line) => line.split(' ')),
+  ];
+  const run = async (port: number): Promise<string[]> => {
+    const client = await RespClient.connect(port);
+    await client.pipeline([['config', 'resetstat'], ...commands]);
+    const statistics = await statisticsOf(client);
+    await client.close();
+    return statistics;
+  };
+  expect(await run(orlop.respPort)).toEqual(await run(redis.port));
 });

@@ -1,6 +1,6 @@
 /**
  * A valid line for each Redis command on keys, with the lookups that Redis counts for it in
- * `keyspace_hits` and `keyspace_misses`. `test/compat/statistics.test.ts` checks them against Redis.
+ * `keyspace_hits` and `keyspace_misses`. `test/compat/serverCommands.test.ts` checks them.
  */
 
 /** `K` and `J` are keys of the command's type, `D` is an absent key, and `T` a future Unix time. */

@@ -51,6 +51,11 @@ export function methodOf(name: string): MethodDefinition<object, Response> {
   return (DEFINITION[full] as ServiceDefinition)[method] as MethodDefinition<object, Response>;
 }
 
+/** The names of the methods of one of Orlop's services. */
+export function methodsOf(service: string): string[] {
+  return Object.keys(DEFINITION[`orlop.v1.${service}`] as ServiceDefinition);
+}
+
 /** The trailer `orlop-status` of a failed call. */
 export function orlopStatusOf(error: unknown): string | undefined {
   return (error as Partial<ServiceError>).metadata?.get('orlop-status')[0]?.toString();

@@ -1,0 +1,151 @@
+/** Each Redis command, on each path that it can take through the ports. */
+import { SERVER_COMMANDS } from '../../../src/server/resp/serverCommandTable.js';
+import { REDIS_CASES, type RedisCase, withKeys } from '../../support/redisCases.js';
+import { RespClient, type RespFrame } from '../../support/respClient.js';
+import { respClusterPortOf } from '../support/respPorts.js';
+import type { Database, Outcome, Turn, Workload } from './tally.js';
+
+const REFUSAL = /^-(NOPERM|WRONGPASS|MOVED|TRYAGAIN the node is temporarily) /;
+/** The errors of commands that have looked up their keys. */
+const AFTER_LOOKUP = /^-(WRONGTYPE|ERR Key should be of string type)/;
+const PARTIAL = /the batch may have run in part/;
+const RELAY = 'return redis.pcall(unpack(ARGV))';
+/** The commands without key positions that use the selected database. */
+const IN_DATABASE = /^(exec|watch|scan|keys|randomkey|dbsize|flushdb)$/;
+
+function outcomeOf({ type, raw }: RespFrame): Outcome {
+  if (type !== '-') return 'ok';
+  return REFUSAL.test(raw) ? 'refused' : 'error';
+}
+
+const hasRun = ({ type, raw }: RespFrame): boolean => type !== '-' || AFTER_LOOKUP.test(raw);
+
+interface Path {
+  /** Starts the names of a case's keys. By default they share a slot. */
+  readonly tagOf?: (n: number) => string;
+  readonly portOf?: (turn: Turn) => number;
+  readonly prelude?: readonly string[];
+  commandsOf(one: RedisCase): (readonly string[])[];
+  expect(turn: Turn, one: RedisCase, replies: readonly RespFrame[]): void;
+}
+
+const DIRECT: Path = {
+  commandsOf: ({ words }) => [words],
+  expect({ tally, database }, { name, hits, misses }, replies) {
+    const reply = replies[0] as RespFrame;
+    const isOneLookup = outcomeOf(reply) === 'ok' && hits + misses === 1;
+    tally.add(name, database, isOneLookup ? (hits ? 'hit' : 'miss') : outcomeOf(reply));
+    if (!isOneLookup && hasRun(reply)) tally.addLookups(hits, misses);
+  },
+};
+
+/** The second command makes a transaction span slots wherever the keys have no tag. */
+const IN_MULTI: Path = {
+  commandsOf: ({ words }) => {
+    const other = `${words.find((word) => word.endsWith(':K'))}-absent`;
+    return [['multi'], words, ['llen', other], ['exec']];
+  },
+  expect({ tally, database }, one, [multi, first, second, exec]) {
+    const results = [...(exec?.items ?? [])];
+    tally.add('multi', 'none', outcomeOf(multi as RespFrame));
+    tally.add('exec', database, outcomeOf(exec as RespFrame));
+    const queued = [one, { name: 'llen', hits: 0, misses: 1 }];
+    for (const [n, { name, hits, misses }] of queued.entries()) {
+      const reply = (n === 0 ? first : second) as RespFrame;
+      const result = reply.type === '-' ? reply : results.shift();
+      tally.add(name, database, result === undefined ? 'canceled' : outcomeOf(result));
+      if (result !== undefined && hasRun(result)) tally.addLookups(hits, misses);
+      if (PARTIAL.test(result?.raw ?? '')) tally.hasExactLookups = false;
+    }
+  },
+};
+
+const IN_SCRIPT: Path = {
+  commandsOf: ({ words }) => {
+    const keys = words.filter((word) => /:[KJD]$/.test(word));
+    return [['eval', RELAY, `${keys.length}`, ...keys, ...words]];
+  },
+  expect({ tally, database }, { hits, misses }, replies) {
+    const reply = replies[0] as RespFrame;
+    tally.add('eval', database, outcomeOf(reply));
+    if (hasRun(reply)) tally.addLookups(hits, misses);
+  },
+};
+
+const WITHOUT_TAGS = { tagOf: (n: number) => `${n}:` };
+
+async function connect(turn: Turn, port = turn.server.respPort): Promise<RespClient> {
+  const client = await RespClient.connect(port);
+  const replies = await client.pipeline([
+    ['auth', turn.token],
+    ['select', turn.database],
+  ]);
+  turn.tally.add('auth', 'none', outcomeOf(replies[0] as RespFrame));
+  turn.tally.add('select', 'none', outcomeOf(replies[1] as RespFrame));
+  return client;
+}
+
+function workloadOf(path: Path, cases = REDIS_CASES): Workload {
+  const { tagOf = (n) => `{${n}}:`, prelude } = path;
+  const casesOf = (prefix: string) => cases.map((one, n) => withKeys(one, prefix + tagOf(n)));
+  return {
+    setup: (prefix) => casesOf(prefix).flatMap(({ setup }) => setup),
+    async send(turn) {
+      const client = await connect(turn, path.portOf?.(turn));
+      for (const reply of prelude ? await client.pipeline([prelude]) : [])
+        turn.tally.add(`${prelude?.[0]}|${prelude?.[1]}`, 'none', outcomeOf(reply));
+      const sent = casesOf(turn.prefix).map((one) => [one, path.commandsOf(one)] as const);
+      const replies = await client.pipeline(sent.flatMap(([, commands]) => commands));
+      for (const [one, { length }] of sent) path.expect(turn, one, replies.splice(0, length));
+      await client.close();
+    },
+  };
+}
+
+/** The others behave as they do with a tag. */
+const WITH_SEVERAL_KEYS = REDIS_CASES.filter(({ words }) => /K.*[JD]|D.*K/.test(words.join()));
+
+export const REDIS_KEYS = workloadOf(DIRECT);
+
+export const REDIS_PATHS: Readonly<Record<string, Workload>> = {
+  'across slots': workloadOf({ ...DIRECT, ...WITHOUT_TAGS }, WITH_SEVERAL_KEYS),
+  'in MULTI': workloadOf(IN_MULTI),
+  'in MULTI across slots': workloadOf({ ...IN_MULTI, ...WITHOUT_TAGS }, WITH_SEVERAL_KEYS),
+  'in a script': workloadOf(IN_SCRIPT),
+  // Without a connection to redirect them to, RESP2 gets no invalidations.
+  'with tracking': workloadOf({ ...DIRECT, prelude: ['client', 'tracking', 'on', 'noloop'] }),
+  'on the cluster port': workloadOf({
+    ...DIRECT,
+    portOf: ({ server }) => respClusterPortOf(server),
+  }),
+};
+
+/** The name that is counted, whether it has a database, and the words. */
+const INVALID: readonly (readonly [string, boolean, string])[] = [
+  ['unknown', false, 'nothing 1'],
+  ['unknown', false, 'config nothing'],
+  ['config', false, 'config'],
+  ['get', true, 'get'],
+];
+
+/** Its arguments need not be valid: an error is counted too. */
+function serverCases(): (readonly [string, boolean, string])[] {
+  return SERVER_COMMANDS.map((row) => {
+    const words = row.name.split('|');
+    while (words.length < Math.abs(row.arity)) words.push('0');
+    return [row.name, 'keys' in row || IN_DATABASE.test(row.name), words.join(' ')];
+  });
+}
+
+export const REDIS_SERVER: Workload = {
+  setup: () => [],
+  async send(turn) {
+    for (const [name, hasDatabase, line] of [...serverCases(), ...INVALID]) {
+      const client = await connect(turn);
+      const database: Database = hasDatabase ? turn.database : 'none';
+      const [reply] = await client.pipeline([line.split(' ')]);
+      turn.tally.add(name, database, outcomeOf(reply as RespFrame));
+      await client.close();
+    }
+  },
+};
