@@ -28,7 +28,7 @@ import {
   type ThreadCounters,
 } from '../pipeline/counters.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
-import type { Limits } from '../pipeline/limits.js';
+import { type Limits, updateLimits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import { RequestRecorder } from '../pipeline/requests/recorder.js';
 import type { Session } from '../pipeline/session.js';
@@ -271,6 +271,11 @@ export class ServerThread implements ExchangeHost {
     this.counters[COUNTER.topologyVersion] = this.#deps.cluster.topology?.version ?? 0;
   }
 
+  /** Applies changed settings, also to open connections. */
+  setLimits(limits: Limits): void {
+    updateLimits(this.limits, limits);
+  }
+
   /** Applies reloaded users, keys or firewall rules, also to open connections. */
   setPolicy(policy: SecurityPolicy): void {
     this.access?.update(policy);
@@ -329,6 +334,7 @@ export class ServerThread implements ExchangeHost {
       recordRefusal: this.access?.recordRefusal.bind(this.access),
       recorder: this.recorder,
       connectStrong,
+      defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,
