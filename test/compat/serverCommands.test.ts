@@ -1,8 +1,8 @@
 /** The commands that the random differential test cannot draw get Redis' replies too. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { startServer, type TestServer } from '../e2e/support/server.js';
-import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { REDIS_CASES, withKeys } from '../support/redisCases.js';
+import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
 
 let orlop: TestServer;

@@ -105,7 +105,12 @@ export class ReplyQueue {
   #flushTimer: Timer | undefined;
   readonly #scheduleFlush = coalesce(microtasks, () => this.flush());
 
-  constructor(socket: Socket, counters: ThreadCounters, recorder: CommandRecorder, onBuffered: (bytes: number) => void) {
+  constructor(
+    socket: Socket,
+    counters: ThreadCounters,
+    recorder: CommandRecorder,
+    onBuffered: (bytes: number) => void,
+  ) {
     this.recorder = recorder;
     this.#socket = socket;
     this.#descriptor = descriptorOf(socket);

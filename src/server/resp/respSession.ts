@@ -178,7 +178,12 @@ export class RespSession extends Session {
 
   /** Prepares for the requests of a command with `count` arguments. */
   openParts(collector: PartCollector, count: number): Parts {
-    const parts = { collector, commandName: this.#replies.recorder.name, first: this.#nextPart, count };
+    const parts = {
+      collector,
+      commandName: this.#replies.recorder.name,
+      first: this.#nextPart,
+      count,
+    };
     this.#nextPart = (this.#nextPart + count) & SEQUENCE_MASK;
     this.#partCount += count;
     this.#openParts.push(parts);
@@ -285,7 +290,11 @@ export class RespSession extends Session {
   #register(callback: ResponseCallback): number {
     this.#nextCallback = (this.#nextCallback + 1) & SEQUENCE_MASK;
     if (this.slot < 0) callback(undefined);
-    else this.#callbacks.set(this.#nextCallback, { callback, commandName: this.#replies.recorder.name });
+    else
+      this.#callbacks.set(this.#nextCallback, {
+        callback,
+        commandName: this.#replies.recorder.name,
+      });
     return (this.#nextCallback << REPLY_KIND_BITS) | REPLY_KIND.callback;
   }
 
@@ -328,7 +337,8 @@ export class RespSession extends Session {
       else writeNativeReply(writer, kind, reader, limits.maxValueBytes);
       if (kind === ENCODED) replies.commit(sequence, writer, hitsOf(reader), missesOf(reader));
       // SET reads its key only with options that are not translated.
-      else if (reader.opcode === OP_SET || reader.status >= FIRST_ERROR) replies.commit(sequence, writer);
+      else if (reader.opcode === OP_SET || reader.status >= FIRST_ERROR)
+        replies.commit(sequence, writer);
       else if (reader.status === NOT_FOUND) replies.commit(sequence, writer, 0, 1);
       else replies.commit(sequence, writer, 1, 0);
     }

@@ -108,7 +108,8 @@ function call(
   keyed: readonly BatchCommand[],
   watched: readonly WatchedKey[],
 ): Promise<EncodedReplies | undefined> {
-  if (keyed.length + watched.length === 0) return Promise.resolve(new EncodedReplies(Buffer.alloc(0)));
+  if (keyed.length + watched.length === 0)
+    return Promise.resolve(new EncodedReplies(Buffer.alloc(0)));
   const keys = keyed.flatMap(({ command, args }) => keysOf(command.keys, args));
   if (watched.length === 0 && isSplit(client, keys)) return runSplit(client, 'exec', keyed);
   const key = routingKeyOf(client, [...keys, ...watched.map((entry) => entry.key)]);

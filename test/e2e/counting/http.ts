@@ -15,7 +15,9 @@ interface Body {
   readonly siblings?: readonly unknown[];
 }
 
-export const KEY_ROUTES = HTTP_ROUTES.filter(({ id, access }) => access === 'keys' || id === 'scanKeys');
+export const KEY_ROUTES = HTTP_ROUTES.filter(
+  ({ id, access }) => access === 'keys' || id === 'scanKeys',
+);
 
 const onEach = (keys: Keys, rest: Case = {}): Case[] =>
   keys.ofEachKind().map((key) => ({ key, ...rest }));
@@ -34,7 +36,8 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   scanKeys: () => [{ query: 'prefix=none' }],
   increment: (keys) => onEach(keys, { body: {} }),
   batchGet: (keys) => batchOf(keys.ofEachKind()),
-  batchSet: (keys) => batchOf([keys.value(), keys.absent()], { value: { encoding: 'text', data: '2' } }),
+  batchSet: (keys) =>
+    batchOf([keys.value(), keys.absent()], { value: { encoding: 'text', data: '2' } }),
   batchDelete: (keys) => batchOf([keys.value(), keys.absent()]),
   clear: () => [{ body: {} }],
   getSiblings: onEach,
@@ -61,7 +64,11 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
       ...(body !== undefined && { body: isJson ? JSON.stringify(body) : body }),
     },
   );
-  const { code = 'OK', results, siblings }: Body = reply.text[0] === '{' ? JSON.parse(reply.text) : {};
+  const {
+    code = 'OK',
+    results,
+    siblings,
+  }: Body = reply.text[0] === '{' ? JSON.parse(reply.text) : {};
   const command = isStrong && route.name !== 'txn' ? `strong_${route.name}` : route.name;
   // Each operation of a batch that runs is a request.
   const batch = route.path.startsWith('/v1/batch/') ? results : undefined;

@@ -130,7 +130,8 @@ async function sendThrift(cache: CacheClient, turn: Turn, keys: Keys, method: st
       ? cache.scan({ prefix: 'none', database })
       : call?.(argument, level, database)
     )?.catch(thriftFailure);
-    for (const result of [results].flat()) tally.addStatus(command, database, statusOf(result as Result));
+    for (const result of [results].flat())
+      tally.addStatus(command, database, statusOf(result as Result));
   }
 }
 
@@ -144,7 +145,8 @@ export const THRIFT: Workload = {
       .map((name) => name.replace('send_', ''));
     // Logins have counters of their own.
     await cache.login({ token: turn.token });
-    for (const method of methods) if (method !== 'login') await sendThrift(cache, turn, keys, method);
+    for (const method of methods)
+      if (method !== 'login') await sendThrift(cache, turn, keys, method);
     socket.destroy();
   },
 };

@@ -66,7 +66,9 @@ export const CASES: Readonly<Record<string, (keys: Keys, token: string) => Case[
   unwatch: () => [{ key: 'none' }],
   changes: () => [{}],
   sync_changes: () => [{}],
-  txn: (keys) => [transactionRequest({ onSuccess: [{ op: 'set', key: keys.absent(), value: '1' }] })],
+  txn: (keys) => [
+    transactionRequest({ onSuccess: [{ op: 'set', key: keys.absent(), value: '1' }] }),
+  ],
   lock: (keys) => [{ key: keys.absent(), value: 'owner', ...TTL, ...STRONG }],
   unlock: (keys) => [{ key: keys.absent(), value: 'owner', ...STRONG }],
 };

@@ -137,7 +137,8 @@ function maySeeStats({ principal }: RespClient): boolean {
 }
 
 function isSelected(section: string, names: readonly string[]): boolean {
-  if (['ALL', 'EVERYTHING', section.toUpperCase()].some((name) => names.includes(name))) return true;
+  if (['ALL', 'EVERYTHING', section.toUpperCase()].some((name) => names.includes(name)))
+    return true;
   return (names.length === 0 || names.includes('DEFAULT')) && !NOT_DEFAULT.includes(section);
 }
 

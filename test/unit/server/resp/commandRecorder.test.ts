@@ -57,7 +57,9 @@ it('tells refusals from errors, and counts error replies by their code', async (
   await send("eval return(redis.error_reply('MINE\\32x')) 0");
   expect(countsOf(node, 'get')).toMatchObject({ misses: 0, outcomes: { refused: 6, error: 3 } });
   const codes = ['NOPERM', 'OOM', 'TRYAGAIN', 'CLUSTERDOWN', 'OTHER'] as const;
-  expect(codes.map((code) => node.counters[COUNTER[`respErrors_${code}`]])).toEqual([1, 1, 2, 1, 1]);
+  expect(codes.map((code) => node.counters[COUNTER[`respErrors_${code}`]])).toEqual([
+    1, 1, 2, 1, 1,
+  ]);
 });
 
 it('counts and times every command of a long pipeline, also those whose replies are off', async () => {
@@ -70,7 +72,10 @@ it('counts and times every command of a long pipeline, also those whose replies 
   connection?.socket.emit('data', Buffer.from('client reply off\r\nget 1\r\nnothing\r\n'));
   await send('client reply on');
   expect(countsOf(node, 'get')?.outcomes.hit).toBe(1);
-  expect(countsOf(node, 'unknown')).toMatchObject({ database: NO_DATABASE, outcomes: { error: 1 } });
+  expect(countsOf(node, 'unknown')).toMatchObject({
+    database: NO_DATABASE,
+    outcomes: { error: 1 },
+  });
   expect(countsOf(node, 'client|reply')?.outcomes).toMatchObject({ ok: 2, error: 0 });
 });
 
@@ -111,7 +116,13 @@ it('logs no argument but a key', async () => {
   const node = newNode();
   const send = await connect(node);
   node.slowLog.thresholdMs = 0;
-  const lines = ['auth secret', 'echo secret', 'eval return 0 secret', 'secret secret', 'hset secret'];
+  const lines = [
+    'auth secret',
+    'echo secret',
+    'eval return 0 secret',
+    'secret secret',
+    'hset secret',
+  ];
   for (const line of [...lines, 'expire k 9']) await send(line);
   const logged = node.slowLog.entries.map(({ command, key = '' }) => `${command} ${key}`.trim());
   expect(logged).toEqual(['auth', 'echo', 'eval', 'unknown', 'hset', 'expire k']);

@@ -6,7 +6,6 @@ import { MIB } from '../../../../src/base/sizes.js';
 import { BufferedKeyspace } from '../../../../src/pipeline/calls/bufferedKeyspace.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import type { Limits } from '../../../../src/pipeline/limits.js';
-import { portCommandOf } from '../../../../src/server/resp/portCommands.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import { isKey, rangesOf } from '../../../../src/protocol/resp/argumentRanges.js';
@@ -17,10 +16,8 @@ import {
 } from '../../../../src/redis/datatypes/multiKeyCommands.js';
 import { pack } from '../../../../src/redis/datatypes/packed.js';
 import { BACKUP, CLIENT, type Principal } from '../../../../src/security/principal.js';
-import {
-  NATIVE_COMMANDS,
-  NativeRequest,
-} from '../../../../src/server/resp/nativeCommands.js';
+import { NATIVE_COMMANDS, NativeRequest } from '../../../../src/server/resp/nativeCommands.js';
+import { portCommandOf } from '../../../../src/server/resp/portCommands.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { replayLine, seed } from '../../../support/seed.js';
