@@ -2,13 +2,18 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
+import { seededRandom } from '../../src/base/random.js';
 import { MIB } from '../../src/base/sizes.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import type { Limits } from '../../src/pipeline/limits.js';
+import { RequestRecorder } from '../../src/pipeline/requests/recorder.js';
+import { RequestTable } from '../../src/pipeline/requests/requestTable.js';
 import { NodeScripts, type ScriptRequest } from '../../src/redis/scripting/scriptCache.js';
 import { CLIENT } from '../../src/security/principal.js';
 import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
 import { NativeRequest } from '../../src/server/resp/nativeCommands.js';
+import { PORT_COMMANDS } from '../../src/server/resp/portCommands.js';
+import { CommandSeries } from '../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../src/server/resp/respConnection.js';
 import { encodeCommand } from '../support/respClient.js';
 import { type ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
@@ -51,7 +56,10 @@ export class RespSocket {
     const nativeRequest = new NativeRequest(LIMITS, () => thread.clock.nowMs());
     const login = () => CLIENT;
     const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
-    new RespConnection({ thread, hasPeers: cluster.nodes.size > 1, nativeRequest }, connection, 1);
+    const recording = { table: new RequestTable(), clock: thread.clock, random: seededRandom(0) };
+    const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
+    const host = { thread, hasPeers: cluster.nodes.size > 1, nativeRequest, commandSeries };
+    new RespConnection(host, connection, 1);
   }
 
   /** Runs the cluster until the reply arrives, and returns it with spaces for line breaks. */
