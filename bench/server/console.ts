@@ -1,6 +1,6 @@
 /**
- * The cost of diagnostics: server CPU per operation with an open console and without. Key sampling
- * is always on, so its cost shows only against a `--baseline` from before it.
+ * The cost of monitoring: server CPU per operation with an open console and without. Counting and
+ * sampling are always on, so their cost shows only against a `--baseline` from before them.
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import { baselineAt, ORLOP } from '../lib/binaries.js';
@@ -10,7 +10,8 @@ import type { Settings } from '../lib/settings.js';
 import { cpuUsOf, type LoadResult, loadTable, measure, rowOf, withTargets } from './loadTest.js';
 import { DEPTH_1, DEPTH_64, UNBATCHED_64 } from './scenarios.js';
 
-const SCENARIOS = [DEPTH_1, DEPTH_64, UNBATCHED_64];
+const SETS_64 = { ...DEPTH_64, name: 'depth 64, SET', setShare: 1 };
+const SCENARIOS = [DEPTH_1, DEPTH_64, SETS_64, UNBATCHED_64];
 const GOAL = 1.03;
 const POLL_MS = 2000;
 const WATCHED = { ...ORLOP, name: 'Orlop with a console' };
@@ -35,11 +36,13 @@ async function pollUntil(signal: AbortSignal, port: number): Promise<void> {
 
 function printRatios(results: readonly LoadResult[], { print }: Settings): void {
   for (const scenario of SCENARIOS) {
-    const [watched, ...others] = results.filter((result) => result.scenario === scenario);
-    for (const { binary, rounds } of others) {
-      const ratio = medianRatio(watched?.rounds.map(cpuUsOf) ?? [], rounds.map(cpuUsOf));
+    const [watched, closed, ...baselines] = results.filter((it) => it.scenario === scenario);
+    for (const [one, other] of [[watched, closed], ...baselines.map((it) => [closed, it])]) {
+      if (one === undefined || other === undefined) continue;
+      const ratio = medianRatio(one.rounds.map(cpuUsOf), other.rounds.map(cpuUsOf));
+      const names = `${one.binary.name} / ${other.binary.name}`;
       const outcome = verdict(ratio <= GOAL, `≤ ${GOAL}`);
-      print(`${scenario.name}, ${WATCHED.name} / ${binary.name}: ${ratio.toFixed(3)}, ${outcome}`);
+      print(`${scenario.name}, ${names}: ${ratio.toFixed(3)}, ${outcome}`);
     }
   }
 }

@@ -70,7 +70,10 @@ const NO_TAGS: TagSnapshot = new Map();
 const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
 
 /** Its encoding tells the node not to count it as a hit or a miss. */
-const tokenRequest = (tag: string): Request => ({ ...getRequest(keyOf(tag), false), encoding: TYPE_TAGGED });
+const tokenRequest = (tag: string): Request => ({
+  ...getRequest(keyOf(tag), false),
+  encoding: TYPE_TAGGED,
+});
 
 /** Rethrows the failure of a request for a tag's key, which the caller never named as a key. */
 export function rethrowTagError(error: unknown): never {

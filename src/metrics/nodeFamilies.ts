@@ -24,10 +24,19 @@ import { strongFamilies } from './strongFamilies.js';
 const US_PER_S = 1e6;
 const MS_PER_S = 1000;
 
+function storeOperations({ store }: Snapshot): Family {
+  const help = "Operations on this node's store, also those for peers and for its own upkeep";
+  const totals = Object.entries(store.commands).map(
+    ([command, { ok, miss, error }]) => [command, ok + miss + error] as const,
+  );
+  return labelled('counter', 'orlop_store_operations_total', help, 'command', totals);
+}
+
 function storeFamilies(snapshot: Snapshot): Family[] {
   const { store } = snapshot;
   const { memory, segments } = store;
   return [
+    storeOperations(snapshot),
     labelled('counter', 'orlop_evictions_total', 'Items evicted, by cause', 'cause', [
       ...Object.entries(store.evicted),
     ]),

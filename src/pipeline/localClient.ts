@@ -87,7 +87,11 @@ export class OneRequestSession extends Session {
   readonly callback: (response: ResponseReader) => void;
   readonly #client: RecordedClient | undefined;
 
-  constructor(principal: Principal, callback: (response: ResponseReader) => void, client?: RecordedClient) {
+  constructor(
+    principal: Principal,
+    callback: (response: ResponseReader) => void,
+    client?: RecordedClient,
+  ) {
     super(principal);
     this.callback = callback;
     this.protocol = client?.protocol;

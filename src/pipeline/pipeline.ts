@@ -145,7 +145,7 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
-    if (!session.isPeer) session.tracker?.onFrame(frame);
+    if (!session.isPeer) session.tracker?.onFrame(frame, session.inbox?.isExecuted === false);
     const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#computed.submit(session, local);
   }
@@ -216,10 +216,14 @@ export class Pipeline {
     tokenState?: TokenState,
     client?: RecordedClient,
   ): () => void {
-    const session = new OneRequestSession(principal, (response) => {
-      this.close(session);
-      callback(response);
-    }, client);
+    const session = new OneRequestSession(
+      principal,
+      (response) => {
+        this.close(session);
+        callback(response);
+      },
+      client,
+    );
     session.tokenState = tokenState;
     this.open(session);
     this.submit(session, request);

@@ -1,6 +1,6 @@
 /**
  * One thread's latest slow requests, timed from arrival to response. Of the requests that are
- * answered together, the largest is logged for all of them.
+ * answered together, one is logged for all of them.
  */
 import type { Clock } from '../base/clock.js';
 import type { SeriesName } from './requests/requestTable.js';

@@ -203,12 +203,31 @@ it('hot, big and slow keys are shown only to those who may read them', async () 
 });
 
 it('the slow log has the wait for replicas', async () => {
-  const phases = async (): Promise<string[]> => {
+  const entries = async (): Promise<string[]> => {
     await client.set('waits', '');
     const requests = (await diagnose('slowlog')).nodes.flatMap((node) => node.requests);
-    return requests.map(({ phase, command, client }) => `${phase} ${command} ${client}`);
+    return requests.map(({ command, key, client }) => `${command} ${key} ${client}`);
   };
-  await expect.poll(phases).toContain(`commit set ${CLIENT_NAME} 127.0.0.1`);
+  await expect.poll(entries).toContain(`set waits ${CLIENT_NAME} 127.0.0.1`);
+});
+
+it('the slow log names quorum reads, strong keys and HTTP requests where they arrive', async () => {
+  const entries = async (): Promise<string[]> => {
+    await client.get('compared', { level: 'quorum' });
+    await client.strong.get('agreed');
+    await call('/v1/keys/posted?database=3');
+    const requests = (await diagnose('slowlog')).nodes.flatMap((node) => node.requests);
+    return requests.map((it) => [it.protocol, it.command, it.key, it.database ?? it.strong].join());
+  };
+  await expect
+    .poll(entries)
+    .toEqual(
+      expect.arrayContaining([
+        'websocket,get,compared,',
+        'websocket,strong_get,agreed,true',
+        'http,get,posted,3',
+      ]),
+    );
 });
 
 it('the history has the requests, and can be read incrementally', async () => {

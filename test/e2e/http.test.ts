@@ -291,11 +291,13 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
     await send(server, '/v1/keys/counted', { method: 'PUT', body: 'x' });
     await send(server, '/v1/keys/counted');
     const metrics = (await send(server, '/metrics')).body.toString();
-    expect(metrics).toMatch(/^orlop_operations_total\{command="get",outcome="ok"\} [1-9]/m);
+    expect(metrics).toMatch(
+      /^orlop_requests_total\{protocol="http",command="get",.*"hit"\} [1-9]/m,
+    );
     expect(metrics).toMatch(/^orlop_hits_total [1-9]/m);
     expect(metrics).toMatch(/^orlop_items [1-9]/m);
     expect(metrics).toMatch(/^orlop_bytes\{use="items"\} [1-9]/m);
-    expect(metrics).toMatch(/^orlop_request_duration_seconds_count\{command="set"\} [1-9]/m);
+    expect(metrics).toMatch(/^orlop_request_duration_seconds_count\{.*command="set".*\} [1-9]/m);
     expect(metrics).toMatch(/^orlop_http_requests_total\{class="2xx"\} [1-9]/m);
     const stats = JSON.parse((await send(server, '/v1/stats')).body.toString());
     expect(stats.items.count).toBeGreaterThan(0);

@@ -86,7 +86,7 @@ it('the ports follow a replaced thread and a renewed certificate, and drain', as
   expect(await readAll(server, tls)).toEqual(ALL_SERVED);
   const { body } = await fetchTls(`${server.httpUrl}/metrics`, tls);
   for (const protocol of ['grpc', 'thrift'])
-    expect(body).toContain(`orlop_rpc_calls_total{protocol="${protocol}",status=`);
+    expect(body).toContain(`orlop_requests_total{protocol="${protocol}",command="get"`);
   // Idle connections must not hold the drain, whose timeout is longer than that of this test.
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });

@@ -1,7 +1,9 @@
 /** Tags on three node processes with two copies of each key. */
+import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
+import type { StatsDocument } from '../../src/metrics/stats.js';
 import { PackedValue } from '../../src/protocol/value.js';
 import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
@@ -31,6 +33,50 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all([client?.close(), other?.close()]);
+});
+
+describe('the statistics', () => {
+  async function growth(action: () => Promise<unknown>): Promise<Record<string, number>> {
+    const totals = async (): Promise<number[]> => {
+      const responses = cluster.servers.map(({ httpUrl }) => fetch(`${httpUrl}/v1/stats`));
+      const all = (await Promise.all(
+        responses.map(async (response) => (await response).json()),
+      )) as StatsDocument[];
+      const sum = (read: (stats: StatsDocument) => number): number =>
+        all.reduce((total, stats) => total + read(stats), 0);
+      return [
+        sum((it) => it.reads.hits),
+        sum((it) => it.reads.misses),
+        sum((it) => it.requests.writes),
+      ];
+    };
+    const before = await totals();
+    await action();
+    const [hits = 0, misses = 0, writes = 0] = (await totals()).map(
+      (n, at) => n - (before[at] ?? 0),
+    );
+    return { hits, misses, writes };
+  }
+
+  // A call that is retried or hedged on a slow machine is counted again, so a round may be repeated.
+  it('count each call once, and an invalidated entry as a miss', async () => {
+    const round = async (): Promise<unknown[]> => {
+      const key = randomUUID();
+      const tags = [`${key}:a`, `${key}:b`];
+      return [
+        await growth(() => client.getOrSet(key, () => 'loaded', { tags })),
+        await growth(async () => [await client.get(key), await client.has(key)]),
+        await growth(() => client.invalidateTags(tags.slice(1))),
+        await growth(async () => [await client.get(key), await client.get(key, { tags })]),
+      ];
+    };
+    await expect.poll(round).toEqual([
+      { hits: 0, misses: 1, writes: 1 },
+      { hits: 2, misses: 0, writes: 0 },
+      { hits: 0, misses: 0, writes: 1 },
+      { hits: 0, misses: 2, writes: 0 },
+    ]);
+  });
 });
 
 describe('set', () => {

@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { readRequests, totalsOf } from '../../src/pipeline/requests/requestStats.js';
 import type { KeyPage } from '../../src/protocol/diagnostics.js';
 import { Refusal } from '../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../src/security/principal.js';
@@ -19,11 +20,10 @@ const MIB = 1024 * 1024;
 const TIMEOUT_MS = 30_000;
 const key = Buffer.from('key');
 
-const { pipeline, timers } = new PipelineHarness();
+const { pipeline, timers, shared } = new PipelineHarness();
 const ticker = setInterval(() => timers.tick(), 1);
 /** The scans that have started, each of which ends when the test says so. */
 const scans: ((page: KeyPage) => void)[] = [];
-let finishedCalls = 0;
 const host: Partial<ProtocolHost> = {
   pipeline,
   timers,
@@ -40,7 +40,6 @@ const host: Partial<ProtocolHost> = {
   isDraining: false,
   isReady: true,
   guard: (work) => work(),
-  countCall: () => finishedCalls++,
   scanPage: () => new Promise((resolve) => scans.push(resolve)),
   clusterStatus: () => Promise.reject(new Error('Thrift has no such call')),
   changeCluster: () => Promise.reject(new Error('Thrift has no such call')),
@@ -54,7 +53,6 @@ afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy();
   await expect.poll(() => pipeline.sessions.filter(Boolean)).toEqual([]);
   scans.length = 0;
-  finishedCalls = 0;
 });
 
 afterAll(() => {
@@ -99,9 +97,11 @@ describe('pipelined Thrift calls', () => {
   it('are answered in order although a later one finishes first', async () => {
     const { attached: cache } = await open(generated);
     const order: string[] = [];
+    const reads = (): number => totalsOf(readRequests(shared)).reads;
+    const readsBefore = reads();
     const scan = cache.scan({}).then(() => order.push('scan'));
     const get = cache.get(key).then(() => order.push('get'));
-    await expect.poll(() => finishedCalls).toBe(1);
+    await expect.poll(reads).toBe(readsBefore + 1);
     expect(server.isIdle).toBe(false);
     scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null });
     await Promise.all([scan, get]);

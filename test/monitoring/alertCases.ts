@@ -61,6 +61,8 @@ const reads = (hits: string, misses: string): Series[] => [
   of('a', 'orlop_hits_total', hits),
   of('a', 'orlop_misses_total', misses),
 ];
+const requests = (outcome: string, values: string): Series =>
+  of('a', 'orlop_requests_total', values, `outcome="${outcome}"`);
 const refusals = (node: string, rule: string, values: string): Series =>
   of(node, 'orlop_refusals_total', values, `rule="${rule}"`);
 
@@ -268,6 +270,18 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
       started('5x40 2400x79'),
     ),
     silent('Prometheus has just started', 90, evictions('900000+60000x90'), started('5x90')),
+  ],
+  OrlopRequestsFailing: [
+    firing(
+      'a tenth fails',
+      12,
+      CLUSTER,
+      requests('ok', '0+5400x12'),
+      requests('error', '0+600x12'),
+    ),
+    firing('all are refused', 12, CLUSTER, requests('refused', '0+600x12')),
+    silent('one in a hundred', 12, requests('hit', '0+59400x12'), requests('error', '0+600x12')),
+    silent('few requests', 12, requests('error', '0+30x12')),
   ],
   OrlopHitRatioFalling: [
     firing(

@@ -143,7 +143,6 @@ export class DataNode implements Process {
       clock,
       timers,
       counters,
-      latency,
       log: undefined,
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,

@@ -1,11 +1,12 @@
 import type { Quota } from '../../src/base/databases.js';
+import { seededRandom } from '../../src/base/random.js';
 import type { WorkLimits } from '../../src/base/workBudget.js';
 import { SharedState, type ThreadCounters } from '../../src/pipeline/counters.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
+import { RequestRecorder } from '../../src/pipeline/requests/recorder.js';
 import { Session } from '../../src/pipeline/session.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
-import { SlowLog } from '../../src/pipeline/slowLog.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
@@ -50,7 +51,14 @@ export class RecordingSession extends Session {
 /** A single-node pipeline over a real store, with manual timers. */
 export class PipelineHarness {
   readonly timers = new ManualTimers();
-  readonly slowLog = new SlowLog(this.timers, SLOW_MS);
+  readonly shared = SharedState.create(1);
+  readonly recorder = new RequestRecorder({
+    table: this.shared.requests(0),
+    clock: this.timers,
+    random: seededRandom(1),
+    slowlogThresholdMs: SLOW_MS,
+  });
+  readonly slowLog = this.recorder.slowLog;
   readonly view = new ClusterView();
   readonly store: Store;
   readonly lane: StoreLane;
@@ -77,7 +85,7 @@ export class PipelineHarness {
     const options = { memoryBytes, arenas, maxValueBytes, tier, feedBytes, quotas };
     this.store = Store.create({ ...options, lanes: 2 });
     this.lane = this.store.openLane(0);
-    this.counters = SharedState.create(1).counters(0);
+    this.counters = this.shared.counters(0);
     const { lane, timers, counters } = this;
     this.pipeline = buildPipeline({
       view: this.view,
@@ -87,7 +95,7 @@ export class PipelineHarness {
       timers,
       counters,
       clock: timers,
-      slowLog: this.slowLog,
+      recorder: this.recorder,
       maxPipelinedBytes,
       work,
       log,
@@ -111,6 +119,7 @@ export class PipelineHarness {
   /** Opens a new session. */
   session(principal = CLIENT): RecordingSession {
     const session = new RecordingSession(principal);
+    session.protocol = 'websocket';
     this.pipeline.open(session);
     return session;
   }

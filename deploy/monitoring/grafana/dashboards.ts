@@ -25,8 +25,8 @@ class Scope {
     return { [`{{${label}}}`]: `max by (${label}) (${this.value(metric, ...matchers)})` };
   }
 
-  percentiles(histogram: string): Panel['queries'] {
-    const buckets = `sum by (le) (${this.rate(`${histogram}_bucket`)})`;
+  percentiles(histogram: string, ...matchers: string[]): Panel['queries'] {
+    const buckets = `sum by (le) (${this.rate(`${histogram}_bucket`, ...matchers)})`;
     const at = (quantile: number): string => `histogram_quantile(${quantile}, ${buckets})`;
     return { p50: at(0.5), p99: at(0.99), 'p99.9': at(0.999) };
   }
@@ -45,6 +45,7 @@ const cluster = new Scope('job="orlop",cluster="$cluster"');
 const node = new Scope('job="orlop",cluster="$cluster",instance="$instance"');
 /** Alerts about a whole cluster have no label `job`. */
 const FIRING = 'ALERTS{alertname=~"Orlop.*",alertstate="firing",cluster="$cluster"}';
+const FOR_KEYS = 'access!="none"';
 const EXPIRY = 'orlop_tls_certificate_expiry_timestamp_seconds';
 
 function panel(title: string, unit: string, description: string, queries: Panel['queries']): Panel {
@@ -60,24 +61,35 @@ function problemCount(title: string, description: string, query: string): Panel 
 }
 
 function requestPanels(scope: Scope): Panel[] {
-  const operations = 'orlop_operations_total';
+  const requests = 'orlop_requests_total';
+  const duration = 'orlop_request_duration_seconds';
+  const byCommand = `sum by (command, le) (${scope.rate(`${duration}_bucket`, FOR_KEYS)})`;
   return [
+    panel('Requests', 'ops', 'Requests of clients, by command.', scope.rateBy('command', requests)),
     panel(
-      'Operations',
+      'Requests by protocol',
       'ops',
-      'Operations on the store, by command.',
-      scope.rateBy('command', operations),
+      'Reads and writes of clients.',
+      scope.rateBy('protocol', requests, FOR_KEYS),
+    ),
+    panel(
+      'Requests by database',
+      'ops',
+      'Strong keys have none.',
+      scope.rateBy('database', requests, FOR_KEYS),
     ),
     panel(
       'Latency',
       's',
-      'From the arrival of a batch to its last response; sampled.',
-      scope.percentiles('orlop_request_duration_seconds'),
+      'From the arrival of a read or a write to its response.',
+      scope.percentiles(duration, FOR_KEYS),
     ),
+    panel('Latency by command', 's', 'The 99th percentile.', {
+      '{{command}}': `histogram_quantile(0.99, ${byCommand})`,
+    }),
     single('Hit ratio', 'percentunit', 'The share of reads that found their key.', scope.hitRatio),
-    panel('Errors', 'ops', 'Failed operations, and HTTP responses with a server error.', {
-      operations: `sum(${scope.rate(operations, 'outcome="error"')})`,
-      busy: `sum(${scope.rate('orlop_busy_total')})`,
+    panel('Errors', 'ops', 'Requests that failed, were refused, or lost their client.', {
+      ...scope.rateBy('outcome', requests, 'outcome=~"error|refused|canceled"'),
       'HTTP 5xx': `sum(${scope.rate('orlop_http_requests_total', 'class="5xx"')})`,
     }),
     panel(
@@ -191,7 +203,7 @@ const CLUSTER: Layout = {
         'Operations by node',
         'ops',
         'A node far above the others has hot keys.',
-        cluster.rateBy('instance', 'orlop_operations_total'),
+        cluster.rateBy('instance', 'orlop_store_operations_total'),
       ),
       panel(
         'Items by node',

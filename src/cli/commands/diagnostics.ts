@@ -33,8 +33,9 @@ function printable(cell: string | number): string {
   );
 }
 
-function keyCell({ key = '-', key_truncated, database }: OptionalKey): string {
-  return `${key}${key_truncated ? '…' : ''}${database ? ` (database ${database})` : ''}`;
+function keyCell({ key = '-', key_truncated, database, strong }: OptionalKey): string {
+  const place = strong ? ' (strong)' : database ? ` (database ${database})` : '';
+  return `${key}${key_truncated ? '…' : ''}${place}`;
 }
 
 const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
@@ -55,11 +56,11 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   },
   slowlog: {
     description: 'Lists the latest requests that took at least the node’s --slowlog-threshold.',
-    columns: ['TIME', 'MS', 'PHASE', 'COMMAND', 'BATCH', 'CLIENT', 'KEY'],
+    columns: ['TIME', 'MS', 'PROTOCOL', 'COMMAND', 'BATCH', 'CLIENT', 'KEY'],
     rows: ({ requests }) =>
-      requests.map(({ time_ms, duration_ms, phase, command, batch, client, ...key }) => {
+      requests.map(({ time_ms, duration_ms, protocol, command, batch, client, ...key }) => {
         const time = new Date(time_ms).toISOString();
-        const cells = [time, duration_ms, phase, command, batch, client, keyCell(key)];
+        const cells = [time, duration_ms, protocol, command, batch, client, keyCell(key)];
         return { rank: time_ms, cells };
       }),
   },

@@ -34,9 +34,10 @@ function KeyName({ name }: { name: OptionalKey }) {
     <>
       <code>{printable(name.key_truncated ? `${key}…` : key)}</code>
       {database !== undefined && ` (database ${database})`}
+      {name.strong && ' (strong)'}
     </>
   );
-  return mayRead && !addressProblem({ ...name, key }) ? (
+  return mayRead && !name.strong && !addressProblem({ ...name, key }) ? (
     <a href={keyLink(key, database)}>{text}</a>
   ) : (
     text
@@ -106,7 +107,7 @@ const SLOW_REQUESTS = tabOf({
     { title: 'Command', cell: (row) => row.command },
     KEY,
     { title: 'Client', cell: (row) => printable(row.client, 40) },
-    { title: 'Phase', cell: (row) => row.phase },
+    { title: 'Protocol', cell: (row) => row.protocol },
     { title: 'Batch', kind: 'number', cell: (row) => formatCount(row.batch) },
     { title: 'Duration', kind: 'number', cell: (row) => formatMilliseconds(row.duration_ms) },
   ],

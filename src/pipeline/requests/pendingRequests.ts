@@ -45,6 +45,13 @@ export class CopyBuffer {
     return this.#end - length;
   }
 
+  /** Lengthens the allocation that ends at `end`, if it is the latest and there is room. */
+  tryExtend(end: number, length: number): boolean {
+    if (end !== this.#end || end + length > BUFFER_BYTES) return false;
+    this.#end += length;
+    return true;
+  }
+
   /** Gives back the end of the latest allocation. */
   trim(end: number): void {
     this.#end = end;
@@ -114,6 +121,18 @@ export class PendingRequests {
     this.#arrivedBytes = this.isEmpty ? length : this.#arrivedBytes + length;
     if (length <= MAX_COPY_BYTES) this.#buffer.bytes.set(frame, this.#append(length, arrivalMs));
     else for (let at = 0; isWellFramed(frame, at); ) at = this.#addHeads(frame, at, arrivalMs);
+  }
+
+  /** Adds a frame to the latest one, with which it has arrived, if they fit together. */
+  tryJoin(frame: Uint8Array): boolean {
+    const last = this.#last;
+    const { length } = frame;
+    if (last?.view !== this.#buffer.view || last.length + length > MAX_COPY_BYTES) return false;
+    if (!this.#buffer.tryExtend(last.start + last.length, length)) return false;
+    this.#buffer.bytes.set(frame, last.start + last.length);
+    last.length += length;
+    this.#arrivedBytes += length;
+    return true;
   }
 
   /** Copies some requests from `from` on without their values, and returns the offset after them. */

@@ -28,7 +28,12 @@ import {
   type SeriesName,
 } from './requestTable.js';
 
-const RESULTS: readonly number[] = [STATUS.OK, STATUS.NOT_FOUND, STATUS.EXISTS, STATUS.VERSION_MISMATCH];
+const RESULTS: readonly number[] = [
+  STATUS.OK,
+  STATUS.NOT_FOUND,
+  STATUS.EXISTS,
+  STATUS.VERSION_MISMATCH,
+];
 const REFUSALS: readonly number[] = [
   STATUS.UNAUTHENTICATED,
   STATUS.FORBIDDEN,
@@ -43,8 +48,7 @@ const REFUSALS: readonly number[] = [
 
 const OUTCOME_BY_STATUS = new Uint8Array(256).fill(OUTCOME.error);
 for (const { code } of STATUSES) {
-  if (RESULTS.includes(code))
-    OUTCOME_BY_STATUS[code] = OUTCOME.ok;
+  if (RESULTS.includes(code)) OUTCOME_BY_STATUS[code] = OUTCOME.ok;
   else if (REFUSALS.includes(code)) OUTCOME_BY_STATUS[code] = OUTCOME.refused;
 }
 

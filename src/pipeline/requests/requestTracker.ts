@@ -8,7 +8,7 @@
  */
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { commandOf, usesDatabase } from '../../protocol/commands.js';
-import { isWaitingLock } from '../../protocol/lock.js';
+import { isLockWait } from '../../protocol/lock.js';
 import { hitsOf, missesOf } from '../../protocol/resp/call.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -28,8 +28,8 @@ const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS, NAMESPACE_STRONG } = wir
 const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 const RESP_ERROR = '-'.charCodeAt(0);
 
-const byOpcode = (valueOf: (opcode: number) => number): Uint8Array =>
-  Uint8Array.from({ length: 256 }, (_, opcode) => valueOf(opcode));
+const byOpcode = (compute: (opcode: number) => number): Uint8Array =>
+  Uint8Array.from({ length: 256 }, (_, opcode) => compute(opcode));
 const HAS_DATABASE = byOpcode((opcode) => Number(usesDatabase(opcode)));
 const IS_LOOKUP = byOpcode((opcode) => Number(opcode === OP_GET || opcode === wire.OP_ELEMENTS));
 const FIELDS_BYTES = byOpcode((flags) => FIELD_BYTES * wire.fieldsIn(flags));
@@ -37,7 +37,7 @@ const FIELDS_BYTES = byOpcode((flags) => FIELD_BYTES * wire.fieldsIn(flags));
 /** A cursor on a copied request. Its key may be cut or, if it is malformed, missing. */
 class CopiedRequest {
   view: DataView = new DataView(new ArrayBuffer(0));
-  at = 0;
+  size = 0;
   opcode = 0;
   flags = 0;
   encoding = 0;
@@ -48,13 +48,13 @@ class CopiedRequest {
   moveTo({ view }: CopiedFrame, at: number): void {
     const flagsAndKeyLength = view.getInt32(at + REQUEST_FLAGS_AT, true);
     this.view = view;
-    this.at = at;
+    this.size = view.getInt32(at, true);
     this.opcode = view.getUint8(at + REQUEST_OPCODE_AT);
     this.flags = flagsAndKeyLength & 0xffff;
     this.encoding = view.getUint8(at + REQUEST_ENCODING_AT);
     this.isStrong = view.getUint16(at + REQUEST_NAMESPACE_AT, true) === NAMESPACE_STRONG;
     this.keyAt = at + REQUEST_HEADER_BYTES + (FIELDS_BYTES[this.flags & FIELD_FLAGS] as number);
-    this.keyEnd = Math.min(this.keyAt + (flagsAndKeyLength >>> 16), at + view.getInt32(at, true));
+    this.keyEnd = Math.min(this.keyAt + (flagsAndKeyLength >>> 16), at + this.size);
   }
 
   get database(): number {
@@ -88,8 +88,9 @@ const response = new ResponseReader();
 interface SlowCandidate {
   readonly series: Series;
   readonly durationMs: number;
-  readonly bytes: number;
-  readonly key: SampledKey | undefined;
+  readonly cost: number;
+  readonly frame: CopiedFrame;
+  readonly at: number;
 }
 
 export class RequestTracker {
@@ -117,7 +118,9 @@ export class RequestTracker {
     this.#checksTags = protocol === 'websocket';
   }
 
-  onFrame(frame: Uint8Array): void {
+  /** The frames of one tick share a time of arrival, because the clock costs more than the copy. */
+  onFrame(frame: Uint8Array, isSameTick: boolean): void {
+    if (isSameTick && this.pending.tryJoin(frame)) return;
     this.pending.add(frame, this.#recorder.clock.monotonicMs());
   }
 
@@ -186,7 +189,7 @@ export class RequestTracker {
       if (untilSample === 0) this.#sample(series, weight * responses);
       if (!this.#count(series)) continue;
       const durationMs = nowMs - frame.arrivalMs;
-      if (slowLog.isSlow(durationMs)) this.#onSlow(series, durationMs);
+      if (slowLog.isSlow(durationMs)) this.#onSlow(series, durationMs, frame);
       if (series !== run || durationMs !== runMs) {
         run?.time(runMs, runLength);
         run = series;
@@ -219,7 +222,7 @@ export class RequestTracker {
       if (hasReply && response.bytes[response.bodyAt] === RESP_ERROR) outcome = OUTCOME.error;
     }
     series.count(database, outcome);
-    return opcode !== OP_LOCK || !isWaitingLock(request);
+    return opcode !== OP_LOCK || !isLockWait(opcode, request.flags);
   }
 
   /**
@@ -240,24 +243,29 @@ export class RequestTracker {
   #sample(series: Series, weight: number): void {
     const { key, opcode } = request;
     const isKey = commandOf(opcode)?.key === 'required';
-    if (key !== undefined && isKey) this.#recorder.hotKeys.add(key, series.access === 'write', weight);
+    if (key !== undefined && isKey)
+      this.#recorder.hotKeys.add(key, series.access === 'write', weight);
   }
 
-  /** Keeps the request that has waited longest, and of those the one that moved the most data. */
-  #onSlow(series: Series, durationMs: number): void {
+  /**
+   * Keeps the request that has waited longest, and of those the likeliest cause: a scan or a clear,
+   * the last call, because a slow one ends its message, or else the one that moved the most data.
+   */
+  #onSlow(series: Series, durationMs: number, frame: CopiedFrame): void {
     const command = commandOf(request.opcode);
     if (command?.category === undefined) return;
     this.#slowCount++;
     const visitsManyKeys = command.key !== 'required' && command.access !== 'none';
-    const size = request.view.getInt32(request.at, true) + response.size;
-    const bytes = visitsManyKeys ? Number.POSITIVE_INFINITY : size;
+    const isCostly = visitsManyKeys || request.opcode === OP_CALL;
+    const cost = isCostly ? Number.MAX_SAFE_INTEGER : request.size + response.size;
     const known = this.#slowest;
-    if (known && (durationMs - known.durationMs || bytes - known.bytes || 0) <= 0) return;
-    this.#slowest = { series, durationMs, bytes, key: request.key };
+    if (known && (durationMs - known.durationMs || cost - known.cost) < 0) return;
+    this.#slowest = { series, durationMs, cost, frame, at: this.pending.at };
   }
 
-  #logSlowest({ series, durationMs, key }: SlowCandidate): void {
-    const details = { client: this.#client.label, batch: this.#slowCount, ...key };
+  #logSlowest({ series, durationMs, frame, at }: SlowCandidate): void {
+    request.moveTo(frame, at);
+    const details = { client: this.#client.label, batch: this.#slowCount, ...request.key };
     this.#recorder.slowLog.add(series, durationMs, details);
     this.#slowest = undefined;
     this.#slowCount = 0;

@@ -96,7 +96,12 @@ async function* scan(request: ScanRequest, call: GrpcCall): AsyncGenerator<objec
     if (refusal !== undefined) throw refusal;
     if (host.isDraining) throw new StatusError(STATUS.SHUTTING_DOWN);
     call.isRecorded = true;
-    const page = await host.scanPage(call.client, call.principal, { database, prefix, limit, cursor });
+    const page = await host.scanPage(call.client, call.principal, {
+      database,
+      prefix,
+      limit,
+      cursor,
+    });
     cursor = page.cursor ?? undefined;
     const keys = page.keys.map(({ key, key_base64 }) =>
       key_base64 === undefined ? Buffer.from(key) : Buffer.from(key_base64, 'base64'),

@@ -270,7 +270,8 @@ export class GrpcCall {
   /** The status with which to end the call. Counts it if it has not run. */
   failure(error: StatusError): ReturnType<typeof grpcStatusOf> {
     const request = this.isRecorded ? undefined : requestOfPath(this.options.path);
-    if (request !== undefined) this.owner.host.pipeline.recordFailure('grpc', request, error.status);
+    if (request !== undefined)
+      this.owner.host.pipeline.recordFailure('grpc', request, error.status);
     this.isRecorded = true;
     return grpcStatusOf(error);
   }

@@ -33,7 +33,8 @@ const OPCODE_BY_METHOD = new Map([
 
 /** The request that a call stands for; undefined unless it is for `Cache` or `Strong`. */
 export function requestOfPath(path: string): FailedRequest | undefined {
-  const [, service, method = ''] = /^\/orlop\.v1\.(Cache|Strong)\/(?:Batch)?(\w+)$/.exec(path) ?? [];
+  const [, service, method = ''] =
+    /^\/orlop\.v1\.(Cache|Strong)\/(?:Batch)?(\w+)$/.exec(path) ?? [];
   if (service === undefined) return undefined;
   return { opcode: OPCODE_BY_METHOD.get(method) ?? 0, isStrong: service === 'Strong' };
 }

@@ -106,7 +106,9 @@ function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void 
     reply({ succeeded, results });
   };
   call.isRecorded = true;
-  call.onClose = withoutCharge(() => pipeline.call(call.principal, frame, respond, undefined, call.client));
+  call.onClose = withoutCharge(() =>
+    pipeline.call(call.principal, frame, respond, undefined, call.client),
+  );
 }
 
 export function addStrongService(service: ServiceBuilder): void {

@@ -43,7 +43,7 @@ export function failureStatus(error: StatusError): number {
 
 function failureReply(error: unknown): Reply {
   if (!(error instanceof StatusError)) return statusReply('INTERNAL', messageOf(error));
-  return errorReply(failureStatus(error), error.code, error.message);
+  return { ...errorReply(failureStatus(error), error.code, error.message), code: error.status };
 }
 
 /** Returns undefined if the body is not valid UTF-8 JSON. An empty body is valid. */

@@ -59,7 +59,10 @@ function batch(call: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
     ...operationOf(kind, item),
     database,
   }));
-  const session = new OperationSession(pipeline, limits, principal, { protocol: 'http', label: 'http batch' });
+  const session = new OperationSession(pipeline, limits, principal, {
+    protocol: 'http',
+    label: 'http batch',
+  });
   if (tokenState !== undefined) tokenState.id = TOKEN_UPDATE_ID;
   session.tokenState = tokenState;
   try {

@@ -45,7 +45,11 @@ export interface ProtocolHost extends Readonly<ThreadServices> {
    * One page of the cluster's keys that the principal may read, recorded as a request of `client`.
    * Rejects with `StatusError`.
    */
-  scanPage(client: RecordedClient, principal: Principal, request: ScanPageRequest): Promise<KeyPage>;
+  scanPage(
+    client: RecordedClient,
+    principal: Principal,
+    request: ScanPageRequest,
+  ): Promise<KeyPage>;
   /** Rejects with `StatusError`. */
   clusterStatus(principal: Principal): Promise<StatusDocument>;
   /** Authorizes, runs and audits a change as its HTTP route does. Rejects with `StatusError`. */

@@ -94,7 +94,6 @@ const { callback: CALLBACK, part: PART } = REPLY_KIND;
 const partId = ({ first }: Parts, n: number): number =>
   (((first + n) & SEQUENCE_MASK) << KIND_BITS) | PART;
 
-
 /** Shared by a thread's sessions. Each submits its requests before another one adds any. */
 const frame = new FrameWriter(2 * FRAME_BYTES);
 

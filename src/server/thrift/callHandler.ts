@@ -98,7 +98,8 @@ export class CallHandler {
       const client = { protocol: 'thrift', label: this.#connection.label } as const;
       this.#host.scanPage(client, this.#session.principal, call.request).then(
         (page) => request.reply(scanReply(header, page)),
-        (error) => request.reply(errorReply(header, error instanceof StatusError ? error : INTERNAL)),
+        (error) =>
+          request.reply(errorReply(header, error instanceof StatusError ? error : INTERNAL)),
       );
     }
     return call?.type === 'login' ? this.#login(call.token, request) : undefined;

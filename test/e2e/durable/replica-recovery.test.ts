@@ -29,7 +29,9 @@ async function ownersOf(cluster: TestCluster, key: string): Promise<number[]> {
 /** Returns the number of increments that node `n` has executed locally. */
 async function localIncrements(cluster: TestCluster, n: number): Promise<number> {
   const text = await (await fetch(`${cluster.at(n).httpUrl}/metrics`)).text();
-  const lines = text.split('\n').filter((line) => /^orlop_operations_total.*"incr"/.test(line));
+  const lines = text
+    .split('\n')
+    .filter((line) => /^orlop_store_operations_total.*"incr"/.test(line));
   expect(lines.length).toBeGreaterThan(0);
   return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
 }

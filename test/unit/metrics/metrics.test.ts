@@ -1,13 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
+import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
+import { packFamilies, unpackFamilies } from '../../../src/metrics/aggregation.js';
 import { collectNodeMetrics, renderMetrics } from '../../../src/metrics/prometheus.js';
 import type { MetricSources } from '../../../src/metrics/snapshot.js';
 import { statsDocument } from '../../../src/metrics/stats.js';
 import { FULL, WalState } from '../../../src/persistence/wal/walState.js';
-import { COUNTER, HISTOGRAMS_AT, SharedState } from '../../../src/pipeline/counters.js';
+import { COUNTER, SharedState } from '../../../src/pipeline/counters.js';
+import { NO_DATABASE, OUTCOME } from '../../../src/pipeline/requests/requestTable.js';
 import { Store } from '../../../src/store/store.js';
 
 const MIB = 1024 * 1024;
+const GET = { protocol: 'http', command: 'get', access: 'read' } as const;
 
 function sources(): MetricSources {
   const store = Store.create({ memoryBytes: 16 * MIB, lanes: 2, maxValueBytes: MIB });
@@ -55,19 +59,61 @@ describe('the metrics page', () => {
 
   test('has cumulative histogram buckets', async () => {
     const from = sources();
-    from.shared.counters(0)[HISTOGRAMS_AT] = 1;
-    from.shared.counters(1)[HISTOGRAMS_AT + 1] = 2;
+    for (const [lane, durationMs] of [0.02, 0.04].entries()) {
+      from.shared
+        .requests(lane)
+        .series(GET)
+        .count(2, OUTCOME.hit, lane + 1);
+      from.shared
+        .requests(lane)
+        .series(GET)
+        .time(durationMs, lane + 1);
+    }
     const { body } = await renderMetrics(collectNodeMetrics(from));
-    const value = (part: string): string | undefined =>
-      new RegExp(`^orlop_request_duration_seconds_${part} (.*)$`, 'm').exec(body)?.[1];
-    expect(value('bucket\\{command="get",le="0.00001"\\}')).toBe('1');
-    expect(value('bucket\\{command="get",le="0.000025"\\}')).toBe('3');
-    expect(value('bucket\\{command="get",le="\\+Inf"\\}')).toBe('3');
-    expect(value('count\\{command="get"\\}')).toBe('3');
+    const labels = 'protocol="http",command="get",access="read"';
+    expect(body.split('\n')).toEqual(
+      expect.arrayContaining([
+        `orlop_requests_total{${labels},database="2",outcome="hit"} 3`,
+        `orlop_request_duration_seconds_bucket{${labels},le="0.000025"} 1`,
+        `orlop_request_duration_seconds_bucket{${labels},le="0.00005"} 3`,
+        `orlop_request_duration_seconds_bucket{${labels},le="+Inf"} 3`,
+        `orlop_request_duration_seconds_count{${labels}} 3`,
+      ]),
+    );
+  });
+
+  test('has no counter that falls when a hit turns out to be a miss', async () => {
+    const from = sources();
+    const series = from.shared.requests(0).series(GET);
+    const scrape = async () =>
+      /^orlop_hits_total (.*)$/m.exec((await renderMetrics(collectNodeMetrics(from))).body)?.[1];
+    series.count(0, OUTCOME.hit, 2);
+    expect(await scrape()).toBe('2');
+    series.turnHitIntoMiss(0);
+    expect([await scrape(), statsDocument(from).reads.hits]).toEqual(['2', 1]);
+    series.count(0, OUTCOME.hit, 2);
+    expect(await scrape()).toBe('3');
+  });
+
+  test('fits a response to a peer when hundreds of commands are in use', () => {
+    const from = sources();
+    for (let n = 0; n < 400; n++) {
+      const series = from.shared.requests(0).series({ ...GET, command: `command${n}` });
+      for (let database = 0; database <= NO_DATABASE; database++)
+        series.count(database, OUTCOME.ok, 7919 * n + database + 1);
+      series.time(n, 104_729 * n);
+    }
+    const families = collectNodeMetrics(from);
+    const packed = packFamilies(families);
+    expect(packed.length).toBeLessThan(RPC_BODY_MAX);
+    expect(unpackFamilies(packed)).toHaveLength(families.length);
+    expect(unpackFamilies(packed.slice(9))).toBeUndefined();
   });
 
   test('is well-formed: every sample belongs to a family with help and type', async () => {
-    const { body } = await renderMetrics(collectNodeMetrics(sources()));
+    const from = sources();
+    from.shared.requests(0).series(GET).count(0, OUTCOME.hit);
+    const { body } = await renderMetrics(collectNodeMetrics(from));
     const types = new Map([...body.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map(([, n, t]) => [n, t]));
     const lines = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
     expect(lines.length).toBeGreaterThan(100);

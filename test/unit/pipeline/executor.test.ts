@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { COUNTER } from '../../../src/pipeline/counters.js';
+import { readRequests, totalsOf } from '../../../src/pipeline/requests/requestStats.js';
 import type { Stage } from '../../../src/pipeline/stage.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
@@ -173,7 +174,7 @@ describe.each([1, 3])('the executor with %i arenas', (arenas) => {
     const session = harness.session();
     harness.pipeline.submit(session, frameOf(set(0, 'k', 'v'), get(1, 'k'), get(2, 'k')));
     harness.timers.runUntilIdle();
-    const histograms = harness.counters.slice(COUNTER.loopDelayMaxUs + 1);
+    const histograms = totalsOf(readRequests(harness.shared)).latency.buckets;
     expect(histograms.reduce((sum, count) => sum + count, 0)).toBe(3);
   });
 

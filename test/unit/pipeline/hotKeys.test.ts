@@ -1,16 +1,22 @@
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../../src/base/random.js';
-import { HotKeys } from '../../../src/pipeline/hotKeys.js';
 import { jsonKeyOfSample } from '../../../src/pipeline/sampledKey.js';
-import { BACKUP, CLIENT, PEER } from '../../../src/security/principal.js';
+import { requestFrame } from '../../../src/protocol/request.js';
+import { NAMESPACE_STRONG } from '../../../src/protocol/wire.js';
+import { PEER } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
-import { ManualTimers } from '../../support/manualTimers.js';
+import { CallFixture, call } from '../../support/callFixture.js';
+import { PipelineHarness } from '../../support/pipelineHarness.js';
 
-function create() {
-  const timers = new ManualTimers();
-  const hotKeys = new HotKeys(timers, seededRandom(1));
-  const send = (frame: Uint8Array, times: number, principal = CLIENT): void => {
-    for (let n = 0; n < times; n++) hotKeys.sample(principal, frame);
+function create(harness = new PipelineHarness()) {
+  const { timers, pipeline } = harness;
+  const { hotKeys } = harness.recorder;
+  const client = harness.session();
+  client.deliver = () => false;
+  const send = (frame: Uint8Array, times: number, session = client): void => {
+    for (let n = 0; n < times; n++) {
+      pipeline.submit(session, frame);
+      pipeline.flush();
+    }
   };
   const rateOf = (key: string, field: 'perSecond' | 'writesPerSecond' = 'perSecond'): number =>
     hotKeys.rates().reduce((sum, it) => sum + (it.key === key ? it[field] : 0), 0);
@@ -35,11 +41,12 @@ test('estimates rates, whatever the batching and among many cold keys', () => {
 });
 
 test('samples few frames under heavy load, without bias towards the start of a second', () => {
-  const { timers, hotKeys, send, rateOf } = create();
-  const early = frameOf(get(0, 'early'));
-  const late = frameOf(get(0, 'late'));
+  const { timers, hotKeys, rateOf } = create();
   for (let n = 0; n < 10; n++) {
-    send(n % 2 === 0 ? early : late, 200_000);
+    for (let frame = 0; frame < 200_000; frame++) {
+      const weight = hotKeys.weigh();
+      if (weight > 0) hotKeys.add({ key: n % 2 === 0 ? 'early' : 'late' }, false, weight);
+    }
     timers.advance(500);
   }
   expect(rateOf('early') / 200_000).toBeCloseTo(1, 0.5);
@@ -56,21 +63,41 @@ test('forgets a key after a minute', () => {
   expect(rateOf('a')).toBe(0);
 });
 
-test('ignores peers, backups, strong keys and malformed frames', () => {
-  const { hotKeys, send } = create();
+test('ignores peers and malformed frames', () => {
+  const harness = new PipelineHarness();
+  const { hotKeys, send } = create(harness);
   const frame = frameOf(set(0, 'key', 'value'));
-  send(frame, 100, PEER);
-  send(frame, 100, BACKUP);
-  send(frameOf({ ...get(0, 'key'), namespace: 1 }), 100);
+  send(frame, 100, harness.session(PEER));
   for (let length = 0; length < frame.length; length++) send(frame.subarray(0, length), 100);
   send(new Uint8Array(100), 100);
   expect(hotKeys.rates()).toEqual([]);
 });
 
+test('tells strong keys and databases apart', () => {
+  const { hotKeys, send } = create();
+  send(frameOf(get(0, 'key')), 200);
+  send(frameOf({ ...get(0, 'key'), namespace: NAMESPACE_STRONG }), 200);
+  send(requestFrame({ ...get(0, 'key'), database: 5 }), 200);
+  expect(hotKeys.rates().map(jsonKeyOfSample)).toEqual([
+    { key: 'key' },
+    { key: 'key', strong: true },
+    { key: 'key', database: 5 },
+  ]);
+});
+
+test('a call is a write only if it has a command that writes', async () => {
+  const f = await CallFixture.start();
+  for (let n = 0; n < 200; n++) f.run(call('hget read field'));
+  for (let n = 0; n < 200; n++) f.run(call('hset written field 1'));
+  const { rateOf } = create(f);
+  expect([rateOf('read') > 0, rateOf('read', 'writesPerSecond')]).toEqual([true, 0]);
+  expect(rateOf('written', 'writesPerSecond')).toBeGreaterThan(0);
+});
+
 test('keeps only the start of a long key', () => {
   const { hotKeys, send } = create();
   send(frameOf(get(0, 'k'.repeat(60_000))), 1);
-  expect(hotKeys.rates().map(({ key }) => jsonKeyOfSample(key))).toEqual([
+  expect(hotKeys.rates().map(({ key }) => jsonKeyOfSample({ key }))).toEqual([
     { key: 'k'.repeat(256), key_truncated: true },
   ]);
 });

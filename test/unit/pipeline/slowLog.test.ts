@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { HoldQueue } from '../../../src/pipeline/holdQueue.js';
-import { responseMessage } from '../../../src/protocol/response.js';
-import { OP_SCAN, OP_SET } from '../../../src/protocol/wire.js';
-import { LOCAL_REPLICA } from '../../../src/security/principal.js';
+import { requestFrame } from '../../../src/protocol/request.js';
+import { OP_SCAN } from '../../../src/protocol/wire.js';
+import { PEER } from '../../../src/security/principal.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness, SLOW_MS } from '../../support/pipelineHarness.js';
 
@@ -16,29 +16,41 @@ describe.each([1, 3])('the slow log with %i arenas', (arenas) => {
       timers.runUntilIdle();
     };
     tick(SLOW_MS - 1, frameOf(set(0, 'fast', 'x'.repeat(999))));
-    tick(SLOW_MS, frameOf(get(0, 'internal')), harness.session(LOCAL_REPLICA));
+    tick(SLOW_MS, frameOf(get(0, 'internal')), harness.session(PEER));
     expect(slowLog.entries).toEqual([]);
     tick(SLOW_MS, frameOf(get(0, 'a'), set(1, 'large', 'x'.repeat(99)), set(2, 'b', '')));
-    tick(25, frameOf(set(0, 'c', 'x'.repeat(99)), { id: 1, opcode: OP_SCAN, key: 'p' }));
+    tick(25, frameOf({ id: 1, opcode: OP_SCAN, key: 'p' }, set(0, 'c', 'x'.repeat(99))));
     expect(slowLog.entries).toMatchObject([
-      { command: 'set', key: 'large', batch: 3, duration_ms: SLOW_MS, phase: 'execution' },
+      { command: 'set', key: 'large', batch: 3, duration_ms: SLOW_MS },
       { command: 'scan', key: 'p', duration_ms: 25 },
+      // With several arenas, the response to a scan is a message of its own.
+      ...(arenas > 1 ? [{ command: 'set', key: 'c' }] : []),
     ]);
     for (let n = 0; n < 200; n++) tick(SLOW_MS, frameOf(get(0, `k${n}`)));
     expect([slowLog.entries.length, slowLog.entries.at(-1)?.key]).toEqual([128, 'k199']);
   });
 });
 
-test('the slow log has the responses that were held for long', () => {
+test('the slow log names a request that was held for long, with its database', () => {
   const harness = new PipelineHarness();
-  const queue = new HoldQueue(1000, () => false);
-  const responses = responseMessage({ id: 0, opcode: OP_SET, status: 0 });
+  const { pipeline, timers, slowLog } = harness;
+  const queue = pipeline.use((next) => {
+    const held = new HoldQueue(1000, next);
+    return {
+      held,
+      response(session, responses) {
+        held.push({ session, responses: responses.slice(), closeCode: 0 });
+        return false;
+      },
+    };
+  }).held;
   for (const heldMs of [SLOW_MS - 1, 40]) {
-    queue.push({ session: harness.session(), responses, closeCode: 0 });
-    harness.timers.advance(heldMs);
+    pipeline.submit(harness.session(), requestFrame({ ...set(0, 'held', ''), database: 3 }));
+    timers.runUntilIdle();
+    timers.advance(heldMs);
     queue.release((entry) => entry.responses);
   }
-  expect(harness.slowLog.entries).toMatchObject([
-    { phase: 'commit', command: 'set', duration_ms: 40 },
+  expect(slowLog.entries).toMatchObject([
+    { protocol: 'websocket', command: 'set', key: '\xff\x03held', duration_ms: 40 },
   ]);
 });

@@ -214,6 +214,20 @@ groups:
             {{ $value | humanize }} items per second, over three times as many as before.
           runbook_url: docs/guides/runbook.md#orlopevictionsurge
 
+      # A few failures among a few requests are noise, so it takes more than one per second.
+      - alert: OrlopRequestsFailing
+        expr: |
+          (sum by (cluster) (rate(orlop_requests_total{outcome=~"error|refused"}[5m])) > 1)
+            / sum by (cluster) (rate(orlop_requests_total[5m]))
+          > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value | humanizePercentage }} of the requests to {{ $labels.cluster }}
+            fail or are refused.
+          runbook_url: docs/guides/runbook.md#orloprequestsfailing
+
       # The ratio of a few reads is noise, so both periods need more than ten reads per second.
       - alert: OrlopHitRatioFalling
         expr: |

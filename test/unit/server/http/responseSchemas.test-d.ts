@@ -10,10 +10,7 @@ import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
 
 /** The types that are not derived from their schemas, by the names of those. */
 interface Documents {
-  /** The schema leaves the names of the commands open. */
-  Stats: Omit<StatsDocument, 'operations'> & {
-    operations: Record<string, StatsDocument['operations']['get']>;
-  };
+  Stats: StatsDocument;
   BackupSource: BackupSourceDocument;
   RestoreSummary: RestoreSummary;
 }

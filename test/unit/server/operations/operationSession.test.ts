@@ -28,7 +28,8 @@ const textOf = (result?: OperationResult): string => `${Buffer.from(result?.valu
 
 function setUp() {
   const { pipeline, timers } = new PipelineHarness();
-  const open = (): OperationSession => new OperationSession(pipeline, limits, CLIENT, { protocol: 'grpc', label: 'test' });
+  const open = (): OperationSession =>
+    new OperationSession(pipeline, limits, CLIENT, { protocol: 'grpc', label: 'test' });
   const session = open();
   const start = (operations: Operation[], on = session): Promise<OperationResult[]> =>
     new Promise((resolve) => on.execute(operations, {}, resolve));
