@@ -146,7 +146,8 @@ describe.each(CONSISTENCY_LEVELS)('at the level %s', (level) => {
     for (const { respPort } of servers) {
       const client = await RespClient.connect(respPort);
       await client.call('AUTH', ADMIN);
-      expect(await client.call('CONFIG', 'SET', 'consistency', level)).toBe('OK');
+      const setLevel = () => client.call('CONFIG', 'SET', 'consistency', level);
+      await waitFor(async () => expect(await setLevel()).toBe('OK'));
       await client.close();
     }
   });
