@@ -187,6 +187,10 @@ export class Pipeline {
     this.#recorder?.countFailure(protocol, request, status);
   }
 
+  recordLogin(protocol: Protocol, status: number): void {
+    this.#recorder?.countLogin(protocol, status);
+  }
+
   /** Counts a request that has exceeded its budget, and audits it if there is access control. */
   recordOverBudget(principal: Principal, action: string | undefined): void {
     if (principal instanceof ClientPrincipal) principal.recordRefusal('work', action);

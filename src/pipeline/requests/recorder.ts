@@ -15,6 +15,7 @@ import type { Clock } from '../../base/clock.js';
 import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { STATUS, STATUSES } from '../../protocol/status.js';
+import { OP_HELLO } from '../../protocol/wire.js';
 import { HotKeys } from '../hotKeys.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
@@ -101,6 +102,11 @@ export class RequestRecorder {
     const { opcode, isStrong, database } = request;
     const known = isDatabase(database) && !isStrong ? database : NO_DATABASE;
     this.native(protocol).of(opcode, isStrong).count(known, outcomeOf(status, false));
+  }
+
+  /** A login counts as `hello`. It is not timed, because a password is slow to verify on purpose. */
+  countLogin(protocol: Protocol, status: number): void {
+    this.native(protocol).of(OP_HELLO).count(NO_DATABASE, outcomeOf(status, false));
   }
 
   /** The counters of the commands of the command table. */

@@ -24,7 +24,7 @@ export interface RequestHeaders {
 
 export interface Reply {
   readonly status: number;
-  /** The `STATUS` that the reply stands for, if it is not a success. */
+  /** The `STATUS` that the reply stands for, unless it is a plain success. */
   readonly code?: number;
   readonly headers: readonly (readonly [name: string, value: string])[];
   /** Copied before `respond` returns, so it may be a view on shared memory. */

@@ -46,5 +46,5 @@ export function siblingsReply(response: ResponseReader): Reply {
   const context = parts === undefined ? '' : toBase64Url(parts.context);
   const siblings = storedValuesOf(parts?.siblings ?? []).map(siblingJson);
   const body = `{"context":"${context}","siblings":[${siblings.join()}]}\n`;
-  return { status: 200, headers: [['content-type', JSON_TYPE]], body };
+  return { status: 200, code: status, headers: [['content-type', JSON_TYPE]], body };
 }

@@ -28,6 +28,7 @@ const RUNS_QUEUED = 1 << 17;
 const INITIAL_SLOTS = 8;
 const NONE = -1;
 const UNRESERVED = -2;
+const QUEUED = -3;
 const ARRAY = '*'.charCodeAt(0);
 const LINE_FEED = '\n'.charCodeAt(0);
 /** An error's code, and the words that make it a refusal, are within this many bytes. */
@@ -54,7 +55,7 @@ export class CommandRecorder {
   #queued: number[] = [];
   #running: Map<number, number[]> | undefined;
   readonly #costliest = new CostliestCommand();
-  /** Its place, counted like `#first`. */
+  /** The place of its reply, counted like `#first`. A queued command gets that of its EXEC. */
   #costliestAt = NONE;
   #sample: HotKeySample | undefined;
 
@@ -117,6 +118,7 @@ export class CommandRecorder {
   /** The latest command has joined the open transaction. Call it before its reply is reserved. */
   onQueued(): void {
     this.#queued.push(this.#tag);
+    if (this.#costliestAt === UNRESERVED) this.#costliestAt = QUEUED;
     this.#tag &= ~(TO_COUNT | TO_TIME);
   }
 
@@ -126,11 +128,18 @@ export class CommandRecorder {
     this.#running ??= new Map();
     this.#running.set(this.#sequence, this.#queued);
     this.#queued = [];
+    if (this.#costliestAt === QUEUED) this.#costliestAt = this.#first + this.#length - 1;
     (this.#tags[this.#sequence & (this.#tags.length - 1)] as number) |= RUNS_QUEUED;
   }
 
   onDiscarded(): void {
     for (const tag of this.#queued.splice(0)) this.#count(tag, OUTCOME.canceled);
+    if (this.#costliestAt === QUEUED) this.#forgetCostliest();
+  }
+
+  #forgetCostliest(): void {
+    this.#costliestAt = NONE;
+    this.#costliest.clear();
   }
 
   /** The latest command has reserved its reply. */
@@ -235,10 +244,7 @@ export class CommandRecorder {
       if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
     }
     if (slow > 0) this.#logSlow(nowMs, end, slow);
-    if (this.#costliestAt >= 0 && this.#costliestAt < end) {
-      this.#costliestAt = NONE;
-      this.#costliest.clear();
-    }
+    if (this.#costliestAt >= 0 && this.#costliestAt < end) this.#forgetCostliest();
     this.#first = end;
     this.#length = unsent;
   }

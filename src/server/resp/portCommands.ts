@@ -47,7 +47,8 @@ export class PortCommand implements RecordedCommand {
     if (isExec || (group === 'scripting' && row.keys !== undefined)) this.lookups = 'nested';
     this.isTimed = name !== 'wait';
     this.native = NATIVE_COMMANDS.find((native) => native.name === name);
-    this.isCheap = this.native !== undefined || group === 'connection' || name === 'multi';
+    // EXEC takes the cost of its commands.
+    this.isCheap = this.native !== undefined || group === 'connection' || group === 'transactions';
   }
 
   firstKeyIn(args: CommandBytes): number {

@@ -131,7 +131,10 @@ export class CallHandler {
     this.#isAuthenticated = !(login instanceof Refusal);
     this.#credential = login instanceof Refusal ? login : token;
     if (login instanceof Refusal) this.#fail(request, { status: STATUS[login.status] });
-    else request.reply(voidReply(request.reader.header));
+    else {
+      this.#count(request, STATUS.OK);
+      request.reply(voidReply(request.reader.header));
+    }
   }
 
   #failMalformed(request: Request, error: unknown): void {
@@ -147,9 +150,10 @@ export class CallHandler {
     request.reply(errorReply(request.reader.header, failure));
   }
 
-  /** Counts a call that fails before it runs. Logins have counters of their own. */
+  /** Counts a login, or a call that fails before it runs. */
   #count({ reader: { header } }: Request, status: number): void {
-    if (header.name === 'login') return;
-    this.#host.pipeline.recordFailure('thrift', { opcode: opcodeOf(header.name) }, status);
+    const { pipeline } = this.#host;
+    if (header.name === 'login') pipeline.recordLogin('thrift', status);
+    else pipeline.recordFailure('thrift', { opcode: opcodeOf(header.name) }, status);
   }
 }

@@ -218,6 +218,7 @@ export class Connection extends Session {
         this.#isRenewing = false;
         if (this.#socket === undefined || this.isRevoked) return;
         this.principal = renewal.principal ?? this.principal;
+        pipeline.recordLogin('websocket', renewal.status);
         this.send(renewal.response);
       }),
     );
@@ -237,7 +238,8 @@ export class Connection extends Session {
     for (const frame of frames) this.receive(frame);
   }
 
-  #applyHandshake({ responses, accepted, closeCode, reason }: HandshakeResult): void {
+  #applyHandshake({ responses, loginStatus, accepted, closeCode, reason }: HandshakeResult): void {
+    if (loginStatus !== undefined) this.#deps.pipeline.recordLogin('websocket', loginStatus);
     if (accepted?.release !== undefined) this.onRelease(accepted.release);
     const bufferedBytes = this.#socket?.getBufferedAmount() ?? 0;
     if (bufferedBytes + responses.length > MAX_HANDSHAKE_UNREAD_BYTES) {

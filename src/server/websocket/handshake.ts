@@ -56,6 +56,8 @@ export interface Accepted {
 export interface HandshakeResult {
   /** Responses to send first. May be empty. */
   readonly responses: Uint8Array;
+  /** The status of a HELLO whose token has been checked, unless it is that of a node. */
+  readonly loginStatus?: number | undefined;
   /** Set if a HELLO succeeded. */
   readonly accepted?: Accepted;
   /**
@@ -72,6 +74,7 @@ export interface HandshakeResult {
 /** The outcome of a HELLO on a connection that has logged in. */
 export interface Renewal {
   readonly response: Uint8Array;
+  readonly status: number;
   /** Undefined after a refusal, which leaves the previous login in place. */
   readonly principal?: ClientPrincipal;
 }
@@ -157,6 +160,7 @@ export class Handshake {
     const { id, valueAt, end } = reader;
     const refuse = (status: number): Renewal => ({
       response: responseMessage({ id, opcode: OP_HELLO, status }),
+      status,
     });
     const status = validate(reader, frame, true);
     if (status !== STATUS.OK || this.#access === undefined)
@@ -166,7 +170,7 @@ export class Handshake {
     if (login instanceof Refusal) return refuse(STATUS[login.status]);
     const writer = new FrameWriter(256);
     encodeText(writer, id, OP_HELLO, this.#helloBody(login));
-    return { response: writer.frame(), principal: login };
+    return { response: writer.frame(), status: STATUS.OK, principal: login };
   }
 
   /** Audits a key exchange that failed, as with a wrong cluster key. */
@@ -209,7 +213,7 @@ export class Handshake {
       encodeResponse(writer, { id, opcode: OP_HELLO, status: STATUS[login.status] });
       const isTemporary = login.status !== 'UNAUTHENTICATED';
       const closeCode = isTemporary ? CLOSE_TOO_MANY : CLOSE_UNAUTHENTICATED;
-      return { responses: writer.frame(), closeCode };
+      return { responses: writer.frame(), loginStatus: STATUS[login.status], closeCode };
     }
     const isUser = login instanceof ClientPrincipal;
     const release = isUser ? this.#access?.openConnection(login) : undefined;
@@ -217,6 +221,7 @@ export class Handshake {
     encodeText(writer, id, OP_HELLO, this.#helloBody(login));
     return {
       responses: writer.frame(),
+      loginStatus: login === PEER ? undefined : STATUS.OK,
       accepted: { principal: login, name, rest, release },
       closeCode: 0,
     };

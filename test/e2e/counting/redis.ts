@@ -12,6 +12,7 @@ const PARTIAL = /the batch may have run in part/;
 const RELAY = 'return redis.pcall(unpack(ARGV))';
 /** The commands without key positions that use the selected database. */
 const IN_DATABASE = /^(exec|watch|scan|keys|randomkey|dbsize|flushdb)$/;
+const CHANGES_CONNECTION = /^(select|quit|reset|multi|watch|[ps]?subscribe)$/;
 
 function outcomeOf({ type, raw }: RespFrame): Outcome {
   if (type !== '-') return 'ok';
@@ -140,12 +141,15 @@ function serverCases(): (readonly [string, boolean, string])[] {
 export const REDIS_SERVER: Workload = {
   setup: () => [],
   async send(turn) {
+    let client = await connect(turn);
     for (const [name, hasDatabase, line] of [...serverCases(), ...INVALID]) {
-      const client = await connect(turn);
       const database: Database = hasDatabase ? turn.database : 'none';
       const [reply] = await client.pipeline([line.split(' ')]);
       turn.tally.add(name, database, outcomeOf(reply as RespFrame));
+      if (!CHANGES_CONNECTION.test(name)) continue;
       await client.close();
+      client = await connect(turn);
     }
+    await client.close();
   },
 };

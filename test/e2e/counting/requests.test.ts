@@ -11,6 +11,7 @@ import { KEYSPACE_COMMANDS } from '../../../src/redis/datatypes/commandTable.js'
 import { callRequest } from '../../support/calls.js';
 import { REDIS_CASES } from '../../support/redisCases.js';
 import { RespClient } from '../../support/respClient.js';
+import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { RawSocket } from '../support/rawSocket.js';
 import { RESP_PORT_FLAGS } from '../support/respPorts.js';
@@ -66,14 +67,14 @@ function expectCounted(tally: Tally, before: string, after: string): void {
   expect(growthOf('orlop_requests_total', SERIES)).toEqual(tally.requests);
   const lookups = ['hits', 'misses'].map((name) => growthOf(`orlop_${name}_total`)[''] ?? 0);
   if (tally.hasExactLookups) expect(lookups).toEqual([tally.hits, tally.misses]);
-  // A request that fails before it runs need not be timed, and neither is one that only waits.
+  // A request that fails before it runs need not be timed, and neither is a wait or a login.
   const timed = growthOf('orlop_request_duration_seconds_count', ['protocol', 'command']);
   for (const name of new Set(Object.keys(tally.requests).map((it) => it.split(' ', 2).join(' ')))) {
     const countOf = (outcomes: RegExp): number =>
       Object.entries(tally.requests)
         .filter(([series]) => series.startsWith(`${name} `) && outcomes.test(series))
         .reduce((sum, [, count]) => sum + count, 0);
-    const least = name === 'resp wait' ? 0 : countOf(/(hit|miss|ok)$/);
+    const least = /^resp wait|(socket|thrift) hello$/.test(name) ? 0 : countOf(/(hit|miss|ok)$/);
     expect(timed[name] ?? 0, name).toBeGreaterThanOrEqual(least);
     expect(timed[name] ?? 0, name).toBeLessThanOrEqual(countOf(/(hit|miss|ok|error|refused)$/));
   }
@@ -156,7 +157,12 @@ describe.each(CONSISTENCY_LEVELS)('at the level %s', (level) => {
     expectRoundCounted({ ...round, level, database }),
   );
 
-  it.each(Object.entries(REDIS_PATHS))('counts each Redis command on keys %s', (_, workload) =>
+  // The paths differ in how a command gets its reply, which the level does not change.
+  const everyPath = Object.entries(REDIS_PATHS);
+  const somePaths = everyPath.filter((_, n) => CONSISTENCY_LEVELS[n % 3] === level);
+  const paths = byTier({ ci: somePaths, nightly: everyPath });
+
+  it.each(paths)('counts each Redis command on keys %s', (_, workload) =>
     expectRoundCounted({ protocol: 'resp', workload, level, database }),
   );
 

@@ -143,8 +143,8 @@ export const THRIFT: Workload = {
     const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(cache))
       .filter((name) => name.startsWith('send_'))
       .map((name) => name.replace('send_', ''));
-    // Logins have counters of their own.
     await cache.login({ token: turn.token });
+    turn.tally.add('hello', 'none', 'ok');
     for (const method of methods)
       if (method !== 'login') await sendThrift(cache, turn, keys, method);
     socket.destroy();

@@ -96,7 +96,7 @@ it('counts the commands that never ran, or got no reply, as canceled', async () 
 
 it.each([
   [['get before', 'append slow x', 'set after a-longer-value-than-the-other'], 'append'],
-  [['multi', 'append slow x', 'exec'], 'append'],
+  [['multi', 'append slow x', 'exec'], 'exec'],
   [["eval redis.call('append',KEYS[1],1) 1 slow"], 'eval'],
 ])('times and logs a slow command of %j under its own name', async (lines, command) => {
   const node = newNode();
@@ -150,7 +150,8 @@ it('audits a refused command under its own name, not that of its native request'
   await send(...lines);
   const actions = () => recordRefusal.mock.calls.splice(0).map(([, action]) => action);
   expect(actions()).toEqual(lines.map((line) => line.split(' ')[0]));
+  await send('unwatch', 'multi', 'strlen own:a');
   vi.spyOn(principal, 'takeRequests').mockReturnValue(0);
-  await send('mget own:a own:b', 'strlen own:a', 'multi', 'strlen own:a', 'exec');
-  expect(actions()).toEqual(['mget', 'mget', 'strlen', 'exec']);
+  await send('exec', 'mget own:a own:b', 'strlen own:a');
+  expect(actions()).toEqual(['exec', 'mget', 'mget', 'strlen']);
 });
