@@ -77,6 +77,7 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
 }
 
 export const HTTP: Workload = {
+  protocol: 'http',
   setup: Keys.setup,
   async send(turn) {
     const keys = new Keys(turn.prefix);

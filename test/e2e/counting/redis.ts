@@ -90,6 +90,7 @@ function workloadOf(path: Path, cases = REDIS_CASES): Workload {
   const { tagOf = (n) => `{${n}}:`, prelude } = path;
   const casesOf = (prefix: string) => cases.map((one, n) => withKeys(one, prefix + tagOf(n)));
   return {
+    protocol: 'resp',
     setup: (prefix) => casesOf(prefix).flatMap(({ setup }) => setup),
     async send(turn) {
       const client = await connect(turn, path.portOf?.(turn));
@@ -108,18 +109,16 @@ const WITH_SEVERAL_KEYS = REDIS_CASES.filter(({ words }) => /K.*[JD]|D.*K/.test(
 
 export const REDIS_KEYS = workloadOf(DIRECT);
 
-export const REDIS_PATHS: Readonly<Record<string, Workload>> = {
-  'across slots': workloadOf({ ...DIRECT, ...WITHOUT_TAGS }, WITH_SEVERAL_KEYS),
-  'in MULTI': workloadOf(IN_MULTI),
-  'in MULTI across slots': workloadOf({ ...IN_MULTI, ...WITHOUT_TAGS }, WITH_SEVERAL_KEYS),
-  'in a script': workloadOf(IN_SCRIPT),
+/** The other ways in which a command on keys can run. */
+export const REDIS_PATHS: readonly Workload[] = [
+  workloadOf(IN_MULTI),
+  workloadOf(IN_SCRIPT),
   // Without a connection to redirect them to, RESP2 gets no invalidations.
-  'with tracking': workloadOf({ ...DIRECT, prelude: ['client', 'tracking', 'on', 'noloop'] }),
-  'on the cluster port': workloadOf({
-    ...DIRECT,
-    portOf: ({ server }) => respClusterPortOf(server),
-  }),
-};
+  workloadOf({ ...DIRECT, prelude: ['client', 'tracking', 'on', 'noloop'] }),
+  workloadOf({ ...DIRECT, ...WITHOUT_TAGS }, WITH_SEVERAL_KEYS),
+  workloadOf({ ...DIRECT, portOf: ({ server }) => respClusterPortOf(server) }),
+  workloadOf({ ...IN_MULTI, ...WITHOUT_TAGS }, WITH_SEVERAL_KEYS),
+];
 
 /** The name that is counted, whether it has a database, and the words. */
 const INVALID: readonly (readonly [string, boolean, string])[] = [
@@ -139,6 +138,7 @@ function serverCases(): (readonly [string, boolean, string])[] {
 }
 
 export const REDIS_SERVER: Workload = {
+  protocol: 'resp',
   setup: () => [],
   async send(turn) {
     let client = await connect(turn);

@@ -3,7 +3,7 @@
  * exactly those requests in the metrics of the node where they arrived. With two copies of each
  * key, one of the nodes forwards what the other two can answer.
  */
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../../src/base/consistencyLevel.js';
 import { COMMANDS } from '../../../src/protocol/commands.js';
 import { LEVEL_ALL } from '../../../src/protocol/wire.js';
@@ -21,7 +21,7 @@ import { TestCluster } from '../support/testCluster.js';
 import { HTTP, CASES as HTTP_CASES, KEY_ROUTES } from './http.js';
 import { REDIS_KEYS, REDIS_PATHS, REDIS_SERVER } from './redis.js';
 import { GRPC, THRIFT } from './rpc.js';
-import { Tally, type Workload } from './tally.js';
+import { Tally, type Turn, type Workload } from './tally.js';
 import { WEBSOCKET, CASES as WEBSOCKET_CASES } from './webSocket.js';
 
 const ADMIN = keyOf('admin');
@@ -89,7 +89,7 @@ async function prepare(commands: readonly (readonly string[])[], database: numbe
   const pending = new Map(requests.entries());
   await waitFor(async () => {
     for (const ids = [...pending.values()]; ids.length > 0; ) {
-      const window = ids.splice(0, 128);
+      const window = ids.splice(0, 512);
       socket.send(...window);
       for (const { id, status } of await socket.take(window.length))
         if (status === 0) pending.delete(id);
@@ -99,37 +99,39 @@ async function prepare(commands: readonly (readonly string[])[], database: numbe
   await socket.close();
 }
 
-interface Round {
-  readonly protocol: string;
-  readonly workload: Workload;
-  readonly level: ConsistencyLevel;
-  readonly database: number;
-  readonly user?: string;
+/** Redis commands name no level, and so have the default. */
+async function setDefaultLevel({ respPort }: TestServer, level: ConsistencyLevel): Promise<void> {
+  const client = await RespClient.connect(respPort);
+  await client.call('AUTH', ADMIN);
+  const setLevel = () => client.call('CONFIG', 'SET', 'consistency', level);
+  await waitFor(async () => expect(await setLevel()).toBe('OK'));
+  await client.close();
 }
 
-let rounds = 0;
+type Round = Pick<Turn, 'token' | 'level' | 'database'>;
 
-async function expectRoundCounted({ protocol, workload, user = 'admin', ...rest }: Round) {
-  rounds++;
-  const turns = servers.map((server, n) => {
-    const [token, prefix] = [keyOf(user), `${rounds}.${n}:`];
-    return { server, token, prefix, tally: new Tally(protocol), ...rest };
-  });
-  const setup = user === 'admin' ? turns.flatMap(({ prefix }) => workload.setup(prefix)) : [];
-  await prepare(setup, rest.database);
+/** The workloads run concurrently. The server commands come last, because FLUSHALL is among them. */
+async function expectRoundCounted(round: Round, workloads: readonly Workload[]): Promise<void> {
+  const turnOf = (server: TestServer, { protocol }: Workload, n: number): Turn => {
+    const prefix = `${round.level}.${servers.indexOf(server)}.${n}:`;
+    return { ...round, server, prefix, tally: new Tally(protocol) };
+  };
+  const turnsOf = (list: readonly Workload[]) =>
+    servers.flatMap((server) => list.map((it, n) => [it, turnOf(server, it, n)] as const));
+  const phases = [turnsOf(workloads), turnsOf([REDIS_SERVER])];
+  const setup = phases.flat().flatMap(([workload, { prefix }]) => workload.setup(prefix));
+  if (round.token === ADMIN) await prepare(setup, round.database);
+  await Promise.all(servers.map((server) => setDefaultLevel(server, round.level)));
   const before = await Promise.all(servers.map((server) => scrape(server)));
-  await Promise.all(turns.map((turn) => workload.send(turn)));
+  for (const phase of phases) await Promise.all(phase.map(([it, turn]) => it.send(turn)));
   const after = await Promise.all(servers.map((server) => scrape(server)));
-  for (const [n, { tally }] of turns.entries()) expectCounted(tally, `${before[n]}`, `${after[n]}`);
+  for (const [n, server] of servers.entries()) {
+    const turns = phases.flat().filter(([, turn]) => turn.server === server);
+    expectCounted(Tally.sum(turns.map(([, { tally }]) => tally)), `${before[n]}`, `${after[n]}`);
+  }
 }
 
-const WORKLOADS = Object.entries({
-  websocket: WEBSOCKET,
-  http: HTTP,
-  grpc: GRPC,
-  thrift: THRIFT,
-  resp: REDIS_KEYS,
-}).map(([protocol, workload]) => ({ protocol, workload }));
+const WORKLOADS = [WEBSOCKET, HTTP, GRPC, THRIFT, REDIS_KEYS];
 
 it('has a case for every command and route; the other tables generate theirs', () => {
   const sorted = (names: readonly string[]): string[] => [...new Set(names)].sort();
@@ -139,41 +141,16 @@ it('has a case for every command and route; the other tables generate theirs', (
   expect(namesOf(REDIS_CASES)).toEqual(namesOf(KEYSPACE_COMMANDS));
 });
 
-describe.each(CONSISTENCY_LEVELS)('at the level %s', (level) => {
-  const database = level === 'quorum' ? 5 : 0;
-
-  // Redis commands name no level, and so have the default.
-  beforeAll(async () => {
-    for (const { respPort } of servers) {
-      const client = await RespClient.connect(respPort);
-      await client.call('AUTH', ADMIN);
-      const setLevel = () => client.call('CONFIG', 'SET', 'consistency', level);
-      await waitFor(async () => expect(await setLevel()).toBe('OK'));
-      await client.close();
-    }
-  });
-
-  it.each(WORKLOADS)('counts each request of $protocol', (round) =>
-    expectRoundCounted({ ...round, level, database }),
-  );
-
+it.each(CONSISTENCY_LEVELS)('counts each request at the level %s', (level) => {
   // The paths differ in how a command gets its reply, which the level does not change.
-  const everyPath = Object.entries(REDIS_PATHS);
-  const somePaths = everyPath.filter((_, n) => CONSISTENCY_LEVELS[n % 3] === level);
-  const paths = byTier({ ci: somePaths, nightly: everyPath });
-
-  it.each(paths)('counts each Redis command on keys %s', (_, workload) =>
-    expectRoundCounted({ protocol: 'resp', workload, level, database }),
-  );
-
-  it('counts each other Redis command', () =>
-    expectRoundCounted({ protocol: 'resp', workload: REDIS_SERVER, level, database }));
+  const somePaths = REDIS_PATHS.filter((_, n) => CONSISTENCY_LEVELS[n % 3] === level);
+  const paths = byTier({ ci: somePaths, nightly: REDIS_PATHS });
+  const round = { token: ADMIN, level, database: level === 'quorum' ? 5 : 0 };
+  return expectRoundCounted(round, [...WORKLOADS, ...paths]);
 });
 
-it.each([...WORKLOADS, { protocol: 'resp', workload: REDIS_SERVER }])(
-  'counts each request of $protocol from a user without permissions',
-  (round) => expectRoundCounted({ ...round, level: 'one', database: 2, user: 'guest' }),
-);
+it('counts each request of a user without permissions', () =>
+  expectRoundCounted({ token: keyOf('guest'), level: 'one', database: 2 }, WORKLOADS));
 
 it('has the sum of all nodes in the metrics of the cluster', async () => {
   const requestsIn = (page: string): Counts => sumsOf(page, 'orlop_requests_total', SERIES);

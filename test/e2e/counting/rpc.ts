@@ -94,6 +94,7 @@ async function sendStrong(client: GrpcClient, turn: Turn, key: string, method: s
 }
 
 export const GRPC: Workload = {
+  protocol: 'grpc',
   setup: Keys.setup,
   async send(turn) {
     const client = new GrpcClient(`127.0.0.1:${turn.server.grpcPort}`, `Bearer ${turn.token}`);
@@ -136,6 +137,7 @@ async function sendThrift(cache: CacheClient, turn: Turn, keys: Keys, method: st
 }
 
 export const THRIFT: Workload = {
+  protocol: 'thrift',
   setup: Keys.setup,
   async send(turn) {
     const socket = connect(turn.server.thriftPort, '127.0.0.1');

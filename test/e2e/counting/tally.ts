@@ -20,6 +20,7 @@ export interface Turn {
 }
 
 export interface Workload {
+  readonly protocol: string;
   /** The Redis commands that prepare its keys, each with one key. */
   setup(prefix: string): (readonly string[])[];
   send(turn: Turn): Promise<void>;
@@ -42,6 +43,17 @@ export class Tally {
 
   constructor(protocol: string) {
     this.#protocol = protocol;
+  }
+
+  static sum(tallies: readonly Tally[]): Tally {
+    const sum = new Tally('');
+    for (const { requests, hits, misses, hasExactLookups } of tallies) {
+      for (const [series, count] of Object.entries(requests))
+        sum.requests[series] = (sum.requests[series] ?? 0) + count;
+      sum.addLookups(hits, misses);
+      sum.hasExactLookups &&= hasExactLookups;
+    }
+    return sum;
   }
 
   add(command: string, database: Database, outcome: Outcome): void {

@@ -128,6 +128,7 @@ function pipelineOf(keys: Keys): [Command, Case][] {
 }
 
 export const WEBSOCKET: Workload = {
+  protocol: 'websocket',
   setup: Keys.setup,
   async send(turn) {
     const socket = await RawSocket.open(turn.server.url);
