@@ -120,7 +120,7 @@ export class HttpRouter {
   handle(exchange: HttpExchange): void {
     const { access, reserve } = this.#deps;
     reserve.onRequest(exchange);
-    const routes = routesAt(exchange.path);
+    const routes = routesAt(isRootProbe(exchange) ? '/readyz' : exchange.path);
     this.#requests.onArrival(exchange, routeOf(exchange, routes));
     const caller = access && admitRequest(access, exchange);
     const { method, headers } = exchange;
@@ -263,12 +263,22 @@ export class HttpRouter {
 }
 
 function routeOf(exchange: HttpExchange, routes: readonly HttpRoute[]): HttpRoute | undefined {
-  const method = exchange.method === 'HEAD' ? 'GET' : exchange.method;
+  const isProbe = exchange.method === 'OPTIONS' && routes.some(isHealthCheck);
+  const method = isProbe || exchange.method === 'HEAD' ? 'GET' : exchange.method;
   return routes.find((candidate) => candidate.method === method);
 }
 
-function isMonitoring({ id, category }: HttpRoute): boolean {
-  return id === 'getLiveness' || id === 'getReadiness' || category === 'monitor';
+/** HAProxy's `option httpchk` uses the method OPTIONS and the path `/`, unless it names others. */
+function isRootProbe({ method, path }: HttpExchange): boolean {
+  return method === 'OPTIONS' && path === '/';
+}
+
+function isHealthCheck({ id }: HttpRoute): boolean {
+  return id === 'getLiveness' || id === 'getReadiness';
+}
+
+function isMonitoring(route: HttpRoute): boolean {
+  return isHealthCheck(route) || route.category === 'monitor';
 }
 
 function mayUseReserve(route: HttpRoute): boolean {
