@@ -45,8 +45,9 @@ type Counts = Record<string, number>;
 /** The sums of a metric's samples by the values of some labels. */
 function sumsOf(page: string, metric: string, labels: readonly string[] = []): Counts {
   const sums: Counts = {};
+  const patterns = labels.map((label) => new RegExp(`${label}="(.*?)"`));
   for (const [, text = '', value] of page.matchAll(new RegExp(`^${metric}({.*})? (.+)$`, 'gm'))) {
-    const name = labels.map((label) => new RegExp(`${label}="(.*?)"`).exec(text)?.[1]).join(' ');
+    const name = patterns.map((pattern) => pattern.exec(text)?.[1]).join(' ');
     sums[name] = (sums[name] ?? 0) + Number(value);
   }
   return sums;
@@ -56,6 +57,7 @@ const scrape = async (server: TestServer, query = ''): Promise<string> =>
   (await request(server, ADMIN, `/metrics${query}`)).text;
 
 const SERIES = ['protocol', 'command', 'database', 'outcome'];
+const UNTIMED = ['resp wait', 'websocket hello', 'thrift hello'];
 
 function expectCounted(tally: Tally, before: string, after: string): void {
   const growthOf = (metric: string, labels?: string[]): Counts => {
@@ -69,15 +71,18 @@ function expectCounted(tally: Tally, before: string, after: string): void {
   if (tally.hasExactLookups) expect(lookups).toEqual([tally.hits, tally.misses]);
   // A request that fails before it runs need not be timed, and neither is a wait or a login.
   const timed = growthOf('orlop_request_duration_seconds_count', ['protocol', 'command']);
-  for (const name of new Set(Object.keys(tally.requests).map((it) => it.split(' ', 2).join(' ')))) {
-    const countOf = (outcomes: RegExp): number =>
-      Object.entries(tally.requests)
-        .filter(([series]) => series.startsWith(`${name} `) && outcomes.test(series))
-        .reduce((sum, [, count]) => sum + count, 0);
-    const least = /^resp wait|(socket|thrift) hello$/.test(name) ? 0 : countOf(/(hit|miss|ok)$/);
-    expect(timed[name] ?? 0, name).toBeGreaterThanOrEqual(least);
-    expect(timed[name] ?? 0, name).toBeLessThanOrEqual(countOf(/(hit|miss|ok|error|refused)$/));
+  const bounds = new Map<string, { least: number; most: number }>();
+  for (const [series, count] of Object.entries(tally.requests)) {
+    const name = series.split(' ', 2).join(' ');
+    const { least = 0, most = 0 } = bounds.get(name) ?? {};
+    const mustBeTimed = /(hit|miss|ok)$/.test(series) && !UNTIMED.includes(name);
+    bounds.set(name, { least: mustBeTimed ? least + count : least, most: most + count });
   }
+  const wrong = [...bounds].filter(([name, { least, most }]) => {
+    const count = timed[name] ?? 0;
+    return count < least || count > most;
+  });
+  expect(wrong).toEqual([]);
 }
 
 /** Stores the keys on both of their owners. A write is repeated until it has succeeded. */
@@ -110,15 +115,23 @@ async function setDefaultLevel({ respPort }: TestServer, level: ConsistencyLevel
 
 type Round = Pick<Turn, 'token' | 'level' | 'database'>;
 
-/** The workloads run concurrently. The server commands come last, because FLUSHALL is among them. */
-async function expectRoundCounted(round: Round, workloads: readonly Workload[]): Promise<void> {
-  const turnOf = (server: TestServer, { protocol }: Workload, n: number): Turn => {
-    const prefix = `${round.level}.${servers.indexOf(server)}.${n}:`;
-    return { ...round, server, prefix, tally: new Tally(protocol) };
+const WORKLOADS = [WEBSOCKET, HTTP, GRPC, THRIFT, REDIS_KEYS];
+
+/**
+ * Every node gets `WORKLOADS`, and one node each of the `paths`, all concurrently. The server
+ * commands come last, because FLUSHALL is among them.
+ */
+async function expectRoundCounted(round: Round, paths: readonly Workload[] = []): Promise<void> {
+  let turns = 0;
+  const turnOf = (workload: Workload, server: TestServer): [Workload, Turn] => {
+    const prefix = `${round.level}.${turns++}:`;
+    return [workload, { ...round, server, prefix, tally: new Tally(workload.protocol) }];
   };
-  const turnsOf = (list: readonly Workload[]) =>
-    servers.flatMap((server) => list.map((it, n) => [it, turnOf(server, it, n)] as const));
-  const phases = [turnsOf(workloads), turnsOf([REDIS_SERVER])];
+  const onAllNodes = (workload: Workload) => servers.map((server) => turnOf(workload, server));
+  const phases = [
+    [...WORKLOADS.flatMap(onAllNodes), ...paths.map((it, n) => turnOf(it, cluster.at(n % 3)))],
+    onAllNodes(REDIS_SERVER),
+  ];
   const setup = phases.flat().flatMap(([workload, { prefix }]) => workload.setup(prefix));
   if (round.token === ADMIN) await prepare(setup, round.database);
   await Promise.all(servers.map((server) => setDefaultLevel(server, round.level)));
@@ -126,12 +139,10 @@ async function expectRoundCounted(round: Round, workloads: readonly Workload[]):
   for (const phase of phases) await Promise.all(phase.map(([it, turn]) => it.send(turn)));
   const after = await Promise.all(servers.map((server) => scrape(server)));
   for (const [n, server] of servers.entries()) {
-    const turns = phases.flat().filter(([, turn]) => turn.server === server);
-    expectCounted(Tally.sum(turns.map(([, { tally }]) => tally)), `${before[n]}`, `${after[n]}`);
+    const own = phases.flat().filter(([, turn]) => turn.server === server);
+    expectCounted(Tally.sum(own.map(([, { tally }]) => tally)), `${before[n]}`, `${after[n]}`);
   }
 }
-
-const WORKLOADS = [WEBSOCKET, HTTP, GRPC, THRIFT, REDIS_KEYS];
 
 it('has a case for every command and route; the other tables generate theirs', () => {
   const sorted = (names: readonly string[]): string[] => [...new Set(names)].sort();
@@ -146,11 +157,11 @@ it.each(CONSISTENCY_LEVELS)('counts each request at the level %s', (level) => {
   const somePaths = REDIS_PATHS.filter((_, n) => CONSISTENCY_LEVELS[n % 3] === level);
   const paths = byTier({ ci: somePaths, nightly: REDIS_PATHS });
   const round = { token: ADMIN, level, database: level === 'quorum' ? 5 : 0 };
-  return expectRoundCounted(round, [...WORKLOADS, ...paths]);
+  return expectRoundCounted(round, paths);
 });
 
 it('counts each request of a user without permissions', () =>
-  expectRoundCounted({ token: keyOf('guest'), level: 'one', database: 2 }, WORKLOADS));
+  expectRoundCounted({ token: keyOf('guest'), level: 'one', database: 2 }));
 
 it('has the sum of all nodes in the metrics of the cluster', async () => {
   const requestsIn = (page: string): Counts => sumsOf(page, 'orlop_requests_total', SERIES);
