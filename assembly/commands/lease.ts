@@ -4,7 +4,7 @@
  *
  * A lease is a tombstone of KIND_LEASE, and its version identifies it. Any write replaces it, and
  * so voids it. It may replace the tombstone of a delete, so it expires one grace period after the
- * lease ends. To the data log and to peers it is a delete. Both commands are counted as SET.
+ * lease ends. To the data log and to peers it is a delete. The store counts both as SET.
  */
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {

@@ -22,13 +22,27 @@ export interface LatencyHistogram {
   readonly sumUs: number;
 }
 
+/** The requests of a tick have the same latency, so the previous bucket is tried first. */
+let lastBucket = 1;
+const BOUNDS_US = Float64Array.from([
+  Number.NEGATIVE_INFINITY,
+  ...LATENCY_BOUNDS_US,
+  Number.POSITIVE_INFINITY,
+]);
+
 function bucketOf(latencyUs: number): number {
+  if (
+    latencyUs > (BOUNDS_US[lastBucket] as number) &&
+    latencyUs <= (BOUNDS_US[lastBucket + 1] as number)
+  )
+    return lastBucket;
   let low = 0;
   for (let high = LATENCY_BOUNDS_US.length; low < high; ) {
     const middle = (low + high) >> 1;
-    if (latencyUs > (LATENCY_BOUNDS_US[middle] as number)) low = middle + 1;
+    if (latencyUs > (BOUNDS_US[middle + 1] as number)) low = middle + 1;
     else high = middle;
   }
+  lastBucket = low;
   return low;
 }
 

@@ -34,6 +34,7 @@ import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import { LogWaker } from './logWaker.js';
+import type { RequestRecorder } from './requests/recorder.js';
 import type { Session } from './session.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
@@ -62,6 +63,7 @@ export interface ExecutorDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly counters: ThreadCounters;
+  readonly recorder?: RequestRecorder | undefined;
   /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
@@ -100,6 +102,8 @@ export class Executor {
   #waiterTimer: Timer | undefined;
   #inbox = { isExecuted: false };
   #arrivalMs = 0;
+  /** See `tickMs`; NaN until it is needed. */
+  #tickMs = Number.NaN;
   #scheduled = false;
   #failed = false;
   #running = false;
@@ -123,6 +127,16 @@ export class Executor {
   /** True when the inbox and the backlog are empty. */
   get idle(): boolean {
     return this.#lane.queuedBytes === 0 && this.#backlog.length === 0;
+  }
+
+  /**
+   * The monotonic time at which a frame counts as having arrived. The sockets of a tick were
+   * readable when it began, so its frames share one reading of the clock.
+   */
+  get tickMs(): number {
+    if (!this.#scheduled) return this.#deps.clock.monotonicMs();
+    if (Number.isNaN(this.#tickMs)) this.#tickMs = this.#deps.clock.monotonicMs();
+    return this.#tickMs;
   }
 
   /** The open sessions by slot, with gaps. */
@@ -275,6 +289,7 @@ export class Executor {
 
   #tick(): void {
     this.#scheduled = false;
+    this.#tickMs = Number.NaN;
     for (const waiter of this.#waiters) waiter.untilBytes ??= waiter.session.submittedBytes;
     if (this.#lane.queuedBytes === 0) this.#markDueWaiters();
     if (!this.idle) this.run();
@@ -334,15 +349,18 @@ export class Executor {
     const lane = this.#lane;
     this.#deps.onExecuted();
     let backpressured = false;
+    const executed = this.#deps.recorder?.executed;
+    executed?.begin(lane.summary);
     while (lane.next()) {
       const session = this.#slots[lane.messageConnection];
       if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
-      session.tracker?.onExecuted(responses, lane.summary);
+      if (executed !== undefined) executed.message = responses;
       if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
       session.pause();
       backpressured = true;
     }
+    if (executed !== undefined) executed.message = undefined;
     return backpressured;
   }
 

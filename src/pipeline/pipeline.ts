@@ -44,7 +44,6 @@ export interface PipelineDeps
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;
-  readonly recorder?: RequestRecorder | undefined;
 }
 
 const toSession: Deliver = (session, responses, closeCode) => {
@@ -145,7 +144,7 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
-    if (!session.isPeer) session.tracker?.onFrame(frame, session.inbox?.isExecuted === false);
+    if (!session.isPeer) session.tracker?.pending.add(frame, this.#executor.tickMs);
     const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#computed.submit(session, local);
   }

@@ -16,13 +16,16 @@ import { RequestIndex } from './requestIndex.js';
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { REQUEST_HEADER_BYTES: HEADER_BYTES, ID_AT } = wire;
 
-const BUFFER_BYTES = 256 * 1024;
+/** Room for the frames of a tick, which ends when the inbox of about 1 MiB is full. */
+const BUFFER_BYTES = 2 * 1024 * 1024;
 /** A larger frame is copied request by request, without the values. */
 const MAX_COPY_BYTES = 16 * 1024;
 /** The header, all optional fields, and as much of the key as the diagnostics keep. */
 const MAX_HEAD_BYTES = HEADER_BYTES + 8 * wire.FIELD_BYTES + SAMPLED_KEY_BYTES;
 /** The memory of a frame with a copy of its own, besides its bytes. */
 const FRAME_OVERHEAD_BYTES = 384;
+
+const NO_BYTES = new DataView(new ArrayBuffer(0));
 
 /** The buffer that the sessions of a thread share. */
 export class CopyBuffer {
@@ -64,22 +67,25 @@ export class CopyBuffer {
 
 /** Requests that arrived together. Their values may be missing, and long keys are cut. */
 export class CopiedFrame {
-  view: DataView;
-  start: number;
-  length: number;
+  view: DataView = NO_BYTES;
+  start = 0;
+  length = 0;
   /** On the monotonic clock. */
-  readonly arrivalMs: number;
+  arrivalMs = Number.NaN;
   /** The position of the cursor, from `start`. */
   cursor = 0;
   /** The number of its requests in the index, plus 1 until the cursor has passed it. */
   holds = 1;
   next: CopiedFrame | undefined = undefined;
 
-  constructor(view: DataView, start: number, length: number, arrivalMs: number) {
+  reset(view: DataView, start: number, length: number, arrivalMs: number): this {
     this.view = view;
     this.start = start;
     this.length = length;
     this.arrivalMs = arrivalMs;
+    this.cursor = 0;
+    this.holds = 1;
+    return this;
   }
 }
 
@@ -93,6 +99,8 @@ export class PendingRequests {
   #last: CopiedFrame | undefined;
   /** The first of them that is still in the shared buffer. */
   #firstShared: CopiedFrame | undefined;
+  /** Reused, because a new object in an old one costs a write barrier for each reference. */
+  #spare: CopiedFrame | undefined;
   #skipped: RequestIndex<CopiedFrame> | undefined;
   #arrivedBytes = 0;
   #ownBytes = 0;
@@ -119,19 +127,20 @@ export class PendingRequests {
   add(frame: Uint8Array, arrivalMs: number): void {
     const { length } = frame;
     this.#arrivedBytes = this.isEmpty ? length : this.#arrivedBytes + length;
+    if (this.#tryJoin(frame, arrivalMs)) return;
     if (length <= MAX_COPY_BYTES) this.#buffer.bytes.set(frame, this.#append(length, arrivalMs));
     else for (let at = 0; isWellFramed(frame, at); ) at = this.#addHeads(frame, at, arrivalMs);
   }
 
-  /** Adds a frame to the latest one, with which it has arrived, if they fit together. */
-  tryJoin(frame: Uint8Array): boolean {
+  /** Adds a frame to the latest one, if they have arrived together and fit together. */
+  #tryJoin(frame: Uint8Array, arrivalMs: number): boolean {
     const last = this.#last;
     const { length } = frame;
-    if (last?.view !== this.#buffer.view || last.length + length > MAX_COPY_BYTES) return false;
+    if (last?.arrivalMs !== arrivalMs || last.view !== this.#buffer.view) return false;
+    if (last.length + length > MAX_COPY_BYTES) return false;
     if (!this.#buffer.tryExtend(last.start + last.length, length)) return false;
     this.#buffer.bytes.set(frame, last.start + last.length);
     last.length += length;
-    this.#arrivedBytes += length;
     return true;
   }
 
@@ -154,7 +163,13 @@ export class PendingRequests {
 
   #append(length: number, arrivalMs: number): number {
     const start = this.#buffer.allocate(length);
-    const frame = new CopiedFrame(this.#buffer.view, start, length, arrivalMs);
+    const frame = (this.#spare ?? new CopiedFrame()).reset(
+      this.#buffer.view,
+      start,
+      length,
+      arrivalMs,
+    );
+    this.#spare = undefined;
     if (this.#last === undefined) this.#first = frame;
     else this.#last.next = frame;
     this.#last = frame;
@@ -213,8 +228,10 @@ export class PendingRequests {
 
   #release(frame: CopiedFrame): void {
     if (--frame.holds > 0) return;
-    if (frame.view === this.#buffer.view) this.#buffer.release();
-    else this.#ownBytes -= frame.length + FRAME_OVERHEAD_BYTES;
+    if (frame.view === this.#buffer.view) {
+      this.#buffer.release();
+      this.#spare = frame;
+    } else this.#ownBytes -= frame.length + FRAME_OVERHEAD_BYTES;
   }
 
   /** Forgets all requests, after `arrivalOfAll` has found them. */

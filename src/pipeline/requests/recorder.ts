@@ -15,6 +15,7 @@ import type { Clock } from '../../base/clock.js';
 import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { STATUS, STATUSES } from '../../protocol/status.js';
+import { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
@@ -75,7 +76,28 @@ export interface RecorderDeps {
   readonly slowlogThresholdMs?: number | undefined;
 }
 
+/** The message from the core that is being delivered. */
+export class ExecutedMessage {
+  /** Its summary applies only if the stages pass this very view on. */
+  message: Uint8Array | undefined = undefined;
+  summary = new MessageSummary();
+  /** When the core finished. All its messages share this reading of the monotonic clock. */
+  endMs = 0;
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Call before the messages of a lane, whose `summary` follows the current one. */
+  begin(summary: MessageSummary): void {
+    this.summary = summary;
+    this.endMs = this.#clock.monotonicMs();
+  }
+}
+
 export class RequestRecorder {
+  readonly executed: ExecutedMessage;
   readonly clock: Clock;
   readonly slowLog: SlowLog;
   readonly hotKeys: HotKeys;
@@ -87,6 +109,7 @@ export class RequestRecorder {
   constructor({ table, clock, random, slowlogThresholdMs }: RecorderDeps) {
     this.#table = table;
     this.clock = clock;
+    this.executed = new ExecutedMessage(clock);
     this.slowLog = new SlowLog(clock, slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
     this.hotKeys = new HotKeys(clock, random);
     this.hashSeed = random.below(2 ** 32);

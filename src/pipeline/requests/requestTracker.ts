@@ -100,8 +100,6 @@ export class RequestTracker {
   readonly #client: { readonly label: string };
   /** Only the native client takes several steps to read a tagged entry. */
   readonly #checksTags: boolean;
-  #summarized: Uint8Array | undefined;
-  #summary: MessageSummary | undefined;
   #slowest: SlowCandidate | undefined;
   #slowCount = 0;
 
@@ -118,26 +116,14 @@ export class RequestTracker {
     this.#checksTags = protocol === 'websocket';
   }
 
-  /** The frames of one tick share a time of arrival, because the clock costs more than the copy. */
-  onFrame(frame: Uint8Array, isSameTick: boolean): void {
-    if (isSameTick && this.pending.tryJoin(frame)) return;
-    this.pending.add(frame, this.#recorder.clock.monotonicMs());
-  }
-
-  /** The summary is used only if the stages pass this very message on at once. */
-  onExecuted(message: Uint8Array, summary: MessageSummary): void {
-    this.#summarized = message;
-    this.#summary = summary;
-  }
-
   /** Call just before the session gets a message. */
   onResponses(message: Uint8Array): void {
-    const summary = message === this.#summarized ? this.#summary : undefined;
-    this.#summarized = undefined;
     if (this.pending.isEmpty) return;
-    const nowMs = this.#recorder.clock.monotonicMs();
-    const weight = this.#recorder.hotKeys.weigh();
-    if (weight === 0 && summary !== undefined && this.#recordAll(summary, nowMs)) return;
+    const { executed, clock, hotKeys } = this.#recorder;
+    const isFromCore = message === executed.message;
+    const nowMs = isFromCore ? executed.endMs : clock.monotonicMs();
+    const weight = hotKeys.weigh();
+    if (isFromCore && weight === 0 && this.#recordAll(executed.summary, nowMs)) return;
     this.#recordEach(message, nowMs, weight);
   }
 

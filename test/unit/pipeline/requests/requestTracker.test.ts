@@ -107,8 +107,8 @@ test('responses may come in any order, with repeated ids, and after the buffer w
   const { pipeline } = harness;
   pipeline.use(() => ({ request: () => undefined }));
   const sessions = [harness.session(), harness.session()];
-  const requests = Array.from({ length: 3000 }, (_, n) => {
-    return { ...get(n % 1500, `key:${n}`.padEnd(200)), database: n % 3 };
+  const requests = Array.from({ length: 6000 }, (_, n) => {
+    return { ...get(n % 3000, `key:${n}`.padEnd(200)), database: n % 3 };
   });
   const respond = (ids: number[]): void => {
     const responses = ids.map((id) => responseMessage({ id, opcode: OP_GET, status: STATUS.OK }));
@@ -122,7 +122,7 @@ test('responses may come in any order, with repeated ids, and after the buffer w
   expect(sessions[0]?.pipelineBytes).toBeGreaterThan(0);
   const late = requests.filter((_, n) => n % 50 < 40).map(({ id }) => id);
   respond([9999, ...late.reverse()]);
-  expect(countsOf(harness)).toEqual({ 'get 0 hit': 2000, 'get 1 hit': 2000, 'get 2 hit': 2000 });
+  expect(countsOf(harness)).toEqual({ 'get 0 hit': 4000, 'get 1 hit': 4000, 'get 2 hit': 4000 });
   expect(sessions.map(({ pipelineBytes }) => pipelineBytes)).toEqual([0, 0]);
 });
 
