@@ -34,7 +34,7 @@ import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import { LogWaker } from './logWaker.js';
-import type { RequestRecorder } from './requests/recorder.js';
+import type { InboxRequests } from './requests/inboxRequests.js';
 import type { Session } from './session.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
@@ -63,7 +63,7 @@ export interface ExecutorDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly counters: ThreadCounters;
-  readonly recorder?: RequestRecorder | undefined;
+  readonly inboxRequests?: InboxRequests | undefined;
   /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
@@ -209,8 +209,13 @@ export class Executor {
   }
 
   #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
+    const lane = this.#lane;
+    const { inboxRequests } = this.#deps;
+    const at = inboxRequests?.beforePush(session, bytes) ? lane.queuedBytes : -1;
     session.inbox = this.#inbox;
-    return this.#lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
+    const isPushed = lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
+    if (isPushed && at >= 0) inboxRequests?.onPushed(session, at, lane.queuedBytes);
+    return isPushed;
   }
 
   /** Executes the queued frames now instead of at the end of the tick. */
@@ -320,6 +325,7 @@ export class Executor {
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
       const result = this.#lane.execute(clock.nowMs());
+      this.#deps.inboxRequests?.beginDelivery();
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
       this.#logWaker?.wakeIfNeeded();
@@ -349,18 +355,17 @@ export class Executor {
     const lane = this.#lane;
     this.#deps.onExecuted();
     let backpressured = false;
-    const executed = this.#deps.recorder?.executed;
-    executed?.begin(lane.summary);
+    const { inboxRequests } = this.#deps;
     while (lane.next()) {
       const session = this.#slots[lane.messageConnection];
       if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
-      if (executed !== undefined) executed.message = responses;
+      if (inboxRequests !== undefined) inboxRequests.message = responses;
       if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
       session.pause();
       backpressured = true;
     }
-    if (executed !== undefined) executed.message = undefined;
+    inboxRequests?.endDelivery();
     return backpressured;
   }
 

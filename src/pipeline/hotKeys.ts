@@ -40,6 +40,7 @@ export class HotKeys {
   readonly #clock: Clock;
   readonly #random: Random;
   #skip = 0;
+  #dueWeight = 0;
   #second = 0;
   #candidates = 0;
   #current = new Map<string, Count>();
@@ -58,6 +59,18 @@ export class HotKeys {
    * of them to `add`, with the result times their number as its weight.
    */
   weigh(): number {
+    const weight = this.#dueWeight || this.#draw();
+    this.#dueWeight = 0;
+    return weight;
+  }
+
+  /** Stands for a call of `weigh` that returns 0. If it returns false, `weigh` must follow. */
+  trySkip(): boolean {
+    this.#dueWeight ||= this.#draw();
+    return this.#dueWeight === 0;
+  }
+
+  #draw(): number {
     if (this.#skip-- > 0) return 0;
     this.#skip = this.#random.below(2 * FRAME_INTERVAL - 1);
     const thinning = this.#nextThinning();

@@ -29,28 +29,32 @@ import {
   type RecordedClient,
   type ResponseCallback,
 } from './localClient.js';
+import { InboxRequests } from './requests/inboxRequests.js';
 import { CopyBuffer } from './requests/pendingRequests.js';
 import type { FailedRequest, RequestRecorder } from './requests/recorder.js';
 import type { Protocol } from './requests/requestTable.js';
-import { RequestTracker } from './requests/requestTracker.js';
+import { RequestTracker, type TrackerDeps } from './requests/requestTracker.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
 import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
-  extends Omit<ExecutorDeps, 'deliver' | 'onExecuted' | 'onResumed'>,
+  extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
     Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot' | 'recordRefusal' | 'publisher'> {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;
+  readonly recorder?: RequestRecorder | undefined;
 }
 
-const toSession: Deliver = (session, responses, closeCode) => {
-  const { scanScope } = session;
-  session.tracker?.onResponses(responses);
-  return session.deliver(scanScope ? filterScans(responses, scanScope) : responses, closeCode);
-};
+function toSession(inbox: InboxRequests | undefined): Deliver {
+  return (session, responses, closeCode) => {
+    const { scanScope } = session;
+    if (!inbox?.tryRecord(session, responses)) session.tracker?.onResponses(responses);
+    return session.deliver(scanScope ? filterScans(responses, scanScope) : responses, closeCode);
+  };
+}
 
 export class Pipeline {
   readonly #executor: Executor;
@@ -59,12 +63,12 @@ export class Pipeline {
   readonly #turns: FairQueue;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
-  readonly #recorder: RequestRecorder | undefined;
-  readonly #copies = new CopyBuffer(() => this.sessions.map((it) => it?.tracker?.pending));
+  /** Absent if requests are not recorded. */
+  readonly #tracking: TrackerDeps | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
   /** The response stages in order, followed by the session. */
-  readonly #responsePath: Deliver[] = [toSession];
+  readonly #responsePath: Deliver[];
   #localClient: LocalClient | undefined;
 
   constructor(deps: PipelineDeps) {
@@ -72,9 +76,16 @@ export class Pipeline {
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.#turns = new FairQueue(deps.clock, deps.timers);
     this.#counters = deps.counters;
-    this.#recorder = deps.recorder;
+    const { recorder } = deps;
+    this.#tracking = recorder && {
+      recorder,
+      inbox: new InboxRequests(recorder, deps.lane),
+      buffer: new CopyBuffer(() => this.sessions.map((session) => session?.tracker?.pending)),
+    };
+    this.#responsePath = [toSession(this.#tracking?.inbox)];
     this.#executor = new Executor({
       ...deps,
+      inboxRequests: this.#tracking?.inbox,
       deliver: this.#responsePathFrom(0),
       onResumed: (session) => this.#computed.wake(session),
       onExecuted: () => {
@@ -128,8 +139,8 @@ export class Pipeline {
   open(session: Session): void {
     const { protocol } = session;
     session.memory = this.#memory;
-    if (protocol !== undefined && this.#recorder !== undefined)
-      session.tracker = new RequestTracker(this.#recorder, this.#copies, protocol, session);
+    if (protocol !== undefined && this.#tracking !== undefined)
+      session.tracker = new RequestTracker(this.#tracking, protocol, session);
     this.#executor.open(session);
   }
 
@@ -144,9 +155,11 @@ export class Pipeline {
 
   /** Takes a frame of whole requests. The bytes are copied if they are needed after the call. */
   submit(session: Session, frame: Uint8Array): void {
-    if (!session.isPeer) session.tracker?.pending.add(frame, this.#executor.tickMs);
+    const inbox = session.tracker && !session.isPeer ? this.#tracking?.inbox : undefined;
+    inbox?.onArrival(session, frame, this.#executor.tickMs);
     const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#computed.submit(session, local);
+    inbox?.copyArriving();
   }
 
   /** A new budget for work that a protocol or a service does for one request of `principal`. */
@@ -175,7 +188,7 @@ export class Pipeline {
 
   /** Counts a client's request that has failed before it could be submitted. */
   recordFailure(protocol: Protocol, request: FailedRequest, status: number): void {
-    this.#recorder?.countFailure(protocol, request, status);
+    this.#tracking?.recorder.countFailure(protocol, request, status);
   }
 
   /** Counts a request that has exceeded its budget, and audits it if there is access control. */

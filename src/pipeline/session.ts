@@ -33,6 +33,10 @@ export abstract class Session {
   protocol: Protocol | undefined;
   /** Set when a session with a `protocol` is opened. */
   tracker: RequestTracker | undefined;
+  /** See `InboxClient`. */
+  uncopiedBytes = 0;
+  uncopiedAt = 0;
+  uncopiedEnd = 0;
   /** Replaced when a connection authenticates. */
   principal: Principal;
   /** Its access has ended: it gets no messages, and new frames are dropped until it is closed. */

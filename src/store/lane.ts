@@ -250,6 +250,15 @@ export class Lane implements StoreLane {
     return result;
   }
 
+  /** Visits the frames that were pushed while `queuedBytes` went from `from` to `to`. */
+  forEachFrame(from: number, to: number, visit: (frame: Uint8Array) => void): void {
+    for (let at = this.#inboxAt + from; at < this.#inboxAt + to; ) {
+      const length = this.#words[(at >>> 2) + 1] ?? 0;
+      visit(new Uint8Array(this.buffer, at + DESCRIPTOR_BYTES, length));
+      at += DESCRIPTOR_BYTES + padded(length);
+    }
+  }
+
   #run(nowMs: number): ExecuteResult {
     try {
       return this.#core.execute(this.#inboxEnd, nowMs) as ExecuteResult;

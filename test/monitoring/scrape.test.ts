@@ -31,6 +31,12 @@ function edit(name: string, pattern: RegExp, replacement: string): void {
 
 beforeAll(async () => {
   cluster = await startMonitoredCluster(folder);
+  // The series of an outcome appears with its first request: here an error and a refusal.
+  for (const user of ['app', 'prometheus']) {
+    const headers = { authorization: `Bearer ${keyOf(user)}` };
+    const url = `${cluster.nodes.a.httpUrl}/v1/keys/key?unknown`;
+    await fetchTls(url, { ca: cluster.authority.cert }, { headers });
+  }
   cpSync(PROMETHEUS_FOLDER, folder.path, { recursive: true });
   folder.write('orlop/ca.pem', cluster.authority.cert);
   folder.write('orlop/api-key', `${keyOf('prometheus')}\n`);

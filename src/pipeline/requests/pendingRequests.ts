@@ -10,6 +10,7 @@ import { copyInto } from '../../base/byteRanges.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isWellFramed, valueOffsetOf } from '../../protocol/requestReader.js';
 import * as wire from '../../protocol/wire.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { SAMPLED_KEY_BYTES } from '../sampledKey.js';
 import { RequestIndex } from './requestIndex.js';
 
@@ -24,8 +25,6 @@ const MAX_COPY_BYTES = 16 * 1024;
 const MAX_HEAD_BYTES = HEADER_BYTES + 8 * wire.FIELD_BYTES + SAMPLED_KEY_BYTES;
 /** The memory of a frame with a copy of its own, besides its bytes. */
 const FRAME_OVERHEAD_BYTES = 384;
-
-const NO_BYTES = new DataView(new ArrayBuffer(0));
 
 /** The buffer that the sessions of a thread share. */
 export class CopyBuffer {
@@ -67,25 +66,22 @@ export class CopyBuffer {
 
 /** Requests that arrived together. Their values may be missing, and long keys are cut. */
 export class CopiedFrame {
-  view: DataView = NO_BYTES;
-  start = 0;
-  length = 0;
+  view: DataView;
+  start: number;
+  length: number;
   /** On the monotonic clock. */
-  arrivalMs = Number.NaN;
+  readonly arrivalMs: number;
   /** The position of the cursor, from `start`. */
   cursor = 0;
   /** The number of its requests in the index, plus 1 until the cursor has passed it. */
   holds = 1;
   next: CopiedFrame | undefined = undefined;
 
-  reset(view: DataView, start: number, length: number, arrivalMs: number): this {
+  constructor(view: DataView, start: number, length: number, arrivalMs: number) {
     this.view = view;
     this.start = start;
     this.length = length;
     this.arrivalMs = arrivalMs;
-    this.cursor = 0;
-    this.holds = 1;
-    return this;
   }
 }
 
@@ -99,8 +95,6 @@ export class PendingRequests {
   #last: CopiedFrame | undefined;
   /** The first of them that is still in the shared buffer. */
   #firstShared: CopiedFrame | undefined;
-  /** Reused, because a new object in an old one costs a write barrier for each reference. */
-  #spare: CopiedFrame | undefined;
   #skipped: RequestIndex<CopiedFrame> | undefined;
   #arrivedBytes = 0;
   #ownBytes = 0;
@@ -128,7 +122,8 @@ export class PendingRequests {
     const { length } = frame;
     this.#arrivedBytes = this.isEmpty ? length : this.#arrivedBytes + length;
     if (this.#tryJoin(frame, arrivalMs)) return;
-    if (length <= MAX_COPY_BYTES) this.#buffer.bytes.set(frame, this.#append(length, arrivalMs));
+    if (length <= MAX_COPY_BYTES)
+      copyShared(this.#buffer.bytes, this.#append(length, arrivalMs), frame);
     else for (let at = 0; isWellFramed(frame, at); ) at = this.#addHeads(frame, at, arrivalMs);
   }
 
@@ -139,7 +134,7 @@ export class PendingRequests {
     if (last?.arrivalMs !== arrivalMs || last.view !== this.#buffer.view) return false;
     if (last.length + length > MAX_COPY_BYTES) return false;
     if (!this.#buffer.tryExtend(last.start + last.length, length)) return false;
-    this.#buffer.bytes.set(frame, last.start + last.length);
+    copyShared(this.#buffer.bytes, last.start + last.length, frame);
     last.length += length;
     return true;
   }
@@ -163,13 +158,7 @@ export class PendingRequests {
 
   #append(length: number, arrivalMs: number): number {
     const start = this.#buffer.allocate(length);
-    const frame = (this.#spare ?? new CopiedFrame()).reset(
-      this.#buffer.view,
-      start,
-      length,
-      arrivalMs,
-    );
-    this.#spare = undefined;
+    const frame = new CopiedFrame(this.#buffer.view, start, length, arrivalMs);
     if (this.#last === undefined) this.#first = frame;
     else this.#last.next = frame;
     this.#last = frame;
@@ -228,10 +217,8 @@ export class PendingRequests {
 
   #release(frame: CopiedFrame): void {
     if (--frame.holds > 0) return;
-    if (frame.view === this.#buffer.view) {
-      this.#buffer.release();
-      this.#spare = frame;
-    } else this.#ownBytes -= frame.length + FRAME_OVERHEAD_BYTES;
+    if (frame.view === this.#buffer.view) this.#buffer.release();
+    else this.#ownBytes -= frame.length + FRAME_OVERHEAD_BYTES;
   }
 
   /** Forgets all requests, after `arrivalOfAll` has found them. */

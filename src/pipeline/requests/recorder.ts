@@ -15,7 +15,7 @@ import type { Clock } from '../../base/clock.js';
 import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { STATUS, STATUSES } from '../../protocol/status.js';
-import { MessageSummary } from '../../store/lane.js';
+import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
@@ -76,28 +76,7 @@ export interface RecorderDeps {
   readonly slowlogThresholdMs?: number | undefined;
 }
 
-/** The message from the core that is being delivered. */
-export class ExecutedMessage {
-  /** Its summary applies only if the stages pass this very view on. */
-  message: Uint8Array | undefined = undefined;
-  summary = new MessageSummary();
-  /** When the core finished. All its messages share this reading of the monotonic clock. */
-  endMs = 0;
-  readonly #clock: Clock;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Call before the messages of a lane, whose `summary` follows the current one. */
-  begin(summary: MessageSummary): void {
-    this.summary = summary;
-    this.endMs = this.#clock.monotonicMs();
-  }
-}
-
 export class RequestRecorder {
-  readonly executed: ExecutedMessage;
   readonly clock: Clock;
   readonly slowLog: SlowLog;
   readonly hotKeys: HotKeys;
@@ -109,7 +88,6 @@ export class RequestRecorder {
   constructor({ table, clock, random, slowlogThresholdMs }: RecorderDeps) {
     this.#table = table;
     this.clock = clock;
-    this.executed = new ExecutedMessage(clock);
     this.slowLog = new SlowLog(clock, slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
     this.hotKeys = new HotKeys(clock, random);
     this.hashSeed = random.below(2 ** 32);
@@ -118,6 +96,11 @@ export class RequestRecorder {
   /** The counters of a command. The lookup is slow, so keep the result. */
   series(name: SeriesName): Series {
     return this.#table.series(name);
+  }
+
+  /** Whether a summary tells all that is to be recorded about its requests. */
+  canRecordWhole({ databases }: MessageSummary, durationMs: number): boolean {
+    return (databases & (databases - 1)) === 0 && !this.slowLog.isSlow(durationMs);
   }
 
   countFailure(protocol: Protocol, request: FailedRequest, status: number): void {

@@ -2,9 +2,7 @@
  * Records the native requests of one client session, between `Pipeline.submit` and the delivery of
  * their responses. It sees neither the stages in between nor the work that they cause, so each
  * request is counted once and timed whole, whichever way it takes.
- *
- * A message from the core comes with a summary. If that covers all the session's pending requests,
- * they are counted from it, and no request or response is looked at.
+ * `inboxRequests.ts` is the fast path.
  */
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { commandOf, usesDatabase } from '../../protocol/commands.js';
@@ -16,6 +14,7 @@ import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
 import * as wire from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
 import { type SampledKey, sampledKey } from '../sampledKey.js';
+import type { InboxClient, InboxRequests } from './inboxRequests.js';
 import type { NativeSeries } from './nativeSeries.js';
 import { type CopiedFrame, type CopyBuffer, PendingRequests } from './pendingRequests.js';
 import { outcomeOf, type RequestRecorder } from './recorder.js';
@@ -25,7 +24,7 @@ import { NO_DATABASE, OUTCOME, type Protocol, type Series } from './requestTable
 const { OP_GET, OP_SET, OP_CALL, OP_CLEAR, OP_FILL, OP_LEASE, OP_LOCK, TYPE_TAGGED } = wire;
 const { REQUEST_OPCODE_AT, REQUEST_NAMESPACE_AT, REQUEST_FLAGS_AT, REQUEST_ENCODING_AT } = wire;
 const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS, NAMESPACE_STRONG } = wire;
-const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
+const { miss: MISS, ok: OK } = OUTCOME;
 const RESP_ERROR = '-'.charCodeAt(0);
 
 const byOpcode = (compute: (opcode: number) => number): Uint8Array =>
@@ -93,22 +92,28 @@ interface SlowCandidate {
   readonly at: number;
 }
 
+/** Shared by the trackers of a thread. */
+export interface TrackerDeps {
+  readonly recorder: RequestRecorder;
+  readonly buffer: CopyBuffer;
+  readonly inbox: InboxRequests;
+}
+
+type TrackedClient = InboxClient & { readonly label: string };
+
 export class RequestTracker {
   readonly pending: PendingRequests;
   readonly #recorder: RequestRecorder;
   readonly #series: NativeSeries;
-  readonly #client: { readonly label: string };
+  readonly #inbox: InboxRequests;
+  readonly #client: TrackedClient;
   /** Only the native client takes several steps to read a tagged entry. */
   readonly #checksTags: boolean;
   #slowest: SlowCandidate | undefined;
   #slowCount = 0;
 
-  constructor(
-    recorder: RequestRecorder,
-    buffer: CopyBuffer,
-    protocol: Protocol,
-    client: { readonly label: string },
-  ) {
+  constructor({ recorder, buffer, inbox }: TrackerDeps, protocol: Protocol, client: TrackedClient) {
+    this.#inbox = inbox;
     this.pending = new PendingRequests(buffer, recorder.hashSeed);
     this.#recorder = recorder;
     this.#series = recorder.native(protocol);
@@ -118,17 +123,20 @@ export class RequestTracker {
 
   /** Call just before the session gets a message. */
   onResponses(message: Uint8Array): void {
+    const inbox = this.#inbox;
+    inbox.copy(this.#client);
     if (this.pending.isEmpty) return;
-    const { executed, clock, hotKeys } = this.#recorder;
-    const isFromCore = message === executed.message;
-    const nowMs = isFromCore ? executed.endMs : clock.monotonicMs();
+    const { clock, hotKeys } = this.#recorder;
+    const isFromCore = message === inbox.message;
+    const nowMs = isFromCore ? inbox.endMs : clock.monotonicMs();
     const weight = hotKeys.weigh();
-    if (isFromCore && weight === 0 && this.#recordAll(executed.summary, nowMs)) return;
+    if (isFromCore && weight === 0 && this.#recordAll(inbox.summary, nowMs)) return;
     this.#recordEach(message, nowMs, weight);
   }
 
   /** Counts the requests that will get no response. */
   onClose(): void {
+    this.#inbox.copy(this.#client);
     if (this.pending.isEmpty) return;
     this.pending.takeAll((frame) => {
       request.moveTo(frame, this.pending.at);
@@ -137,22 +145,10 @@ export class RequestTracker {
   }
 
   #recordAll(summary: MessageSummary, nowMs: number): boolean {
-    const { databases, requestBytes, misses, counts } = summary;
-    const durationMs = nowMs - this.pending.arrivalOfAll(requestBytes);
-    if (Number.isNaN(durationMs) || this.#recorder.slowLog.isSlow(durationMs)) return false;
-    if ((databases & (databases - 1)) !== 0) return false;
-    const database = 31 - Math.clz32(databases);
-    for (let n = 0; n < counts.length; n++) {
-      const count = counts[n] as number;
-      if (count === 0) continue;
-      const series = this.#series.of(OP_GET + n);
-      series.time(durationMs, count);
-      if (n > 0) series.count(database, OK, count);
-      else {
-        series.count(database, HIT, count - misses);
-        series.count(database, MISS, misses);
-      }
-    }
+    const durationMs = nowMs - this.pending.arrivalOfAll(summary.requestBytes);
+    if (Number.isNaN(durationMs) || !this.#recorder.canRecordWhole(summary, durationMs))
+      return false;
+    this.#series.recordWhole(summary, durationMs);
     this.pending.dropAll();
     return true;
   }

@@ -19,12 +19,12 @@ describe.each([1, 3])('the slow log with %i arenas', (arenas) => {
     tick(SLOW_MS, frameOf(get(0, 'internal')), harness.session(PEER));
     expect(slowLog.entries).toEqual([]);
     tick(SLOW_MS, frameOf(get(0, 'a'), set(1, 'large', 'x'.repeat(99)), set(2, 'b', '')));
-    tick(25, frameOf({ id: 1, opcode: OP_SCAN, key: 'p' }, set(0, 'c', 'x'.repeat(99))));
+    tick(25, frameOf(set(0, 'c', 'x'.repeat(99)), { id: 1, opcode: OP_SCAN, key: 'p' }));
     expect(slowLog.entries).toMatchObject([
       { command: 'set', key: 'large', batch: 3, duration_ms: SLOW_MS },
-      { command: 'scan', key: 'p', duration_ms: 25 },
       // With several arenas, the response to a scan is a message of its own.
       ...(arenas > 1 ? [{ command: 'set', key: 'c' }] : []),
+      { command: 'scan', key: 'p', duration_ms: 25 },
     ]);
     for (let n = 0; n < 200; n++) tick(SLOW_MS, frameOf(get(0, `k${n}`)));
     expect([slowLog.entries.length, slowLog.entries.at(-1)?.key]).toEqual([128, 'k199']);

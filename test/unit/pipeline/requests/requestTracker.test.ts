@@ -80,9 +80,11 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
 
   test('frames of plain requests are counted and timed whole', () => {
     const harness = new PipelineHarness(arenas);
+    vi.spyOn(harness.recorder.hotKeys, 'trySkip').mockReturnValue(true);
     vi.spyOn(harness.recorder.hotKeys, 'weigh').mockReturnValue(0);
+    const add = vi.spyOn(PendingRequests.prototype, 'add');
     const take = vi.spyOn(PendingRequests.prototype, 'take');
-    onTestFinished(() => take.mockRestore());
+    onTestFinished(() => void vi.restoreAllMocks());
     const session = harness.session();
     const inDatabase = (...requests: Request[]) =>
       frameOf(requests.map((request) => ({ ...request, database: 2 })));
@@ -91,6 +93,7 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
     harness.timers.advance(3);
     harness.timers.runUntilIdle();
     expect(take).not.toHaveBeenCalled();
+    expect(add).toHaveBeenCalledTimes(arenas === 1 ? 0 : 2);
     expect(countsOf(harness)).toEqual({
       'get 2 hit': 1,
       'get 2 miss': 1,
@@ -124,6 +127,19 @@ test('responses may come in any order, with repeated ids, and after the buffer w
   respond([9999, ...late.reverse()]);
   expect(countsOf(harness)).toEqual({ 'get 0 hit': 4000, 'get 1 hit': 4000, 'get 2 hit': 4000 });
   expect(sessions.map(({ pipelineBytes }) => pipelineBytes)).toEqual([0, 0]);
+});
+
+test('a frame is not lost when a delivery reuses the inbox', () => {
+  const harness = new PipelineHarness();
+  const [first, second] = [harness.session(), harness.session()];
+  const overwriting = frameOf([set(0, 'other', 'x'.repeat(200))]);
+  first.deliver = () => {
+    harness.pipeline.submit(harness.session(), overwriting);
+    return false;
+  };
+  harness.pipeline.submit(first, frameOf([get(0, 'a')]));
+  run(harness, [{ ...get(0, 'a'), database: 4 }, get(1, 'a')], second);
+  expect(countsOf(harness)).toEqual({ 'get 0 miss': 2, 'get 4 miss': 1, 'set 0 ok': 1 });
 });
 
 test('refused, invalid and abandoned requests are counted, and those of peers are not', () => {
