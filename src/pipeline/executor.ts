@@ -33,6 +33,7 @@ import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import { LogWaker } from './logWaker.js';
+import type { InboxRequests } from './requests/inboxRequests.js';
 import type { Session } from './session.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
@@ -60,6 +61,7 @@ export interface ExecutorDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly counters: ThreadCounters;
+  readonly inboxRequests?: InboxRequests | undefined;
   /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
@@ -98,6 +100,8 @@ export class Executor {
   #waiterTimer: Timer | undefined;
   #inbox = { isExecuted: false };
   #arrivalMs = 0;
+  /** See `tickMs`; NaN until it is needed. */
+  #tickMs = Number.NaN;
   #scheduled = false;
   #failed = false;
   #running = false;
@@ -121,6 +125,16 @@ export class Executor {
   /** True when the inbox and the backlog are empty. */
   get idle(): boolean {
     return this.#lane.queuedBytes === 0 && this.#backlog.length === 0;
+  }
+
+  /**
+   * The monotonic time at which a frame counts as having arrived. The sockets of a tick were
+   * readable when it began, so its frames share one reading of the clock.
+   */
+  get tickMs(): number {
+    if (!this.#scheduled) return this.#deps.clock.monotonicMs();
+    if (Number.isNaN(this.#tickMs)) this.#tickMs = this.#deps.clock.monotonicMs();
+    return this.#tickMs;
   }
 
   /** The open sessions by slot, with gaps. */
@@ -193,8 +207,13 @@ export class Executor {
   }
 
   #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
+    const lane = this.#lane;
+    const { inboxRequests } = this.#deps;
+    const at = inboxRequests?.beforePush(session, bytes) ? lane.queuedBytes : -1;
     session.inbox = this.#inbox;
-    return this.#lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
+    const isPushed = lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
+    if (isPushed && at >= 0) inboxRequests?.onPushed(session, at, lane.queuedBytes);
+    return isPushed;
   }
 
   /** Executes the queued frames now instead of at the end of the tick. */
@@ -273,6 +292,7 @@ export class Executor {
 
   #tick(): void {
     this.#scheduled = false;
+    this.#tickMs = Number.NaN;
     for (const waiter of this.#waiters) waiter.untilBytes ??= waiter.session.submittedBytes;
     if (this.#lane.queuedBytes === 0) this.#markDueWaiters();
     if (!this.idle) this.run();
@@ -303,6 +323,7 @@ export class Executor {
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
       const result = this.#lane.execute(clock.nowMs());
+      this.#deps.inboxRequests?.beginDelivery();
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
       this.#logWaker?.wakeIfNeeded();
@@ -332,15 +353,17 @@ export class Executor {
     const lane = this.#lane;
     this.#deps.onExecuted();
     let backpressured = false;
+    const { inboxRequests } = this.#deps;
     while (lane.next()) {
       const session = this.#slots[lane.messageConnection];
       if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
-      session.tracker?.onExecuted(responses, lane.summary);
+      if (inboxRequests !== undefined) inboxRequests.message = responses;
       if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
       session.pause();
       backpressured = true;
     }
+    inboxRequests?.endDelivery();
     return backpressured;
   }
 

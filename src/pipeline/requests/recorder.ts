@@ -16,6 +16,7 @@ import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { STATUS, STATUSES } from '../../protocol/status.js';
 import { OP_HELLO } from '../../protocol/wire.js';
+import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
@@ -96,6 +97,11 @@ export class RequestRecorder {
   /** The counters of a command. The lookup is slow, so keep the result. */
   series(name: SeriesName): Series {
     return this.#table.series(name);
+  }
+
+  /** Whether a summary tells all that is to be recorded about its requests. */
+  canRecordWhole({ databases }: MessageSummary, durationMs: number): boolean {
+    return (databases & (databases - 1)) === 0 && !this.slowLog.isSlow(durationMs);
   }
 
   countFailure(protocol: Protocol, request: FailedRequest, status: number): void {

@@ -12,10 +12,6 @@ const KINDS = new Uint8Array(256);
 for (const type of '$=') KINDS[type.charCodeAt(0)] = BLOB;
 for (const type of '*~>%') KINDS[type.charCodeAt(0)] = AGGREGATE;
 
-export function isErrorReply(bytes: Uint8Array, at: number): boolean {
-  return bytes[at] === MINUS;
-}
-
 /** The offset after the reply that starts at `start`. */
 export function replyEnd(bytes: Uint8Array, start: number): number {
   let at = start;

@@ -8,27 +8,25 @@
  */
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
-import { NO_DATABASE, OUTCOME, type Outcome } from '../../pipeline/requests/requestTable.js';
+import { OUTCOME, type Outcome } from '../../pipeline/requests/requestTable.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';
 import { errorCodeOf } from '../../protocol/resp/errorCodes.js';
-import { isErrorReply, replyEnd } from '../../protocol/resp/replyBounds.js';
+import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { isRefusal } from './errorReplies.js';
 import { CostliestCommand, HotKeySample } from './keySamples.js';
-import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
+import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand.js';
 
-/** A *tag* has a command's index, its database and these flags. That of a push is 0. */
-const INDEX_MASK = 0x3ff;
-const DATABASE_SHIFT = 10;
-const DATABASE_MASK = 0x1f;
-const TO_COUNT = 1 << 15;
-const TO_TIME = 1 << 16;
-const RUNS_QUEUED = 1 << 17;
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { INDEX_MASK, DATABASE_SHIFT, DATABASE_MASK, TO_COUNT, TO_TIME, RUNS_QUEUED } = TAG;
+const { OWN_LOOKUPS, NESTED_LOOKUPS } = TAG;
+const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 
 const INITIAL_SLOTS = 8;
 const NONE = -1;
 const UNRESERVED = -2;
 const QUEUED = -3;
+const ERROR = '-'.charCodeAt(0);
 const ARRAY = '*'.charCodeAt(0);
 const LINE_FEED = '\n'.charCodeAt(0);
 /** An error's code, and the words that make it a refusal, are within this many bytes. */
@@ -103,9 +101,7 @@ export class CommandRecorder {
 
   /** `selected` is the connection's database. */
   begin(command: RecordedCommand, selected: number): void {
-    const database = command.hasDatabase ? selected : NO_DATABASE;
-    const flags = command.isTimed ? TO_COUNT | TO_TIME : TO_COUNT;
-    this.#tag = command.index | (database << DATABASE_SHIFT) | flags;
+    this.#tag = command.tag | (command.hasDatabase ? selected << DATABASE_SHIFT : 0);
     this.#arrivalMs = this.#readMs;
   }
 
@@ -182,21 +178,25 @@ export class CommandRecorder {
   onReply(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
     const slot = sequence & (this.#tags.length - 1);
     const tag = this.#tags[slot] as number;
-    let outcome = this.#outcomeOf(writer, at);
-    if ((tag & TO_COUNT) === 0) return;
     this.#tags[slot] = tag & ~TO_COUNT;
-    const series = this.#table.seriesAt(tag & INDEX_MASK);
-    const { lookups } = this.#table.commandAt(tag & INDEX_MASK);
-    if (lookups === 'own' && hits + misses === 1 && outcome === OUTCOME.ok)
-      outcome = hits === 1 ? OUTCOME.hit : OUTCOME.miss;
-    else if (lookups !== 'none') series.countLookups(databaseOf(tag), hits, misses);
-    series.count(databaseOf(tag), outcome);
+    const isPlain = (tag & (TO_COUNT | NESTED_LOOKUPS)) === TO_COUNT && hits + misses < 2;
+    if (!isPlain || writer.bytes[at] === ERROR) this.#countOther(tag, writer, at, hits, misses);
+    else if ((tag & OWN_LOOKUPS) === 0 || hits === misses) this.#count(tag, OK);
+    else this.#count(tag, hits > 0 ? HIT : MISS);
     if ((tag & RUNS_QUEUED) !== 0) this.#recordQueued(sequence, writer, at);
   }
 
+  /** A push, an error, or a command that has read other keys than one of its own. */
+  #countOther(tag: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
+    const outcome = this.#outcomeOf(writer, at);
+    if ((tag & TO_COUNT) === 0) return;
+    this.#count(tag, outcome);
+    if ((tag & (OWN_LOOKUPS | NESTED_LOOKUPS)) !== 0)
+      this.#table.seriesAt(tag & INDEX_MASK).countLookups(databaseOf(tag), hits, misses);
+  }
+
   #outcomeOf(writer: ReplyWriter, at: number): Outcome {
-    const isError = at < writer.at && isErrorReply(writer.bytes, at);
-    return isError ? this.#countError(writer, at) : OUTCOME.ok;
+    return at < writer.at && writer.bytes[at] === ERROR ? this.#countError(writer, at) : OK;
   }
 
   #countError({ bytes }: ReplyWriter, at: number): Outcome {
@@ -234,12 +234,15 @@ export class CommandRecorder {
     const nowMs = this.#recorder.clock.monotonicMs();
     const end = this.#first + count;
     let slow = 0;
+    const tags = this.#tags;
+    const arrivalsMs = this.#arrivalsMs;
+    const mask = tags.length - 1;
     // Commands of one kind that arrived together are timed together.
     for (let from = this.#first, to = from + 1; from < end; from = to++) {
-      const tag = this.#tagAt(from);
+      const tag = tags[from & mask] as number;
       if ((tag & TO_TIME) === 0) continue;
-      const arrivalMs = this.#arrivalAt(from);
-      while (to < end && this.#tagAt(to) === tag && this.#arrivalAt(to) === arrivalMs) to++;
+      const arrivalMs = arrivalsMs[from & mask] as number;
+      while (to < end && tags[to & mask] === tag && arrivalsMs[to & mask] === arrivalMs) to++;
       this.#table.seriesAt(tag & INDEX_MASK).time(nowMs - arrivalMs, to - from);
       if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
     }

@@ -3,7 +3,7 @@ import { copyInto } from '../../base/byteRanges.js';
 import { storedKey } from '../../base/databases.js';
 import type { HotKeys } from '../../pipeline/hotKeys.js';
 import { SAMPLED_KEY_BYTES, type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
-import { endOf, spanOf, startOf } from '../../protocol/resp/argumentRanges.js';
+import { endOf, startOf } from '../../protocol/resp/argumentRanges.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';
 import type { RecordedCommand } from './recordedCommand.js';
 
@@ -61,7 +61,9 @@ export class CostliestCommand {
 
   /** Returns whether the command is now the costliest. */
   offer(command: RecordedCommand, args: CommandBytes, database: number): boolean {
-    const cost = (command.isCheap ? 33 : 66) - Math.clz32(spanOf(args));
+    const { bounds, count } = args;
+    const bytes = (bounds[2 * count - 1] as number) - (bounds[0] as number);
+    const cost = (command.isCheap ? 33 : 66) - Math.clz32(bytes);
     if (cost <= this.#cost) return false;
     this.#cost = cost;
     this.#database = database;

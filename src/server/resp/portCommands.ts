@@ -1,4 +1,5 @@
 /** Finds a command by the bytes of its names, once, for the record of requests and the fast path. */
+import { NO_DATABASE } from '../../pipeline/requests/requestTable.js';
 import { endOf, startOf } from '../../protocol/resp/argumentRanges.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';
 import { countsLookups } from '../../redis/datatypes/lookups.js';
@@ -7,7 +8,7 @@ import { fitsArity, keyPositionsIn } from '../../redis/datatypes/redisCommand.js
 import { type DescribedCommand, describeCommands } from './admin/introspectionCommands.js';
 import { MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
 import { NATIVE_COMMANDS, type NativeCommand } from './nativeCommands.js';
-import type { RecordedCommand } from './recordedCommand.js';
+import { type RecordedCommand, TAG } from './recordedCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
 
 const NO_KEYS = [] as const;
@@ -19,16 +20,20 @@ function accessOf({ keys, category, countsAs = [] }: DescribedCommand): Recorded
   return category === 'read' ? 'read' : 'write';
 }
 
+function flagsOf({ name, group, keys }: DescribedCommand): number {
+  const runsOthers = name === 'exec' || (group === 'scripting' && keys !== undefined);
+  const lookups = countsLookups(name) ? TAG.OWN_LOOKUPS : runsOthers ? TAG.NESTED_LOOKUPS : 0;
+  return TAG.TO_COUNT | (name === 'wait' ? 0 : TAG.TO_TIME) | lookups;
+}
+
 export class PortCommand implements RecordedCommand {
   readonly protocol = 'resp';
-  readonly index: number;
+  readonly tag: number;
   readonly command: string;
   /** The word that selects it, which for a subcommand is the second. */
   readonly name: string;
   readonly access: RecordedCommand['access'];
   readonly hasDatabase: boolean;
-  readonly lookups: RecordedCommand['lookups'];
-  readonly isTimed: boolean;
   readonly isCheap: boolean;
   readonly native: NativeCommand | undefined;
   subcommands: NameTable<PortCommand> | undefined;
@@ -36,16 +41,12 @@ export class PortCommand implements RecordedCommand {
 
   constructor(row: DescribedCommand, index: number) {
     const { name, group } = row;
-    const isExec = name === 'exec';
     this.#row = row;
-    this.index = index;
     this.command = name;
     this.name = name.slice(name.indexOf('|') + 1);
     this.access = accessOf(row);
-    this.hasDatabase = isExec || (this.access !== 'none' && name !== 'flushall');
-    this.lookups = countsLookups(name) ? 'own' : 'none';
-    if (isExec || (group === 'scripting' && row.keys !== undefined)) this.lookups = 'nested';
-    this.isTimed = name !== 'wait';
+    this.hasDatabase = name === 'exec' || (this.access !== 'none' && name !== 'flushall');
+    this.tag = index | (this.hasDatabase ? 0 : NO_DATABASE << TAG.DATABASE_SHIFT) | flagsOf(row);
     this.native = NATIVE_COMMANDS.find((native) => native.name === name);
     // EXEC takes the cost of its commands.
     this.isCheap = this.native !== undefined || group === 'connection' || group === 'transactions';

@@ -3,14 +3,26 @@ import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import type { Series, SeriesName } from '../../pipeline/requests/requestTable.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';
 
+/** The fields of a *tag*, which is all that is kept of a command in progress. A push has 0. */
+export const TAG = {
+  /** The command's place in the table. */
+  INDEX_MASK: 0x3ff,
+  DATABASE_SHIFT: 10,
+  DATABASE_MASK: 0x1f,
+  TO_COUNT: 1 << 15,
+  /** Not set for a command that waits on purpose. */
+  TO_TIME: 1 << 16,
+  RUNS_QUEUED: 1 << 17,
+  /** Its reads of keys are hits and misses. */
+  OWN_LOOKUPS: 1 << 18,
+  /** Those of the commands that it runs are. */
+  NESTED_LOOKUPS: 1 << 19,
+} as const;
+
 export interface RecordedCommand extends SeriesName {
-  /** Its place in the table. */
-  readonly index: number;
+  /** Its tag when it begins in database 0. */
+  readonly tag: number;
   readonly hasDatabase: boolean;
-  /** The reads of keys that count as its hits and misses: its `own`, or those `nested` in it. */
-  readonly lookups: 'own' | 'nested' | 'none';
-  /** False if it waits on purpose. */
-  readonly isTimed: boolean;
   /** Its work does not grow with the stored data. */
   readonly isCheap: boolean;
   /** The position of its first key, or 0 if these arguments have none. */

@@ -96,6 +96,13 @@ const KIND_BITS = REPLY_KIND_BITS;
 const KIND_MASK = (1 << KIND_BITS) - 1;
 const { callback: CALLBACK, part: PART, encoded: ENCODED } = REPLY_KIND;
 const { NOT_FOUND } = STATUS;
+const [SET, LAST_RESULT] = [OP_SET, FIRST_ERROR - 1];
+
+/** For a native request. SET reads its key only with options that are not translated. */
+const hasFoundKey = ({ opcode, status }: ResponseReader): boolean =>
+  opcode !== SET && status !== NOT_FOUND && status <= LAST_RESULT;
+const hasMissedKey = ({ opcode, status }: ResponseReader): boolean =>
+  opcode !== SET && status === NOT_FOUND;
 
 const partId = ({ first }: Parts, n: number): number =>
   (((first + n) & SEQUENCE_MASK) << KIND_BITS) | PART;
@@ -335,12 +342,10 @@ export class RespSession extends Session {
       const writer = replies.begin(sequence);
       if (reader.opcode === OP_PUBLISH) writePublishReply(writer, reader);
       else writeNativeReply(writer, kind, reader, limits.maxValueBytes);
-      if (kind === ENCODED) replies.commit(sequence, writer, hitsOf(reader), missesOf(reader));
-      // SET reads its key only with options that are not translated.
-      else if (reader.opcode === OP_SET || reader.status >= FIRST_ERROR)
-        replies.commit(sequence, writer);
-      else if (reader.status === NOT_FOUND) replies.commit(sequence, writer, 0, 1);
-      else replies.commit(sequence, writer, 1, 0);
+      const isCall = kind === ENCODED;
+      const hits = isCall ? hitsOf(reader) : Number(hasFoundKey(reader));
+      const misses = isCall ? missesOf(reader) : Number(hasMissedKey(reader));
+      replies.commit(sequence, writer, hits, misses);
     }
     if (!isShared(responses)) reader.release();
     this.#owner.onProgress();
