@@ -2,7 +2,7 @@
  * Puts the commands of one connection into the thread's record of requests. However a command runs,
  * it reserves exactly one reply before the next command starts, so the reply queue drives this:
  *
- *   begin ─▶ onReserved ─▶ onReply: count it ─▶ onSent: time it, with one clock read for all
+ *   begin ─▶ onReserved ─▶ onReply: note its outcome ─▶ onSent: count and time a whole batch
  *
  * A queued command is counted and timed with the EXEC that runs it, by its own reply in the array.
  */
@@ -19,7 +19,7 @@ import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { INDEX_MASK, DATABASE_SHIFT, DATABASE_MASK, TO_COUNT, TO_TIME, RUNS_QUEUED } = TAG;
-const { OWN_LOOKUPS, NESTED_LOOKUPS } = TAG;
+const { OWN_LOOKUPS, NESTED_LOOKUPS, IS_LOOKUP, IS_MISS } = TAG;
 const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 
 const INITIAL_SLOTS = 8;
@@ -47,7 +47,6 @@ export class CommandRecorder {
   #readMs = 0;
   /** The latest command. It loses its flags when it reserves its reply. */
   #tag = 0;
-  #arrivalMs = 0;
   #sequence = 0;
   /** The tags of the open transaction, and of the running ones by the sequence number of EXEC. */
   #queued: number[] = [];
@@ -82,7 +81,7 @@ export class CommandRecorder {
     return this.#arrivalsMs[sequence & (this.#tags.length - 1)] as number;
   }
 
-  /** Commands count as having arrived with the latest input before they start. */
+  /** Commands count as having arrived with the latest input before they reserve their reply. */
   onInput(): void {
     this.#readMs = this.#recorder.clock.monotonicMs();
   }
@@ -102,7 +101,6 @@ export class CommandRecorder {
   /** `selected` is the connection's database. */
   begin(command: RecordedCommand, selected: number): void {
     this.#tag = command.tag | (command.hasDatabase ? selected << DATABASE_SHIFT : 0);
-    this.#arrivalMs = this.#readMs;
   }
 
   /** Lets the slow log and the hot keys see the keys of the command that has just begun. */
@@ -155,7 +153,7 @@ export class CommandRecorder {
     else if (this.#length === this.#tags.length) this.#resize(2 * this.#length);
     const slot = sequence & (this.#tags.length - 1);
     this.#tags[slot] = tag;
-    this.#arrivalsMs[slot] = this.#arrivalMs;
+    this.#arrivalsMs[slot] = this.#readMs;
     this.#length++;
   }
 
@@ -178,21 +176,22 @@ export class CommandRecorder {
   onReply(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
     const slot = sequence & (this.#tags.length - 1);
     const tag = this.#tags[slot] as number;
-    this.#tags[slot] = tag & ~TO_COUNT;
-    const isPlain = (tag & (TO_COUNT | NESTED_LOOKUPS)) === TO_COUNT && hits + misses < 2;
-    if (!isPlain || writer.bytes[at] === ERROR) this.#countOther(tag, writer, at, hits, misses);
-    else if ((tag & OWN_LOOKUPS) === 0 || hits === misses) this.#count(tag, OK);
-    else this.#count(tag, hits > 0 ? HIT : MISS);
-    if ((tag & RUNS_QUEUED) !== 0) this.#recordQueued(sequence, writer, at);
+    if (writer.bytes[at] === ERROR || (tag & NESTED_LOOKUPS) !== 0 || hits + misses > 1)
+      this.#countNow(sequence, writer, at, hits, misses);
+    else if ((tag & OWN_LOOKUPS) !== 0 && hits !== misses)
+      this.#tags[slot] = tag | IS_LOOKUP | (misses * IS_MISS);
   }
 
-  /** A push, an error, or a command that has read other keys than one of its own. */
-  #countOther(tag: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
+  /** For the outcomes that a tag cannot hold: an error, or other keys than one of its own. */
+  #countNow(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
+    const tag = this.#tagAt(sequence);
     const outcome = this.#outcomeOf(writer, at);
     if ((tag & TO_COUNT) === 0) return;
+    this.#tags[sequence & (this.#tags.length - 1)] = tag & ~TO_COUNT;
     this.#count(tag, outcome);
     if ((tag & (OWN_LOOKUPS | NESTED_LOOKUPS)) !== 0)
       this.#table.seriesAt(tag & INDEX_MASK).countLookups(databaseOf(tag), hits, misses);
+    if ((tag & RUNS_QUEUED) !== 0) this.#recordQueued(sequence, writer, at);
   }
 
   #outcomeOf(writer: ReplyWriter, at: number): Outcome {
@@ -237,12 +236,18 @@ export class CommandRecorder {
     const tags = this.#tags;
     const arrivalsMs = this.#arrivalsMs;
     const mask = tags.length - 1;
-    // Commands of one kind that arrived together are timed together.
-    for (let from = this.#first, to = from + 1; from < end; from = to++) {
-      const tag = tags[from & mask] as number;
-      if ((tag & TO_TIME) === 0) continue;
+    // Commands of one kind that arrived together are recorded together.
+    for (let from = this.#first, to = from; from < end; from = to) {
+      const tag = (tags[from & mask] as number) | IS_MISS;
       const arrivalMs = arrivalsMs[from & mask] as number;
-      while (to < end && tags[to & mask] === tag && arrivalsMs[to & mask] === arrivalMs) to++;
+      let misses = 0;
+      for (; to < end && arrivalsMs[to & mask] === arrivalMs; to++) {
+        const next = tags[to & mask] as number;
+        if ((next | IS_MISS) !== tag) break;
+        misses += Number(next === tag);
+      }
+      if ((tag & TO_COUNT) !== 0) this.#countRun(tag, to - from, misses);
+      if ((tag & TO_TIME) === 0) continue;
       this.#table.seriesAt(tag & INDEX_MASK).time(nowMs - arrivalMs, to - from);
       if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
     }
@@ -250,6 +255,12 @@ export class CommandRecorder {
     if (this.#costliestAt >= 0 && this.#costliestAt < end) this.#forgetCostliest();
     this.#first = end;
     this.#length = unsent;
+  }
+
+  #countRun(tag: number, commands: number, misses: number): void {
+    const series = this.#table.seriesAt(tag & INDEX_MASK);
+    series.count(databaseOf(tag), (tag & IS_LOOKUP) === 0 ? OK : HIT, commands - misses);
+    if (misses > 0) series.count(databaseOf(tag), MISS, misses);
   }
 
   /** Logs the costliest of the slow commands before `end`, or else the first, without its key. */
@@ -265,7 +276,7 @@ export class CommandRecorder {
     slowLog.add(command, nowMs - this.#arrivalAt(at), details);
   }
 
-  /** The commands without a reply count as canceled, although they may still run. */
+  /** The commands whose replies have not been sent count as canceled, although they may still run. */
   onClosed(): void {
     const running = [...(this.#running?.values() ?? [])].flat();
     this.#running = undefined;

@@ -91,7 +91,7 @@ function run(
   command: ConnectionCommand,
   args: Arguments,
 ): Promise<void> | undefined {
-  // INFO and SLOWLOG must see the times of the commands before them.
+  // INFO and SLOWLOG must see the commands before them.
   if (command.group === 'server') client.replies.flush();
   const sequence = client.replies.reserve();
   const complete = (outcome: Outcome): void => client.complete(sequence, outcome);

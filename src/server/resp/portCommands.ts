@@ -35,6 +35,7 @@ export class PortCommand implements RecordedCommand {
   readonly access: RecordedCommand['access'];
   readonly hasDatabase: boolean;
   readonly isCheap: boolean;
+  readonly isPublish: boolean;
   readonly native: NativeCommand | undefined;
   subcommands: NameTable<PortCommand> | undefined;
   readonly #row: DescribedCommand;
@@ -47,6 +48,7 @@ export class PortCommand implements RecordedCommand {
     this.access = accessOf(row);
     this.hasDatabase = name === 'exec' || (this.access !== 'none' && name !== 'flushall');
     this.tag = index | (this.hasDatabase ? 0 : NO_DATABASE << TAG.DATABASE_SHIFT) | flagsOf(row);
+    this.isPublish = row.countsAs?.includes('publish') ?? false;
     this.native = NATIVE_COMMANDS.find((native) => native.name === name);
     // EXEC takes the cost of its commands.
     this.isCheap = this.native !== undefined || group === 'connection' || group === 'transactions';

@@ -17,6 +17,9 @@ export const TAG = {
   OWN_LOOKUPS: 1 << 18,
   /** Those of the commands that it runs are. */
   NESTED_LOOKUPS: 1 << 19,
+  /** It has read one key, which is a hit unless `IS_MISS` is set too. */
+  IS_LOOKUP: 1 << 20,
+  IS_MISS: 1 << 21,
 } as const;
 
 export interface RecordedCommand extends SeriesName {

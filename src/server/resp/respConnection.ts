@@ -36,7 +36,7 @@ import { type ConnectionState, type Tracking, Transaction } from './connectionSt
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
 import type { NativeCommand, NativeRequest } from './nativeCommands.js';
-import { portCommandOf } from './portCommands.js';
+import { type PortCommand, portCommandOf } from './portCommands.js';
 import type { CommandSeries } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
@@ -296,21 +296,20 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
         if (this.#parser.unreadBytes === 0) this.batch++;
         return;
       }
-      if (this.#takePublish()) continue;
-      if (this.#startNative(this.#begin())) continue;
+      const command = portCommandOf(this.#parser);
+      if ((command.isPublish || this.#isPublishing) && this.#takePublish(command)) continue;
+      this.#begin(command);
+      if (this.#startNative(command.native)) continue;
       if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
       else dispatch(this, this.#parser);
     }
   }
 
-  /** Counts the parser's command as started, and returns its translation if it has one. */
-  #begin(): NativeCommand | undefined {
-    const command = portCommandOf(this.#parser);
+  #begin(command: PortCommand): void {
     this.#commands++;
     this.#recorder.begin(command, this.database);
     // A client without a login must not fill the diagnostics with keys of its choice.
     if (this.#token !== undefined) this.#recorder.offerKeys(command, this.#parser, this.database);
-    return command.native;
   }
 
   /**
@@ -318,7 +317,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
    * replies before it, and the next command for its replies. Returns false if the current command
    * is another one, and may start.
    */
-  #takePublish(): boolean {
+  #takePublish(command: PortCommand): boolean {
     const isPublish = isDirectPublish(this, this.#parser);
     if (!isPublish && !this.#isPublishing) return false;
     const continuesRun = isPublish && this.#isPublishing && hasRoomForPublish(this);
@@ -329,7 +328,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     }
     this.#isPublishing = isPublish;
     if (!isPublish) return false;
-    this.#begin();
+    this.#begin(command);
     this.session.addPublish(this.#parser);
     return true;
   }
