@@ -58,7 +58,7 @@ describe('the statistics', () => {
     return { hits, misses, writes };
   }
 
-  // A call that is retried or hedged on a slow machine is counted again, so a round may be repeated.
+  // A call that is retried or hedged on a slow machine is counted again, hence the polling.
   it('count each call once, and an invalidated entry as a miss', async () => {
     const round = async (): Promise<unknown[]> => {
       const key = randomUUID();

@@ -139,7 +139,7 @@ export class PendingRequests {
     return true;
   }
 
-  /** Copies some requests from `from` on without their values, and returns the offset after them. */
+  /** Copies some requests from `from` on without their values. Returns the offset after them. */
   #addHeads(frame: Uint8Array, from: number, arrivalMs: number): number {
     const buffer = this.#buffer;
     const start = this.#append(MAX_COPY_BYTES, arrivalMs);
