@@ -1,7 +1,6 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { SettingsChange } from '../config/runningSettings.js';
-import type { Family } from '../metrics/family.js';
 import type { Origin } from '../security/audit.js';
 import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
@@ -11,7 +10,8 @@ import type { ScanSource } from './resp/numericScan.js';
 
 interface PeerMethods {
   stats: { args: null; result: NodeStats };
-  metrics: { args: null; result: readonly Family[] };
+  /** See `packFamilies`. */
+  metrics: { args: null; result: string };
   report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
   /** `refusal` is empty if the node has applied the change. */
   changeSettings: {

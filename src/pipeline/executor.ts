@@ -32,10 +32,9 @@ import type { WalState } from '../persistence/wal/walState.js';
 import type { StoreLane } from '../store/lane.js';
 import { DONE, WAIT } from '../store/lane.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
-import type { LatencySampler } from './latency.js';
 import { LogWaker } from './logWaker.js';
+import type { InboxRequests } from './requests/inboxRequests.js';
 import type { Session } from './session.js';
-import type { SlowLog } from './slowLog.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';
 
@@ -62,8 +61,7 @@ export interface ExecutorDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly counters: ThreadCounters;
-  readonly latency: LatencySampler;
-  readonly slowLog?: SlowLog | undefined;
+  readonly inboxRequests?: InboxRequests | undefined;
   /** The limit on one session's queued request bytes. */
   readonly maxPipelinedBytes: number;
   readonly log: LogLink | undefined;
@@ -102,6 +100,8 @@ export class Executor {
   #waiterTimer: Timer | undefined;
   #inbox = { isExecuted: false };
   #arrivalMs = 0;
+  /** See `tickMs`; NaN until it is needed. */
+  #tickMs = Number.NaN;
   #scheduled = false;
   #failed = false;
   #running = false;
@@ -125,6 +125,16 @@ export class Executor {
   /** True when the inbox and the backlog are empty. */
   get idle(): boolean {
     return this.#lane.queuedBytes === 0 && this.#backlog.length === 0;
+  }
+
+  /**
+   * The monotonic time at which a frame counts as having arrived. The sockets of a tick were
+   * readable when it began, so its frames share one reading of the clock.
+   */
+  get tickMs(): number {
+    if (!this.#scheduled) return this.#deps.clock.monotonicMs();
+    if (Number.isNaN(this.#tickMs)) this.#tickMs = this.#deps.clock.monotonicMs();
+    return this.#tickMs;
   }
 
   /** The open sessions by slot, with gaps. */
@@ -197,8 +207,13 @@ export class Executor {
   }
 
   #push(session: Session, arrivalMs: number, bytes: Uint8Array): boolean {
+    const lane = this.#lane;
+    const { inboxRequests } = this.#deps;
+    const at = inboxRequests?.beforePush(session, bytes) ? lane.queuedBytes : -1;
     session.inbox = this.#inbox;
-    return this.#lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
+    const isPushed = lane.push(session.slot, session.principal.permissions, arrivalMs, bytes);
+    if (isPushed && at >= 0) inboxRequests?.onPushed(session, at, lane.queuedBytes);
+    return isPushed;
   }
 
   /** Executes the queued frames now instead of at the end of the tick. */
@@ -252,7 +267,6 @@ export class Executor {
     if (this.#scheduled || this.#failed) return;
     this.#scheduled = true;
     this.#arrivalMs = this.#deps.clock.nowMs();
-    this.#deps.latency.start();
     this.#deps.timers.soon(this.#task);
   }
 
@@ -278,6 +292,7 @@ export class Executor {
 
   #tick(): void {
     this.#scheduled = false;
+    this.#tickMs = Number.NaN;
     for (const waiter of this.#waiters) waiter.untilBytes ??= waiter.session.submittedBytes;
     if (this.#lane.queuedBytes === 0) this.#markDueWaiters();
     if (!this.idle) this.run();
@@ -304,20 +319,17 @@ export class Executor {
 
   #run(): void {
     if (this.#tier?.full) return;
-    const { clock, counters, latency, slowLog } = this.#deps;
+    const { clock, counters } = this.#deps;
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
-      const nowMs = clock.nowMs();
-      const result = this.#lane.execute(nowMs);
-      if (result === DONE || round === ROUNDS_PER_TICK - 1)
-        slowLog?.onExecuted(this.#lane, this.#slots, this.#arrivalMs, nowMs);
+      const result = this.#lane.execute(clock.nowMs());
+      this.#deps.inboxRequests?.beginDelivery();
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
       this.#logWaker?.wakeIfNeeded();
       const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
       const backpressured = this.#deliver() || stalled;
       if (result === DONE) {
-        latency.stop();
         this.#onInboxEmpty();
         return;
       }
@@ -328,7 +340,6 @@ export class Executor {
       this.#deps.log?.walState.wake();
       return;
     }
-    latency.stop();
     this.#requeueUnexecuted();
   }
 
@@ -342,20 +353,22 @@ export class Executor {
     const lane = this.#lane;
     this.#deps.onExecuted();
     let backpressured = false;
+    const { inboxRequests } = this.#deps;
     while (lane.next()) {
       const session = this.#slots[lane.messageConnection];
       if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
+      if (inboxRequests !== undefined) inboxRequests.message = responses;
       if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
       session.pause();
       backpressured = true;
     }
+    inboxRequests?.endDelivery();
     return backpressured;
   }
 
   /** Moves the unexecuted frames from the inbox back to their sessions' queues, in order. */
   #requeueUnexecuted(): void {
-    this.#deps.latency.cancel();
     const taken = this.#lane.takeUnexecuted(this.#deps.clock.nowMs());
     const interrupted = this.#slots[taken[0]?.connection ?? -1];
     const waiting = new Set<Session>();

@@ -5,6 +5,9 @@ import { expect, test } from 'vitest';
 import { ignore } from '../../../../src/base/ignore.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { SharedState } from '../../../../src/pipeline/counters.js';
+import { RequestRecorder } from '../../../../src/pipeline/requests/recorder.js';
+import { CommandRecorder } from '../../../../src/server/resp/commandRecorder.js';
+import { CommandSeries } from '../../../../src/server/resp/recordedCommand.js';
 import { ReplyQueue } from '../../../../src/server/resp/replyQueue.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { replayLine, seed } from '../../../support/seed.js';
@@ -17,7 +20,12 @@ function createQueue() {
       done();
     },
   });
-  const replies = new ReplyQueue(socket as Socket, SharedState.create(1).counters(0), ignore);
+  const shared = SharedState.create(1);
+  const counters = shared.counters(0);
+  const deps = { table: shared.requests(0), clock: new ManualTimers(), random: seededRandom(seed) };
+  const series = new CommandSeries(new RequestRecorder(deps), []);
+  const recorder = new CommandRecorder(series, counters, { label: '' });
+  const replies = new ReplyQueue(socket as Socket, counters, recorder, ignore);
   return { replies, writes };
 }
 

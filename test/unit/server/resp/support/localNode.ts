@@ -12,6 +12,8 @@ import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/script
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
 import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
 import { NativeRequest } from '../../../../../src/server/resp/nativeCommands.js';
+import { PORT_COMMANDS } from '../../../../../src/server/resp/portCommands.js';
+import { CommandSeries } from '../../../../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../../../../src/server/resp/respConnection.js';
 import { PipelineHarness } from '../../../../support/pipelineHarness.js';
 import { RespClient } from '../../../../support/respClient.js';
@@ -59,7 +61,9 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const admin = { handleAdmin, sharedState: { scriptFlushes: 0 } };
   const services = { pipeline, timers, clock: timers, counters, view, limits, fail, ...admin };
   const thread = services as unknown as ProtocolHost;
-  const host = { thread, hasPeers, nativeRequest: new NativeRequest(limits, () => timers.nowMs()) };
+  const nativeRequest = new NativeRequest(limits, () => timers.nowMs());
+  const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
+  const host = { thread, hasPeers, nativeRequest, commandSeries };
   const login = () => principal;
   let connection: RespConnection | undefined;
   const server = createServer((socket) => {

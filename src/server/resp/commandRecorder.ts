@@ -1,0 +1,293 @@
+/**
+ * Puts the commands of one connection into the thread's record of requests. However a command runs,
+ * it reserves exactly one reply before the next command starts, so the reply queue drives this:
+ *
+ *   begin ─▶ onReserved ─▶ onReply: note its outcome ─▶ onSent: count and time a whole batch
+ *
+ * A queued command is counted and timed with the EXEC that runs it, by its own reply in the array.
+ */
+import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
+import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
+import { OUTCOME, type Outcome } from '../../pipeline/requests/requestTable.js';
+import type { CommandBytes } from '../../protocol/resp/call.js';
+import { errorCodeOf } from '../../protocol/resp/errorCodes.js';
+import { replyEnd } from '../../protocol/resp/replyBounds.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { isRefusal } from './errorReplies.js';
+import { CostliestCommand, HotKeySample } from './keySamples.js';
+import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand.js';
+
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { INDEX_MASK, DATABASE_SHIFT, DATABASE_MASK, TO_COUNT, TO_TIME, RUNS_QUEUED } = TAG;
+const { OWN_LOOKUPS, NESTED_LOOKUPS, IS_LOOKUP, IS_MISS } = TAG;
+const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
+
+const INITIAL_SLOTS = 8;
+const NONE = -1;
+const UNRESERVED = -2;
+const QUEUED = -3;
+const ERROR = '-'.charCodeAt(0);
+const ARRAY = '*'.charCodeAt(0);
+const LINE_FEED = '\n'.charCodeAt(0);
+/** An error's code, and the words that make it a refusal, are within this many bytes. */
+const ERROR_TEXT_BYTES = 128;
+
+const databaseOf = (tag: number): number => (tag >> DATABASE_SHIFT) & DATABASE_MASK;
+
+export class CommandRecorder {
+  readonly #table: CommandSeries;
+  readonly #recorder: RequestRecorder;
+  readonly #counters: ThreadCounters;
+  readonly #client: { readonly label: string };
+  /** Two rings by sequence number, with `#length` replies that are unsent from `#first` on. */
+  #tags = new Int32Array(INITIAL_SLOTS);
+  #arrivalsMs = new Float64Array(INITIAL_SLOTS);
+  #first = 0;
+  #length = 0;
+  #readMs = 0;
+  /** The latest command. It loses its flags when it reserves its reply. */
+  #tag = 0;
+  #sequence = 0;
+  /** The tags of the open transaction, and of the running ones by the sequence number of EXEC. */
+  #queued: number[] = [];
+  #running: Map<number, number[]> | undefined;
+  readonly #costliest = new CostliestCommand();
+  /** The place of its reply, counted like `#first`. A queued command gets that of its EXEC. */
+  #costliestAt = NONE;
+  #sample: HotKeySample | undefined;
+
+  constructor(table: CommandSeries, counters: ThreadCounters, client: { readonly label: string }) {
+    this.#table = table;
+    this.#recorder = table.recorder;
+    this.#counters = counters;
+    this.#client = client;
+  }
+
+  /** The name of the latest command. */
+  get name(): string {
+    return this.#table.commandAt(this.#tag & INDEX_MASK).command;
+  }
+
+  /** The name of the command that has reserved an unsent reply. */
+  nameAt(sequence: number): string {
+    return this.#table.commandAt(this.#tagAt(sequence) & INDEX_MASK).command;
+  }
+
+  #tagAt(sequence: number): number {
+    return this.#tags[sequence & (this.#tags.length - 1)] as number;
+  }
+
+  #arrivalAt(sequence: number): number {
+    return this.#arrivalsMs[sequence & (this.#tags.length - 1)] as number;
+  }
+
+  /** Commands count as having arrived with the latest input before they reserve their reply. */
+  onInput(): void {
+    this.#readMs = this.#recorder.clock.monotonicMs();
+  }
+
+  /** Offers one key of the commands until `endBatch` to the hot keys, for a few batches. */
+  sampleBatch(): void {
+    const { hotKeys } = this.#recorder;
+    const weight = hotKeys.weigh();
+    if (weight > 0) this.#sample = new HotKeySample(hotKeys, weight);
+  }
+
+  endBatch(): void {
+    this.#sample?.finish();
+    this.#sample = undefined;
+  }
+
+  /** `selected` is the connection's database. */
+  begin(command: RecordedCommand, selected: number): void {
+    this.#tag = command.tag | (command.hasDatabase ? selected << DATABASE_SHIFT : 0);
+  }
+
+  /** Lets the slow log and the hot keys see the keys of the command that has just begun. */
+  offerKeys(command: RecordedCommand, args: CommandBytes, selected: number): void {
+    if (this.#costliest.offer(command, args, selected)) this.#costliestAt = UNRESERVED;
+    this.#sample?.offer(command, args, selected);
+  }
+
+  /** The latest command has joined the open transaction. Call it before its reply is reserved. */
+  onQueued(): void {
+    this.#queued.push(this.#tag);
+    if (this.#costliestAt === UNRESERVED) this.#costliestAt = QUEUED;
+    this.#tag &= ~(TO_COUNT | TO_TIME);
+  }
+
+  /** The latest command runs the queued ones. Call it after its reply is reserved. */
+  onExec(): void {
+    if (this.#queued.length === 0) return;
+    this.#running ??= new Map();
+    this.#running.set(this.#sequence, this.#queued);
+    this.#queued = [];
+    if (this.#costliestAt === QUEUED) this.#costliestAt = this.#first + this.#length - 1;
+    (this.#tags[this.#sequence & (this.#tags.length - 1)] as number) |= RUNS_QUEUED;
+  }
+
+  onDiscarded(): void {
+    for (const tag of this.#queued.splice(0)) this.#count(tag, OUTCOME.canceled);
+    if (this.#costliestAt === QUEUED) this.#forgetCostliest();
+  }
+
+  #forgetCostliest(): void {
+    this.#costliestAt = NONE;
+    this.#costliest.clear();
+  }
+
+  /** The latest command has reserved its reply. */
+  onReserved(sequence: number): void {
+    this.#append(sequence, this.#tag);
+    this.#tag &= ~(TO_COUNT | TO_TIME);
+    this.#sequence = sequence;
+    if (this.#costliestAt === UNRESERVED) this.#costliestAt = this.#first + this.#length - 1;
+  }
+
+  onPushReserved(sequence: number): void {
+    this.#append(sequence, 0);
+  }
+
+  #append(sequence: number, tag: number): void {
+    if (this.#length === 0) this.#first = sequence;
+    else if (this.#length === this.#tags.length) this.#resize(2 * this.#length);
+    const slot = sequence & (this.#tags.length - 1);
+    this.#tags[slot] = tag;
+    this.#arrivalsMs[slot] = this.#readMs;
+    this.#length++;
+  }
+
+  #resize(slots: number): void {
+    const [tags, arrivalsMs] = [new Int32Array(slots), new Float64Array(slots)];
+    for (let sequence = this.#first; sequence < this.#first + this.#length; sequence++) {
+      tags[sequence & (slots - 1)] = this.#tagAt(sequence);
+      arrivalsMs[sequence & (slots - 1)] = this.#arrivalAt(sequence);
+    }
+    this.#tags = tags;
+    this.#arrivalsMs = arrivalsMs;
+  }
+
+  /** Frees the memory that a long pipeline has left. */
+  trim(): void {
+    if (this.#length === 0 && this.#tags.length > INITIAL_SLOTS) this.#resize(INITIAL_SLOTS);
+  }
+
+  /** The reply is in `writer` from `at` on. `hits` and `misses` are the keys that it has read. */
+  onReply(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
+    const slot = sequence & (this.#tags.length - 1);
+    const tag = this.#tags[slot] as number;
+    if (writer.bytes[at] === ERROR || (tag & NESTED_LOOKUPS) !== 0 || hits + misses > 1)
+      this.#countNow(sequence, writer, at, hits, misses);
+    else if ((tag & OWN_LOOKUPS) !== 0 && hits !== misses)
+      this.#tags[slot] = tag | IS_LOOKUP | (misses * IS_MISS);
+  }
+
+  /** For the outcomes that a tag cannot hold: an error, or other keys than one of its own. */
+  #countNow(sequence: number, writer: ReplyWriter, at: number, hits: number, misses: number): void {
+    const tag = this.#tagAt(sequence);
+    const outcome = this.#outcomeOf(writer, at);
+    if ((tag & TO_COUNT) === 0) return;
+    this.#tags[sequence & (this.#tags.length - 1)] = tag & ~TO_COUNT;
+    this.#count(tag, outcome);
+    if ((tag & (OWN_LOOKUPS | NESTED_LOOKUPS)) !== 0)
+      this.#table.seriesAt(tag & INDEX_MASK).countLookups(databaseOf(tag), hits, misses);
+    if ((tag & RUNS_QUEUED) !== 0) this.#recordQueued(sequence, writer, at);
+  }
+
+  #outcomeOf(writer: ReplyWriter, at: number): Outcome {
+    return at < writer.at && writer.bytes[at] === ERROR ? this.#countError(writer, at) : OK;
+  }
+
+  #countError({ bytes }: ReplyWriter, at: number): Outcome {
+    const end = Math.min(replyEnd(bytes, at) - 2, at + ERROR_TEXT_BYTES);
+    const text = Buffer.from(bytes.subarray(at + 1, end)).toString('latin1');
+    increment(this.#counters, COUNTER[`respErrors_${errorCodeOf(text)}`]);
+    return isRefusal(text) ? OUTCOME.refused : OUTCOME.error;
+  }
+
+  /** The reply of EXEC is an array with one for each command, unless they have not run. */
+  #recordQueued(sequence: number, writer: ReplyWriter, start: number): void {
+    const { bytes } = writer;
+    const durationMs = this.#recorder.clock.monotonicMs() - this.#arrivalAt(sequence);
+    let at = bytes[start] === ARRAY ? start : writer.at;
+    while (at < writer.at && bytes[at++] !== LINE_FEED);
+    for (const tag of this.#running?.get(sequence) ?? []) {
+      if (at >= writer.at) this.#count(tag, OUTCOME.canceled);
+      else {
+        this.#count(tag, this.#outcomeOf(writer, at));
+        this.#table.seriesAt(tag & INDEX_MASK).time(durationMs);
+        at = replyEnd(bytes, at);
+      }
+    }
+    this.#running?.delete(sequence);
+  }
+
+  #count(tag: number, outcome: Outcome): void {
+    this.#table.seriesAt(tag & INDEX_MASK).count(databaseOf(tag), outcome);
+  }
+
+  /** All replies but the last `unsent` are going to the socket. */
+  onSent(unsent: number): void {
+    const count = this.#length - unsent;
+    if (count === 0) return;
+    const nowMs = this.#recorder.clock.monotonicMs();
+    const end = this.#first + count;
+    let slow = 0;
+    const tags = this.#tags;
+    const arrivalsMs = this.#arrivalsMs;
+    const mask = tags.length - 1;
+    // Commands of one kind that arrived together are recorded together.
+    for (let from = this.#first, to = from; from < end; from = to) {
+      const tag = (tags[from & mask] as number) | IS_MISS;
+      const arrivalMs = arrivalsMs[from & mask] as number;
+      let misses = 0;
+      for (; to < end && arrivalsMs[to & mask] === arrivalMs; to++) {
+        const next = tags[to & mask] as number;
+        if ((next | IS_MISS) !== tag) break;
+        misses += Number(next === tag);
+      }
+      if ((tag & TO_COUNT) !== 0) this.#countRun(tag, to - from, misses);
+      if ((tag & TO_TIME) === 0) continue;
+      this.#table.seriesAt(tag & INDEX_MASK).time(nowMs - arrivalMs, to - from);
+      if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
+    }
+    if (slow > 0) this.#logSlow(nowMs, end, slow);
+    if (this.#costliestAt >= 0 && this.#costliestAt < end) this.#forgetCostliest();
+    this.#first = end;
+    this.#length = unsent;
+  }
+
+  #countRun(tag: number, commands: number, misses: number): void {
+    const series = this.#table.seriesAt(tag & INDEX_MASK);
+    series.count(databaseOf(tag), (tag & IS_LOOKUP) === 0 ? OK : HIT, commands - misses);
+    if (misses > 0) series.count(databaseOf(tag), MISS, misses);
+  }
+
+  /** Logs the costliest of the slow commands before `end`, or else the first, without its key. */
+  #logSlow(nowMs: number, end: number, batch: number): void {
+    const { slowLog } = this.#recorder;
+    const isSlow = (at: number): boolean => slowLog.isSlow(nowMs - this.#arrivalAt(at));
+    const isCostliest = this.#costliestAt >= 0 && this.#costliestAt < end;
+    const hasKey = isCostliest && isSlow(this.#costliestAt);
+    let at = hasKey ? this.#costliestAt : this.#first;
+    while (!hasKey && (this.#tagAt(at) & TO_TIME) === 0) at++;
+    const details = { client: this.#client.label, batch, ...(hasKey && this.#costliest.key) };
+    const command = this.#table.commandAt(this.#tagAt(at) & INDEX_MASK);
+    slowLog.add(command, nowMs - this.#arrivalAt(at), details);
+  }
+
+  /** The commands whose replies have not been sent count as canceled, although they may still run. */
+  onClosed(): void {
+    const running = [...(this.#running?.values() ?? [])].flat();
+    this.#running = undefined;
+    for (const tag of [this.#tag, ...this.#queued.splice(0), ...running])
+      if ((tag & TO_COUNT) !== 0) this.#count(tag, OUTCOME.canceled);
+    this.#tag &= INDEX_MASK;
+    for (let at = this.#first; at < this.#first + this.#length; at++) {
+      const tag = this.#tagAt(at);
+      if ((tag & TO_COUNT) === 0) continue;
+      this.#count(tag, OUTCOME.canceled);
+      this.#tags[at & (this.#tags.length - 1)] = tag & INDEX_MASK;
+    }
+  }
+}
