@@ -66,6 +66,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
   memory: { program: () => import('./memory/main.js') },
   trace: { program: () => import('./trace/main.js') },
+  curve: { program: () => import('./trace/curve/main.js') },
   log: { program: () => import('./persistence/log/main.js') },
   tier: { program: () => import('./persistence/tier/main.js') },
   cluster: { program: () => import('./cluster/main.js') },

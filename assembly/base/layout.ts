@@ -12,6 +12,7 @@
  *   storeAt    segments          segmentBytes each
  *   buffersAt  inbox, outbox and feed ring of each lane
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
+ *   samples    the ring of `keySample.ts`, at the end of the memory
  *
  * The module has no static data, because every new instance would rewrite it in the shared memory.
  * Each instance copies the geometry into its own globals when it attaches.
@@ -93,6 +94,8 @@ export const H_TIER_MIN_BYTES: u32 = 176;
 export const H_TIER_MIB: u32 = 180;
 /** The offset of the eviction watermarks, 0 = none. Written by the host. */
 export const H_WATERMARKS_AT: u32 = 184;
+/** The offset of the ring of `keySample.ts`. Written by the host. */
+export const H_SAMPLES_AT: u32 = 188;
 
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;
@@ -124,6 +127,8 @@ export const H_FEED_CONSUMERS: u32 = 768;
 export const H_READ_ONLY_STATUS: u32 = 772;
 /** The gate of the exclusive section: see `exclusiveSection.ts`. Read once per batch. */
 export const H_GATE: u32 = 776;
+/** The share of the keys that is sampled, times 2^31. Written by the host. */
+export const H_SAMPLE_LIMIT: u32 = 780;
 export const H_PAGE_BYTES_SMALL: u32 = 832;
 export const H_PAGE_BYTES_MAIN: u32 = 840;
 export const H_LANES_ATTACHED: u32 = 896;
@@ -199,6 +204,9 @@ export const L_HITS: u32 = 736;
 export const L_MISSES: u32 = 744;
 /** How far the lane's segment for new items is filled (`window.ts`). */
 export const L_FILLED: u32 = 752;
+/** The reads from which the sample is drawn, a wrapping u32 each: see `keySample.ts`. */
+export const L_SAMPLE_HITS: u32 = 760;
+export const L_SAMPLE_MISSES: u32 = 764;
 /** Bump cursors of the lane's active segments: see `allocator.ts`. */
 export const L_CURSORS: u32 = 768;
 /** The current batch: 64 request slots, see `slot.ts`. */

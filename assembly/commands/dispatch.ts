@@ -19,6 +19,7 @@ import {
   OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN,
   STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
+import { isSampled, sampleWrite } from "../memory/keySample";
 import { isCollection } from "../memory/packed";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
@@ -41,6 +42,7 @@ import { respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
 import { touch } from "./touch";
+import { current, lookUp } from "./write";
 
 const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION
   | FLAG_CURSOR;
@@ -117,6 +119,24 @@ function isLeaseOrFill(op: u32): bool {
 export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): u32 {
   const status = validate(op, permissions, arrivalMs);
   if (status != STATUS_OK) return reject(op, status);
+  const outcome = run(op, hash, permissions);
+  if (isSampled(hash) && outcome == DONE) sampleResult(op, hash);
+  return outcome;
+}
+
+/**
+ * Samples the state in which a write has left its key. A delete counts even if the key was absent,
+ * since a larger cache may have it. A lease only announces the write that follows a miss.
+ */
+function sampleResult(op: u32, hash: u64): void {
+  if (!hasKey(op) || !isWrite(op) || op == OP_LEASE) return;
+  lookUp(hash, keyAt, keyLength);
+  const mayDelete = op == OP_DELETE || op == OP_MERGE || op == OP_EDIT;
+  if (current != 0 || mayDelete) sampleWrite(hash, keyAt, keyLength, current);
+}
+
+@inline
+function run(op: u32, hash: u64, permissions: u32): u32 {
   switch (op) {
     case OP_GET: return get(hash);
     case OP_SET: return set(hash);

@@ -8,6 +8,7 @@ import {
 } from "../base/wire";
 import { itemInlineAt, itemKind } from "../memory/item";
 import { copyValue, isPaged, valueLength as lengthOf } from "../memory/itemStatus";
+import { sampleRead } from "../memory/keySample";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import {
   PACKED_HEADER_BYTES, SCORE_BYTES, isCollection, readElement, scoreKey,
@@ -40,6 +41,7 @@ export function elements(hash: u64): u32 {
   let result = CONFLICT;
   while (result == CONFLICT) {
     lookUp(hash, keyAt, keyLength);
+    if (!has(FLAG_PEEK)) sampleRead(hash, keyAt, keyLength, current);
     if (current == 0 || checkConditions(current) != STATUS_OK) {
       countRead(COUNTER_GET_MISS);
       if (current == 0) respondStatus(STATUS_NOT_FOUND);

@@ -9,6 +9,7 @@ import {
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
+import { sampleRead } from "../memory/keySample";
 import { isStub } from "../memory/stub";
 import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
@@ -35,6 +36,7 @@ export function get(hash: u64): u32 {
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
   if (!isPeek) count(COUNTER_GET_OK);
+  if (!isPeek || isForClient()) sampleRead(hash, keyAt, keyLength, item);
   if (has(FLAG_CURSOR) && dependsOnRecord(item)) respondValue(STATUS_OK, item, true);
   else if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
   else if (isStub(item)) queueRead(item);
@@ -74,6 +76,7 @@ function isForClient(): bool {
 
 /** Responds with NOT_FOUND. `item` is the key's dead item or tombstone, or 0. */
 function miss(hash: u64, item: u32): u32 {
+  if (!has(FLAG_PEEK) || isForClient()) sampleRead(hash, keyAt, keyLength, 0);
   if (!has(FLAG_PEEK)) count(COUNTER_GET_MISS);
   else if (has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);
   respondStatus(STATUS_NOT_FOUND);

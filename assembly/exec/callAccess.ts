@@ -18,6 +18,7 @@ import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
+import { sampleRead } from "../memory/keySample";
 import { isStub, stubLength } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -57,6 +58,7 @@ export function readItem(keyBytes: u32, isPeek: bool, copyBytesMax: u32, now: f6
     if (!isPeek) count(isFound ? COUNTER_GET_OK : COUNTER_GET_MISS);
     // A value read from disk is new to the policy once it is promoted.
     if (isFound && !isPeek && !isStub(item)) onHit(hash, item);
+    if (!isPeek) sampleRead(hash, inboxAt_, keyBytes, isFound ? item : 0);
     result = isFound ? describe(item, copyBytesMax) : DIRECT_MISS;
     endBatch(1);
   }

@@ -24,6 +24,7 @@ import {
   itemKind, shortKeyLength, shortValueLength,
 } from "../memory/item";
 import { isCleared, isExpired } from "../memory/itemStatus";
+import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
 import { mayExceedQuota } from "../memory/quota";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
@@ -90,11 +91,13 @@ export function runFastGets(slot: u32, end: u32): u32 {
       count(COUNTER_GET_OK);
       if (flagsAt(at) & FLAG_WITH_META) respondWithMeta(at, item);
       else respondHit(at, item, keyLength);
+      sampleHit(load<u64>(slot, SLOT_HASH), keyAt, keyLength, item);
     } else {
       // The key may have been inserted since the prefetch.
       if (find(load<u64>(slot, SLOT_HASH), keyAt, keyLength)) break;
       count(COUNTER_GET_MISS);
       respondTo(idAt(at), OP_GET, STATUS_NOT_FOUND, 0, 0, 0);
+      sampleMiss(load<u64>(slot, SLOT_HASH), keyAt, keyLength, 0);
     }
     slot += BATCH_SLOT_BYTES;
     if (outboxFull()) break;
@@ -133,6 +136,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
       ? overwrite(load<u64>(slot, SLOT_HASH), hint, keyAt, keyLength, length, kindAt(at), expiryMs)
       : insert(slot, keyAt, keyLength, length, kindAt(at), expiryMs);
     if (item == 0) break;
+    sampleWrite(load<u64>(slot, SLOT_HASH), keyAt, keyLength, item);
 
     count(COUNTER_SET_OK);
     setConnection(load<u32>(load<u32>(slot, SLOT_FRAME)));

@@ -20,6 +20,7 @@ import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { itemType, itemVersion } from "../memory/item";
 import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
+import { sampleRead } from "../memory/keySample";
 import { isStub } from "../memory/stub";
 import { clearVersionOf, floorVersion, readClearVersion, setClock } from "../memory/version";
 import { entryItem, find, findAtHint, foundEntry, setLookupHint } from "../table/table";
@@ -85,6 +86,7 @@ function collect(keys: u32, database: u32, form: u32, bytesMax: u32): i32 {
       if (form != FORM_COUNT && !writeValue(live, form, bytesMax)) return UNREAD;
       store<u32>(inboxAt_ + (first + i) * ENTRY_BYTES, replyBytes, ENTRY_REPLY_END);
       if (live != 0 && !isStub(live)) onHit(hash, live);
+      sampleRead(hash, load<u32>(slotAt(i), SLOT_KEY), load<u16>(slotAt(i), SLOT_KEY_LENGTH), live);
       found += i32(live != 0);
     }
     if (form != FORM_NOTHING) endBatch(n);

@@ -47,7 +47,7 @@ interface AdminOperations extends ClusterChanges {
   getPartitioning: { args: null; result: PartitioningDocument };
   getReplication: { args: null; result: ReplicationDocument };
   getMetrics: { args: { readonly scope: 'node' | 'cluster' }; result: MetricsPage };
-  getStats: { args: null; result: StatsDocument };
+  getStats: { args: { readonly scope: 'node' | 'cluster' } | null; result: StatsDocument };
   scanKeys: { args: KeyListRequest; result: KeyPage };
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
   scripts: { args: ScriptRequest; result: string | undefined };

@@ -1,6 +1,7 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { Family } from '../metrics/family.js';
+import type { HitRatioCurve } from '../protocol/hitRatioCurve.js';
 import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodeStats } from './nodeStats.js';
@@ -10,6 +11,7 @@ import type { ScanSource } from './resp/numericScan.js';
 interface PeerMethods {
   stats: { args: null; result: NodeStats };
   metrics: { args: null; result: readonly Family[] };
+  curve: { args: null; result: HitRatioCurve };
   report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };

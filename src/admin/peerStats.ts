@@ -3,6 +3,8 @@ import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { Contact } from '../cluster/remote/remoteContacts.js';
 import { aggregate, parseFamilies } from '../metrics/aggregation.js';
 import type { Family } from '../metrics/family.js';
+import { combineCurves, isCurve } from '../metrics/hitRatioCurve.js';
+import type { ClusterCurves, HitRatioCurve } from '../protocol/hitRatioCurve.js';
 import { membersOf } from '../topology/topology.js';
 import { type NodeStats, parseNodeStats } from './nodeStats.js';
 import { peerRpcOf } from './peerMethods.js';
@@ -30,6 +32,25 @@ export async function fetchRemoteContacts(
   if (stats.size < ids.length) return undefined;
   const reports = [...stats.values()].flatMap(({ remotes = [] }) => remotes);
   return reports.flatMap(({ name, contact }) => (name === remote && contact ? [contact] : []));
+}
+
+/** The hit ratio curves of all members, and the one of the whole cluster. */
+export async function collectClusterCurves(
+  own: HitRatioCurve,
+  node: ClusterNode | undefined,
+): Promise<ClusterCurves> {
+  if (node === undefined) return { hit_ratio_curve: own, nodes: [], unreachable: [] };
+  const { self, topology } = node.view;
+  const ids = membersOf(topology).flatMap(({ id }) => (id === self ? [] : [id]));
+  const responses = (await peerRpcOf(node).callAll(ids, 'curve', null)).set(self, own);
+  const nodes = [...responses].flatMap(([id, curve]) =>
+    isCurve(curve) ? [{ id, hit_ratio_curve: curve }] : [],
+  );
+  return {
+    hit_ratio_curve: combineCurves(nodes.map(({ hit_ratio_curve }) => hit_ratio_curve)),
+    nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
+    unreachable: ids.filter((id) => !isCurve(responses.get(id))),
+  };
 }
 
 /** Aggregates this node's metrics with those of all other members. */

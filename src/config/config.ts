@@ -269,6 +269,8 @@ export interface Config {
   readonly promotion: number;
   /** The expected size of an item, for which the table and the ghost are sized. */
   readonly itemBytes: number;
+  /** Whether the hit ratio at other memory sizes is estimated. */
+  readonly hasHitRatioCurve: boolean;
   /** At most one for each database. */
   readonly quotas?: readonly Quota[];
   /** Maximum value size. */

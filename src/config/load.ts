@@ -101,11 +101,13 @@ function planMemoryFor(layers: readonly Layer[], machine: Machine): MemoryPlan {
     const raw = findRaw(name, layers);
     return raw && Number(validate(name, raw).value);
   };
+  const curve = findRaw('hit-ratio-curve', layers);
   return planMemory(machine, {
     memoryBytes: given('memory'),
     maxValueBytes: given('max-value'),
     threads: given('threads'),
     hasDataLog: findRaw('data-dir', layers) !== undefined,
+    hasHitRatioCurve: curve && validate('hit-ratio-curve', curve).value === true,
   });
 }
 
@@ -217,6 +219,7 @@ function toConfig(values: Values, { budget }: MemoryPlan): Config {
     policy: values.policy,
     promotion: values.promotion,
     itemBytes: values['item-size'],
+    hasHitRatioCurve: values['hit-ratio-curve'],
     ...optional('quotas', parseQuotas(values.quota, values.memory)),
     maxValueBytes: values['max-value'],
     ...optional('dataDir', values['data-dir']),

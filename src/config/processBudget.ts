@@ -18,6 +18,8 @@ const MAIN_THREAD_BYTES = 64 * MIB;
 const IO_THREAD_BYTES = 24 * MIB;
 /** The threads that write and compact the data log, with their heaps and file buffers. */
 const DATA_LOG_BYTES = 32 * MIB;
+/** The miniature caches that estimate the hit ratio curve. */
+export const CURVE_BYTES = 8 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 
@@ -36,6 +38,7 @@ export interface BudgetSettings {
   readonly maxValueBytes?: number | undefined;
   readonly threads?: number | undefined;
   readonly hasDataLog?: boolean;
+  readonly hasHitRatioCurve?: boolean | undefined;
 }
 
 /** A budget, and the values of the settings that follow from it. */
@@ -64,12 +67,14 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   const {
     memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
     maxValueBytes = defaultMaxValueBytes(limitBytes),
+    hasHitRatioCurve = true,
   } = settings;
   const lane = laneBytes(maxValueBytes);
   // The lane of the log's jobs publishes no writes.
   const dataLogBytes = settings.hasDataLog ? DATA_LOG_BYTES + lane - feedBytes(maxValueBytes) : 0;
   const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);
-  const baseBytes = memoryBytes + MAIN_THREAD_BYTES + lane + dataLogBytes;
+  const mainBytes = MAIN_THREAD_BYTES + (hasHitRatioCurve ? CURVE_BYTES : 0);
+  const baseBytes = memoryBytes + mainBytes + lane + dataLogBytes;
   const threadBytes = IO_THREAD_BYTES + lane;
   const fitting = Math.min(
     (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,

@@ -20,6 +20,7 @@ import {
 } from './config.js';
 import { discoverySettings } from './discoverySettings.js';
 import {
+  booleanField,
   choiceField,
   durationField,
   integerField,
@@ -135,6 +136,13 @@ const store = {
     placeholder: 'reads',
     help: 'reads after which s3fifo promotes an item to its main pool',
   } satisfies Setting<number>,
+  'hit-ratio-curve': {
+    schema: booleanField(),
+    defaultValue: () => true,
+    format: String,
+    placeholder: 'boolean',
+    help: 'estimate the hit ratio at other memory sizes, which takes up to 8mb',
+  } satisfies Setting<boolean>,
   quota: {
     schema: textField(/\S/, 'must be a list such as 1=256mb,2=512mb:noeviction'),
     defaultValue: () => undefined,

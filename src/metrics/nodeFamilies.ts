@@ -20,6 +20,7 @@ import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
 import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
+import { curveFamilies } from './hitRatioCurve.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
@@ -396,6 +397,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
   return [
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
+    ...curveFamilies(sources),
     ...dataLogFamilies(snapshot),
     ...diskFamilies(sources),
     ...logOutputFamilies(sources),

@@ -20,6 +20,7 @@ import {
   type CounterName,
   type SharedState,
 } from '../pipeline/counters.js';
+import type { HitRatioCurve } from '../protocol/hitRatioCurve.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
@@ -57,6 +58,8 @@ export interface MetricSources {
   /** Replication state. Undefined on a standalone node. */
   readonly peers?: PeersSource | undefined;
   readonly strong?: Pick<RaftGroups, 'status'> | undefined;
+  /** Undefined if `hit-ratio-curve` is off. */
+  readonly estimator?: { curve(): HitRatioCurve } | undefined;
   /** Undefined without TLS. */
   readonly tls?: Pick<TlsReloader, 'current'> | undefined;
 }

@@ -1,7 +1,9 @@
 /** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
 
+import type { ClusterCurves } from '../protocol/hitRatioCurve.js';
 import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
+import { curveOfNode } from './hitRatioCurve.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
 function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
@@ -43,6 +45,8 @@ function logSection({ fsync, state, stats }: LogSnapshot) {
 export type StatsDocument = ReturnType<typeof statsDocument> & {
   /** Why the node may lack keys. */
   readonly incomplete?: string | undefined;
+  /** Only with `scope=cluster`. */
+  readonly cluster?: ClusterCurves;
 };
 
 /** Reads all sources once and builds the document. */
@@ -76,6 +80,7 @@ export function statsDocument(sources: MetricSources) {
     },
     operations: store.commands,
     memory: memorySection(store.memory),
+    hit_ratio_curve: curveOfNode(sources),
     arenas: arenas.map(arenaSection),
     databases: databaseSections(store, sources.store.quotas),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },

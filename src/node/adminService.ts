@@ -9,11 +9,12 @@ import {
   RefusedChange,
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
-import { collectClusterMetrics } from '../admin/peerStats.js';
+import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
 import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
+import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
 import { type StatsDocument, statsDocument } from '../metrics/stats.js';
@@ -56,6 +57,7 @@ export class AdminService {
     this.#admin = admin;
     this.#diagnostics.attachCluster(cluster);
     peerRpcOf(cluster).serve('metrics', this.localMetrics);
+    peerRpcOf(cluster).serve('curve', () => curveOfNode(this.#sources));
   }
 
   /** Rejects only with `StatusError`. */
@@ -87,7 +89,12 @@ export class AdminService {
       const node = scope === 'cluster' ? this.#sources.cluster : undefined;
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
     },
-    getStats: () => this.#stats(),
+    getStats: async (request) => {
+      const stats = this.#stats();
+      if (request?.scope !== 'cluster') return stats;
+      const cluster = await collectClusterCurves(stats.hit_ratio_curve, this.#sources.cluster);
+      return { ...stats, cluster };
+    },
     scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
     diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
     scripts: (request) => this.#scripts.handle(request),

@@ -45,6 +45,7 @@ import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
 import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
+import { HitRatioEstimator } from '../store/curve/estimator.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
@@ -192,6 +193,7 @@ class RunningNode implements Node {
   #replicator: Replicator | undefined;
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
+  readonly #estimator: HitRatioEstimator | undefined;
   readonly #adminService: AdminService;
   readonly #diagnostics: DiagnosticsService;
   readonly #security: NodeSecurity;
@@ -254,6 +256,7 @@ class RunningNode implements Node {
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
+    this.#estimator = this.#createEstimator();
     this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
     new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
@@ -319,6 +322,12 @@ class RunningNode implements Node {
     });
   }
 
+  #createEstimator(): HitRatioEstimator | undefined {
+    if (!this.#config.hasHitRatioCurve) return undefined;
+    const deps = { ...systemRuntime, log: this.#log };
+    return new HitRatioEstimator(this.#store, this.#config, deps);
+  }
+
   #createDiagnostics(): DiagnosticsService {
     return new DiagnosticsService({
       config: this.#config,
@@ -351,6 +360,7 @@ class RunningNode implements Node {
         maxValueBytes,
         startedMs: this.#clock.nowMs(),
       },
+      estimator: this.#estimator,
       tls: this.#tls,
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
@@ -372,6 +382,7 @@ class RunningNode implements Node {
     // The default name has the port, which may have been 0 until now.
     this.#logging.node = expectedNodeName(this.#config, this.port);
     this.#sweeper.start();
+    this.#estimator?.start();
     await this.#join();
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
     if (this.#isMember) await this.#becomeReady();
@@ -614,6 +625,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#estimator?.stop();
     this.#changeRecorder.stop();
     this.#diagnostics.stop();
     this.#security.stop();

@@ -31,7 +31,7 @@ const INBOX_SLACK_BYTES = 64;
 /** Space for headers and one scan page after the largest value. */
 const OUTBOX_SLACK_BYTES = 256 * KIB;
 
-/** The core's control area before the store: header, counters and epochs. */
+/** Spare space after the buffers. The ring of sampled requests is at its end. */
 const CONTROL_BYTES = 64 * KIB;
 
 /** One eviction watermark per slot; allocated only if feeds are enabled. */

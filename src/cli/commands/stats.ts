@@ -1,6 +1,7 @@
 /** `orlop stats`: prints a node's statistics. */
 import type { Command } from 'commander';
 import { formatSize } from '../../base/sizes.js';
+import type { ClusterCurves, HitRatioCurve } from '../../protocol/hitRatioCurve.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
@@ -10,8 +11,20 @@ import { formatTable } from '../table.js';
 const EXAMPLES = `
 Examples:
   orlop stats
+  orlop stats --cluster                       would more memory help the cluster?
   orlop stats --json | jq .
   watch -n1 orlop stats                       see also /metrics for Prometheus`;
+
+const BAR_COLUMNS = 40;
+
+interface StatsFlags extends ConnectionFlags {
+  readonly cluster?: boolean;
+}
+
+interface Curves {
+  readonly hit_ratio_curve: HitRatioCurve;
+  readonly cluster?: ClusterCurves;
+}
 
 type Row = readonly [string, string];
 
@@ -29,15 +42,35 @@ function flatten(value: unknown, path: readonly string[]): Row[] {
   return [[name, formatStat(name, value)]];
 }
 
-async function stats(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const document = await fetchFromNode('/v1/stats', flags, shell);
-  if (flags.json) print(shell, jsonText(document));
-  else print(shell, formatTable(flatten(document, [])));
+/** The curve's summary, and a bar for each memory size. */
+function formatCurve(subject: string, { summary, points }: HitRatioCurve): string {
+  const rows = points.map(({ memory_factor, memory_bytes, hit_ratio }) => [
+    `${memory_factor}x`,
+    formatSize(memory_bytes),
+    `${(100 * hit_ratio).toFixed(1)}%`,
+    '#'.repeat(Math.round(hit_ratio * BAR_COLUMNS)),
+  ]);
+  const table = rows.length === 0 ? '' : `\n${formatTable(rows)}`;
+  return `\nWould more memory help ${subject}? ${summary}${table}`;
+}
+
+async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
+  const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
+  const document = await fetchFromNode(path, flags, shell);
+  if (flags.json) return print(shell, jsonText(document));
+  const { hit_ratio_curve: curve, cluster, ...figures } = document as Curves;
+  print(shell, formatTable(flatten(figures, [])));
+  print(shell, formatCurve('this node', curve));
+  if (cluster === undefined) return;
+  const { hit_ratio_curve, unreachable } = cluster;
+  const without = unreachable.length === 0 ? '' : `, without ${unreachable.join(', ')}`;
+  print(shell, formatCurve(`the cluster${without}`, hit_ratio_curve));
 }
 
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
     .description('Prints the node’s statistics: operations, hits, memory, connections.')
+    .option('--cluster', 'also estimate the hit ratio of the cluster at other memory sizes')
     .addHelpText('after', EXAMPLES)
-    .action((flags: ConnectionFlags) => stats(flags, shell));
+    .action((flags: StatsFlags) => stats(flags, shell));
 }

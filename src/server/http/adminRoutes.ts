@@ -68,10 +68,7 @@ export class AdminRoutes {
     resetShard: this.#post('resetShard'),
     splitRange: this.#post('splitRange'),
     getMetrics: (exchange) => this.#metrics(exchange),
-    getStats: this.#get('getStats', (query) => {
-      parseScope(query, ['node']);
-      return null;
-    }),
+    getStats: this.#get('getStats', (query) => ({ scope: parseScope(query) })),
     scanKeys: this.#get('scanKeys', parseKeyList),
     getHistory: this.#diagnostic('history'),
     getHotKeys: this.#diagnostic('hotkeys'),
@@ -106,7 +103,7 @@ export class AdminRoutes {
 
   #metrics(exchange: HttpExchange): void {
     this.#replyWith(exchange, async () => {
-      const scope = parseScope(exchange.query, ['node', 'cluster'] as const);
+      const scope = parseScope(exchange.query);
       const { contentType, body } = await this.#deps.handleAdmin('getMetrics', { scope });
       return { status: 200, headers: [['content-type', contentType]], body };
     });

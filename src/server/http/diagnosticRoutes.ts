@@ -68,9 +68,8 @@ export function parseDiagnosticRequest(
 }
 
 /** The scope of `/metrics` or `/v1/stats`. */
-export function parseScope<Scope>(text: string, allowed: readonly Scope[]): Scope {
-  const given = new URLSearchParams(text).get('scope') ?? 'node';
-  const scope = allowed.find((candidate) => candidate === given);
-  if (scope === undefined) throw badRequest('scope must be node, or cluster for /metrics');
+export function parseScope(text: string): 'node' | 'cluster' {
+  const scope = new URLSearchParams(text).get('scope') ?? 'node';
+  if (scope !== 'node' && scope !== 'cluster') throw badRequest('scope must be node or cluster');
   return scope;
 }

@@ -271,7 +271,11 @@ const MONITORING = {
     ...SCOPE,
     schema: { ...SCOPE.schema, default: 'node' },
   }),
-  getStats: read('Get the statistics of this node', 'Stats'),
+  getStats: read('Get the statistics of this node', 'Stats', {
+    ...SCOPE,
+    description: 'With `cluster`, the hit ratio curves of all nodes are added.',
+    schema: { ...SCOPE.schema, default: 'node' },
+  }),
   whoAmI: read('Get the user and permissions of the client', 'WhoAmI'),
   getHistory: read('Get recent load', 'History', SCOPE, SINCE),
   getHotKeys: read('List the most used keys', 'HotKeys', SCOPE),
