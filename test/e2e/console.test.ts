@@ -130,6 +130,15 @@ it('draws charts that move, and asks only for new samples', async () => {
   await expect.poll(async () => (await picture()) === before, WAIT).toBe(false);
 });
 
+it('says whether more memory would help', async () => {
+  const panel = tab.region('Would more memory help?');
+  await tab.see(/^No\. With four times the memory, .* Half the memory would do as well\.$/, panel);
+  const sizes = /^\d+\.\d%(Half 192 MiB|Now 384 MiB|Twice 768 MiB|Four times 1.5 GiB)$/;
+  await expect
+    .poll(() => panel.getByRole('listitem').allTextContents(), WAIT)
+    .toEqual(new Array(4).fill(expect.stringMatching(sizes)));
+});
+
 it('pages through keys', async () => {
   await tab.goTo('keys');
   await tab.page.getByLabel('Key prefix').fill('product:12');

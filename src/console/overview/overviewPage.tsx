@@ -18,6 +18,7 @@ import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
 import { Chart } from './chart.tsx';
 import { CHARTS, hitPercent, itemBytes, operations, p99 } from './chartSpecs.js';
 import { type History, mergeHistory, type Point, pointsOf, WINDOW_MS } from './history.js';
+import { HitRatioCurvePanel } from './hitRatioCurve.tsx';
 
 const HISTORY_PATH = '/v1/diagnostics/history';
 const POLL_MS = 3000;
@@ -95,6 +96,7 @@ function Overview() {
           </>
         )}
       </Loaded>
+      <HitRatioCurvePanel node={node} />
     </>
   );
 }
