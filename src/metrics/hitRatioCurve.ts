@@ -47,7 +47,8 @@ export function combineCurves(curves: readonly HitRatioCurve[]): HitRatioCurve {
   if (covered === 0 || covered < MIN_COVERED_SHARE * window.reads_per_second)
     return curveOf('collecting', memoryBytes, [], window);
   const ratios = MEMORY_FACTORS.map(
-    (_, at) => sum(known, (curve) => readRate(curve) * (curve.points[at]?.hit_ratio ?? 0)) / covered,
+    (_, at) =>
+      sum(known, (curve) => readRate(curve) * (curve.points[at]?.hit_ratio ?? 0)) / covered,
   );
   const isWarming = known.some(({ state }) => state === 'warming');
   return curveOf(isWarming ? 'warming' : 'ready', memoryBytes, ratios, window);

@@ -14,6 +14,7 @@ import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
+import { packFamilies } from '../metrics/aggregation.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
@@ -56,8 +57,8 @@ export class AdminService {
     this.#sources = { ...this.#sources, cluster };
     this.#admin = admin;
     this.#diagnostics.attachCluster(cluster);
-    peerRpcOf(cluster).serve('metrics', this.localMetrics);
     peerRpcOf(cluster).serve('curve', () => curveOfNode(this.#sources));
+    peerRpcOf(cluster).serve('metrics', () => packFamilies(this.localMetrics()));
   }
 
   /** Rejects only with `StatusError`. */
