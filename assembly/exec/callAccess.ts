@@ -4,7 +4,8 @@
  * They never wait: they return DIRECT_FALLBACK. The inbox must hold no frames.
  *
  *   readItem     inbox    | key |
- *                outbox   | kind u32 | length u32 | version u64 | expiry f64, 0 = never | value |
+ *                outbox   | kind u32 | length u32 | version u64 | expiry f64, 0 = never |
+ *                         | footprint u32 | unused u32 | value |
  *   runRequest   inbox    | request |
  *                outbox   | message header | response |
  */
@@ -17,7 +18,7 @@ import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
-import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
+import { copyValue, isAlive, itemFootprint, valueLength } from "../memory/itemStatus";
 import { isStub, stubLength } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -33,7 +34,8 @@ import { DIRECT_FALLBACK, DIRECT_MISS } from "./directCalls";
 export const READ_ITEM_LENGTH: u32 = 4;
 export const READ_ITEM_VERSION: u32 = 8;
 export const READ_ITEM_EXPIRY: u32 = 16;
-export const READ_ITEM_VALUE: u32 = 24;
+export const READ_ITEM_FOOTPRINT: u32 = 24;
+export const READ_ITEM_VALUE: u32 = 32;
 
 /** The item is described, or the request has its response. */
 export const DIRECT_DONE: i32 = 0;
@@ -70,6 +72,7 @@ function describe(item: u32, copyBytesMax: u32): i32 {
   store<u32>(outboxAt_, length, READ_ITEM_LENGTH);
   store<u64>(outboxAt_, itemVersion(item), READ_ITEM_VERSION);
   store<f64>(outboxAt_, f64(itemExpiryMs(item)), READ_ITEM_EXPIRY);
+  store<u32>(outboxAt_, itemFootprint(item), READ_ITEM_FOOTPRINT);
   if (isStub(item)) return DIRECT_ON_DISK;
   if (length <= copyBytesMax) copyValue(outboxAt_ + READ_ITEM_VALUE, item, length);
   return DIRECT_DONE;

@@ -21,7 +21,7 @@ import {
 import {
   NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE,
   SEGMENT_EXPIRES_BY, SEGMENT_USED, claimSegment, extraFree, freeHint, isFilledBy, nextAge,
-  sealSegment, segmentBase, segmentWord,
+  sealSegment, segmentBase, segmentUsed, segmentWord, wordLane, wordState,
 } from "./segment";
 
 export const CURSOR_SMALL: u32 = 0;
@@ -242,13 +242,14 @@ export function undoAllocation(cursor: u32, item: u32): void {
   store<u32>(at, item, CURSOR_NEXT);
 }
 
-/** Bytes of complete items in the active segments of lane `n`. */
-export function activeBytes(n: u32): u64 {
-  let bytes: u64 = 0;
+/** Bytes of complete items in a segment of any lane, whose word was read as `word`. */
+export function filledBytes(header: u32, word: u64): u32 {
+  if (wordState(word) != SEGMENT_ACTIVE) return segmentUsed(header);
   for (let cursor: u32 = 0; cursor < CURSORS; cursor++) {
-    const at = laneBlock(n) + L_CURSORS + cursor * CURSOR_BYTES;
-    const header = load<u32>(at, CURSOR_SEGMENT);
-    if (header != 0) bytes += load<u32>(at, CURSOR_COMMITTED) - segmentBase(header);
+    const at = laneBlock(wordLane(word)) + L_CURSORS + cursor * CURSOR_BYTES;
+    const bytes = load<u32>(at, CURSOR_COMMITTED) - segmentBase(header);
+    // The lane may be moving the cursor to another segment.
+    if (load<u32>(at, CURSOR_SEGMENT) == header && bytes <= segmentBytes) return bytes;
   }
-  return bytes;
+  return segmentUsed(header);
 }

@@ -235,11 +235,17 @@ export function freePages(): u32 {
   let free: u32 = 0;
   for (let segment: u32 = 0; segment < segments; segment++) {
     if (wordState(segmentWord(segmentHeader(segment))) != SEGMENT_PAGES) continue;
-    const words = wordsOf(segment);
-    for (let page: u32 = 0; page < PAGES_PER_SEGMENT; page++) {
-      const word = atomic.load<u64>(words + page * 8);
-      if (word == 0 || word >> PAGE_STATE_SHIFT == PAGE_RETIRED) free++;
-    }
+    free += freePagesIn(segment);
+  }
+  return free;
+}
+
+export function freePagesIn(segment: u32): u32 {
+  const words = wordsOf(segment);
+  let free: u32 = 0;
+  for (let page: u32 = 0; page < PAGES_PER_SEGMENT; page++) {
+    const word = atomic.load<u64>(words + page * 8);
+    if (word == 0 || word >> PAGE_STATE_SHIFT == PAGE_RETIRED) free++;
   }
   return free;
 }

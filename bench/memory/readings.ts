@@ -27,11 +27,7 @@ export type ReportedUsage = Omit<Reading, 'residentBytes'>;
 /** The fields of `/v1/stats` that the benchmark uses. */
 export interface NodeStats {
   readonly items: { readonly count: number; readonly bytes: number };
-  readonly memory: {
-    readonly store_bytes: number;
-    readonly used_bytes: number;
-    readonly dead_bytes: number;
-  };
+  readonly memory: { readonly store_bytes: number };
   readonly segments: {
     readonly total: number;
     readonly free: number;

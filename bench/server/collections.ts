@@ -166,7 +166,9 @@ async function stop({ client, server }: Target): Promise<void> {
 
 /** In Orlop this includes replaced items, which it reclaims only when it needs their memory. */
 async function usedBytes({ client }: Target): Promise<number> {
-  return Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
+  const info = await client.info('memory');
+  const garbageBytes = Number(/orlop_memory_garbage:(\d+)/.exec(info)?.[1] ?? 0);
+  return Number(/used_memory:(\d+)/.exec(info)?.[1]) + garbageBytes;
 }
 
 /** The memory that other keys cannot get. In Orlop: the tree's whole segments, dead or alive. */

@@ -208,8 +208,9 @@ export class ClusterAdmin {
     return this.#submit({ kind: 'replace', id, member });
   }
 
-  /** Decommissions a live node, or removes one that is down. */
-  async removeNode(id: string): Promise<ChangeResult> {
+  /** Decommissions a live node, or removes one that is down. Losing a copy needs `force`. */
+  async removeNode(id: string, force: boolean): Promise<ChangeResult> {
+    if (!force) await this.#refuseLossOfCopies(id);
     const { node } = this.#deps;
     const { target } = node.view.topology ?? {};
     if (target === undefined) throw noCluster();
@@ -219,6 +220,12 @@ export class ClusterAdmin {
       throw new ChangeError('the last member cannot leave; stop it instead');
     requireConsent(id, await this.#decommission(id));
     return pending(`${id} will leave once its data has been migrated`);
+  }
+
+  async #refuseLossOfCopies(id: string): Promise<void> {
+    const warning = (await this.status()).nodes.find((node) => node.id === id)?.removal_warning;
+    if (warning === undefined) return;
+    throw new ChangeError(`${warning}; to accept that, use --force, or "force" in the API`);
   }
 
   /** Resolves to an empty string on success, the reason on refusal, or undefined on timeout. */

@@ -1,6 +1,7 @@
 /** The summary of itself that a node gives to its peers. */
 
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
+import type { PeerLag } from '../cluster/replication/peerLag.js';
 import type { ShardStatus } from '../cluster/strong/raftGroups.js';
 import { isRemoteReport } from './remoteStatus.js';
 
@@ -13,11 +14,19 @@ export function shardReportOf({ role, isMember, voters, ...report }: ShardStatus
   return { ...report, isLeader: role === 'leader' };
 }
 
+type Lag = Pick<PeerLag, 'id' | 'ageMs'>;
+
 /** A node's summary for the cluster status. Sent between nodes as JSON. */
 export interface NodeStats {
   readonly keys: number;
   readonly memoryBytes: number;
+  readonly memoryLimitBytes?: number | undefined;
   readonly uptimeMs: number;
+  /** Both are from the latest sample of the history, and absent before the first. */
+  readonly requestsPerSecond?: number | undefined;
+  readonly cpuPercent?: number | undefined;
+  /** For each peer, the age of the oldest write that it has not acknowledged. */
+  readonly lags?: readonly Lag[] | undefined;
   /** How a wrong clock currently impairs the node, if it does. */
   readonly clockIssue?: string | undefined;
   /** How a full or failed disk currently impairs the node, if it does. */
@@ -41,6 +50,11 @@ function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isFinite(value) && value >= 0;
 }
 
+function isLag(value: unknown): value is Lag {
+  const { id, ageMs } = (value ?? {}) as Partial<Lag>;
+  return typeof id === 'string' && isCount(ageMs);
+}
+
 function isShardReport(value: unknown): value is ShardReport {
   const report = (value ?? {}) as Partial<ShardReport>;
   const { shard, generation, term, commitIndex, leaderlessMs, keys, bytes, quotaBytes } = report;
@@ -61,6 +75,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
   const { instanceId = '', shards = [], remotes, diskIssue } = stats;
   if (typeof instanceId !== 'string' || !Array.isArray(shards) || !shards.every(isShardReport))
     return undefined;
+  const { memoryLimitBytes, requestsPerSecond, cpuPercent, lags } = stats;
   return {
     instanceId,
     shards,
@@ -68,6 +83,10 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     memoryBytes,
     uptimeMs,
     recovering: recovering === true,
+    ...(isCount(memoryLimitBytes) && { memoryLimitBytes }),
+    ...(isCount(requestsPerSecond) && { requestsPerSecond }),
+    ...(isCount(cpuPercent) && { cpuPercent }),
+    ...(Array.isArray(lags) && { lags: lags.filter(isLag) }),
     ...(stats.mayForgetCluster === true && { mayForgetCluster: true }),
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),

@@ -30,7 +30,7 @@ export type ChangeResult<Done = CommittedChange> =
 /** The arguments of a change are a client's, and the main thread validates them. */
 interface ClusterChanges {
   changeNode: { args: z.input<typeof requests.NodeChangeRequest>; result: ChangeResult };
-  removeNode: { args: { readonly id: string }; result: ChangeResult };
+  removeNode: { args: { readonly id: string; readonly force: boolean }; result: ChangeResult };
   rebalance: {
     args: z.input<typeof requests.RebalanceRequest>;
     result: ChangeResult<RebalanceResponse>;

@@ -8,12 +8,13 @@ import type {
   StatusDocument,
   StatusNode,
 } from '../protocol/clusterDocuments.js';
+import { distinctKeys } from '../protocol/distinctKeys.js';
 import {
   countDegradedPartitions,
   type DegradedPartitions,
 } from '../topology/degradedPartitions.js';
 import { divideByWeight } from '../topology/loadBounds.js';
-import { loadsOf, type Placement } from '../topology/placement.js';
+import { keyspaceShareOf, loadsOf, type Placement } from '../topology/placement.js';
 import {
   isDraining,
   type Member,
@@ -23,6 +24,7 @@ import {
 } from '../topology/topology.js';
 import type { NodeStats } from './nodeStats.js';
 import { statusRemotesOf } from './remoteStatus.js';
+import { removalWarning } from './removalWarning.js';
 import { type ShardView, shardIssues, statusShardOf } from './shardStatus.js';
 
 /** A node as gossip sees it. */
@@ -31,6 +33,7 @@ export interface MemberView {
   readonly host: string;
   readonly port: number;
   readonly zone?: string;
+  readonly version?: string;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** Time spent in that state. */
   readonly stateAgeMs: number;
@@ -75,7 +78,31 @@ function roleOf(id: string, topology: Topology | undefined, isPresent: boolean):
   return isPresent ? 'joining' : 'none';
 }
 
-function nodesOf({ members, topology, stats }: StatusSources): StatusNode[] {
+/** By node: the age of the oldest write that any other node has yet to deliver to it. */
+function lagsMsOf({ stats }: StatusSources): Map<string, number> {
+  const lagsMs = new Map([...stats.keys()].map((id) => [id, 0]));
+  for (const { id, ageMs } of [...stats.values()].flatMap(({ lags = [] }) => lags))
+    lagsMs.set(id, Math.max(ageMs, lagsMs.get(id) ?? 0));
+  return lagsMs;
+}
+
+function figuresOf(own: NodeStats | undefined, lagMs: number | undefined) {
+  return {
+    memory_usage: own?.memoryBytes ?? null,
+    memory_limit: own?.memoryLimitBytes ?? null,
+    keys: own?.keys ?? null,
+    uptime: own === undefined ? null : Math.round(own.uptimeMs / 1000),
+    requests_per_second: own?.requestsPerSecond ?? null,
+    cpu_percent: own?.cpuPercent ?? null,
+    lag_seconds: lagMs === undefined ? null : Math.round(lagMs) / 1000,
+  };
+}
+
+function nodesOf(sources: StatusSources, availability: Availability | undefined): StatusNode[] {
+  const { members, topology, stats, placement } = sources;
+  const removal = placement && availability && { ...sources, ...availability, placement };
+  const lagsMs = lagsMsOf(sources);
+  const versions = new Map(members.map(({ id, version }) => [id, version]));
   const known = new Map<string, Pick<Member, 'host' | 'port'>>(
     [...membersOf(topology), ...members].map(({ id, host, port }) => [id, { host, port }]),
   );
@@ -83,7 +110,7 @@ function nodesOf({ members, topology, stats }: StatusSources): StatusNode[] {
   const clientAddresses = new Map(membersOf(topology).map((one) => [one.id, one.clientAddress]));
   const zones = new Map([...members, ...membersOf(topology)].map(({ id, zone }) => [id, zone]));
   return [...known].map(([id, { host, port }]) => {
-    const own = stats.get(id);
+    const warning = removal && removalWarning(id, removal);
     const status = states.get(id) ?? 'unknown';
     const clientAddress = clientAddresses.get(id);
     return {
@@ -95,11 +122,22 @@ function nodesOf({ members, topology, stats }: StatusSources): StatusNode[] {
       role: roleOf(id, topology, PRESENT.includes(status)),
       zone: zones.get(id) ?? '',
       weight: (topology && memberOf(topology.target, id))?.weight ?? 0,
-      memory_usage: own?.memoryBytes ?? null,
-      keys: own?.keys ?? null,
-      uptime: own === undefined ? null : Math.round(own.uptimeMs / 1000),
+      version: versions.get(id) ?? null,
+      ...figuresOf(stats.get(id), lagsMs.get(id)),
+      ...(warning !== undefined && { removal_warning: warning }),
     };
   });
+}
+
+function distinctKeysOf(sources: StatusSources): number | null {
+  const holders = sources.previousPlacement ?? sources.placement;
+  if (holders === undefined) return null;
+  return distinctKeys(
+    [...sources.stats].map(([id, { keys }]) => ({
+      keys,
+      keyspace_share: keyspaceShareOf(holders, id),
+    })),
+  );
 }
 
 /** Each node's percentage of all partition replicas, by id. */
@@ -132,6 +170,7 @@ interface Availability extends DegradedPartitions {
   readonly down: readonly string[];
   readonly recovering: readonly string[];
   readonly hasMajority: boolean;
+  readonly isUp: (id: string) => boolean;
 }
 
 function availabilityOf(placement: Placement, sources: StatusSources): Availability {
@@ -151,6 +190,7 @@ function availabilityOf(placement: Placement, sources: StatusSources): Availabil
     down,
     recovering,
     hasMajority,
+    isUp: (id) => present.has(id),
     ...countDegradedPartitions(previousPlacement, takesPart, recovering),
   };
 }
@@ -253,7 +293,8 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {
     cluster_name: cluster,
-    nodes: nodesOf(sources).sort((a, b) => (a.id < b.id ? -1 : 1)),
+    nodes: nodesOf(sources, availability).sort((a, b) => (a.id < b.id ? -1 : 1)),
+    distinct_keys: distinctKeysOf(sources),
     partitioning: {
       algorithm: hashed ? 'consistent-hashing' : 'range',
       distribution: placement === undefined ? {} : distributionOf(placement),

@@ -20,6 +20,7 @@ import { COMMANDS } from '../store/stats.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
 import { type Family, histogram, labelled, type Sample, scalar } from './family.js';
+import { memoryFamilies } from './memory.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { LOG_STATES, type MetricSources, type Snapshot } from './snapshot.js';
@@ -41,7 +42,7 @@ function operations({ store }: Snapshot): Family {
 
 function storeFamilies(snapshot: Snapshot): Family[] {
   const { store } = snapshot;
-  const { memory, segments } = store;
+  const { segments } = store;
   return [
     operations(snapshot),
     scalar('counter', 'orlop_hits_total', 'Reads that found their key', store.hits),
@@ -69,14 +70,8 @@ function storeFamilies(snapshot: Snapshot): Family[] {
       'Tombstones of deleted and expired items',
       store.tombstones,
     ),
-    labelled('gauge', 'orlop_bytes', 'Bytes of the store by use', 'use', [
-      ['items', store.itemBytes],
-      ['table', memory.tableBytes],
-      ['ghosts', memory.ghostBytes],
-      ['segments', memory.usedBytes],
-      ['dead', memory.deadBytes],
-      ['total', memory.storeBytes],
-    ]),
+    ...keyFamilies(snapshot),
+    ...memoryFamilies(snapshot),
     labelled('gauge', 'orlop_segments', 'Segments of the store by use', 'use', [
       ['free', segments.free],
       ['small', segments.small],
@@ -97,6 +92,14 @@ function storeFamilies(snapshot: Snapshot): Family[] {
   ];
 }
 
+function keyFamilies({ keys, keyspaceShare }: Snapshot): Family[] {
+  const share = 'The share of all partitions, from 0 to 1, of which this node holds a copy';
+  return [
+    scalar('gauge', 'orlop_keys', 'Keys of which this node holds a copy', keys),
+    scalar('gauge', 'orlop_keyspace_share', share, keyspaceShare),
+  ];
+}
+
 /** Keys with the same hash tag share an arena, so arenas can fill unevenly. */
 function arenaFamilies({ arenas }: Snapshot): Family[] {
   const perArena = (name: string, help: string, values: readonly number[]): Family => {
@@ -107,7 +110,7 @@ function arenaFamilies({ arenas }: Snapshot): Family[] {
   const bytes = arenas.map((arena) => arena.memory.usedBytes);
   return [
     perArena('orlop_arena_items', 'Items in each arena', items),
-    perArena('orlop_arena_used_bytes', 'Bytes of the segments in use in each arena', bytes),
+    perArena('orlop_arena_used_bytes', 'Memory in use in each arena', bytes),
   ];
 }
 
@@ -116,6 +119,7 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
     scalar('counter', name, help, value);
   return [
     scalar('gauge', 'orlop_connections', 'Open connections of clients', connections),
+    scalar('gauge', 'orlop_peer_links', 'Open connections from other nodes', sums.peerLinks),
     counter('orlop_connections_opened_total', 'Connections accepted', sums.opened),
     counter('orlop_connections_closed_total', 'Connections closed', sums.closed),
     labelled(
@@ -236,7 +240,7 @@ function durations(shared: SharedState): Family {
 }
 
 function processFamilies(snapshot: Snapshot, { info }: MetricSources): Family[] {
-  const cpu = process.cpuUsage();
+  const { cpu } = snapshot;
   const { version, policy, listener } = info;
   const infoSample = { value: 1, labels: { version, policy, listener, node: process.version } };
   return [
@@ -352,8 +356,7 @@ function dataLogFamilies({ log, store }: Snapshot): Family[] {
   ];
 }
 
-function diskFamilies({ log }: MetricSources): Family[] {
-  const space = log?.diskSpace?.();
+function diskFamilies({ disk: space }: Snapshot): Family[] {
   if (space === undefined) return [];
   const gauge = (name: string, help: string, value: number): Family =>
     scalar('gauge', `orlop_disk_${name}_bytes`, help, value);
@@ -397,7 +400,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
     ...dataLogFamilies(snapshot),
-    ...diskFamilies(sources),
+    ...diskFamilies(snapshot),
     ...logOutputFamilies(sources),
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),

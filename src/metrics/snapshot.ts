@@ -23,6 +23,7 @@ import {
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
+import { keyspaceShareOf } from '../topology/placement.js';
 import type { ClusterView } from '../topology/view.js';
 
 /** Properties that are constant while a node runs. */
@@ -71,7 +72,7 @@ export interface PeersSource {
 export interface ClusterSource {
   readonly gossip: Pick<Gossip, 'members' | 'stats' | 'healthScore'>;
   readonly channel: { readonly stats: ChannelStats };
-  readonly view: Pick<ClusterView, 'topology' | 'placement' | 'previousPlacement' | 'isAlive'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology' | 'placement' | 'previousPlacement' | 'isAlive'>;
   /** The ids of the nodes of a second cluster. */
   readonly foreignNodes: () => readonly string[];
   readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;
@@ -95,7 +96,16 @@ export interface Snapshot {
   readonly store: ArenaStats;
   readonly arenas: readonly ArenaStats[];
   readonly quotas: readonly Quota[];
+  /** Without tombstones. */
+  readonly keys: number;
+  /** The share of all partitions, from 0 to 1, of which this node holds a copy. */
+  readonly keyspaceShare: number;
+  /** Those of clients. */
   readonly connections: number;
+  /** In microseconds. */
+  readonly cpu: NodeJS.CpuUsage;
+  /** Undefined without a data log. */
+  readonly disk: LogDiskSpace | undefined;
   readonly uptimeMs: number;
   /** Summed over all threads. Meaningless for event loop delays, which are read per thread. */
   readonly sums: Readonly<Record<CounterName, number>>;
@@ -130,14 +140,26 @@ function sumOf(shared: SharedState, counter: CounterName): number {
   return sum;
 }
 
-export function takeSnapshot({ store, shared, info, clock, log }: MetricSources): Snapshot {
+/** During a migration, the previous owners hold the partitions. */
+function ownShareOf({ view }: ClusterSource): number {
+  const placement = view.previousPlacement ?? view.placement;
+  return placement === undefined ? 0 : keyspaceShareOf(placement, view.self);
+}
+
+export function takeSnapshot(sources: MetricSources): Snapshot {
+  const { store, shared, info, clock, log, cluster } = sources;
   const arenas = store.arenaStats();
+  const total = sumStats(arenas);
   const sums = COUNTER_NAMES.map((counter) => [counter, sumOf(shared, counter)] as const);
   return {
-    store: sumStats(arenas),
+    store: total,
     arenas,
     quotas: store.quotas,
+    keys: Math.max(0, total.items - total.tombstones),
+    keyspaceShare: cluster === undefined ? 1 : ownShareOf(cluster),
     connections: shared.connections,
+    cpu: process.cpuUsage(),
+    disk: log?.diskSpace?.(),
     uptimeMs: Math.max(0, clock.nowMs() - info.startedMs),
     sums: Object.fromEntries(sums) as Record<CounterName, number>,
     log: log && snapshotOf(log),

@@ -1,23 +1,18 @@
 /** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
 
+import type { LogDiskSpace } from '../persistence/dataLog.js';
+import type { HistorySample } from '../protocol/diagnostics.js';
 import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
+import { memorySection } from './memory.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
 function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
   return { items: arena.items, bytes: arena.itemBytes, used_bytes: arena.memory.usedBytes };
 }
 
-function memorySection(memory: MemoryUse) {
-  return {
-    store_bytes: memory.storeBytes,
-    table_bytes: memory.tableBytes,
-    ghost_bytes: memory.ghostBytes,
-    used_bytes: memory.usedBytes,
-    dead_bytes: memory.deadBytes,
-    min_store_bytes: memory.minStoreBytes,
-    resident_bytes: process.memoryUsage.rss(),
-  };
+function diskSection({ sizeBytes, freeBytes, reservedBytes }: LogDiskSpace) {
+  return { size_bytes: sizeBytes, free_bytes: freeBytes, reserved_bytes: reservedBytes };
 }
 
 function logSection({ fsync, state, stats }: LogSnapshot) {
@@ -40,14 +35,31 @@ function logSection({ fsync, state, stats }: LogSnapshot) {
   };
 }
 
+/** The figures of the history's latest sample that counters since the start cannot give. */
+export function recentSection(sample: HistorySample | undefined) {
+  if (sample === undefined) return undefined;
+  return {
+    requests_per_second: sample.requests,
+    errors_per_second: sample.errors,
+    refused_per_second: sample.refused,
+    cpu_percent: sample.cpu_percent,
+    lag_ms: sample.lag_ms,
+    p50_us: sample.p50_us ?? 0,
+    p99_us: sample.p99_us ?? 0,
+    p999_us: sample.p999_us ?? 0,
+  };
+}
+
 export type StatsDocument = ReturnType<typeof statsDocument> & {
+  readonly recent?: ReturnType<typeof recentSection>;
   /** Why the node may lack keys. */
   readonly incomplete?: string | undefined;
 };
 
 /** Reads all sources once and builds the document. */
 export function statsDocument(sources: MetricSources) {
-  const { store, arenas, connections, uptimeMs, sums, log, tiered } = takeSnapshot(sources);
+  const snapshot = takeSnapshot(sources);
+  const { store, arenas, connections, uptimeMs, sums, log, tiered, cpu, disk } = snapshot;
   const { info } = sources;
   const reads = store.hits + store.misses;
   return {
@@ -75,13 +87,16 @@ export function statsDocument(sources: MetricSources) {
       hit_ratio: reads === 0 ? 0 : Number((store.hits / reads).toFixed(4)),
     },
     operations: store.commands,
-    memory: memorySection(store.memory),
+    keys: { count: snapshot.keys, keyspace_share: snapshot.keyspaceShare },
+    memory: memorySection(snapshot),
+    cpu: { user_seconds: cpu.user / 1e6, system_seconds: cpu.system / 1e6 },
     arenas: arenas.map(arenaSection),
     databases: databaseSections(store, sources.store.quotas),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },
     busy: store.busy,
     connections: {
       open: connections,
+      peer_links: sums.peerLinks,
       opened: sums.opened,
       closed: sums.closed,
       rejected: sums.rejected,
@@ -112,6 +127,7 @@ export function statsDocument(sources: MetricSources) {
         reads: sums.tierReads,
       },
     }),
+    ...(disk && { disk: diskSection(disk) }),
     ...(log && { log: logSection(log) }),
   };
 }

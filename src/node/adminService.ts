@@ -16,7 +16,7 @@ import { incompleteReason, isBehind } from '../cluster/replication/completeness.
 import type { Replicator } from '../cluster/replicator.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { type MetricSources, takeSnapshot } from '../metrics/snapshot.js';
-import { type StatsDocument, statsDocument } from '../metrics/stats.js';
+import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { NodeScripts } from '../redis/scripting/scriptCache.js';
@@ -44,6 +44,7 @@ export class AdminService {
   constructor(sources: Omit<MetricSources, 'cluster'>, diagnostics: DiagnosticsService) {
     this.#sources = sources;
     this.#diagnostics = diagnostics;
+    diagnostics.history.start(() => takeSnapshot(this.#sources));
   }
 
   attachReplicator(peers: Replicator): void {
@@ -78,7 +79,7 @@ export class AdminService {
     getPartitioning: () => this.#clusterAdmin.partitioning(),
     getReplication: () => this.#clusterAdmin.replication(),
     changeNode: (request) => this.#clusterAdmin.changeNode(request),
-    removeNode: ({ id }) => this.#clusterAdmin.removeNode(id),
+    removeNode: ({ id, force }) => this.#clusterAdmin.removeNode(id, force),
     rebalance: (request) => this.#clusterAdmin.rebalance(request),
     recover: (request) => this.#clusterAdmin.recover(request),
     resetShard: (request) => this.#clusterAdmin.resetShards(request),
@@ -104,7 +105,8 @@ export class AdminService {
   #stats(): StatsDocument {
     const { cluster, clocks } = this.#sources;
     const incomplete = cluster && incompleteReason(clocks, cluster.view);
-    return { ...statsDocument(this.#sources), incomplete };
+    const recent = recentSection(this.#diagnostics.history.latest);
+    return { ...statsDocument(this.#sources), recent, incomplete };
   }
 
   /** The metrics of this node only. */
@@ -113,8 +115,7 @@ export class AdminService {
 
   /** The summary that other nodes request for the cluster status. */
   readonly nodeStats = (): NodeStats => {
-    const { store, uptimeMs } = takeSnapshot(this.#sources);
-    const keys = Math.max(0, store.items - store.tombstones);
+    const { store, keys, uptimeMs } = takeSnapshot(this.#sources);
     const { cluster, clocks, strong, log } = this.#sources;
     const state = clocks?.replicaState;
     const recovering =
@@ -125,11 +126,20 @@ export class AdminService {
       shards: strong?.status().map(shardReportOf),
     };
     const remotes = this.#replicator?.remotes?.reports();
-    const memoryBytes = store.memory.usedBytes;
+    const memory = {
+      memoryBytes: store.memory.usedBytes,
+      memoryLimitBytes: store.memory.storeBytes,
+    };
+    const { latest } = this.#diagnostics.history;
+    const load = {
+      requestsPerSecond: latest?.requests,
+      cpuPercent: latest?.cpu_percent,
+      lags: this.#replicator?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
+    };
     const diskIssue = log?.issue;
     const isStuck = this.#sources.shared.stuckThreads > 0;
     const threadIssue = isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined;
     const issues = { clockIssue, diskIssue, threadIssue };
-    return { keys, memoryBytes, uptimeMs, recovering, ...issues, remotes, ...raft };
+    return { keys, ...memory, ...load, uptimeMs, recovering, ...issues, remotes, ...raft };
   };
 }

@@ -11,14 +11,12 @@ import { incompleteReason } from '../cluster/replication/completeness.js';
 import { maxLagMs, type PeerLag } from '../cluster/replication/peerLag.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { Config } from '../config/config.js';
-import type { SharedState } from '../pipeline/counters.js';
 import type { ServerThread } from '../server/serverThread.js';
 import type { Store } from '../store/store.js';
 
 export interface DiagnosticsServiceDeps extends Pick<DiagnosticsDeps, 'view' | 'logLines'> {
   readonly config: Config;
   readonly store: Store;
-  readonly shared: SharedState;
   /** The main thread's. */
   readonly thread: ServerThread;
   readonly inspectIoThreads: InspectThreads;
@@ -29,8 +27,8 @@ export interface DiagnosticsServiceDeps extends Pick<DiagnosticsDeps, 'view' | '
 }
 
 export class DiagnosticsService {
+  readonly history: History;
   readonly #deps: DiagnosticsServiceDeps;
-  readonly #history: History;
   readonly #startedMs = systemClock.monotonicMs();
   #cluster: ClusterNode | undefined;
   #rpc: PeerRpc | undefined;
@@ -39,9 +37,7 @@ export class DiagnosticsService {
 
   constructor(deps: DiagnosticsServiceDeps) {
     this.#deps = deps;
-    this.#history = new History({
-      stats: () => deps.store.stats(),
-      shared: deps.shared,
+    this.history = new History({
       lagMs: () => maxLagMs(deps.lags()),
       clock: systemClock,
       timers: systemTimers,
@@ -71,7 +67,7 @@ export class DiagnosticsService {
       logLines,
       clock: systemClock,
       timers: systemTimers,
-      history: this.#history,
+      history: this.history,
       runId: store.runId,
       settings: config.settings ?? [],
       slowlogThresholdMs: config.slowlogThresholdMs,
@@ -111,6 +107,6 @@ export class DiagnosticsService {
   }
 
   stop(): void {
-    this.#history.stop();
+    this.history.stop();
   }
 }

@@ -323,7 +323,6 @@ class RunningNode implements Node {
     return new DiagnosticsService({
       config: this.#config,
       store: this.#store,
-      shared: this.#sharedState,
       view: this.#view,
       thread: this.#thread,
       actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,

@@ -395,6 +395,7 @@ export class Supervisor {
     const open = opened - (counters[COUNTER.closed] ?? 0);
     if (open > 0) this.#deps.sharedState.removeConnections(open);
     counters[COUNTER.closed] = opened;
+    counters[COUNTER.peerLinks] = 0;
     this.#deps.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
   }
 

@@ -38,6 +38,7 @@ export const COUNTER_NAMES = [
   'closed',
   'rejected',
   'sockets',
+  'peerLinks',
   'closedText',
   'closedTooBig',
   'closedMalformed',

@@ -155,16 +155,32 @@ export const Stats = z.object({
   }),
   reads: z.object({ hits: int, misses: int, hit_ratio: number }),
   operations: z.record(string, counts('ok miss error')).describe('By command.'),
-  memory: counts(
-    'store_bytes table_bytes ghost_bytes used_bytes dead_bytes min_store_bytes resident_bytes',
-  ),
+  keys: z.object({
+    count: int,
+    keyspace_share: number.describe('The share of all partitions that the node holds, up to 1.'),
+  }),
+  memory: z.object({
+    ...fields(int, 'store_bytes used_bytes data_bytes min_store_bytes resident_bytes'),
+    bytes: counts('items large trees stubs table ghost overhead garbage slack free').describe(
+      'By use; the sum is `store_bytes`.',
+    ),
+  }),
+  cpu: z.object(fields(number, 'user_seconds system_seconds')),
+  recent: z
+    .object({
+      ...fields(number, 'requests_per_second errors_per_second refused_per_second cpu_percent'),
+      ...fields(number, 'lag_ms p50_us p99_us p999_us'),
+    })
+    .optional()
+    .describe('Rates over two seconds, and percentiles over a minute.'),
+  disk: counts('size_bytes free_bytes reserved_bytes').optional(),
   arenas: z.array(counts('items bytes used_bytes')),
   databases: z
     .array(counts('database keys bytes quota_bytes evicted refused').extend({ mode: string }))
     .describe('Database 0, and the others that are in use or have a quota.'),
   segments: counts('total free small main overflow pages stubs nodes bytes reclaimed'),
   busy: int,
-  connections: counts('open opened closed rejected frames_in messages_out bytes_in bytes_out'),
+  connections: counts('open peer_links opened closed rejected frames_in messages_out bytes_in bytes_out'),
   http: counts('ok redirected client_errors server_errors'),
   batches: counts('executed memory_waits'),
   tier: counts(
@@ -199,12 +215,18 @@ export const History = byNode({
   interval_ms: int,
   samples: listOf({
     // `time_ms` is a multiple of `interval_ms`, so that the samples of different nodes line up.
-    // `writes` includes those that other nodes have replicated here, which `replicated` counts.
-    ...fields(number, 'time_ms reads writes replicated hits misses evictions'),
-    // Null without requests.
+    ...fields(number, 'time_ms requests reads writes errors refused hits misses'),
+    // `replicated` counts the writes that other nodes have sent. 100 percent is one core.
+    ...fields(number, 'replicated evictions rejected_connections cpu_percent'),
+    // Over the last minute; null without requests.
     ...fields(number.nullable(), 'p50_us p99_us p999_us'),
-    // The index is the hash table and the eviction policy's state.
-    ...fields(number, 'items_bytes index_bytes dead_bytes free_bytes connections lag_ms'),
+    // As under `memory` in the statistics.
+    ...fields(number, 'store_bytes used_bytes items_bytes large_bytes trees_bytes stubs_bytes'),
+    ...fields(number, 'table_bytes ghost_bytes overhead_bytes garbage_bytes slack_bytes'),
+    free_bytes: number,
+    // Null without a data directory.
+    ...fields(number.nullable(), 'log_bytes disk_size_bytes disk_free_bytes'),
+    ...fields(number, 'keys keyspace_share clients peer_links lag_ms'),
   }).describe('The oldest first. Operations are per second.'),
 });
 
@@ -293,9 +315,16 @@ export const ClusterStatus = z.object({
     zone: string,
     weight: int,
     memory_usage: int.nullable().describe('In bytes; null if the node did not respond.'),
+    memory_limit: int.nullable(),
     keys: int.nullable(),
     uptime: int.nullable().describe('In seconds.'),
+    version: string.nullable(),
+    requests_per_second: number.nullable(),
+    cpu_percent: number.nullable().describe('100 is one core.'),
+    lag_seconds: number.nullable().describe('The age of the oldest write that the node lacks.'),
+    removal_warning: string.optional().describe('The copies that a removal would lose.'),
   }),
+  distinct_keys: int.nullable().describe('Each key counts once. An estimate unless in sync.'),
   partitioning: z.object({ algorithm, distribution, splitting }),
   replication: z.object({ ...REPLICATION, sync_status: string }),
   shards: listOf({

@@ -414,6 +414,8 @@ export class ServerThread implements ExchangeHost {
     }
     if (this.#mayBePeer(claimsToBePeer)) {
       const connection = this.#openSession(socket, initiator);
+      this.count('peerLinks');
+      connection.onRelease(() => increment(this.counters, COUNTER.peerLinks, -1));
       this.reserve.addUnprovenPeer(connection, socket);
       return connection;
     }

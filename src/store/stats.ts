@@ -67,12 +67,37 @@ export interface TierCounts {
   readonly dropped: number;
 }
 
+/** Every byte of the store is in exactly one part. */
+export type MemoryParts = {
+  /** Headers, keys and small values, also of tombstones, and of expired items until swept. */
+  readonly items: number;
+  /** The pages of large values. */
+  readonly large: number;
+  /** The nodes of large collections. */
+  readonly trees: number;
+  /** The keys and disk locations of the items in the disk tier. */
+  readonly stubs: number;
+  readonly table: number;
+  /** The eviction policy's ghost queue or frequency sketch. */
+  readonly ghost: number;
+  /** The headers of the arena and its segments, and room for more of the table. */
+  readonly overhead: number;
+  /** Replaced and removed items and nodes, until a write needs their memory. */
+  readonly garbage: number;
+  /** The unused ends of full segments. */
+  readonly slack: number;
+  readonly free: number;
+};
+
+/** The source of every figure of the store's memory. */
 export interface MemoryUse {
+  /** The limit, and the sum of `parts`. */
   readonly storeBytes: number;
-  readonly tableBytes: number;
-  readonly ghostBytes: number;
+  /** All parts except `garbage`, `slack` and `free`. */
   readonly usedBytes: number;
-  readonly deadBytes: number;
+  /** The parts `items`, `large`, `trees` and `stubs`. */
+  readonly dataBytes: number;
+  readonly parts: MemoryParts;
   /** The smallest store that supports the same lanes and maximum value size. */
   readonly minStoreBytes: number;
 }
@@ -167,12 +192,27 @@ function readSegments(gauge: Read): SegmentCounts {
 }
 
 function readMemory(gauge: Read): MemoryUse {
+  const sum = (parts: Record<string, number>): number =>
+    Object.values(parts).reduce((total, bytes) => total + bytes);
+  const data = {
+    items: gauge('ITEM_BYTES'),
+    large: gauge('PAGE_BYTES'),
+    trees: gauge('NODE_BYTES'),
+    stubs: gauge('STUB_BYTES'),
+  };
+  const index = { table: gauge('TABLE_BYTES'), ghost: gauge('GHOST_BYTES') };
+  const unused = {
+    garbage: gauge('DEAD_BYTES'),
+    slack: gauge('SLACK_BYTES'),
+    free: gauge('FREE_BYTES'),
+  };
+  const storeBytes = gauge('STORE_BYTES');
+  const [usedBytes, dataBytes] = [storeBytes - sum(unused), sum(data)];
   return {
-    storeBytes: gauge('STORE_BYTES'),
-    tableBytes: gauge('TABLE_BYTES'),
-    ghostBytes: gauge('GHOST_BYTES'),
-    usedBytes: gauge('USED_BYTES'),
-    deadBytes: gauge('DEAD_BYTES'),
+    storeBytes,
+    usedBytes,
+    dataBytes,
+    parts: { ...data, ...index, overhead: usedBytes - dataBytes - sum(index), ...unused },
     minStoreBytes: gauge('MIN_STORE_BYTES'),
   };
 }

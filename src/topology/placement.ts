@@ -214,6 +214,12 @@ export function loadsOf(placement: Placement): Uint32Array {
   return loads;
 }
 
+/** The share of all partitions, from 0 to 1, that member `id` owns. */
+export function keyspaceShareOf(placement: Placement, id: string): number {
+  const index = placement.members.findIndex((member) => member.id === id);
+  return (loadsOf(placement)[index] ?? 0) / placement.partitions;
+}
+
 /** Whether some partition has only demoted owners. Checking its first owner is sufficient. */
 export function hasFullyDemotedPartition({ members, owners, copies }: Placement): boolean {
   return owners.some((owner, at) => at % copies === 0 && members[owner]?.demoted === true);

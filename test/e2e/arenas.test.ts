@@ -213,7 +213,7 @@ test('a 9gb node uses three arenas and only touches the memory it needs', async 
     expect(sample(metrics, `orlop_arena_items{arena="${home}"}`)).toBe(count);
   }
   expect(sample(metrics, 'orlop_items')).toBe(keys.length);
-  expect(sample(metrics, 'orlop_bytes{use="total"}')).toBe(9 * 1024 * MIB);
+  expect(sample(metrics, 'orlop_memory_limit_bytes')).toBe(9 * 1024 * MIB);
   expect(sample(metrics, 'process_resident_memory_bytes')).toBeLessThan(1024 * MIB);
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });

@@ -3,6 +3,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
+import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
@@ -121,7 +122,7 @@ it('rejects a wrong password, and logs in with the keyboard', async () => {
 });
 
 it('draws charts that move, and asks only for new samples', async () => {
-  const chart = tab.region('Operations');
+  const chart = tab.region('Requests');
   await expect.poll(() => chart.textContent(), WAIT).toMatch(/Reads [1-9]/);
   const picture = (): Promise<string> =>
     chart.locator('canvas').evaluate((canvas: HTMLCanvasElement) => canvas.toDataURL());
@@ -245,7 +246,8 @@ it.each([
 
 it('shows the cluster, and restores the backup that it downloaded', async () => {
   await tab.goTo('cluster');
-  await tab.see('rack-3');
+  const row = tab.page.getByRole('row', { name: /node-3 127/ });
+  for (const text of ['rack-3', /% CPU$/, /MiB of 128 MiB$/, VERSION]) await tab.see(text, row);
   await tab.page.getByRole('img', { name: 'The owners of each slot' }).waitFor();
   for (const text of ['west', 'south', 'disconnected'])
     await tab.see(text, tab.region('Remote clusters'));
@@ -259,7 +261,12 @@ it('shows the cluster, and restores the backup that it downloaded', async () => 
 
 it('shows the overview', async () => {
   await tab.goTo('overview');
-  await tab.region('Operations').waitFor();
+  await tab.region('Requests').waitFor();
+  const summary = tab.region('Summary');
+  // The products, and at most 200 sessions and a few other keys. Each has two copies.
+  await tab.see(/^Keys4(\.\d+)?K8(\.\d+)?K with copies$/, summary);
+  await tab.see(/^Memory[\d.]+%[\d.]+ MiB of 384 MiB/, summary);
+  await tab.see(/^Clients[1-9]\d*and [1-9]\d* links between nodes$/, summary);
   await tab.inspect('overview');
 });
 
@@ -294,6 +301,10 @@ it('shows a killed node as dead, and as disconnected in its own console', async 
     return [migrating, Object.keys(distribution).length];
   };
   await expect.poll(status, WAIT).toEqual([false, 2]);
+  await tab.button('Decommission node-2').click();
+  await tab.see('leaves only one copy of each key', tab.page.getByRole('dialog'));
+  expect(await tab.page.getByLabel('Accept this loss').isChecked()).toBe(false);
+  await tab.page.keyboard.press('Escape');
 });
 
 it('adds a node, and shows the migration', async () => {

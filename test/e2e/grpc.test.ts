@@ -218,7 +218,7 @@ describe('Cluster', () => {
     const added = await root.call('Cluster/AddNode', { address: `127.0.0.1:${nodes.ports[1]}` });
     expect(added).toMatchObject({ change: { committed: false } });
     await expect.poll(roleOfB).toBe('owner');
-    const remove = () => failureOf(root.call('Cluster/RemoveNode', { id: 'b' }));
+    const remove = () => failureOf(root.call('Cluster/RemoveNode', { id: 'b', force: true }));
     await expect.poll(remove).toBe('no failure');
     await expect.poll(roleOfB).not.toBe('owner');
   });

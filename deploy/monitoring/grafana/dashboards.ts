@@ -36,8 +36,9 @@ class Scope {
     return `sum(${hits}) / sum(${hits} + ${misses})`;
   }
 
-  get items(): string {
-    return `sum(${this.value('orlop_items')} - ${this.value('orlop_tombstones')})`;
+  get distinctKeys(): string {
+    const share = this.value('orlop_keyspace_share');
+    return `sum(${this.value('orlop_keys')} and ${share} > 0) / sum(${share})`;
   }
 }
 
@@ -80,12 +81,10 @@ function requestPanels(scope: Scope): Panel[] {
       busy: `sum(${scope.rate('orlop_busy_total')})`,
       'HTTP 5xx': `sum(${scope.rate('orlop_http_requests_total', 'class="5xx"')})`,
     }),
-    panel(
-      'Connections',
-      'short',
-      'Open WebSocket connections.',
-      scope.maxBy('instance', 'orlop_connections'),
-    ),
+    panel('Connections', 'short', 'Those of clients by node, and all links between nodes.', {
+      ...scope.maxBy('instance', 'orlop_connections'),
+      'between nodes': `sum(${scope.value('orlop_peer_links')})`,
+    }),
     panel(
       'Refusals',
       'ops',
@@ -96,8 +95,12 @@ function requestPanels(scope: Scope): Panel[] {
 }
 
 function memoryPanels(scope: Scope): Panel[] {
+  const [used, limit] = ['used', 'limit'].map((name) => scope.value(`orlop_memory_${name}_bytes`));
   return [
-    panel('Memory by use', 'bytes', 'Segments contain the items and the dead bytes.', {
+    panel('Memory in use', 'percentunit', 'As a share of the limit, without garbage.', {
+      '{{instance}}': `${used} / ${limit}`,
+    }),
+    panel('Memory by use', 'bytes', 'The parts add up to the limit.', {
       '{{use}}': `sum by (use) (${scope.value('orlop_bytes')})`,
     }),
     panel('Evictions and expirations', 'ops', 'Forced evictions mean that memory is too small.', {
@@ -158,7 +161,7 @@ const CLUSTER: Layout = {
       'Shards of the strong keyspace that cannot serve.',
       `max(${cluster.value('orlop_strong_shards')}) - (${SHARDS_WITH_LEADER} or vector(0))`,
     ),
-    single('Items', 'short', 'Each copy of a key counts.', cluster.items),
+    single('Keys', 'short', 'Each key counts once, whatever its copies.', cluster.distinctKeys),
     single(
       'Certificate expiry',
       'dtdurations',
@@ -235,7 +238,7 @@ const NODE: Layout = {
       'Time since the node started.',
       node.value('orlop_uptime_seconds'),
     ),
-    single('Items', 'short', 'Without tombstones.', node.items),
+    single('Keys', 'short', 'Those of which the node holds a copy.', node.value('orlop_keys')),
     problemCount(
       'Recovering',
       '1 while the node may be missing writes.',

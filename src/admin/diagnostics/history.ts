@@ -1,75 +1,121 @@
-/** The last 15 minutes of a node's rates and gauges, computed from its counters. */
+/** The last 15 minutes of a node's rates and gauges, from the same snapshots as its metrics. */
 import type { Clock } from '../../base/clock.js';
+import { quantileUs } from '../../base/latencyHistogram.js';
 import type { Timer, Timers } from '../../base/timers.js';
-import {
-  HISTOGRAM_WORDS,
-  HISTOGRAMS_AT,
-  LATENCY_BOUNDS_US,
-  type SharedState,
-} from '../../pipeline/counters.js';
+import type { Snapshot } from '../../metrics/snapshot.js';
+import { totalsOf } from '../../pipeline/requests/requestStats.js';
 import type { HistorySample } from '../../protocol/diagnostics.js';
-import { type ArenaStats, COMMANDS, type Command } from '../../store/stats.js';
 
 export const HISTORY_INTERVAL_MS = 2000;
 const CAPACITY = (15 * 60_000) / HISTORY_INTERVAL_MS;
+/** The percentiles cover a minute. In one interval, a few requests would decide the highest. */
+const LATENCY_INTERVALS = 60_000 / HISTORY_INTERVAL_MS;
 
 /** A sample is stored, and sent between nodes, as a row of numbers in this order. */
 const FIELDS = [
   'time_ms',
+  'requests',
   'reads',
   'writes',
-  'replicated',
+  'errors',
+  'refused',
   'hits',
   'misses',
+  'replicated',
   'evictions',
+  'rejected_connections',
+  'cpu_percent',
   'p50_us',
   'p99_us',
   'p999_us',
+  'store_bytes',
+  'used_bytes',
   'items_bytes',
-  'index_bytes',
-  'dead_bytes',
+  'large_bytes',
+  'trees_bytes',
+  'stubs_bytes',
+  'table_bytes',
+  'ghost_bytes',
+  'overhead_bytes',
+  'garbage_bytes',
+  'slack_bytes',
   'free_bytes',
-  'connections',
+  'log_bytes',
+  'disk_size_bytes',
+  'disk_free_bytes',
+  'keys',
+  'keyspace_share',
+  'clients',
+  'peer_links',
   'lag_ms',
 ] as const satisfies readonly (keyof HistorySample)[];
 
 /** NaN stands for null, which it also becomes in JSON. */
 export type HistoryRow = readonly number[];
 
-const WRITES: readonly Command[] = ['set', 'delete', 'touch', 'incr', 'merge'];
-/** The histograms of the commands that clients send for one key. */
-const TIMED_AT = (['get', 'set', 'delete', 'touch', 'incr'] as const).map(
-  (command) => HISTOGRAMS_AT + COMMANDS.indexOf(command) * HISTOGRAM_WORDS,
-);
-
 export interface HistoryDeps {
-  readonly stats: () => ArenaStats;
-  readonly shared: SharedState;
   readonly lagMs: () => number;
   readonly clock: Clock;
   readonly timers: Timers;
 }
 
-interface Totals {
-  readonly monotonicMs: number;
-  readonly stats: ArenaStats;
-  readonly buckets: readonly number[];
+/** The counters that a sample has as rates. */
+function countersOf({ requests, store, sums, cpu }: Snapshot) {
+  const { latency, ...counts } = totalsOf(requests);
+  const { commands, evicted } = store;
+  const counters = {
+    ...counts,
+    replicated: commands.merge.ok + commands.merge.miss,
+    evictions: evicted.policy + evicted.chain + evicted.forced,
+    rejected_connections: sums.rejected,
+    // In hundredths of a second.
+    cpu_percent: (cpu.user + cpu.system) / 10_000,
+  };
+  return { counters, buckets: latency.buckets };
 }
 
-/** Interpolates within a bucket, like Prometheus's `histogram_quantile`. NaN without counts. */
-function quantileUs(buckets: readonly number[], quantile: number): number {
-  let rank = quantile * buckets.reduce((sum, count) => sum + count, 0);
-  for (const [at, count] of buckets.entries()) {
-    const lowUs = LATENCY_BOUNDS_US[at - 1] ?? 0;
-    const highUs = LATENCY_BOUNDS_US[at] ?? lowUs;
-    if (count > 0 && rank <= count) return Math.round(lowUs + ((highUs - lowUs) * rank) / count);
-    rank -= count;
-  }
-  return Number.NaN;
+type Totals = ReturnType<typeof countersOf> & { readonly monotonicMs: number };
+
+function ratesOf(before: Totals, now: Totals): Totals['counters'] {
+  const seconds = (now.monotonicMs - before.monotonicMs) / 1000;
+  const rates = { ...now.counters };
+  for (const name of Object.keys(rates) as (keyof typeof rates)[])
+    rates[name] = Math.round((10 * (now.counters[name] - before.counters[name])) / seconds) / 10;
+  return rates;
 }
 
-function executed({ commands }: ArenaStats, names: readonly Command[]): number {
-  return names.reduce((sum, name) => sum + commands[name].ok + commands[name].miss, 0);
+function percentilesOf(before: Totals, now: Totals) {
+  const buckets = now.buckets.map((count, at) => count - (before.buckets[at] ?? 0));
+  return {
+    p50_us: quantileUs(buckets, 0.5),
+    p99_us: quantileUs(buckets, 0.99),
+    p999_us: quantileUs(buckets, 0.999),
+  };
+}
+
+function gaugesOf({ store: { memory }, log, disk, ...snapshot }: Snapshot) {
+  const { parts } = memory;
+  return {
+    store_bytes: memory.storeBytes,
+    used_bytes: memory.usedBytes,
+    items_bytes: parts.items,
+    large_bytes: parts.large,
+    trees_bytes: parts.trees,
+    stubs_bytes: parts.stubs,
+    table_bytes: parts.table,
+    ghost_bytes: parts.ghost,
+    overhead_bytes: parts.overhead,
+    garbage_bytes: parts.garbage,
+    slack_bytes: parts.slack,
+    free_bytes: parts.free,
+    log_bytes: log?.stats.logBytes ?? Number.NaN,
+    disk_size_bytes: disk?.sizeBytes ?? Number.NaN,
+    disk_free_bytes: disk?.freeBytes ?? Number.NaN,
+    keys: snapshot.keys,
+    keyspace_share: snapshot.keyspaceShare,
+    clients: snapshot.connections,
+    peer_links: snapshot.sums.peerLinks,
+  };
 }
 
 export function sampleOf(row: HistoryRow): HistorySample {
@@ -80,14 +126,24 @@ export function sampleOf(row: HistoryRow): HistorySample {
 export class History {
   readonly #deps: HistoryDeps;
   readonly #rows: HistoryRow[] = [];
-  #before: Totals;
-  #timer: Timer;
+  /** Those of the last `LATENCY_INTERVALS` samples, the oldest first. */
+  readonly #totals: Totals[] = [];
+  #timer: Timer | undefined;
 
-  /** Samples until `stop` is called. */
   constructor(deps: HistoryDeps) {
     this.#deps = deps;
-    this.#before = this.#totals();
-    this.#timer = this.#schedule();
+  }
+
+  /** Samples until `stop` is called. */
+  start(takeSnapshot: () => Snapshot): void {
+    const { clock, timers } = this.#deps;
+    const tick = (): void => {
+      this.#record(takeSnapshot());
+      // At a multiple of the interval, but not at the same one again if the timer fired early.
+      const nextMs = this.#alignedNowMs() + HISTORY_INTERVAL_MS;
+      this.#timer = timers.after(nextMs - clock.nowMs(), tick).unref();
+    };
+    tick();
   }
 
   /** The rows after the Unix time `sinceMs`, the oldest first. */
@@ -95,60 +151,31 @@ export class History {
     return this.#rows.filter(([timeMs = 0]) => timeMs > sinceMs);
   }
 
+  /** Undefined until the first interval has ended. */
+  get latest(): HistorySample | undefined {
+    const row = this.#rows.at(-1);
+    return row && sampleOf(row);
+  }
+
   stop(): void {
-    this.#timer.cancel();
+    this.#timer?.cancel();
   }
 
-  /** At a multiple of the interval, but not at the same one again if the timer fired early. */
-  #schedule(): Timer {
-    const { clock, timers } = this.#deps;
-    const nowMs = clock.nowMs();
-    const nextMs = (Math.round(nowMs / HISTORY_INTERVAL_MS) + 1) * HISTORY_INTERVAL_MS;
-    const tick = (): void => {
-      this.#record();
-      this.#timer = this.#schedule();
-    };
-    return timers.after(nextMs - nowMs, tick).unref();
+  #alignedNowMs(): number {
+    return Math.round(this.#deps.clock.nowMs() / HISTORY_INTERVAL_MS) * HISTORY_INTERVAL_MS;
   }
 
-  #totals(): Totals {
-    const { shared, stats, clock } = this.#deps;
-    const buckets = new Array<number>(LATENCY_BOUNDS_US.length + 1).fill(0);
-    for (let lane = 0; lane < shared.lanes; lane++) {
-      const counters = shared.counters(lane);
-      for (const at of TIMED_AT) {
-        for (let n = 0; n < buckets.length; n++)
-          buckets[n] = (buckets[n] ?? 0) + (counters[at + n] ?? 0);
-      }
-    }
-    return { monotonicMs: clock.monotonicMs(), stats: stats(), buckets };
-  }
-
-  #record(): void {
-    const { clock, shared, lagMs } = this.#deps;
-    const [before, now] = [this.#before, this.#totals()];
-    this.#before = now;
-    const seconds = (now.monotonicMs - before.monotonicMs) / 1000;
-    const rate = (total: (stats: ArenaStats) => number): number =>
-      Math.round((10 * (total(now.stats) - total(before.stats))) / seconds) / 10;
-    const buckets = now.buckets.map((count, at) => count - (before.buckets[at] ?? 0));
-    const { memory, segments, itemBytes } = now.stats;
+  #record(snapshot: Snapshot): void {
+    const { clock, lagMs } = this.#deps;
+    const now = { ...countersOf(snapshot), monotonicMs: clock.monotonicMs() };
+    const [oldest, previous] = [this.#totals[0], this.#totals.at(-1)];
+    if (this.#totals.push(now) > LATENCY_INTERVALS) this.#totals.shift();
+    if (oldest === undefined || previous === undefined) return;
     const sample: Record<keyof HistorySample, number> = {
-      time_ms: Math.round(clock.nowMs() / HISTORY_INTERVAL_MS) * HISTORY_INTERVAL_MS,
-      reads: rate((stats) => executed(stats, ['get'])),
-      writes: rate((stats) => executed(stats, WRITES)),
-      replicated: rate((stats) => executed(stats, ['merge'])),
-      hits: rate(({ hits }) => hits),
-      misses: rate(({ misses }) => misses),
-      evictions: rate(({ evicted }) => evicted.policy + evicted.chain + evicted.forced),
-      p50_us: quantileUs(buckets, 0.5),
-      p99_us: quantileUs(buckets, 0.99),
-      p999_us: quantileUs(buckets, 0.999),
-      items_bytes: itemBytes,
-      index_bytes: memory.tableBytes + memory.ghostBytes,
-      dead_bytes: memory.deadBytes,
-      free_bytes: segments.free * segments.bytes,
-      connections: shared.connections,
+      time_ms: this.#alignedNowMs(),
+      ...ratesOf(previous, now),
+      ...percentilesOf(oldest, now),
+      ...gaugesOf(snapshot),
       lag_ms: Math.round(lagMs()),
     };
     // The times must increase even if the clock was set back.

@@ -46,7 +46,11 @@ async function applyChange(
   else print(shell, `topology ${version}${migrating === true ? ', migrating' : ''}`);
 }
 
-const nodePath = (id: string): string => `${NODES_PATH}/${encodeURIComponent(id)}`;
+type RemovalFlags = ConnectionFlags & { readonly force?: boolean };
+
+function removalPath(id: string, { force }: RemovalFlags): string {
+  return `${NODES_PATH}/${encodeURIComponent(id)}${force ? '?force' : ''}`;
+}
 
 /** Adds the standalone node at `address` to the cluster. */
 export async function addNode(
@@ -124,7 +128,7 @@ export function replaceNode(
 }
 
 /** Removes a member that is down. */
-export async function forgetNode(id: string, flags: ConnectionFlags, shell: Shell): Promise<void> {
+export async function forgetNode(id: string, flags: RemovalFlags, shell: Shell): Promise<void> {
   const nodeFlags = await pickReachableNode(NODES_PATH, flags, shell);
   const { nodes } = await fetchMembers(nodeFlags, shell);
   const state = nodes.find((node) => node.id === id)?.state;
@@ -133,7 +137,7 @@ export async function forgetNode(id: string, flags: ConnectionFlags, shell: Shel
       `${id} is ${state}: decommission it with "orlop cluster leave --url …" instead`,
     );
   }
-  await applyChange(nodePath(id), { method: 'DELETE' }, nodeFlags, shell);
+  await applyChange(removalPath(id, flags), { method: 'DELETE' }, nodeFlags, shell);
 }
 
 /** Continues without the members in `lost`, a list with commas, although they are a majority. */
@@ -166,10 +170,10 @@ export async function resetShard(
 }
 
 /** Decommissions the node at `--url`. */
-export async function leaveCluster(flags: ConnectionFlags, shell: Shell): Promise<void> {
+export async function leaveCluster(flags: RemovalFlags, shell: Shell): Promise<void> {
   if (resolveConnection(flags, shell).urls.length > 1) {
     throw new InputError('--url must name exactly one node to leave');
   }
   const { self } = await fetchMembers(flags, shell);
-  await applyChange(nodePath(self), { method: 'DELETE' }, flags, shell);
+  await applyChange(removalPath(self, flags), { method: 'DELETE' }, flags, shell);
 }

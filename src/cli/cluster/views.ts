@@ -11,6 +11,7 @@ import type {
   MembersDocument,
   PartitioningDocument,
   StatusDocument,
+  StatusNode,
 } from '../../protocol/clusterDocuments.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
@@ -85,8 +86,12 @@ function remotesText({ remotes = [] }: StatusDocument): string[] {
   return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
 }
 
-function statusText(status: StatusDocument): string {
-  const { nodes, partitioning, health } = status;
+function memoryText({ memory_usage: usedBytes, memory_limit: limitBytes }: StatusNode): string {
+  if (usedBytes === null || limitBytes === null) return '-';
+  return `${Math.round((100 * usedBytes) / limitBytes)} % of ${formatSize(limitBytes)}`;
+}
+
+function nodesText({ nodes, partitioning }: StatusDocument): string {
   const rows = nodes.map((node) => [
     node.id,
     node.client_address ?? endpointOf(node.host, node.port),
@@ -94,16 +99,24 @@ function statusText(status: StatusDocument): string {
     node.role,
     `${partitioning.distribution[node.id] ?? 0} %`,
     formatOptional(node.keys, String),
-    formatOptional(node.memory_usage, formatSize),
+    memoryText(node),
+    formatOptional(node.requests_per_second, (rate) => `${Math.round(rate)}/s`),
+    formatOptional(node.lag_seconds, (seconds) => `${seconds.toFixed(1)}s`),
     formatOptional(node.uptime, (seconds) => formatDuration(seconds * 1000)),
   ]);
-  const head = ['node', 'address', 'status', 'role', 'share', 'keys', 'memory', 'uptime'];
+  const head = 'node address status role share keys memory requests lag uptime'.split(' ');
+  return formatTable([head, ...rows]);
+}
+
+function statusText(status: StatusDocument): string {
+  const { partitioning, health, distinct_keys: keys } = status;
   return [
     `cluster ${status.cluster_name}: ${health.overall}`,
     summaryText(status),
+    ...(keys === null ? [] : [`distinct keys: ${keys}`]),
     ...rangesText(partitioning),
     '',
-    formatTable([head, ...rows]),
+    nodesText(status),
     ...shardsText(status),
     ...remotesText(status),
     ...health.issues.map((issue) => `! ${issue}`),

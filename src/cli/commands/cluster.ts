@@ -52,6 +52,8 @@ interface Subcommand {
   ) => Promise<void>;
 }
 
+const FORCE = ['--force', 'remove it even if keys lose a copy, or their only one'] as const;
+
 const SUBCOMMANDS: readonly Subcommand[] = [
   {
     name: 'status',
@@ -131,6 +133,7 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     summary: 'remove a permanently failed node',
     description: 'Removes a member that is down. The other nodes take over its partitions.',
     parameters: [['<node>', 'node name']],
+    option: FORCE,
     run: ([id = ''], flags, shell) => forgetNode(id, flags, shell),
   },
   {
@@ -158,6 +161,7 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     summary: 'decommission the node',
     description: 'Makes the node migrate its data to the other nodes and stop.',
     parameters: [],
+    option: FORCE,
     run: (_, flags, shell) => leaveCluster(flags, shell),
   },
   {

@@ -16,7 +16,7 @@ Examples:
 type Row = readonly [string, string];
 
 function formatStat(name: string, value: unknown): string {
-  if (typeof value !== 'number' || !/bytes$/i.test(name)) return String(value ?? '');
+  if (typeof value !== 'number' || !/bytes($|\.)/i.test(name)) return String(value ?? '');
   return value < 1024 ? String(value) : `${value} (${formatSize(value)})`;
 }
 

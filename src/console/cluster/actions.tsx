@@ -183,12 +183,17 @@ function SetWeight({ node: { id, weight } }: { node: StatusNode }) {
 }
 
 export function NodeActions({ node }: { node: StatusNode }) {
-  const { id, role, status } = node;
+  const { id, role, status, removal_warning: warning } = node;
   const path = `${NODES_PATH}/${encodeURIComponent(id)}`;
   const denial = useDenial()('DELETE', path);
   if (role === 'none' || role === 'joining') return null;
   const isUp = status === 'alive' || status === 'suspect';
   const verb = isUp ? 'Decommission' : 'Forget';
+  // The node refuses a loss that the user has not seen and accepted.
+  const remove = (form: FormData): Promise<string> => {
+    const url = form.has('force') ? `${path}?force` : path;
+    return describe(requestJson(url, { method: 'DELETE' }), `${id} is being removed.`);
+  };
   return (
     <div className="row end">
       <SetWeight node={node} />
@@ -201,14 +206,23 @@ export function NodeActions({ node }: { node: StatusNode }) {
         title={`${verb} ${id}`}
         confirm={verb}
         disabledReason={denial}
-        run={() => describe(requestJson(path, { method: 'DELETE' }), `${id} is being removed.`)}
+        run={remove}
       >
         <p>
           {isUp
             ? 'The node hands its data over to the others, leaves the cluster and exits.'
             : 'The node is removed from the cluster, and the others copy its partitions from the ' +
-              'remaining replicas. Keys that only this node held are lost.'}
+              'remaining replicas.'}
         </p>
+        {warning !== undefined && (
+          // A different warning must be accepted again.
+          <div key={warning} className="stack">
+            <Notice tone="warn">Warning: {warning}.</Notice>
+            <label className="row">
+              <input type="checkbox" name="force" required /> Accept this loss
+            </label>
+          </div>
+        )}
       </Action>
     </div>
   );

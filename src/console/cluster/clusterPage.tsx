@@ -1,7 +1,7 @@
 import type { StatusDocument, StatusNode, StatusShard } from '../../protocol/clusterDocuments.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { useJson } from '../api/resource.js';
-import { formatBytes, formatCount, formatDuration } from '../format.js';
+import { formatBytes, formatCount, formatDuration, formatMilliseconds, formatPercent, formatRate } from '../format.js';
 import { Health } from '../ui/health.tsx';
 import { Badge, Card, PageHeader, Swatch, type Tone } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder } from '../ui/states.tsx';
@@ -15,6 +15,21 @@ const POLL_MS = 2000;
 const TONES: Readonly<Record<string, Tone>> = { alive: 'good', suspect: 'warn', dead: 'bad' };
 
 type NodeRow = StatusNode & { readonly color: number };
+
+function twoLines(value: string, detail: string | false) {
+  return (
+    <div className="two-lines">
+      {value}
+      <small>{detail}</small>
+    </div>
+  );
+}
+
+function memoryCell({ memory_usage: usedBytes, memory_limit: limitBytes }: StatusNode) {
+  if (usedBytes === null || limitBytes === null) return '–';
+  const detail = `${formatBytes(usedBytes)} of ${formatBytes(limitBytes)}`;
+  return twoLines(formatPercent((100 * usedBytes) / limitBytes), detail);
+}
 
 const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   {
@@ -31,15 +46,28 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
     ),
   },
   { title: 'State', cell: ({ status }) => <Badge tone={TONES[status]}>{status}</Badge> },
-  { title: 'Role', cell: ({ role }) => (role === 'none' ? 'removed' : role) },
-  { title: 'Zone', cell: ({ zone }) => zone || '–' },
-  { title: 'Weight', kind: 'number', cell: ({ weight }) => formatCount(weight) },
-  { title: 'Keys', kind: 'number', cell: ({ keys }) => formatCount(keys) },
-  { title: 'Memory', kind: 'number', cell: (node) => formatBytes(node.memory_usage) },
   {
-    title: 'Uptime',
+    title: 'Role',
+    cell: ({ role, weight }) => twoLines(role === 'none' ? 'removed' : role, `weight ${weight}`),
+  },
+  { title: 'Zone', cell: ({ zone }) => zone || '–' },
+  {
+    title: 'Load',
     kind: 'number',
-    cell: ({ uptime }) => formatDuration(uptime && uptime * 1000),
+    cell: ({ requests_per_second: rate, cpu_percent: cpu }) =>
+      twoLines(formatRate(rate), cpu !== null && `${formatPercent(cpu)} CPU`),
+  },
+  {
+    title: 'Lag',
+    kind: 'number',
+    cell: ({ lag_seconds: seconds }) => formatMilliseconds(seconds && seconds * 1000),
+  },
+  { title: 'Keys', kind: 'number', cell: ({ keys }) => formatCount(keys) },
+  { title: 'Memory', kind: 'number', cell: memoryCell },
+  {
+    title: 'Version',
+    cell: ({ version, uptime }) =>
+      twoLines(version ?? '–', uptime !== null && `up ${formatDuration(uptime * 1000)}`),
   },
   { title: 'Actions', kind: 'actions', cell: (node) => <NodeActions node={node} /> },
 ];

@@ -1,5 +1,4 @@
-/** The series of each chart, and how it combines the samples of several nodes. */
-import type { HistorySample } from '../../protocol/diagnostics.js';
+/** The series of each chart. */
 import {
   formatBytes,
   formatCompact,
@@ -8,8 +7,7 @@ import {
   formatPercent,
   formatRate,
 } from '../format.js';
-
-export type Measure = (samples: readonly HistorySample[]) => number | null;
+import { hitPercent, type Measure, max, sum } from './measures.js';
 
 export interface ChartSpec {
   readonly title: string;
@@ -20,72 +18,76 @@ export interface ChartSpec {
   /** The axis reaches at least this value, so that an idle chart has sensible ticks. */
   readonly minTop: number;
   readonly isBytes?: boolean;
+  /** The chart is left out unless a node has a data directory. */
+  readonly needsDisk?: boolean;
 }
-
-function combine(field: keyof HistorySample, reduce: (a: number, b: number) => number): Measure {
-  return (samples) => {
-    const values = samples.flatMap((sample) => sample[field] ?? []);
-    return values.length === 0 ? null : values.reduce(reduce);
-  };
-}
-
-const sum = (field: keyof HistorySample): Measure => combine(field, (a, b) => a + b);
-const max = (field: keyof HistorySample): Measure => combine(field, (a, b) => Math.max(a, b));
-
-/** Without replicated writes, which would count one request once for each copy. */
-const clientWrites: Measure = (samples) => {
-  const writes = sum('writes')(samples);
-  return writes === null ? null : Math.max(0, writes - (sum('replicated')(samples) ?? 0));
-};
-
-export const operations: Measure = (samples) => {
-  const writes = clientWrites(samples);
-  return writes === null ? null : writes + (sum('reads')(samples) ?? 0);
-};
-
-export const hitPercent: Measure = (samples) => {
-  const hits = sum('hits')(samples) ?? 0;
-  const lookups = hits + (sum('misses')(samples) ?? 0);
-  return lookups === 0 ? null : (100 * hits) / lookups;
-};
-
-export const p99 = max('p99_us');
-export const itemBytes = sum('items_bytes');
 
 export const CHARTS: readonly ChartSpec[] = [
   {
-    title: 'Operations',
+    title: 'Requests',
     format: formatRate,
     minTop: 4,
-    series: { Reads: sum('reads'), Writes: clientWrites, Replicated: sum('replicated') },
+    series: { Reads: sum('reads'), Writes: sum('writes'), Replicated: sum('replicated') },
   },
   {
-    title: 'Latency',
+    title: 'Latency over a minute',
     note: 'slowest node',
     format: formatMicroseconds,
     minTop: 100,
-    series: { p50: max('p50_us'), p99, 'p99.9': max('p999_us') },
+    series: { p50: max('p50_us'), p99: max('p99_us'), 'p99.9': max('p999_us') },
   },
-  { title: 'Hit ratio', format: formatPercent, minTop: 100, series: { Hits: hitPercent } },
   {
     title: 'Memory',
     format: formatBytes,
     minTop: 1024,
     isBytes: true,
     series: {
-      Items: itemBytes,
-      Index: sum('index_bytes'),
-      Dead: sum('dead_bytes'),
+      Items: sum('items_bytes', 'stubs_bytes'),
+      'Large values': sum('large_bytes'),
+      Trees: sum('trees_bytes'),
+      'Index and overhead': sum('table_bytes', 'ghost_bytes', 'overhead_bytes'),
+      'Garbage and slack': sum('garbage_bytes', 'slack_bytes'),
       Free: sum('free_bytes'),
     },
   },
+  {
+    title: 'Errors and refusals',
+    format: formatRate,
+    minTop: 4,
+    series: {
+      Errors: sum('errors'),
+      'Refused requests': sum('refused'),
+      'Refused connections': sum('rejected_connections'),
+    },
+  },
+  { title: 'Hit ratio', format: formatPercent, minTop: 100, series: { Hits: hitPercent } },
   { title: 'Evictions', format: formatRate, minTop: 4, series: { Evicted: sum('evictions') } },
-  { title: 'Connections', format: formatCompact, minTop: 4, series: { Open: sum('connections') } },
+  {
+    title: 'CPU',
+    note: 'busiest node',
+    format: formatPercent,
+    minTop: 100,
+    series: { 'Of one core': max('cpu_percent') },
+  },
+  {
+    title: 'Connections',
+    format: formatCompact,
+    minTop: 4,
+    series: { Clients: sum('clients'), 'From other nodes': sum('peer_links') },
+  },
   {
     title: 'Replication lag',
     note: 'slowest node',
     format: formatMilliseconds,
     minTop: 100,
-    series: { Lag: max('lag_ms') },
+    series: { 'To connected peers': max('lag_ms') },
+  },
+  {
+    title: 'Disk',
+    format: formatBytes,
+    minTop: 1024,
+    isBytes: true,
+    needsDisk: true,
+    series: { 'Data log': sum('log_bytes') },
   },
 ];

@@ -4,20 +4,14 @@ import type { ByNode, Diagnostics } from '../../protocol/diagnostics.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { requestJson } from '../api/http.js';
 import { type Loader, useJson, useResource } from '../api/resource.js';
-import {
-  formatBytes,
-  formatCompact,
-  formatMicroseconds,
-  formatPercent,
-  formatRate,
-} from '../format.js';
 import { Choice, NodeSelect } from '../ui/form.tsx';
 import { Health } from '../ui/health.tsx';
-import { Facts, PageHeader } from '../ui/layout.tsx';
+import { PageHeader } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder, Unreachable } from '../ui/states.tsx';
 import { Chart } from './chart.tsx';
-import { CHARTS, hitPercent, itemBytes, operations, p99 } from './chartSpecs.js';
-import { type History, mergeHistory, type Point, pointsOf, WINDOW_MS } from './history.js';
+import { CHARTS } from './chartSpecs.js';
+import { type History, mergeHistory, pointsOf, WINDOW_MS } from './history.js';
+import { Summary } from './summary.tsx';
 
 const HISTORY_PATH = '/v1/diagnostics/history';
 const POLL_MS = 3000;
@@ -33,31 +27,6 @@ const loadHistory: Loader<History> = async (signal, previous) => {
   return mergeHistory(previous, hasGap ? await fetchSince() : update);
 };
 
-function Summary(props: {
-  status: StatusDocument | undefined;
-  node: string;
-  latest: Point | undefined;
-}) {
-  const members = props.status?.nodes.filter(({ role }) => role !== 'none');
-  const selected = members?.filter(({ id }) => props.node === '' || id === props.node);
-  const keys = selected?.reduce((sum, node) => sum + (node.keys ?? 0), 0);
-  const up = members?.filter(({ status }) => status === 'alive');
-  const samples = props.latest?.samples ?? [];
-  const facts = {
-    'Nodes up': members ? `${up?.length} of ${members.length}` : '–',
-    Operations: formatRate(operations(samples)),
-    'Hit ratio': formatPercent(hitPercent(samples)),
-    'Latency, p99': formatMicroseconds(p99(samples)),
-    [props.node === '' ? 'Keys, all copies' : 'Keys']: formatCompact(keys),
-    'Item memory': formatBytes(itemBytes(samples)),
-  };
-  return (
-    <div className="tiles">
-      <Facts facts={facts} />
-    </div>
-  );
-}
-
 function Overview() {
   const status = useJson<StatusDocument>(STATUS_PATH, POLL_MS);
   const history = useResource(loadHistory, POLL_MS);
@@ -68,6 +37,8 @@ function Overview() {
     [history.data, node, span],
   );
   const nodes = [...(history.data?.samples.keys() ?? [])];
+  const latest = points.at(-1)?.samples ?? [];
+  const hasDisk = latest.some(({ log_bytes }) => log_bytes !== null);
   return (
     <>
       <Loaded resource={status}>{({ health }) => <Health health={health} />}</Loaded>
@@ -78,7 +49,7 @@ function Overview() {
           <Choice label="Time range" options={WINDOW_NAMES} value={span} onChange={setSpan} />
         </div>
       </header>
-      <Summary status={status.data} node={node} latest={points.at(-1)} />
+      <Summary status={status.data} samples={latest} isCombined={node === ''} />
       <Loaded resource={history}>
         {({ unreachable }) => (
           <>
@@ -87,7 +58,7 @@ function Overview() {
               <Placeholder title="No samples yet">The charts start in a few seconds.</Placeholder>
             ) : (
               <div className="charts">
-                {CHARTS.map((spec) => (
+                {CHARTS.filter(({ needsDisk }) => hasDisk || !needsDisk).map((spec) => (
                   <Chart key={spec.title} spec={spec} points={points} isCombined={node === ''} />
                 ))}
               </div>

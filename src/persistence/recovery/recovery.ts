@@ -172,7 +172,7 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
 function spareBytes(store: Store, deadShare = 0): number {
   const { segments, memory } = store.stats();
   const reserved = SEGMENTS_PER_LANE * store.lanes * store.arenas.length;
-  const deadBytes = memory.deadBytes - deadShare * segments.total * segments.bytes;
+  const deadBytes = memory.parts.garbage - deadShare * segments.total * segments.bytes;
   return Math.max(0, (segments.free - reserved) * segments.bytes + Math.max(0, deadBytes));
 }
 

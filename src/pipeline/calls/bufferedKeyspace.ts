@@ -107,6 +107,10 @@ class LazyItem implements Item {
     return this.stored.copy;
   }
 
+  get footprint(): number {
+    return this.stored.footprint;
+  }
+
   openTree(): Overlay | undefined {
     this.#overlay ??= this.#open?.();
     this.#open = undefined;

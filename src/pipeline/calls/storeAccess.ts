@@ -37,6 +37,7 @@ export interface FetchedItem extends Omit<Item, 'openTree'> {
 /** An item in the store, as one read saw it. */
 export interface StoredItem extends Omit<FetchedItem, 'value'> {
   readonly length: number;
+  readonly footprint: number;
   readonly isOnDisk: boolean;
   /** The value, once it has been copied. */
   copy: Uint8Array | undefined;
@@ -134,10 +135,10 @@ export class StoreAccess {
     const result = lane.read(database, key, isPeek, EAGER_COPY_BYTES, nowMs);
     if (result === READ.absent) return undefined;
     if (result === READ.mustWait) return MUST_WAIT;
-    const { kind, expiryMs, version, length } = lane;
+    const { kind, expiryMs, version, length, footprint } = lane;
     const isOnDisk = result === READ.onDisk;
     const copy = isOnDisk || length > EAGER_COPY_BYTES ? undefined : lane.copyValue();
-    return { kind, expiryMs, version, length, isOnDisk, copy };
+    return { kind, expiryMs, version, length, footprint, isOnDisk, copy };
   }
 
   /** Copies the value of an item that `read` has returned. Undefined if it is no longer there. */

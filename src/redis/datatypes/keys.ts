@@ -89,7 +89,7 @@ function copy(keyspace: Keyspace, args: Arguments): Reply {
   return 1;
 }
 
-/** SAMPLES is checked but not needed: the size of a packed collection is known. */
+/** SAMPLES is checked but not needed: the size of a collection is known. */
 function memoryUsage(keyspace: Keyspace, args: Arguments): Reply {
   for (let at = 3; at < args.length; at += 2) {
     const isSamples = keyword(args[at]) === 'SAMPLES' && at + 1 < args.length;
@@ -98,7 +98,7 @@ function memoryUsage(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 2);
   const item = keyspace.get(key);
   if (item === undefined) return null;
-  return ITEM_HEADER_BYTES + key.length + (item.openTree?.() ?? item.value).length;
+  return item.footprint ?? ITEM_HEADER_BYTES + key.length + (item.openTree?.() ?? item.value).length;
 }
 
 const { read, write } = commandsOfGroup('generic');
@@ -119,7 +119,7 @@ export const KEY_COMMANDS = [
     'memory|usage',
     -3,
     memoryUsage,
-    "Returns the bytes of a key, its value and the item's header.",
+    "Returns the memory that a key and its value occupy.",
     { first: 2, last: 2, step: 1 },
   ),
 ];

@@ -20,6 +20,8 @@ export interface Item {
   readonly value: Uint8Array;
   /** Unix milliseconds; undefined if the item does not expire. */
   readonly expiryMs: number | undefined;
+  /** The memory that a stored item occupies, if its value is long enough for pages or a tree. */
+  readonly footprint?: number;
   /** The elements of a collection that the store holds, or can now hold, as a tree. May throw. */
   openTree?(): Elements | undefined;
 }

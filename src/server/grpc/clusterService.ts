@@ -23,8 +23,9 @@ export function addClusterService(service: ServiceBuilder): void {
     const result = await owner.host.changeCluster(principal, 'changeNode', { address });
     reply({ change: changeOf(result) });
   });
-  service.unary<{ id: string }>('RemoveNode', async ({ id }, { owner, principal }, reply) => {
-    const result = await owner.host.changeCluster(principal, 'removeNode', { id: checked(id) });
+  service.unary<{ id: string; force: boolean }>('RemoveNode', async (request, call, reply) => {
+    const removal = { id: checked(request.id), force: request.force };
+    const result = await call.owner.host.changeCluster(call.principal, 'removeNode', removal);
     reply({ change: changeOf(result) });
   });
   service.unary<RebalanceRequest>('Rebalance', async ({ rate, threshold }, call, reply) => {

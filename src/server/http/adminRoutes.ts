@@ -24,6 +24,12 @@ import { percentDecode } from './percentEncoding.js';
 import { errorReply, jsonReply, statusReply } from './replies.js';
 
 const BODY_MAX_BYTES = 16 * 1024;
+const FORCE_BY_QUERY = new Map([
+  ['', false],
+  ['force=false', false],
+  ['force', true],
+  ['force=true', true],
+]);
 const JSON_TYPE = /^application\/json\b/i;
 
 export interface AdminRoutesDeps {
@@ -131,8 +137,10 @@ export class AdminRoutes {
 
   #removeNode(exchange: HttpExchange, idAt: number): void {
     const id = percentDecode(exchange.path.slice(idAt));
+    const force = FORCE_BY_QUERY.get(exchange.query);
     if (id === undefined) this.#reject(exchange, 'the node name is not percent-encoded UTF-8');
-    else this.#change(exchange, 'removeNode', { id: new TextDecoder().decode(id) });
+    else if (force === undefined) this.#reject(exchange, 'the only query parameter is force');
+    else this.#change(exchange, 'removeNode', { id: new TextDecoder().decode(id), force });
   }
 
   #change<Name extends ClusterChange>(

@@ -133,7 +133,9 @@ describe('one cluster, whose nodes die in the last tests', () => {
     const { health } = await status(a);
     expect(health.overall).toBe('degraded');
     expect(health.issues[0]).toMatch(/^c has been dead for \d+ s$/);
-    expect(await orlop(['cluster', 'forget', 'c', '--url', a.url])).toMatchObject({ code: 0 });
+    const forget = ['cluster', 'forget', 'c', '--url', a.url];
+    expect((await orlop(forget)).stderr).toMatch(/removing c .*--force/);
+    expect(await orlop([...forget, '--force'])).toMatchObject({ code: 0 });
     const { topology } = await fetchNodes(a);
     expect(topology?.members.map(({ id }) => id)).toEqual(['a', 'b']);
   });

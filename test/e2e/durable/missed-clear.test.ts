@@ -28,7 +28,7 @@ it.each(STRATEGIES)(
     const [a, b, c] = cluster.abc;
     await cluster.waitUntilReady();
     await expect.poll(() => statusesOf((key) => cluster.put(0, key, key, 'all'))).toEqual([204]);
-    await fetch(`${a.httpUrl}/cache/cluster/nodes/c`, { method: 'DELETE' });
+    await fetch(`${a.httpUrl}/cache/cluster/nodes/c?force`, { method: 'DELETE' });
     await waitForMembers([0, 1]);
     await c.stop('SIGTERM');
     const client = connect(a.url);

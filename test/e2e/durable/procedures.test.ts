@@ -187,7 +187,7 @@ describe('with data directories', () => {
 
   it('a dead node is forgotten', async () => {
     await operator.node('e').stop('SIGKILL');
-    await operator.run('a', 'forget', 'e');
+    await operator.run('a', 'forget', 'e', '--force');
     await operator.expectIntact('af');
   });
 

@@ -11,7 +11,7 @@ import { firstTopology, member } from '../cluster/support/clusters.js';
 const three = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
 
 function memberView(id: string, state: MemberView['state'] = 'alive'): MemberView {
-  return { id, host: '10.0.0.1', port: 7700, state, stateAgeMs: 12_400 };
+  return { id, host: '10.0.0.1', port: 7700, version: '1.2.3', state, stateAgeMs: 12_400 };
 }
 
 function sourcesOf(
@@ -31,6 +31,55 @@ function sourcesOf(
 }
 
 const all = ['a', 'b', 'c'].map((id) => memberView(id));
+
+/** The nodes `a` to `d`. */
+function fourWith(replicas: number): Topology {
+  const four = firstTopology([...'abcd'].map((id) => member(id)));
+  return { ...four, target: { ...four.target, replicas } };
+}
+
+describe('the warning before a removal', () => {
+  function warningOfA(topology: Topology, down: string, recovering = ''): string | undefined {
+    const views = [...'abcd'].map((id) => memberView(id, down.includes(id) ? 'dead' : 'alive'));
+    const report = { keys: 0, memoryBytes: 0, uptimeMs: 0, recovering: true };
+    const stats = new Map([...recovering].map((id) => [id, report]));
+    return statusDocument(sourcesOf(topology, views, { stats })).nodes[0]?.removal_warning;
+  }
+
+  test.each([
+    { replicas: 3, down: '', warning: undefined },
+    { replicas: 3, down: 'ab', warning: undefined },
+    { replicas: 1, down: '', warning: undefined },
+    { replicas: 4, down: '', warning: /leaves 3 copies of each key instead of 4/ },
+    { replicas: 5, down: 'a', warning: /leaves 3 copies of each key instead of 4/ },
+    { replicas: 1, down: 'a', warning: /can lose 25 % of the keys/ },
+    { replicas: 2, down: 'ab', warning: /can lose \d+ % of the keys/ },
+    { replicas: 2, down: 'a', recovering: 'b', warning: /can lose \d+ % of the keys/ },
+  ])('with four nodes and %o', ({ replicas, down, recovering, warning }) => {
+    const expected = warning && expect.stringMatching(warning);
+    expect(warningOfA(fourWith(replicas), down, recovering)).toEqual(expected);
+  });
+
+  test('is absent for a standby and for the last owner, and names the only copy', () => {
+    const withoutWeight = (ids: string): Topology =>
+      [...ids].reduce((it, id) => applyChange(it, { kind: 'setWeight', id, weight: 0 }), three);
+    expect(warningOfA(withoutWeight('a'), '')).toBeUndefined();
+    expect(warningOfA(withoutWeight('bc'), '')).toBeUndefined();
+    expect(warningOfA(withoutWeight('b'), '')).toContain('only one copy');
+  });
+});
+
+test('distinct keys count no copies, with all owners or only some, and no joining node', () => {
+  const countWith = (keys: Record<string, number>): number | null => {
+    const reports = Object.entries(keys).map(
+      ([id, count]) => [id, { keys: count, memoryBytes: 0, uptimeMs: 0 }] as const,
+    );
+    return statusDocument(sourcesOf(fourWith(2), all, { stats: new Map(reports) })).distinct_keys;
+  };
+  expect(countWith({ a: 510, b: 490, c: 503, d: 497, joining: 300 })).toBe(1000);
+  expect(countWith({ a: 510, b: 490 })).toBeCloseTo(1000, -1);
+  expect(countWith({ joining: 300 })).toBeNull();
+});
 
 describe('cluster status', () => {
   test('names a node that reports a problem with its disk', () => {
@@ -75,7 +124,9 @@ describe('cluster status', () => {
   });
 
   test('has exactly the documented fields', () => {
-    const figures = new Map([['b', { keys: 7, memoryBytes: 4096, uptimeMs: 61_700 }]]);
+    const load = { requestsPerSecond: 12, cpuPercent: 3, lags: [{ id: 'c', ageMs: 1500 }] };
+    const report = { keys: 7, memoryBytes: 4096, memoryLimitBytes: 8192, uptimeMs: 61_700 };
+    const figures = new Map([['b', parseNodeStats({ ...report, ...load }) as NodeStats]]);
     const status = statusDocument(sourcesOf(three, all, { stats: figures }));
     expect(status).toEqual({
       cluster_name: 'test',
@@ -88,9 +139,15 @@ describe('cluster status', () => {
         zone: '',
         weight: 1,
         ...(id === 'b'
-          ? { memory_usage: 4096, keys: 7, uptime: 62 }
-          : { memory_usage: null, keys: null, uptime: null }),
+          ? { memory_usage: 4096, memory_limit: 8192, keys: 7, uptime: 62 }
+          : { memory_usage: null, memory_limit: null, keys: null, uptime: null }),
+        version: '1.2.3',
+        requests_per_second: id === 'b' ? 12 : null,
+        cpu_percent: id === 'b' ? 3 : null,
+        lag_seconds: { a: null, b: 0, c: 1.5 }[id],
+        removal_warning: expect.stringContaining('leaves 2 copies of each key instead of 3'),
       })),
+      distinct_keys: 7,
       partitioning: {
         algorithm: 'consistent-hashing',
         distribution: { a: 33.33, b: 33.33, c: 33.33 },

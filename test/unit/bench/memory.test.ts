@@ -61,7 +61,7 @@ describe('readings', () => {
   });
 
   test('node usage is everything except free segments', () => {
-    const memory = { store_bytes: 1000, used_bytes: 5, dead_bytes: 1 };
+    const memory = { store_bytes: 1000, used_bytes: 5 };
     const segments = { total: 9, free: 3, bytes: 100 };
     const usage = nodeUsage({ items: { count: 7, bytes: 300 }, memory, segments });
     expect(usage).toEqual({ items: 7, accountedBytes: 700 });

@@ -62,7 +62,7 @@ describeBuilds('a full arena in steady state', (open) => {
     fill(rig, 0, 100_000, valueBytes);
     const { evicted, memory, items } = rig.arena.stats();
     expect(chainLength(rig)).toBeLessThan(2.4);
-    expect(memory.tableBytes / items).toBeLessThan(14.5);
+    expect(memory.parts.table / items).toBeLessThan(14.5);
     expect(evicted.chain).toBeLessThan(evicted.policy / 15);
   });
 

@@ -88,21 +88,21 @@ describe('the table and the ghost', () => {
     'free their segments after $removal of small items ($arenas arenas)',
     ({ removal, arenas }) => {
       const rig = open({ arenas });
-      const fresh = rig.store.stats().memory;
+      const fresh = rig.store.stats().memory.parts;
       const { timers, sweeper } = startSweeper(rig);
       fillWithCounters(rig);
       timers.advance(1000);
       const grown = rig.store.stats();
-      expect(grown.memory.ghostBytes).toBeGreaterThan(fresh.ghostBytes);
+      expect(grown.memory.parts.ghost).toBeGreaterThan(fresh.ghost);
       expect(grown.segments.overflow).toBeGreaterThan(10);
 
       REMOVALS[removal]?.(rig);
       timers.advance(12_000);
       sweeper.stop();
       expect(rig.store.stats().segments.overflow).toBe(0);
-      expect(rig.store.stats().memory).toMatchObject({
-        tableBytes: fresh.tableBytes,
-        ghostBytes: fresh.ghostBytes,
+      expect(rig.store.stats().memory.parts).toMatchObject({
+        table: fresh.table,
+        ghost: fresh.ghost,
       });
       expect(fillWithValues(rig)).toBeGreaterThan(0.95 * fillWithValues(open({ arenas })));
     },

@@ -73,7 +73,7 @@ describeBuilds('a tier', (open) => {
 
   test('costs 30 bytes plus the key per stub, and 8 bytes per item', () => {
     const rig = openTiered(open, 16 * MIB);
-    const used = (): number => rig.store.stats().memory.usedBytes;
+    const used = (): number => rig.store.stats().memory.dataBytes;
     addStubs(rig, 20_000);
     const { tier: counts, items } = rig.store.stats();
     expect([counts.items, items]).toEqual([20_000, 20_000]);
@@ -83,7 +83,7 @@ describeBuilds('a tier', (open) => {
     expect(used() / 20_000).toBeLessThanOrEqual(30 + 16 + 1);
     const [plain, tiered] = [open(), openTiered(open)].map((each) => {
       each.set('key', 'v'.repeat(999));
-      return each.store.stats().memory.usedBytes;
+      return each.store.stats().memory.dataBytes;
     });
     expect((tiered ?? 0) - (plain ?? 0)).toBe(8);
   });

@@ -274,9 +274,9 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
   test('sizes its table and ghost for itemSize', () => {
     const indexBytes = (itemSize?: string): number => {
       const sized = createCache({ memory: '16mb', itemSize });
-      const { tableBytes, ghostBytes } = sized.stats().memory;
+      const { table, ghost } = sized.stats().memory.parts;
       sized.close();
-      return tableBytes + ghostBytes;
+      return table + ghost;
     };
     expect(indexBytes() / indexBytes('1040b')).toBeCloseTo(5, 1);
     expect(indexBytes('52b') / indexBytes()).toBeCloseTo(4, 1);

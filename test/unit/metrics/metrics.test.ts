@@ -6,21 +6,13 @@ import { statsDocument } from '../../../src/metrics/stats.js';
 import { FULL, WalState } from '../../../src/persistence/wal/walState.js';
 import { COUNTER, HISTOGRAMS_AT, SharedState } from '../../../src/pipeline/counters.js';
 import { Store } from '../../../src/store/store.js';
+import { metricSourcesOf } from '../../support/metricSources.js';
 
 const MIB = 1024 * 1024;
 
 function sources(): MetricSources {
   const store = Store.create({ memoryBytes: 16 * MIB, lanes: 2, maxValueBytes: MIB });
-  const info = {
-    version: '1.2.3',
-    listener: 'native',
-    threads: 1,
-    policy: 's3fifo',
-    memoryBytes: 16 * MIB,
-    maxValueBytes: MIB,
-    startedMs: systemClock.nowMs() - 5000,
-  };
-  return { store, shared: SharedState.create(2), info, clock: systemClock, log: undefined };
+  return metricSourcesOf(store, systemClock);
 }
 
 describe('the metrics page', () => {

@@ -12,7 +12,7 @@ describeBuilds('statistics', (open) => {
     expect(stats).toMatchObject({ items: 0, itemBytes: 0, hits: 0, misses: 0, expired: 0 });
     expect(stats.segments).toMatchObject({ free: stats.segments.total, small: 0, main: 0 });
     expect(stats.memory.storeBytes).toBe(16 * MIB);
-    expect(stats.memory.tableBytes).toBeGreaterThan(0);
+    expect(stats.memory.parts.table).toBeGreaterThan(0);
     expect(stats.memory.minStoreBytes).toBeLessThan(16 * MIB);
   });
 
@@ -73,8 +73,9 @@ describeBuilds('statistics', (open) => {
     }
     const { segments, memory } = rig.arena.stats();
     expect(segments.pages).toBeGreaterThan(0);
-    expect(memory.usedBytes).toBeGreaterThan(memory.deadBytes);
-    expect(memory.usedBytes).toBeLessThanOrEqual((segments.small + segments.main) * 4096);
+    const { items, garbage } = memory.parts;
+    expect(items).toBeGreaterThan(0);
+    expect(items + garbage).toBeLessThanOrEqual((segments.small + segments.main) * 4096);
   });
 
   test('sum over lanes', () => {

@@ -307,7 +307,10 @@ const CLUSTER = {
   getStatus: read('Get the status and health', 'ClusterStatus'),
   listNodes: read('List the members as this node sees them', 'Members'),
   changeNode: change('Add, reweight or replace a member', 'NodeChangeRequest'),
-  removeNode: change('Decommission a live member, or remove one that is down'),
+  removeNode: {
+    ...change('Decommission a live member, or remove one that is down'),
+    parameters: [flag('force', 'Accepts the loss that `removal_warning` in the status names.')],
+  },
   rebalance: {
     ...change('Rebalance the cluster', 'RebalanceRequest', 'RebalanceResponse'),
     description: 'With an empty object, resets each owner to the weight it was started with.',

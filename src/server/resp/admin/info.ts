@@ -61,10 +61,10 @@ function basicSections(client: RespClient): Sections {
 }
 
 function statsSections(client: RespClient, stats: StatsDocument): Sections {
-  const { server, settings, items, reads, memory, connections, log } = stats;
+  const { server, settings, items, reads, memory, connections, log, cpu } = stats;
   const sum = (counts: object): number => Object.values(counts).reduce((a, b) => a + b, 0);
   const selected = stats.databases.find(({ database }) => database === client.database);
-  const cpu = process.cpuUsage();
+  const parts = Object.entries(memory.bytes).map(([use, bytes]) => [`orlop_memory_${use}`, bytes]);
   return {
     Server: {
       process_id: server.pid,
@@ -78,8 +78,10 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
     Memory: {
       ...withHuman('used_memory', memory.used_bytes),
       ...withHuman('used_memory_rss', memory.resident_bytes),
-      ...withHuman('maxmemory', settings.memory_bytes),
-      used_memory_dataset: items.bytes,
+      ...withHuman('maxmemory', memory.store_bytes),
+      used_memory_dataset: memory.data_bytes,
+      used_memory_overhead: memory.used_bytes - memory.data_bytes,
+      ...Object.fromEntries(parts),
       orlop_policy: settings.policy,
       orlop_database_bytes: selected?.bytes ?? 0,
       orlop_database_quota: selected?.quota_bytes ?? 0,
@@ -100,8 +102,8 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
       keyspace_misses: reads.misses,
     },
     CPU: {
-      used_cpu_sys: (cpu.system / 1e6).toFixed(6),
-      used_cpu_user: (cpu.user / 1e6).toFixed(6),
+      used_cpu_sys: cpu.system_seconds.toFixed(6),
+      used_cpu_user: cpu.user_seconds.toFixed(6),
     },
     // The store does not count TTLs, but without `expires` the Prometheus exporter reports 0 keys.
     Keyspace: Object.fromEntries(

@@ -1,0 +1,36 @@
+/** Decides whether removing a member loses copies of keys, and says which. */
+import { ownedBy, ownersOf, type Placement } from '../topology/placement.js';
+
+export interface RemovalSources {
+  readonly placement: Placement;
+  /** During a migration, the owners that have the data. */
+  readonly previousPlacement?: Placement | undefined;
+  readonly isUp: (id: string) => boolean;
+  readonly recovering: readonly string[];
+}
+
+/** The percentage of the partitions that `id` holds, and no other owner that is up and complete. */
+function onlyCopyPercent(id: string, sources: RemovalSources): number {
+  const { placement, previousPlacement: holders = placement, isUp, recovering } = sources;
+  const isOwned = ownedBy(holders, id);
+  const hasCopy = (owner: { id: string }): boolean =>
+    isUp(owner.id) && !recovering.includes(owner.id);
+  let count = 0;
+  for (let partition = 0; partition < holders.partitions; partition++)
+    if (isOwned(partition) && !ownersOf(holders, partition).some(hasCopy)) count++;
+  return Math.ceil((100 * count) / holders.partitions);
+}
+
+/** Undefined if every key keeps its number of copies, or if `id` cannot be removed at all. */
+export function removalWarning(id: string, sources: RemovalSources): string | undefined {
+  const { members, copies } = sources.placement;
+  const remaining = members.filter((member) => member.weight > 0 && member.id !== id).length;
+  if (remaining === 0 || !members.some((member) => member.id === id)) return undefined;
+  // A node that is up hands its data over first.
+  const percent = sources.isUp(id) ? 0 : onlyCopyPercent(id, sources);
+  if (percent > 0)
+    return `removing ${id} can lose ${percent} % of the keys: no running node has a copy of them`;
+  if (remaining >= copies) return undefined;
+  const left = remaining === 1 ? 'only one copy' : `${remaining} copies`;
+  return `removing ${id} leaves ${left} of each key instead of ${copies}, until a node is added`;
+}

@@ -1,0 +1,91 @@
+/** The latest figures of the selected nodes, as tiles. */
+import type { StatusDocument } from '../../protocol/clusterDocuments.js';
+import type { HistorySample } from '../../protocol/diagnostics.js';
+import { distinctKeys } from '../../protocol/distinctKeys.js';
+import {
+  formatBytes,
+  formatCompact,
+  formatCount,
+  formatMicroseconds,
+  formatPercent,
+  formatRate,
+} from '../format.js';
+import { Facts } from '../ui/layout.tsx';
+import { diskPercent, highest, hitPercent, max, memoryPercent, sum } from './measures.js';
+
+type Samples = readonly HistorySample[];
+
+function tile(value: string, detail: string) {
+  return (
+    <>
+      {value}
+      <small>{detail}</small>
+    </>
+  );
+}
+
+function nodesTile(status: StatusDocument | undefined) {
+  if (status === undefined) return '–';
+  const members = status.nodes.filter(({ role }) => role !== 'none');
+  const up = members.filter(({ status }) => status === 'alive');
+  const { copies } = status.replication;
+  const detail = `${copies} ${copies === 1 ? 'copy' : 'copies'} of each key`;
+  return tile(`${up.length} of ${members.length}`, detail);
+}
+
+function requestTiles(samples: Samples) {
+  const rate = (...fields: (keyof HistorySample)[]): string => formatRate(sum(...fields)(samples));
+  return {
+    Requests: tile(rate('requests'), `${rate('writes')} are writes`),
+    'Errors and refusals': tile(rate('errors', 'refused'), `${rate('refused')} are refusals`),
+    'Hit ratio': tile(formatPercent(hitPercent(samples)), `${rate('misses')} miss`),
+    'Latency, p99': tile(formatMicroseconds(max('p99_us')(samples)), 'over the last minute'),
+  };
+}
+
+function resourceTiles(samples: Samples, isCombined: boolean) {
+  const total = (field: keyof HistorySample): number | null => sum(field)(samples);
+  const memory = `${formatBytes(total('used_bytes'))} of ${formatBytes(total('store_bytes'))}`;
+  const fullest = formatPercent(highest(memoryPercent)(samples));
+  const disk = diskPercent(samples);
+  const hasSeveral = samples.length > 1;
+  return {
+    Memory: tile(
+      formatPercent(memoryPercent(samples)),
+      hasSeveral ? `${memory}; fullest node ${fullest}` : memory,
+    ),
+    CPU: tile(
+      formatPercent(max('cpu_percent')(samples)),
+      hasSeveral ? 'of one core, on the busiest node' : 'of one core',
+    ),
+    Disk: tile(
+      formatPercent(disk),
+      disk === null ? 'no data directory' : hasSeveral ? 'used, on the fullest node' : 'used',
+    ),
+    Keys: isCombined
+      ? tile(formatCompact(distinctKeys(samples)), `${formatCompact(total('keys'))} with copies`)
+      : tile(formatCompact(total('keys')), 'on this node'),
+    Clients: tile(
+      formatCount(total('clients')),
+      `and ${formatCount(total('peer_links'))} links between nodes`,
+    ),
+  };
+}
+
+export function Summary(props: {
+  status: StatusDocument | undefined;
+  samples: Samples;
+  isCombined: boolean;
+}) {
+  const { status, samples, isCombined } = props;
+  const facts = {
+    'Nodes up': nodesTile(status),
+    ...requestTiles(samples),
+    ...resourceTiles(samples, isCombined),
+  };
+  return (
+    <section className="tiles" aria-label="Summary">
+      <Facts facts={facts} />
+    </section>
+  );
+}
