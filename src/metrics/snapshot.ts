@@ -20,6 +20,8 @@ import {
   type CounterName,
   type SharedState,
 } from '../pipeline/counters.js';
+import { readRequests } from '../pipeline/requests/requestStats.js';
+import type { SeriesStats } from '../pipeline/requests/requestTable.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
 import { type ArenaStats, sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
@@ -96,6 +98,8 @@ export interface Snapshot {
   readonly store: ArenaStats;
   readonly arenas: readonly ArenaStats[];
   readonly quotas: readonly Quota[];
+  /** The requests of clients, summed over all threads. */
+  readonly requests: readonly SeriesStats[];
   /** Without tombstones. */
   readonly keys: number;
   /** The share of all partitions, from 0 to 1, of which this node holds a copy. */
@@ -155,6 +159,7 @@ export function takeSnapshot(sources: MetricSources): Snapshot {
     store: total,
     arenas,
     quotas: store.quotas,
+    requests: readRequests(shared),
     keys: Math.max(0, total.items - total.tombstones),
     keyspaceShare: cluster === undefined ? 1 : ownShareOf(cluster),
     connections: shared.connections,

@@ -5,6 +5,7 @@ import type { HistorySample } from '../protocol/diagnostics.js';
 import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
 import { memorySection } from './memory.js';
+import { requestSections } from './requests.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
 function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
@@ -61,7 +62,6 @@ export function statsDocument(sources: MetricSources) {
   const snapshot = takeSnapshot(sources);
   const { store, arenas, connections, uptimeMs, sums, log, tiered, cpu, disk } = snapshot;
   const { info } = sources;
-  const reads = store.hits + store.misses;
   return {
     server: { version: info.version, node: process.version, pid: process.pid, uptime_ms: uptimeMs },
     settings: {
@@ -81,12 +81,7 @@ export function statsDocument(sources: MetricSources) {
       evicted: store.evicted,
       relocated: store.relocated,
     },
-    reads: {
-      hits: store.hits,
-      misses: store.misses,
-      hit_ratio: reads === 0 ? 0 : Number((store.hits / reads).toFixed(4)),
-    },
-    operations: store.commands,
+    ...requestSections(snapshot.requests),
     keys: { count: snapshot.keys, keyspace_share: snapshot.keyspaceShare },
     memory: memorySection(snapshot),
     cpu: { user_seconds: cpu.user / 1e6, system_seconds: cpu.system / 1e6 },

@@ -295,6 +295,8 @@ it('shows a killed node as dead, and as disconnected in its own console', async 
   await tab.goTo('cluster');
   await tab.see('dead', tab.page.getByRole('row', { name: /node-3 127/ }));
   await tab.inspect('degraded');
+  // A busy machine may have cut off another node for a moment.
+  await expect.poll(() => admin('/cache/cluster/status'), WAIT).not.toContain('can lose');
   await tab.act('Forget node-3');
   const status = async (): Promise<unknown> => {
     const { migrating, distribution } = JSON.parse(await admin('/cache/partitioning'));

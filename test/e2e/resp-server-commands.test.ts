@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { RespClient } from '../support/respClient.js';
+import { waitFor } from '../support/waitFor.js';
 import { scanAll } from './support/respPorts.js';
-import { keyOf, SecretFolder } from './support/security.js';
+import { keyOf, request, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const ROLES = { shop: [{ allow: ['read', 'write'], prefixes: ['shop:'] }] };
@@ -90,6 +91,32 @@ it('shows statistics only to a user who may monitor', async () => {
   expect(await root.call('SLOWLOG', 'GET', 0)).toEqual([]);
   expect(await shop.raw('CONFIG', 'GET', '*')).toMatch(/^-NOPERM/);
   expect(await shop.raw('SLOWLOG', 'GET')).toMatch(/^-NOPERM/);
+});
+
+it('reports the same memory in INFO, MEMORY USAGE, the status, stats and metrics', async () => {
+  await root.call('SET', 'large', 'x'.repeat(500_000));
+  await root.call('SADD', 'tree', ...Array.from({ length: 2000 }, (_, n) => `member:${n}`));
+  await root.call('SADD', 'tree', 'one more');
+  const read = async (path: string) => (await request(server, keyOf('root'), path)).text;
+  const usageOf = async (key: string) => Number(await root.call('MEMORY', 'USAGE', key));
+  // The sweeper may still be removing the keys of earlier tests.
+  await waitFor(async () => {
+    const { used_bytes, store_bytes, data_bytes, bytes } = JSON.parse(await read('/v1/stats')).memory;
+    expect(JSON.parse(await read('/cache/cluster/status')).nodes).toMatchObject([
+      { memory_usage: used_bytes, memory_limit: store_bytes },
+    ]);
+    expect(await read('/metrics')).toContain(`\norlop_memory_used_bytes ${used_bytes}\n`);
+    expect(String(await root.call('INFO', 'memory')).split('\r\n')).toEqual(
+      expect.arrayContaining([
+        `used_memory:${used_bytes}`,
+        `used_memory_dataset:${data_bytes}`,
+        `maxmemory:${store_bytes}`,
+        ...Object.entries(bytes).map(([part, value]) => `orlop_memory_${part}:${value}`),
+      ]),
+    );
+    expect((await usageOf('large')) / bytes.large).toBeCloseTo(1, 2);
+    expect((await usageOf('tree')) / bytes.trees).toBeCloseTo(1, 2);
+  });
 });
 
 it('selects the sections of INFO in any case, with the fields that clients check', async () => {

@@ -6,9 +6,11 @@ import {
 import { History, sampleOf } from '../../../src/admin/diagnostics/history.js';
 import type { DiagnosticRequest } from '../../../src/admin/diagnostics/messages.js';
 import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
-import { HISTOGRAMS_AT, recordLatency, SharedState } from '../../../src/pipeline/counters.js';
+import { takeSnapshot } from '../../../src/metrics/snapshot.js';
+import { OUTCOME } from '../../../src/pipeline/requests/requestTable.js';
 import { OP_DELETE } from '../../../src/protocol/wire.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
+import { metricSourcesOf } from '../../support/metricSources.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
@@ -52,25 +54,52 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
   return { ...harness, run, deps, diagnostics, collect };
 }
 
-test('the history has rates and percentiles for 15 minutes, at aligned times', () => {
-  const { timers, store, run } = createNode();
-  const shared = SharedState.create(2);
+function startHistory() {
+  const { timers, store } = createNode();
+  const sources = metricSourcesOf(store, timers);
+  const snapshot = vi.fn(() => takeSnapshot(sources));
   timers.advance(500);
-  const stats = vi.fn(() => store.stats());
-  const history = new History({ stats, shared, lagMs: () => 7, clock: timers, timers });
+  const history = new History({ lagMs: () => 7, clock: timers, timers });
+  history.start(snapshot);
   timers.advance(1500);
-  run(frameOf(set(0, 'a', '1'), get(1, 'a'), get(2, 'a'), get(3, 'a'), get(4, 'b')));
-  recordLatency(shared.counters(0), HISTOGRAMS_AT, 5, 90);
-  recordLatency(shared.counters(1), HISTOGRAMS_AT, 800, 10);
+  const seriesOf = (lane: number, access: 'read' | 'write') =>
+    sources.shared.requests(lane).series({ protocol: 'http', command: access, access });
+  return { timers, history, snapshot, reads: seriesOf(0, 'read'), writes: seriesOf(1, 'write') };
+}
+
+test('the history has rates for 15 minutes, at aligned times, and fits an RPC response', () => {
+  const { timers, history, snapshot, reads, writes } = startHistory();
+  reads.count(0, OUTCOME.hit, 3);
+  reads.count(0, OUTCOME.miss);
+  writes.count(0, OUTCOME.error);
+  writes.count(0, OUTCOME.refused, 2);
   timers.advance(4000);
   const [, busy, idle] = history.rows(0).map(sampleOf);
-  expect(busy).toMatchObject({ reads: 2, writes: 0.5, hits: 1.5, misses: 0.5, lag_ms: 7 });
-  expect(busy).toMatchObject({ time_ms: timers.nowMs() - 2000, p50_us: 6, p99_us: 950 });
+  expect(busy).toMatchObject({ requests: 3.5, reads: 2, writes: 1.5, hits: 1.5, misses: 0.5 });
+  expect(busy).toMatchObject({ errors: 0.5, refused: 1, lag_ms: 7, disk_size_bytes: null });
+  expect(busy?.time_ms).toBe(timers.nowMs() - 2000);
   expect(idle).toMatchObject({ reads: 0, p50_us: null });
   expect(history.rows(busy?.time_ms ?? 0)).toHaveLength(1);
-  stats.mockReturnValue(store.stats());
+  snapshot.mockReturnValue(snapshot());
   timers.advance(16 * 60_000);
   expect(history.rows(0)).toHaveLength(450);
+  const longest = history.rows(0).map((row) => row.map(() => 10 ** 13));
+  expect(JSON.stringify(longest).length).toBeLessThan(RPC_BODY_MAX);
+});
+
+test('the percentiles of the history cover a minute', () => {
+  const { timers, history, reads, writes } = startHistory();
+  reads.count(0, OUTCOME.hit, 90);
+  reads.time(0.005, 90);
+  timers.advance(30_000);
+  writes.count(0, OUTCOME.ok, 10);
+  writes.time(0.8, 10);
+  timers.advance(30_000);
+  expect(history.latest).toMatchObject({ p50_us: 6, p99_us: 780 });
+  timers.advance(2000);
+  expect(history.latest).toMatchObject({ p50_us: 700 });
+  timers.advance(30_000);
+  expect(history.latest).toMatchObject({ p50_us: null });
 });
 
 test('big keys are the live ones, are not counted as reads, and are cached', async () => {

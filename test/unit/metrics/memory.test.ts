@@ -8,7 +8,7 @@ import { statsDocument } from '../../../src/metrics/stats.js';
 import { TYPE_SET } from '../../../src/protocol/wire.js';
 import { Disk } from '../../model/support/disk.js';
 import { edit, pack } from '../../support/collections.js';
-import { FakeTimers } from '../../support/fakeTimers.js';
+import { ManualTimers } from '../../support/manualTimers.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
 import { MIB, Rig } from '../../support/rig.js';
 import { bytesOf, OP } from '../../support/wire.js';
@@ -59,7 +59,7 @@ function expectConsistentOutputs({ store }: Rig): void {
   expect(dataBytes).toBeGreaterThanOrEqual(itemBytes);
   expect(dataBytes).toBeLessThanOrEqual(itemBytes + 16 * items + 0.05 * parts.large);
 
-  const timers = new FakeTimers();
+  const timers = new ManualTimers();
   const sources = metricSourcesOf(store, timers);
   const stats = statsDocument(sources);
   const totals = { store_bytes: storeBytes, used_bytes: usedBytes };
