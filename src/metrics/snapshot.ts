@@ -74,7 +74,10 @@ export interface PeersSource {
 export interface ClusterSource {
   readonly gossip: Pick<Gossip, 'members' | 'stats' | 'healthScore'>;
   readonly channel: { readonly stats: ChannelStats };
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'placement' | 'previousPlacement' | 'isAlive'>;
+  readonly view: Pick<
+    ClusterView,
+    'self' | 'topology' | 'placement' | 'previousPlacement' | 'isAlive'
+  >;
   /** The ids of the nodes of a second cluster. */
   readonly foreignNodes: () => readonly string[];
   readonly rebalancer: Pick<Rebalancer, 'report' | 'received'>;

@@ -193,7 +193,9 @@ export const Stats = z.object({
     .describe('Database 0, and the others that are in use or have a quota.'),
   segments: counts('total free small main overflow pages stubs nodes bytes reclaimed'),
   busy: int,
-  connections: counts('open peer_links opened closed rejected frames_in messages_out bytes_in bytes_out'),
+  connections: counts(
+    'open peer_links opened closed rejected frames_in messages_out bytes_in bytes_out',
+  ),
   http: counts('ok redirected client_errors server_errors'),
   batches: counts('executed memory_waits'),
   tier: counts(

@@ -101,7 +101,9 @@ it('reports the same memory in INFO, MEMORY USAGE, the status, stats and metrics
   const usageOf = async (key: string) => Number(await root.call('MEMORY', 'USAGE', key));
   // The sweeper may still be removing the keys of earlier tests.
   await waitFor(async () => {
-    const { used_bytes, store_bytes, data_bytes, bytes } = JSON.parse(await read('/v1/stats')).memory;
+    const { used_bytes, store_bytes, data_bytes, bytes } = JSON.parse(
+      await read('/v1/stats'),
+    ).memory;
     expect(JSON.parse(await read('/cache/cluster/status')).nodes).toMatchObject([
       { memory_usage: used_bytes, memory_limit: store_bytes },
     ]);

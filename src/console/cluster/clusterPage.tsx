@@ -1,7 +1,14 @@
 import type { StatusDocument, StatusNode, StatusShard } from '../../protocol/clusterDocuments.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { useJson } from '../api/resource.js';
-import { formatBytes, formatCount, formatDuration, formatMilliseconds, formatPercent, formatRate } from '../format.js';
+import {
+  formatBytes,
+  formatCount,
+  formatDuration,
+  formatMilliseconds,
+  formatPercent,
+  formatRate,
+} from '../format.js';
 import { Health } from '../ui/health.tsx';
 import { Badge, Card, PageHeader, Swatch, type Tone } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder } from '../ui/states.tsx';

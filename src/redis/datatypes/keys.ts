@@ -98,7 +98,9 @@ function memoryUsage(keyspace: Keyspace, args: Arguments): Reply {
   const key = argument(args, 2);
   const item = keyspace.get(key);
   if (item === undefined) return null;
-  return item.footprint ?? ITEM_HEADER_BYTES + key.length + (item.openTree?.() ?? item.value).length;
+  return (
+    item.footprint ?? ITEM_HEADER_BYTES + key.length + (item.openTree?.() ?? item.value).length
+  );
 }
 
 const { read, write } = commandsOfGroup('generic');
@@ -119,7 +121,7 @@ export const KEY_COMMANDS = [
     'memory|usage',
     -3,
     memoryUsage,
-    "Returns the memory that a key and its value occupy.",
+    'Returns the memory that a key and its value occupy.',
     { first: 2, last: 2, step: 1 },
   ),
 ];

@@ -17,9 +17,7 @@ function merge(
   const nodes = Object.entries(times).map(([node, timesMs]) => ({
     node,
     interval_ms: 1,
-    samples: timesMs.map(
-      (time_ms) => ({ time_ms, requests: 10 }) as HistorySample,
-    ),
+    samples: timesMs.map((time_ms) => ({ time_ms, requests: 10 }) as HistorySample),
   }));
   return mergeHistory(previous, { now_ms: nowMs, nodes, unreachable: [] });
 }

@@ -4,7 +4,7 @@ import { collectNodeMetrics, renderMetrics } from '../../../src/metrics/promethe
 import type { MetricSources } from '../../../src/metrics/snapshot.js';
 import { statsDocument } from '../../../src/metrics/stats.js';
 import { FULL, WalState } from '../../../src/persistence/wal/walState.js';
-import { COUNTER, HISTOGRAMS_AT, SharedState } from '../../../src/pipeline/counters.js';
+import { COUNTER, HISTOGRAMS_AT } from '../../../src/pipeline/counters.js';
 import { Store } from '../../../src/store/store.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
 

@@ -194,7 +194,9 @@ test('a call reads and writes without frames, in the layout that the core export
   const valuesOf = (prefix: string, names: string): number[] =>
     names.split(' ').map((name) => f.store.constant(prefix + name));
   expect(Object.values(READ)).toEqual(valuesOf('DIRECT_', 'DONE ON_DISK MISS FALLBACK'));
-  expect(Object.values(ITEM_AT)).toEqual(valuesOf('READ_ITEM_', 'LENGTH VERSION EXPIRY FOOTPRINT VALUE'));
+  expect(Object.values(ITEM_AT)).toEqual(
+    valuesOf('READ_ITEM_', 'LENGTH VERSION EXPIRY FOOTPRINT VALUE'),
+  );
 });
 
 test('a call is repeated if a long value changes before it is copied', async () => {
