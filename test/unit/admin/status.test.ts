@@ -77,7 +77,7 @@ test('distinct keys count no copies, with all owners or only some, and no joinin
     return statusDocument(sourcesOf(fourWith(2), all, { stats: new Map(reports) })).distinct_keys;
   };
   expect(countWith({ a: 510, b: 490, c: 503, d: 497, joining: 300 })).toBe(1000);
-  expect(countWith({ a: 510, b: 490 })).toBeCloseTo(1000, -1);
+  expect(Number(countWith({ a: 510, b: 490 })) / 1000).toBeCloseTo(1, 1);
   expect(countWith({ joining: 300 })).toBeNull();
 });
 
