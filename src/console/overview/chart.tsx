@@ -7,6 +7,7 @@ import { theme } from '../theme.js';
 import { colorVariable, Swatch } from '../ui/layout.tsx';
 import type { ChartSpec } from './chartSpecs.js';
 import type { Point } from './history.js';
+import type { Measure } from './measures.js';
 
 const HEIGHT_PX = 160;
 const MIN_SPAN_MS = 30_000;
@@ -21,12 +22,13 @@ function optionsOf(spec: ChartSpec, onHover: (index: number | undefined) => void
     font: `11px ${color('--sans')}`,
     ticks: { show: false },
   };
+  const top = Object.keys(spec.series).length - 1;
   const timeLabels: uPlot.Axis.Values = (_plot, ticks, _axis, _space, stepMs) =>
     ticks.map((timeMs) => formatTime(timeMs).slice(0, stepMs < 60_000 ? 8 : 5));
   return {
     width: 0,
     height: HEIGHT_PX,
-    padding: [8, 24, 0, 0],
+    padding: [8, 32, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [({ cursor }) => onHover(cursor.idx ?? undefined)] },
@@ -56,10 +58,23 @@ function optionsOf(spec: ChartSpec, onHover: (index: number | undefined) => void
       {},
       ...Object.keys(spec.series).map((_label, index) => {
         const stroke = color(colorVariable(index));
-        return { stroke, fill: `${stroke}14`, width: 2, points: { show: false } };
+        const [opacity, width] = spec.isStacked ? [index === top ? '14' : '99', 1] : ['14', 2];
+        return { stroke, fill: `${stroke}${opacity}`, width, points: { show: false } };
       }),
     ],
+    bands: Array.from({ length: spec.isStacked ? top : 0 }, (_, n) => ({ series: [n + 2, n + 1] })),
   };
+}
+
+/** In a stacked chart, each series is drawn on top of those before it. */
+function heightsOf({ series, isStacked }: ChartSpec): Measure[] {
+  const measures = Object.values(series);
+  if (!isStacked) return measures;
+  return measures.map((measure, index) => (samples) => {
+    const below = measures.slice(0, index).reduce((sum, other) => sum + (other(samples) ?? 0), 0);
+    const own = measure(samples);
+    return own === null ? null : below + own;
+  });
 }
 
 export function Chart(props: { spec: ChartSpec; points: readonly Point[]; isCombined: boolean }) {
@@ -69,7 +84,7 @@ export function Chart(props: { spec: ChartSpec; points: readonly Point[]; isComb
   const [hovered, setHovered] = useState<number>();
   const currentTheme = useStore(theme);
   const data = useMemo((): uPlot.AlignedData => {
-    const measures = Object.values(spec.series);
+    const measures = heightsOf(spec);
     const values = measures.map((measure) => points.map(({ samples }) => measure(samples)));
     return [points.map(({ timeMs }) => timeMs), ...values];
   }, [spec, points]);

@@ -18,6 +18,8 @@ export interface ChartSpec {
   /** The axis reaches at least this value, so that an idle chart has sensible ticks. */
   readonly minTop: number;
   readonly isBytes?: boolean;
+  /** The series are the parts of a whole, and the last one is the unused rest. */
+  readonly isStacked?: boolean;
   /** The chart is left out unless a node has a data directory. */
   readonly needsDisk?: boolean;
 }
@@ -41,12 +43,13 @@ export const CHARTS: readonly ChartSpec[] = [
     format: formatBytes,
     minTop: 1024,
     isBytes: true,
+    isStacked: true,
     series: {
       Items: sum('items_bytes', 'stubs_bytes'),
       'Large values': sum('large_bytes'),
       Trees: sum('trees_bytes'),
-      'Index and overhead': sum('table_bytes', 'ghost_bytes', 'overhead_bytes'),
-      'Garbage and slack': sum('garbage_bytes', 'slack_bytes'),
+      'Index, overhead': sum('table_bytes', 'ghost_bytes', 'overhead_bytes'),
+      'Garbage, slack': sum('garbage_bytes', 'slack_bytes'),
       Free: sum('free_bytes'),
     },
   },

@@ -38,7 +38,7 @@ function requestTiles(samples: Samples) {
   return {
     Requests: tile(rate('requests'), `${rate('writes')} are writes`),
     'Errors and refusals': tile(rate('errors', 'refused'), `${rate('refused')} are refusals`),
-    'Hit ratio': tile(formatPercent(hitPercent(samples)), `${rate('misses')} miss`),
+    'Hit ratio': tile(formatPercent(hitPercent(samples)), `${rate('misses')} are misses`),
     'Latency, p99': tile(formatMicroseconds(max('p99_us')(samples)), 'over the last minute'),
   };
 }
