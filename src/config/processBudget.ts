@@ -19,7 +19,7 @@ const IO_THREAD_BYTES = 24 * MIB;
 /** The threads that write and compact the data log, with their heaps and file buffers. */
 const DATA_LOG_BYTES = 32 * MIB;
 /** The miniature caches that estimate the hit ratio curve. */
-export const CURVE_BYTES = 8 * MIB;
+const CURVE_BYTES = 8 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 

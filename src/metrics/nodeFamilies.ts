@@ -16,6 +16,7 @@ import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
 import { type Family, labelled, latencySamples, scalar } from './family.js';
 import { curveFamilies } from './hitRatioCurve.js';
+import { memoryFamilies } from './memory.js';
 import { remoteFamilies } from './remoteFamilies.js';
 import { clockFamilies, replicationFamilies } from './replicationFamilies.js';
 import { requestFamilies } from './requests.js';
@@ -27,7 +28,7 @@ const MS_PER_S = 1000;
 
 function storeFamilies(snapshot: Snapshot): Family[] {
   const { store } = snapshot;
-  const { memory, segments } = store;
+  const { segments } = store;
   return [
     labelled('counter', 'orlop_evictions_total', 'Items evicted, by cause', 'cause', [
       ...Object.entries(store.evicted),
@@ -52,14 +53,8 @@ function storeFamilies(snapshot: Snapshot): Family[] {
       'Tombstones of deleted and expired items',
       store.tombstones,
     ),
-    labelled('gauge', 'orlop_bytes', 'Bytes of the store by use', 'use', [
-      ['items', store.itemBytes],
-      ['table', memory.tableBytes],
-      ['ghosts', memory.ghostBytes],
-      ['segments', memory.usedBytes],
-      ['dead', memory.deadBytes],
-      ['total', memory.storeBytes],
-    ]),
+    ...keyFamilies(snapshot),
+    ...memoryFamilies(snapshot),
     labelled('gauge', 'orlop_segments', 'Segments of the store by use', 'use', [
       ['free', segments.free],
       ['small', segments.small],
@@ -80,6 +75,14 @@ function storeFamilies(snapshot: Snapshot): Family[] {
   ];
 }
 
+function keyFamilies({ keys, keyspaceShare }: Snapshot): Family[] {
+  const share = 'The share of all partitions, from 0 to 1, of which this node holds a copy';
+  return [
+    scalar('gauge', 'orlop_keys', 'Keys of which this node holds a copy', keys),
+    scalar('gauge', 'orlop_keyspace_share', share, keyspaceShare),
+  ];
+}
+
 /** Keys with the same hash tag share an arena, so arenas can fill unevenly. */
 function arenaFamilies({ arenas }: Snapshot): Family[] {
   const perArena = (name: string, help: string, values: readonly number[]): Family => {
@@ -90,7 +93,7 @@ function arenaFamilies({ arenas }: Snapshot): Family[] {
   const bytes = arenas.map((arena) => arena.memory.usedBytes);
   return [
     perArena('orlop_arena_items', 'Items in each arena', items),
-    perArena('orlop_arena_used_bytes', 'Bytes of the segments in use in each arena', bytes),
+    perArena('orlop_arena_used_bytes', 'Memory in use in each arena', bytes),
   ];
 }
 
@@ -99,6 +102,7 @@ function serverFamilies({ connections, sums }: Snapshot): Family[] {
     scalar('counter', name, help, value);
   return [
     scalar('gauge', 'orlop_connections', 'Open connections of clients', connections),
+    scalar('gauge', 'orlop_peer_links', 'Open connections from other nodes', sums.peerLinks),
     counter('orlop_connections_opened_total', 'Connections accepted', sums.opened),
     counter('orlop_connections_closed_total', 'Connections closed', sums.closed),
     labelled(
@@ -173,7 +177,7 @@ function loopDelays(shared: SharedState): Family {
 }
 
 function processFamilies(snapshot: Snapshot, { info }: MetricSources): Family[] {
-  const cpu = process.cpuUsage();
+  const { cpu } = snapshot;
   const { version, policy, listener } = info;
   const infoSample = { value: 1, labels: { version, policy, listener, node: process.version } };
   return [
@@ -289,8 +293,7 @@ function dataLogFamilies({ log, store }: Snapshot): Family[] {
   ];
 }
 
-function diskFamilies({ log }: MetricSources): Family[] {
-  const space = log?.diskSpace?.();
+function diskFamilies({ disk: space }: Snapshot): Family[] {
   if (space === undefined) return [];
   const gauge = (name: string, help: string, value: number): Family =>
     scalar('gauge', `orlop_disk_${name}_bytes`, help, value);
@@ -337,7 +340,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...serverFamilies(snapshot),
     ...curveFamilies(sources),
     ...dataLogFamilies(snapshot),
-    ...diskFamilies(sources),
+    ...diskFamilies(snapshot),
     ...logOutputFamilies(sources),
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.peers === undefined ? [] : replicationFamilies(sources.peers)),

@@ -37,6 +37,7 @@ export const COUNTER_NAMES = [
   'closed',
   'rejected',
   'sockets',
+  'peerLinks',
   'closedText',
   'closedTooBig',
   'closedMalformed',

@@ -216,14 +216,10 @@ export class Pipeline {
     tokenState?: TokenState,
     client?: RecordedClient,
   ): () => void {
-    const session = new OneRequestSession(
-      principal,
-      (response) => {
-        this.close(session);
-        callback(response);
-      },
-      client,
-    );
+    const session = new OneRequestSession(principal, (response) => {
+      this.close(session);
+      callback(response);
+    }, client);
     session.tokenState = tokenState;
     this.open(session);
     this.submit(session, request);

@@ -240,8 +240,7 @@ export class RequestTracker {
   #sample(series: Series, weight: number): void {
     const { key, opcode } = request;
     const isKey = commandOf(opcode)?.key === 'required';
-    if (key !== undefined && isKey)
-      this.#recorder.hotKeys.add(key, series.access === 'write', weight);
+    if (key !== undefined && isKey) this.#recorder.hotKeys.add(key, series.access === 'write', weight);
   }
 
   /** Keeps the request that has waited longest, and of those the one that moved the most data. */

@@ -6,6 +6,7 @@
  *
  * The miniature caches are created for the first sampled request, so an unused store has none.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../base/clock.js';
 import { CLEAR_ALL, type ClearVersions } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
@@ -189,6 +190,7 @@ export class HitRatioEstimator {
     if (nowMs >= this.#periodEndMs) this.#endPeriod(nowMs);
     if (this.#window.isMinuteOver(nowMs)) this.#endMinute(nowMs);
     if (this.#rate.update()) this.#restart();
+    this.#followQuotas();
     return newRecords > 0;
   }
 
@@ -247,6 +249,13 @@ export class HitRatioEstimator {
   #endMinute(nowMs: number): void {
     if (hasLostRecords(this.#window.total())) this.#rate.halve();
     this.#window.beginMinute(nowMs, this.#largestShare);
+  }
+
+  #followQuotas(): void {
+    const simulated = this.#simulation?.quotas;
+    if (simulated === undefined || isDeepStrictEqual(simulated, this.#store.quotas)) return;
+    this.#simulation = undefined;
+    this.#restart();
   }
 
   /** Begins anew at the current rate. */

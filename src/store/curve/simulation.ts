@@ -16,10 +16,12 @@ const MAX_AWAITED_WRITES = 4096;
 export class Simulation {
   /** In the order of `MEMORY_FACTORS`. */
   readonly caches: readonly MiniatureCache[];
+  readonly quotas: MiniatureOptions['quotas'];
   /** By the id of a key that the store has missed: a mask of the caches that hit it. */
   readonly #awaitedWrites = new Map<number, number>();
 
   constructor(options: MiniatureOptions) {
+    this.quotas = options.quotas;
     this.caches = MEMORY_FACTORS.map((factor) => new MiniatureCache(factor, options));
   }
 
