@@ -20,6 +20,8 @@ const IO_THREAD_BYTES = 24 * MIB;
 const DATA_LOG_BYTES = 32 * MIB;
 /** The miniature caches that estimate the hit ratio curve. */
 const CURVE_BYTES = 8 * MIB;
+/** Below this limit, they may not fit beside a data log. */
+const CURVE_MIN_LIMIT_BYTES = 300 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 
@@ -46,6 +48,7 @@ export interface MemoryPlan {
   readonly memoryBytes: number;
   readonly maxValueBytes: number;
   readonly threads: number;
+  readonly hasHitRatioCurve: boolean;
   readonly maxPipelinedBytes: number;
   readonly maxBackpressureBytes: number;
   readonly strongMemoryBytes: number;
@@ -67,7 +70,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   const {
     memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
     maxValueBytes = defaultMaxValueBytes(limitBytes),
-    hasHitRatioCurve = true,
+    hasHitRatioCurve = limitBytes >= CURVE_MIN_LIMIT_BYTES,
   } = settings;
   const lane = laneBytes(maxValueBytes);
   // The lane of the log's jobs publishes no writes.
@@ -91,6 +94,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
     memoryBytes,
     maxValueBytes,
     threads,
+    hasHitRatioCurve,
     // The bundled client keeps up to 8 MiB in flight.
     maxPipelinedBytes: Math.max(twoValues, clamp(floorToMib(perThread), 12 * MIB, 32 * MIB)),
     maxBackpressureBytes: Math.max(twoValues, clamp(floorToMib(perThread / 4), 2 * MIB, 32 * MIB)),

@@ -138,7 +138,7 @@ const store = {
   } satisfies Setting<number>,
   'hit-ratio-curve': {
     schema: booleanField(),
-    defaultValue: () => true,
+    defaultValue: (plan) => plan.hasHitRatioCurve,
     format: String,
     placeholder: 'boolean',
     help: 'estimate the hit ratio at other memory sizes, which takes up to 8mb',

@@ -21,10 +21,10 @@ interface StatsFlags extends ConnectionFlags {
   readonly cluster?: boolean;
 }
 
-interface Curves {
+type Curves = {
   readonly hit_ratio_curve: HitRatioCurve;
   readonly cluster?: ClusterCurves;
-}
+};
 
 type Row = readonly [string, string];
 

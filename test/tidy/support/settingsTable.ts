@@ -12,6 +12,7 @@ const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
   threads: 'CPUs − 1, as far as memory allows; at least 1',
   'max-value': '`16mb`, or less below 2gb of memory',
   memory: 'depends on the machine',
+  'hit-ratio-curve': '`true`, or `false` below 300mb of memory',
   'strong-memory': '`64mb`, or less below 2gb of memory',
   'max-pipelined': BUFFER_DEFAULT,
   'max-backpressure': BUFFER_DEFAULT,

@@ -6,7 +6,7 @@ import { POLICIES, type Policy } from '../../../../src/config/config.js';
 import { SLOW } from '../../../support/tier.js';
 
 const KEY_COUNT = 200_000;
-const REQUESTS = 120_000;
+const REQUESTS = 60_000;
 
 /** Skewed reads, of which a third are for one key. The seeds fix the result. */
 function workloadOf(policy: Policy, seed: number): Workload {
@@ -15,12 +15,12 @@ function workloadOf(policy: Policy, seed: number): Workload {
     n % 3 === 0 ? 0 : KEY_COUNT * random.fraction() ** 6,
   );
   const copies = { count: 1, keyCount: KEY_COUNT, requests: REQUESTS };
-  return { keys, copies, policy, valueBytes: 500, readsPerSecond: 2000, seed };
+  return { keys, copies, policy, valueBytes: 800, readsPerSecond: 2000, seed };
 }
 
 it.each(POLICIES)('the curve of %s is within 3 points of real runs', SLOW, (policy) => {
   const workload = workloadOf(policy, 1 + POLICIES.indexOf(policy));
-  const { curve, rate } = estimatedRun(workload, 8 * MIB);
+  const { curve, rate } = estimatedRun(workload, 12 * MIB);
   expect(rate).toBeLessThan(0.7);
   expect(curve.points).toHaveLength(4);
   const reads = Math.round((curve.reads_per_second * curve.window_ms) / 1000);

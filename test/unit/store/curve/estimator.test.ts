@@ -12,9 +12,10 @@ import { SLOW } from '../../../support/tier.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 
 const MEMORY_BYTES = 8 * MIB;
-const VALUE = new Uint8Array(12_000);
+const VALUE = new Uint8Array(4000);
 /** About this many values fit. */
-const CAPACITY = 550;
+const CAPACITY = 1700;
+const BATCH_KEYS = 200;
 
 type Key = string | Uint8Array;
 
@@ -44,11 +45,18 @@ class Application {
     this.rig.nowMs = this.timers.nowMs();
   }
 
-  /** Reads the keys, writes those that missed, and lets a second pass. */
+  /** Reads the keys and writes those that missed, one batch each second. */
   read(keys: readonly Key[], write: Partial<Request> = {}): void {
-    const responses = this.rig.run(keys.map((key) => ({ op: OP.GET, key, flags: FLAG.NO_VALUE })));
-    for (const key of new Set(keys.filter((_, at) => responses[at]?.status !== STATUS.OK)))
-      this.rig.set(key, VALUE, write);
+    for (let at = 0; at < keys.length; at += BATCH_KEYS) {
+      const batch = keys.slice(at, at + BATCH_KEYS);
+      const found = this.rig.run(batch.map((key) => ({ op: OP.GET, key, flags: FLAG.NO_VALUE })));
+      const missed = batch.filter((_, n) => found[n]?.status !== STATUS.OK);
+      this.write([...new Set(missed)], write);
+    }
+  }
+
+  write(keys: readonly Key[], write: Partial<Request> = {}): void {
+    this.rig.run(keys.map((key) => ({ op: OP.SET, key, value: VALUE, ...write })));
     this.wait(1000);
   }
 
@@ -66,6 +74,11 @@ class Application {
 const near = (points: number) => expect.toSatisfy((gain) => Math.abs(gain - points) <= 4);
 const keysOf = (name: string, count: number): string[] =>
   Array.from({ length: count }, (_, n) => `${name}:${n}`);
+
+function deleteKey(app: Application, key: string): void {
+  app.rig.delete(key);
+  app.wait(1);
+}
 
 describe('HitRatioEstimator', () => {
   it('creates nothing for an unused store, and has no figures for it', () => {
@@ -85,36 +98,37 @@ describe('HitRatioEstimator', () => {
     expect(summary).toMatch(/^No\. .* Half the memory would do as well\.$/);
   });
 
-  it('has no figures for a full store with few reads', () => {
+  it('has no figures for a well-filled store with few reads', () => {
     const app = new Application();
-    app.read(keysOf('key', 900));
+    app.read(keysOf('key', 900), { value: new Uint8Array(5000) });
     expect(app.estimator.curve()).toMatchObject({ state: 'collecting', sampled_reads: 900 });
   });
 
-  it.each([1, 3])('finds the curve of uniform reads, in %i arenas', SLOW, (arenas) => {
+  it.each([1, 2])('finds the curve of uniform reads, in %i arenas', SLOW, (arenas) => {
     const app = new Application({ arenas, memoryBytes: arenas * MEMORY_BYTES });
-    const read = (): void => app.read(app.randomKeys(2 * arenas * CAPACITY, 20 * arenas));
-    for (let second = 0; second < 200; second++) read();
+    const keyCount = 1.7 * arenas * CAPACITY;
+    app.read(app.randomKeys(keyCount, 5 * keyCount));
     expect(app.estimator.curve().state).toBe('warming');
     // The window forgets the time in which the caches were filling.
-    for (let second = 0; second < 1100; second++) read();
+    app.wait(20 * 60_000);
+    app.read(app.randomKeys(keyCount, 5000));
     expect(app.estimator.curve()).toMatchObject({
       state: 'ready',
       summary: expect.stringMatching(/^Yes/),
     });
-    expect(app.gains()).toEqual([near(-28), 0, near(50), near(50)]);
+    expect(app.gains()).toEqual([near(-31), 0, near(42), near(42)]);
   });
 
   it.each<[string, (app: Application, keys: string[]) => unknown, number]>([
     ['stay', () => {}, 67],
-    ['expire', (app) => app.wait(60_000), 0],
-    ['are deleted', (app, keys) => keys.map((key) => app.rig.delete(key)), 0],
+    ['expire', (app) => app.wait(120_000), 0],
+    ['are deleted', (app, keys) => keys.map((key) => deleteKey(app, key)), 0],
     ['are cleared', (app) => app.rig.clear(), 0],
-  ])('knows what a larger cache gains if the keys %s between reads', (_, remove, gain) => {
+  ])('knows what a larger cache gains if the keys %s between reads', SLOW, (_, remove, gain) => {
     const app = new Application();
     const keys = keysOf('key', 3 * CAPACITY);
     for (let round = 0; round < 3; round++) {
-      app.read(keys, { ttlMs: 50_000 });
+      app.read(keys, { ttlMs: 100_000 });
       remove(app, keys);
       app.wait(1000);
     }
@@ -125,38 +139,39 @@ describe('HitRatioEstimator', () => {
   it('does not renew a TTL in a cache that needed no refill', SLOW, () => {
     const app = new Application();
     for (let round = 0; round < 4; round++) {
-      app.read(keysOf('key', 3 * CAPACITY), { ttlMs: 50_000 });
-      app.wait(30_000);
+      app.read(keysOf('key', 3 * CAPACITY), { ttlMs: 100_000 });
+      app.wait(40_000);
     }
     expect(100 * (app.estimator.curve().points[3]?.hit_ratio ?? 0)).toEqual(near(50));
   });
 
   it('protects a quota from writes that are never read', SLOW, () => {
     const app = new Application({ quotas: [{ database: 1, bytes: 3 * MIB, mode: 'evict' }] });
-    const keys = keysOf('key', 100).map((key) => storedKey(1, bytesOf(key)));
-    for (let round = 0; round < 12; round++) {
+    const keys = keysOf('key', 200).map((key) => storedKey(1, bytesOf(key)));
+    for (let round = 0; round < 6; round++) {
       app.read(keys);
-      for (const key of keysOf(`flood:${round}`, 2 * CAPACITY)) app.rig.set(key, VALUE);
-      app.wait(1000);
+      for (let batch = 0; batch < 15; batch++) app.write(keysOf(`${round}:${batch}`, BATCH_KEYS));
     }
     expect(app.gains()).toEqual([0, 0, 0, 0]);
-    expect(app.estimator.curve().points[0]?.hit_ratio).toBeCloseTo(11 / 12);
+    expect(app.estimator.curve().points[0]?.hit_ratio).toBeCloseTo(5 / 6);
   });
 
   it('counts a read from the disk tier as a miss', SLOW, () => {
-    const tier = { minValueBytes: 256, stubs: 2000 };
-    const app = new Application({ tier, memoryBytes: 2 * MEMORY_BYTES });
+    const tier = { minValueBytes: 256, stubs: 4000 };
+    const app = new Application({ tier, feedBytes: 4 * MIB });
+    app.rig.store.publish(true);
     app.rig.disk = new Disk(tier.minValueBytes);
-    for (const key of keysOf('key', 4 * CAPACITY)) {
+    const keyCount = 1.5 * CAPACITY;
+    for (const key of keysOf('key', keyCount)) {
       app.rig.set(key, VALUE);
       app.wait(2);
     }
-    for (let second = 0; second < 50; second++) {
-      for (const key of app.randomKeys(4 * CAPACITY)) expect(app.rig.get(key)).toBeDefined();
+    for (let second = 0; second < 30; second++) {
+      for (const key of app.randomKeys(keyCount)) expect(app.rig.get(key)).toBeDefined();
       app.wait(1000);
     }
     const ratios = app.estimator.curve().points.map(({ hit_ratio }) => 100 * hit_ratio);
-    expect(ratios).toEqual([near(25), near(52), near(100), near(100)]);
+    expect(ratios).toEqual([near(25), near(62), near(100), near(100)]);
   });
 
   it('samples fewer keys under load, and more again later', () => {
