@@ -1,7 +1,8 @@
 /** `orlop stats`: prints a node's statistics. */
 import type { Command } from 'commander';
 import { formatSize } from '../../base/sizes.js';
-import type { ClusterCurves, HitRatioCurve } from '../../protocol/hitRatioCurve.js';
+import type { StatsDocument } from '../../metrics/stats.js';
+import type { HitRatioCurve } from '../../protocol/hitRatioCurve.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
@@ -21,10 +22,17 @@ interface StatsFlags extends ConnectionFlags {
   readonly cluster?: boolean;
 }
 
-type Curves = {
-  readonly hit_ratio_curve: HitRatioCurve;
-  readonly cluster?: ClusterCurves;
-};
+const COMMAND_COLUMNS = [
+  'protocol',
+  'command',
+  'calls',
+  'hit',
+  'miss',
+  'error',
+  'refused',
+  'p50_us',
+  'p99_us',
+] as const;
 
 type Row = readonly [string, string];
 
@@ -40,6 +48,11 @@ function flatten(value: unknown, path: readonly string[]): Row[] {
   }
   const name = path.join('.');
   return [[name, formatStat(name, value)]];
+}
+
+function commandTable(commands: StatsDocument['commands']): string {
+  const rows = commands.map((row) => COMMAND_COLUMNS.map((name) => String(row[name])));
+  return formatTable([COMMAND_COLUMNS.map((name) => name.toUpperCase()), ...rows]);
 }
 
 /** The curve's summary, and a bar for each memory size. */
@@ -58,8 +71,9 @@ async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
   const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
   const document = await fetchFromNode(path, flags, shell);
   if (flags.json) return print(shell, jsonText(document));
-  const { hit_ratio_curve: curve, cluster, ...figures } = document as Curves;
+  const { hit_ratio_curve: curve, cluster, commands, ...figures } = document as StatsDocument;
   print(shell, formatTable(flatten(figures, [])));
+  if (commands.length > 0) print(shell, `\n${commandTable(commands)}`);
   print(shell, formatCurve('this node', curve));
   if (cluster === undefined) return;
   const { hit_ratio_curve, unreachable } = cluster;
@@ -69,7 +83,7 @@ async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
 
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
-    .description('Prints the node’s statistics: operations, hits, memory, connections.')
+    .description('Prints the node’s statistics: requests, hits, memory, connections.')
     .option('--cluster', 'also estimate the hit ratio of the cluster at other memory sizes')
     .addHelpText('after', EXAMPLES)
     .action((flags: StatsFlags) => stats(flags, shell));
