@@ -28,7 +28,9 @@ beforeAll(async () => {
   ]);
   const file = JSON.stringify({ users: Object.fromEntries(users), roles: ROLES });
   const usersFile = folder.write('users.yaml', file);
-  server = await startServer({ flags: ['--resp-port', '0', '--users-file', usersFile] });
+  // With users, a node needs a cluster key to have a cluster status.
+  const flags = ['--resp-port', '0', '--users-file', usersFile, '--cluster-key', 'ab'.repeat(32)];
+  server = await startServer({ flags });
 });
 
 beforeEach(async () => {
