@@ -3,10 +3,11 @@ import { estimatedRun, realRun, type Workload } from '../../../../bench/trace/cu
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import { POLICIES, type Policy } from '../../../../src/config/config.js';
-import { SLOW } from '../../../support/tier.js';
+import { byTier, SLOW } from '../../../support/tier.js';
 
 const KEY_COUNT = 200_000;
 const REQUESTS = 60_000;
+const TRIED_POLICIES = byTier<readonly Policy[]>({ quick: ['s3fifo', 'lru'], nightly: POLICIES });
 
 /** Skewed reads, of which a third are for one key. The seeds fix the result. */
 function workloadOf(policy: Policy, seed: number): Workload {
@@ -18,7 +19,7 @@ function workloadOf(policy: Policy, seed: number): Workload {
   return { keys, copies, policy, valueBytes: 800, readsPerSecond: 2000, seed };
 }
 
-it.each(POLICIES)('the curve of %s is within 3 points of real runs', SLOW, (policy) => {
+it.each(TRIED_POLICIES)('the curve of %s is within 3 points of real runs', SLOW, (policy) => {
   const workload = workloadOf(policy, 1 + POLICIES.indexOf(policy));
   const { curve, rate } = estimatedRun(workload, 12 * MIB);
   expect(rate).toBeLessThan(0.7);

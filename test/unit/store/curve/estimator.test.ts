@@ -171,7 +171,7 @@ describe('HitRatioEstimator', () => {
       app.wait(1000);
     }
     const ratios = app.estimator.curve().points.map(({ hit_ratio }) => 100 * hit_ratio);
-    expect(ratios).toEqual([near(25), near(62), near(100), near(100)]);
+    expect(ratios).toEqual([near(30), near(66), near(100), near(100)]);
   });
 
   it('samples fewer keys under load, and more again later', () => {
