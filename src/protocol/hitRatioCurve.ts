@@ -53,9 +53,10 @@ function describeMore(state: CurveState, [, now = 0, twice = 0, fourTimes = 0]: 
   return `${answer}. With four times the memory, the hit ratio would stay near ${percent(now)}.`;
 }
 
-function summarize(state: CurveState, ratios: number[]): string {
+function summarize(state: CurveState, points: readonly CurvePoint[]): string {
   if (state === 'off') return 'Unknown. The estimate is turned off.';
   if (state === 'collecting') return 'Not known yet. There are too few samples of recent reads.';
+  const ratios = points.map(({ hit_ratio }) => hit_ratio);
   const [half = 0, now = 0] = ratios;
   const less =
     now - half < MIN_CHANGE
@@ -77,5 +78,6 @@ export function curveOf(
     memory_bytes: Math.floor(factor * memoryBytes),
     hit_ratio: Number(ratios[at]?.toFixed(4)),
   }));
-  return { state, summary: summarize(state, ratios), memory_bytes: memoryBytes, ...window, points };
+  const summary = summarize(state, points);
+  return { state, summary, memory_bytes: memoryBytes, ...window, points };
 }
