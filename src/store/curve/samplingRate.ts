@@ -12,7 +12,7 @@ const SAMPLED_ITEMS = MINIATURE_BYTES / SCALED_ITEM_BYTES;
 /** The load is measured over this time. */
 export const LOAD_PERIOD_MS = 10_000;
 /** The records that a period should have. At twice as many, the rate is lowered. */
-const RECORDS_PER_PERIOD = 25_000;
+const RECORDS_PER_PERIOD = 12_500;
 /** Per period. A peak of the load is half forgotten after 23 minutes. */
 const PEAK_DECAY = 0.995;
 
