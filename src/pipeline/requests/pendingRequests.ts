@@ -10,13 +10,15 @@ import { copyInto } from '../../base/byteRanges.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isWellFramed, valueOffsetOf } from '../../protocol/requestReader.js';
 import * as wire from '../../protocol/wire.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { SAMPLED_KEY_BYTES } from '../sampledKey.js';
 import { RequestIndex } from './requestIndex.js';
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { REQUEST_HEADER_BYTES: HEADER_BYTES, ID_AT } = wire;
 
-const BUFFER_BYTES = 256 * 1024;
+/** Room for the frames of a tick, which ends when the inbox of about 1 MiB is full. */
+const BUFFER_BYTES = 2 * 1024 * 1024;
 /** A larger frame is copied request by request, without the values. */
 const MAX_COPY_BYTES = 16 * 1024;
 /** The header, all optional fields, and as much of the key as the diagnostics keep. */
@@ -119,19 +121,21 @@ export class PendingRequests {
   add(frame: Uint8Array, arrivalMs: number): void {
     const { length } = frame;
     this.#arrivedBytes = this.isEmpty ? length : this.#arrivedBytes + length;
-    if (length <= MAX_COPY_BYTES) this.#buffer.bytes.set(frame, this.#append(length, arrivalMs));
+    if (this.#tryJoin(frame, arrivalMs)) return;
+    if (length <= MAX_COPY_BYTES)
+      copyShared(this.#buffer.bytes, this.#append(length, arrivalMs), frame);
     else for (let at = 0; isWellFramed(frame, at); ) at = this.#addHeads(frame, at, arrivalMs);
   }
 
-  /** Adds a frame to the latest one, with which it has arrived, if they fit together. */
-  tryJoin(frame: Uint8Array): boolean {
+  /** Adds a frame to the latest one, if they have arrived together and fit together. */
+  #tryJoin(frame: Uint8Array, arrivalMs: number): boolean {
     const last = this.#last;
     const { length } = frame;
-    if (last?.view !== this.#buffer.view || last.length + length > MAX_COPY_BYTES) return false;
+    if (last?.arrivalMs !== arrivalMs || last.view !== this.#buffer.view) return false;
+    if (last.length + length > MAX_COPY_BYTES) return false;
     if (!this.#buffer.tryExtend(last.start + last.length, length)) return false;
-    this.#buffer.bytes.set(frame, last.start + last.length);
+    copyShared(this.#buffer.bytes, last.start + last.length, frame);
     last.length += length;
-    this.#arrivedBytes += length;
     return true;
   }
 

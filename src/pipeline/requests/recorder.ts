@@ -15,6 +15,7 @@ import type { Clock } from '../../base/clock.js';
 import { isDatabase } from '../../base/databases.js';
 import type { Random } from '../../base/random.js';
 import { STATUS, STATUSES } from '../../protocol/status.js';
+import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../hotKeys.js';
 import { SlowLog } from '../slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
@@ -95,6 +96,11 @@ export class RequestRecorder {
   /** The counters of a command. The lookup is slow, so keep the result. */
   series(name: SeriesName): Series {
     return this.#table.series(name);
+  }
+
+  /** Whether a summary tells all that is to be recorded about its requests. */
+  canRecordWhole({ databases }: MessageSummary, durationMs: number): boolean {
+    return (databases & (databases - 1)) === 0 && !this.slowLog.isSlow(durationMs);
   }
 
   countFailure(protocol: Protocol, request: FailedRequest, status: number): void {
