@@ -73,6 +73,9 @@ policy: s3fifo
 # Reads after which s3fifo promotes an item to its main pool: 1 to 3.
 # promotion: 1
 
+# Estimate the hit ratio at other memory sizes, which takes up to 8mb.
+# hit-ratio-curve: true
+
 # Memory reserved for databases, so that a flood in one does not evict the others.
 # quota: 1=256mb,2=128mb:noeviction
 

@@ -32,7 +32,7 @@ export type ChangeResult<Done = CommittedChange> =
 /** The arguments of a change are a client's, and the main thread validates them. */
 interface ClusterChanges {
   changeNode: { args: z.input<typeof requests.NodeChangeRequest>; result: ChangeResult };
-  removeNode: { args: { readonly id: string }; result: ChangeResult };
+  removeNode: { args: { readonly id: string; readonly force: boolean }; result: ChangeResult };
   rebalance: {
     args: z.input<typeof requests.RebalanceRequest>;
     result: ChangeResult<RebalanceResponse>;
@@ -49,7 +49,7 @@ interface AdminOperations extends ClusterChanges {
   getPartitioning: { args: null; result: PartitioningDocument };
   getReplication: { args: null; result: ReplicationDocument };
   getMetrics: { args: { readonly scope: 'node' | 'cluster' }; result: MetricsPage };
-  getStats: { args: null; result: StatsDocument };
+  getStats: { args: { readonly scope: 'node' | 'cluster' } | null; result: StatsDocument };
   /** `request` is a client's `SettingsRequest`, and the main thread validates it. */
   changeSettings: {
     args: { readonly request: unknown; readonly origin: Origin };

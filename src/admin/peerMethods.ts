@@ -2,6 +2,7 @@
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { SettingsChange } from '../config/runningSettings.js';
 import type { Origin } from '../security/audit.js';
+import type { HitRatioCurve } from '../protocol/hitRatioCurve.js';
 import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodeStats } from './nodeStats.js';
@@ -10,6 +11,7 @@ import type { ScanSource } from './resp/numericScan.js';
 
 interface PeerMethods {
   stats: { args: null; result: NodeStats };
+  curve: { args: null; result: HitRatioCurve };
   /** See `packFamilies`. */
   metrics: { args: null; result: string };
   report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };

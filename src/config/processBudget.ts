@@ -18,6 +18,10 @@ const MAIN_THREAD_BYTES = 64 * MIB;
 const IO_THREAD_BYTES = 24 * MIB;
 /** The threads that write and compact the data log, with their heaps and file buffers. */
 const DATA_LOG_BYTES = 32 * MIB;
+/** The miniature caches that estimate the hit ratio curve. */
+const CURVE_BYTES = 8 * MIB;
+/** Below this limit, they may not fit beside a data log. */
+const CURVE_MIN_LIMIT_BYTES = 300 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 
@@ -36,6 +40,7 @@ export interface BudgetSettings {
   readonly maxValueBytes?: number | undefined;
   readonly threads?: number | undefined;
   readonly hasDataLog?: boolean;
+  readonly hasHitRatioCurve?: boolean | undefined;
 }
 
 /** A budget, and the values of the settings that follow from it. */
@@ -43,6 +48,7 @@ export interface MemoryPlan {
   readonly memoryBytes: number;
   readonly maxValueBytes: number;
   readonly threads: number;
+  readonly hasHitRatioCurve: boolean;
   readonly maxPipelinedBytes: number;
   readonly maxBackpressureBytes: number;
   readonly strongMemoryBytes: number;
@@ -64,12 +70,14 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   const {
     memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
     maxValueBytes = defaultMaxValueBytes(limitBytes),
+    hasHitRatioCurve = limitBytes >= CURVE_MIN_LIMIT_BYTES,
   } = settings;
   const lane = laneBytes(maxValueBytes);
   // The lane of the log's jobs publishes no writes.
   const dataLogBytes = settings.hasDataLog ? DATA_LOG_BYTES + lane - feedBytes(maxValueBytes) : 0;
   const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);
-  const baseBytes = memoryBytes + MAIN_THREAD_BYTES + lane + dataLogBytes;
+  const mainBytes = MAIN_THREAD_BYTES + (hasHitRatioCurve ? CURVE_BYTES : 0);
+  const baseBytes = memoryBytes + mainBytes + lane + dataLogBytes;
   const threadBytes = IO_THREAD_BYTES + lane;
   const fitting = Math.min(
     (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,
@@ -86,6 +94,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
     memoryBytes,
     maxValueBytes,
     threads,
+    hasHitRatioCurve,
     // The bundled client keeps up to 8 MiB in flight.
     maxPipelinedBytes: Math.max(twoValues, clamp(floorToMib(perThread), 12 * MIB, 32 * MIB)),
     maxBackpressureBytes: Math.max(twoValues, clamp(floorToMib(perThread / 4), 2 * MIB, 32 * MIB)),

@@ -21,6 +21,7 @@ import {
 } from './config.js';
 import { discoverySettings } from './discoverySettings.js';
 import {
+  booleanField,
   choiceField,
   durationField,
   integerField,
@@ -138,6 +139,13 @@ const store = {
     placeholder: 'reads',
     help: 'reads after which s3fifo promotes an item to its main pool',
   } satisfies Setting<number>,
+  'hit-ratio-curve': {
+    schema: booleanField(),
+    defaultValue: (plan) => plan.hasHitRatioCurve,
+    format: String,
+    placeholder: 'boolean',
+    help: 'estimate the hit ratio at other memory sizes, which takes up to 8mb',
+  } satisfies Setting<boolean>,
   quota: {
     schema: orNone(textField(/\S/, 'must be a list such as 1=256mb,2=512mb:noeviction')),
     defaultValue: () => undefined,

@@ -1,7 +1,12 @@
 /** The body of `GET /v1/stats`, which `orlop stats` prints. All field names are snake_case. */
 
+import type { LogDiskSpace } from '../persistence/dataLog.js';
+import type { HistorySample } from '../protocol/diagnostics.js';
+import type { ClusterCurves } from '../protocol/hitRatioCurve.js';
 import type { MemoryUse } from '../store/stats.js';
 import { databaseSections } from './databases.js';
+import { curveOfNode } from './hitRatioCurve.js';
+import { memorySection } from './memory.js';
 import { requestSections } from './requests.js';
 import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
 
@@ -9,16 +14,8 @@ function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryU
   return { items: arena.items, bytes: arena.itemBytes, used_bytes: arena.memory.usedBytes };
 }
 
-function memorySection(memory: MemoryUse) {
-  return {
-    store_bytes: memory.storeBytes,
-    table_bytes: memory.tableBytes,
-    ghost_bytes: memory.ghostBytes,
-    used_bytes: memory.usedBytes,
-    dead_bytes: memory.deadBytes,
-    min_store_bytes: memory.minStoreBytes,
-    resident_bytes: process.memoryUsage.rss(),
-  };
+function diskSection({ sizeBytes, freeBytes, reservedBytes }: LogDiskSpace) {
+  return { size_bytes: sizeBytes, free_bytes: freeBytes, reserved_bytes: reservedBytes };
 }
 
 function logSection({ fsync, state, stats }: LogSnapshot) {
@@ -41,15 +38,33 @@ function logSection({ fsync, state, stats }: LogSnapshot) {
   };
 }
 
+/** The figures of the history's latest sample that counters since the start cannot give. */
+export function recentSection(sample: HistorySample | undefined) {
+  if (sample === undefined) return undefined;
+  return {
+    requests_per_second: sample.requests,
+    errors_per_second: sample.errors,
+    refused_per_second: sample.refused,
+    cpu_percent: sample.cpu_percent,
+    lag_ms: sample.lag_ms,
+    p50_us: sample.p50_us ?? 0,
+    p99_us: sample.p99_us ?? 0,
+    p999_us: sample.p999_us ?? 0,
+  };
+}
+
 export type StatsDocument = ReturnType<typeof statsDocument> & {
+  readonly recent?: ReturnType<typeof recentSection>;
   /** Why the node may lack keys. */
   readonly incomplete?: string | undefined;
+  /** Only with `scope=cluster`. */
+  readonly cluster?: ClusterCurves;
 };
 
 /** Reads all sources once and builds the document. */
 export function statsDocument(sources: MetricSources) {
-  const { store, arenas, connections, uptimeMs, sums, log, tiered, requests } =
-    takeSnapshot(sources);
+  const snapshot = takeSnapshot(sources);
+  const { store, arenas, connections, uptimeMs, sums, log, tiered, cpu, disk } = snapshot;
   const { info } = sources;
   return {
     server: { version: info.version, node: process.version, pid: process.pid, uptime_ms: uptimeMs },
@@ -70,14 +85,18 @@ export function statsDocument(sources: MetricSources) {
       evicted: store.evicted,
       relocated: store.relocated,
     },
-    ...requestSections(requests),
-    memory: memorySection(store.memory),
+    ...requestSections(snapshot.requests),
+    keys: { count: snapshot.keys, keyspace_share: snapshot.keyspaceShare },
+    memory: memorySection(snapshot),
+    hit_ratio_curve: curveOfNode(sources),
+    cpu: { user_seconds: cpu.user / 1e6, system_seconds: cpu.system / 1e6 },
     arenas: arenas.map(arenaSection),
     databases: databaseSections(store, sources.store.quotas),
     segments: { ...store.segments, reclaimed: store.segmentsReclaimed },
     busy: store.busy,
     connections: {
       open: connections,
+      peer_links: sums.peerLinks,
       opened: sums.opened,
       closed: sums.closed,
       rejected: sums.rejected,
@@ -108,6 +127,7 @@ export function statsDocument(sources: MetricSources) {
         reads: sums.tierReads,
       },
     }),
+    ...(disk && { disk: diskSection(disk) }),
     ...(log && { log: logSection(log) }),
   };
 }

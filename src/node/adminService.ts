@@ -9,17 +9,18 @@ import {
   RefusedChange,
 } from '../admin/operations.js';
 import { peerRpcOf } from '../admin/peerMethods.js';
-import { collectClusterMetrics } from '../admin/peerStats.js';
+import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import type { Replicator } from '../cluster/replicator.js';
 import { packFamilies } from '../metrics/aggregation.js';
+import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { respActivity } from '../metrics/resp.js';
 import { type MetricSources, type Snapshot, takeSnapshot } from '../metrics/snapshot.js';
-import { type StatsDocument, statsDocument } from '../metrics/stats.js';
+import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { NodeScripts } from '../redis/scripting/scriptCache.js';
@@ -55,6 +56,7 @@ export class AdminService {
     this.#settings = settings;
     this.#sources = sources;
     this.#diagnostics = diagnostics;
+    diagnostics.history.start(() => takeSnapshot(this.#sources));
   }
 
   attachReplicator(peers: Replicator): void {
@@ -66,6 +68,7 @@ export class AdminService {
     this.#sources = { ...this.#sources, cluster };
     this.#admin = admin;
     this.#diagnostics.attachCluster(cluster);
+    peerRpcOf(cluster).serve('curve', () => curveOfNode(this.#sources));
     peerRpcOf(cluster).serve('metrics', () => packFamilies(this.localMetrics()));
   }
 
@@ -89,7 +92,7 @@ export class AdminService {
     getPartitioning: () => this.#clusterAdmin.partitioning(),
     getReplication: () => this.#clusterAdmin.replication(),
     changeNode: (request) => this.#clusterAdmin.changeNode(request),
-    removeNode: ({ id }) => this.#clusterAdmin.removeNode(id),
+    removeNode: ({ id, force }) => this.#clusterAdmin.removeNode(id, force),
     rebalance: (request) => this.#clusterAdmin.rebalance(request),
     recover: (request) => this.#clusterAdmin.recover(request),
     resetShard: (request) => this.#clusterAdmin.resetShards(request),
@@ -98,7 +101,12 @@ export class AdminService {
       const node = scope === 'cluster' ? this.#sources.cluster : undefined;
       return renderMetrics(await collectClusterMetrics(this.localMetrics(), node));
     },
-    getStats: () => this.#stats(),
+    getStats: async (request) => {
+      const stats = this.#stats();
+      if (request?.scope !== 'cluster') return stats;
+      const cluster = await collectClusterCurves(stats.hit_ratio_curve, this.#sources.cluster);
+      return { ...stats, cluster };
+    },
     changeSettings: ({ request, origin }) => this.#settings.change(request, origin),
     scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
     diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
@@ -121,7 +129,8 @@ export class AdminService {
   #stats(): StatsDocument {
     const { cluster, clocks } = this.#sources;
     const incomplete = cluster && incompleteReason(clocks, cluster.view);
-    return { ...statsDocument(this.#sources), incomplete };
+    const recent = recentSection(this.#diagnostics.history.latest);
+    return { ...statsDocument(this.#sources), recent, incomplete };
   }
 
   /** The metrics of this node only. */
@@ -130,8 +139,7 @@ export class AdminService {
 
   /** The summary that other nodes request for the cluster status. */
   readonly nodeStats = (): NodeStats => {
-    const { store, uptimeMs } = takeSnapshot(this.#sources);
-    const keys = Math.max(0, store.items - store.tombstones);
+    const { store, keys, uptimeMs } = takeSnapshot(this.#sources);
     const { cluster, clocks, strong, log } = this.#sources;
     const state = clocks?.replicaState;
     const recovering =
@@ -142,11 +150,20 @@ export class AdminService {
       shards: strong?.status().map(shardReportOf),
     };
     const remotes = this.#replicator?.remotes?.reports();
-    const memoryBytes = store.memory.usedBytes;
+    const memory = {
+      memoryBytes: store.memory.usedBytes,
+      memoryLimitBytes: store.memory.storeBytes,
+    };
+    const { latest } = this.#diagnostics.history;
+    const load = {
+      requestsPerSecond: latest?.requests,
+      cpuPercent: latest?.cpu_percent,
+      lags: this.#replicator?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
+    };
     const diskIssue = log?.issue;
     const isStuck = this.#sources.shared.stuckThreads > 0;
     const threadIssue = isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined;
     const issues = { clockIssue, diskIssue, threadIssue };
-    return { keys, memoryBytes, uptimeMs, recovering, ...issues, remotes, ...raft };
+    return { keys, ...memory, ...load, uptimeMs, recovering, ...issues, remotes, ...raft };
   };
 }

@@ -47,6 +47,7 @@ import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
 import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
+import { HitRatioEstimator } from '../store/curve/estimator.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
@@ -202,6 +203,7 @@ class RunningNode implements Node {
   #replicator: Replicator | undefined;
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
+  readonly #estimator: HitRatioEstimator | undefined;
   readonly #adminService: AdminService;
   readonly #diagnostics: DiagnosticsService;
   readonly #security: NodeSecurity;
@@ -266,6 +268,7 @@ class RunningNode implements Node {
     const onFailure = (error: unknown): void => this.#thread.fail(error);
     this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
     this.#settings = this.#createSettings();
+    this.#estimator = this.#createEstimator();
     this.#diagnostics = this.#createDiagnostics();
     this.#adminService = this.#createAdminService();
     new EventLoopDelayMonitor(this.#thread.counters, this.#clock, this.#timers);
@@ -358,11 +361,16 @@ class RunningNode implements Node {
     return this.#settings.reload(load);
   }
 
+  #createEstimator(): HitRatioEstimator | undefined {
+    if (!this.#config.hasHitRatioCurve) return undefined;
+    const deps = { ...systemRuntime, log: this.#log };
+    return new HitRatioEstimator(this.#store, this.#config, deps);
+  }
+
   #createDiagnostics(): DiagnosticsService {
     return new DiagnosticsService({
       settings: () => this.#settings.current,
       store: this.#store,
-      shared: this.#sharedState,
       view: this.#view,
       thread: this.#thread,
       actOnIoThreads: async (action) => this.#supervisor?.act(action) ?? 0,
@@ -390,6 +398,7 @@ class RunningNode implements Node {
         maxValueBytes,
         startedMs: this.#clock.nowMs(),
       },
+      estimator: this.#estimator,
       tls: this.#tls,
       clocks: this.#clusterState?.progress,
       strong: this.#strong.groups,
@@ -411,6 +420,7 @@ class RunningNode implements Node {
     // The default name has the port, which may have been 0 until now.
     this.#logging.node = expectedNodeName(this.#config, this.port);
     this.#sweeper.start();
+    this.#estimator?.start();
     await this.#join();
     this.#settings.start(this.#cluster && peerRpcOf(this.#cluster));
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
@@ -655,6 +665,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#estimator?.stop();
     this.#changeRecorder.stop();
     this.#diagnostics.stop();
     this.#security.stop();

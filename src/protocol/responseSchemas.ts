@@ -5,6 +5,7 @@
  */
 import { z } from 'zod';
 import { COLLECTION_TYPES } from './collections.js';
+import { CURVE_STATES } from './hitRatioCurve.js';
 import { REMOTE_STATES } from './remoteStates.js';
 import { VALUE_ENCODINGS } from './typedValue.js';
 
@@ -145,6 +146,16 @@ export const WhoAmI = z.object({
 
 const PROTOCOL = z.enum(['websocket', 'http', 'grpc', 'thrift', 'resp']);
 
+const CURVE = z.object({
+  state: z.enum(CURVE_STATES),
+  summary: string,
+  ...fields(int, 'memory_bytes window_ms sampled_reads'),
+  reads_per_second: number,
+  points: z
+    .array(z.object({ memory_factor: number, memory_bytes: int, hit_ratio: number }))
+    .describe('The hit ratio at half, the same, twice and four times the memory, if it is known.'),
+});
+
 export const Stats = z.object({
   server: z.object({ version: string, node: string, pid: int, uptime_ms: number }),
   settings: z.object({
@@ -168,16 +179,35 @@ export const Stats = z.object({
       }),
     )
     .describe('The requests of clients, for each command that has had any.'),
-  memory: counts(
-    'store_bytes table_bytes ghost_bytes used_bytes dead_bytes min_store_bytes resident_bytes',
-  ),
+  keys: z.object({
+    count: int,
+    keyspace_share: number.describe('The share of all partitions that the node holds, up to 1.'),
+  }),
+  memory: z.object({
+    ...fields(int, 'store_bytes used_bytes data_bytes min_store_bytes resident_bytes'),
+    bytes: counts('items large trees stubs table ghost overhead garbage slack free').describe(
+      'By use; the sum is `store_bytes`.',
+    ),
+  }),
+  hit_ratio_curve: CURVE,
+  cpu: z.object(fields(number, 'user_seconds system_seconds')),
+  recent: z
+    .object({
+      ...fields(number, 'requests_per_second errors_per_second refused_per_second cpu_percent'),
+      ...fields(number, 'lag_ms p50_us p99_us p999_us'),
+    })
+    .optional()
+    .describe('Rates over two seconds, and percentiles over a minute.'),
+  disk: counts('size_bytes free_bytes reserved_bytes').optional(),
   arenas: z.array(counts('items bytes used_bytes')),
   databases: z
     .array(counts('database keys bytes quota_bytes evicted refused').extend({ mode: string }))
     .describe('Database 0, and the others that are in use or have a quota.'),
   segments: counts('total free small main overflow pages stubs nodes bytes reclaimed'),
   busy: int,
-  connections: counts('open opened closed rejected frames_in messages_out bytes_in bytes_out'),
+  connections: counts(
+    'open peer_links opened closed rejected frames_in messages_out bytes_in bytes_out',
+  ),
   http: counts('ok redirected client_errors server_errors'),
   batches: counts('executed memory_waits'),
   tier: counts(
@@ -192,6 +222,14 @@ export const Stats = z.object({
     })
     .optional(),
   incomplete: string.optional().describe('Why the node may lack keys.'),
+  cluster: z
+    .object({
+      hit_ratio_curve: CURVE,
+      nodes: z.array(z.object({ id: string, hit_ratio_curve: CURVE })),
+      unreachable: z.array(string),
+    })
+    .optional()
+    .describe('Only with `scope=cluster`.'),
 });
 
 function byNode<Shape extends z.ZodRawShape>(shape: Shape) {
@@ -213,12 +251,18 @@ export const History = byNode({
   interval_ms: int,
   samples: listOf({
     // `time_ms` is a multiple of `interval_ms`, so that the samples of different nodes line up.
-    // `reads` and `writes` are requests of clients; `replicated` counts writes from other nodes.
-    ...fields(number, 'time_ms reads writes replicated hits misses evictions'),
-    // Null without requests.
+    ...fields(number, 'time_ms requests reads writes errors refused hits misses'),
+    // `replicated` counts the writes that other nodes have sent. 100 percent is one core.
+    ...fields(number, 'replicated evictions rejected_connections cpu_percent'),
+    // Over the last minute; null without requests.
     ...fields(number.nullable(), 'p50_us p99_us p999_us'),
-    // The index is the hash table and the eviction policy's state.
-    ...fields(number, 'items_bytes index_bytes dead_bytes free_bytes connections lag_ms'),
+    // As under `memory` in the statistics.
+    ...fields(number, 'store_bytes used_bytes items_bytes large_bytes trees_bytes stubs_bytes'),
+    ...fields(number, 'table_bytes ghost_bytes overhead_bytes garbage_bytes slack_bytes'),
+    free_bytes: number,
+    // Null without a data directory.
+    ...fields(number.nullable(), 'log_bytes disk_size_bytes disk_free_bytes'),
+    ...fields(number, 'keys keyspace_share clients peer_links lag_ms'),
   }).describe('The oldest first. Operations are per second.'),
 });
 
@@ -322,9 +366,16 @@ export const ClusterStatus = z.object({
     zone: string,
     weight: int,
     memory_usage: int.nullable().describe('In bytes; null if the node did not respond.'),
+    memory_limit: int.nullable(),
     keys: int.nullable(),
     uptime: int.nullable().describe('In seconds.'),
+    version: string.nullable(),
+    requests_per_second: number.nullable(),
+    cpu_percent: number.nullable().describe('100 is one core.'),
+    lag_seconds: number.nullable().describe('The age of the oldest write that the node lacks.'),
+    removal_warning: string.optional().describe('The copies that a removal would lose.'),
   }),
+  distinct_keys: int.nullable().describe('Each key counts once. An estimate unless in sync.'),
   partitioning: z.object({ algorithm, distribution, splitting }),
   replication: z.object({ ...REPLICATION, sync_status: string }),
   shards: listOf({

@@ -230,6 +230,7 @@ describe('ping, stats and clear', () => {
     expect(text.code).toBe(0);
     expect(text.stdout).toMatch(/^server\.version +0\.1\.0$/m);
     expect(Number(/^reads\.hits +(\d+)$/m.exec(text.stdout)?.[1])).toBeGreaterThan(0);
+    expect(text.stdout).toMatch(/^Would more memory help this node\? (No|Not known yet)\. /m);
     expect(await json(['stats'])).toMatchObject({ server: { version: VERSION, pid: server.pid } });
   });
 

@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { formatSize } from '../../base/sizes.js';
 import type { StatsDocument } from '../../metrics/stats.js';
+import type { HitRatioCurve } from '../../protocol/hitRatioCurve.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
@@ -11,8 +12,15 @@ import { formatTable } from '../table.js';
 const EXAMPLES = `
 Examples:
   orlop stats
+  orlop stats --cluster                       would more memory help the cluster?
   orlop stats --json | jq .
   watch -n1 orlop stats                       see also /metrics for Prometheus`;
+
+const BAR_COLUMNS = 40;
+
+interface StatsFlags extends ConnectionFlags {
+  readonly cluster?: boolean;
+}
 
 const COMMAND_COLUMNS = [
   'protocol',
@@ -29,7 +37,7 @@ const COMMAND_COLUMNS = [
 type Row = readonly [string, string];
 
 function formatStat(name: string, value: unknown): string {
-  if (typeof value !== 'number' || !/bytes$/i.test(name)) return String(value ?? '');
+  if (typeof value !== 'number' || !/bytes($|\.)/i.test(name)) return String(value ?? '');
   return value < 1024 ? String(value) : `${value} (${formatSize(value)})`;
 }
 
@@ -47,17 +55,36 @@ function commandTable(commands: StatsDocument['commands']): string {
   return formatTable([COMMAND_COLUMNS.map((name) => name.toUpperCase()), ...rows]);
 }
 
-async function stats(flags: ConnectionFlags, shell: Shell): Promise<void> {
-  const document = await fetchFromNode('/v1/stats', flags, shell);
+/** The curve's summary, and a bar for each memory size. */
+function formatCurve(subject: string, { summary, points }: HitRatioCurve): string {
+  const rows = points.map(({ memory_factor, memory_bytes, hit_ratio }) => [
+    `${memory_factor}x`,
+    formatSize(memory_bytes),
+    `${(100 * hit_ratio).toFixed(1)}%`,
+    '#'.repeat(Math.round(hit_ratio * BAR_COLUMNS)),
+  ]);
+  const table = rows.length === 0 ? '' : `\n${formatTable(rows)}`;
+  return `\nWould more memory help ${subject}? ${summary}${table}`;
+}
+
+async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
+  const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
+  const document = await fetchFromNode(path, flags, shell);
   if (flags.json) return print(shell, jsonText(document));
-  const { commands, ...rest } = document as StatsDocument;
-  print(shell, formatTable(flatten(rest, [])));
+  const { hit_ratio_curve: curve, cluster, commands, ...figures } = document as StatsDocument;
+  print(shell, formatTable(flatten(figures, [])));
   if (commands.length > 0) print(shell, `\n${commandTable(commands)}`);
+  print(shell, formatCurve('this node', curve));
+  if (cluster === undefined) return;
+  const { hit_ratio_curve, unreachable } = cluster;
+  const without = unreachable.length === 0 ? '' : `, without ${unreachable.join(', ')}`;
+  print(shell, formatCurve(`the cluster${without}`, hit_ratio_curve));
 }
 
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
     .description('Prints the node’s statistics: requests, hits, memory, connections.')
+    .option('--cluster', 'also estimate the hit ratio of the cluster at other memory sizes')
     .addHelpText('after', EXAMPLES)
-    .action((flags: ConnectionFlags) => stats(flags, shell));
+    .action((flags: StatsFlags) => stats(flags, shell));
 }

@@ -25,6 +25,12 @@ import { percentDecode } from './percentEncoding.js';
 import { errorReply, jsonReply, statusReply } from './replies.js';
 
 const BODY_MAX_BYTES = 16 * 1024;
+const FORCE_BY_QUERY = new Map([
+  ['', false],
+  ['force=false', false],
+  ['force', true],
+  ['force=true', true],
+]);
 const JSON_TYPE = /^application\/json\b/i;
 
 export interface AdminRoutesDeps {
@@ -69,10 +75,7 @@ export class AdminRoutes {
     resetShard: this.#post('resetShard'),
     splitRange: this.#post('splitRange'),
     getMetrics: (exchange) => this.#metrics(exchange),
-    getStats: this.#get('getStats', (query) => {
-      parseScope(query, ['node']);
-      return null;
-    }),
+    getStats: this.#get('getStats', (query) => ({ scope: parseScope(query) })),
     scanKeys: this.#get('scanKeys', parseKeyList),
     getHistory: this.#diagnostic('history'),
     getHotKeys: this.#diagnostic('hotkeys'),
@@ -110,7 +113,7 @@ export class AdminRoutes {
 
   #metrics(exchange: HttpExchange): void {
     this.#replyWith(exchange, async () => {
-      const scope = parseScope(exchange.query, ['node', 'cluster'] as const);
+      const scope = parseScope(exchange.query);
       const { contentType, body } = await this.#deps.handleAdmin('getMetrics', { scope });
       return { status: 200, headers: [['content-type', contentType]], body };
     });
@@ -151,8 +154,10 @@ export class AdminRoutes {
 
   #removeNode(exchange: HttpExchange, idAt: number): void {
     const id = percentDecode(exchange.path.slice(idAt));
+    const force = FORCE_BY_QUERY.get(exchange.query);
     if (id === undefined) this.#reject(exchange, 'the node name is not percent-encoded UTF-8');
-    else this.#change(exchange, 'removeNode', { id: new TextDecoder().decode(id) });
+    else if (force === undefined) this.#reject(exchange, 'the only query parameter is force');
+    else this.#change(exchange, 'removeNode', { id: new TextDecoder().decode(id), force });
   }
 
   #change<Name extends ClusterChange>(

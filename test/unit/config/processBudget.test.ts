@@ -47,3 +47,9 @@ test.each<Flags>([{ memory: '200mb' }, { threads: 8 }, { maxValue: '16mb' }])(
 test('connection limits that cannot fit get a warning', () => {
   expect(budgetWarning(configIn(256, { maxPipelined: '200mb' }))).toMatch(/lower max-pipelined/);
 });
+
+test('the hit ratio curve counts in the budget unless it is off', () => {
+  const [on, off] = ['true', 'false'].map((hitRatioCurve) => configIn(4096, { hitRatioCurve }, 2));
+  expect([on?.hasHitRatioCurve, off?.hasHitRatioCurve]).toEqual([true, false]);
+  expect((on?.budget.requiredBytes ?? 0) - (off?.budget.requiredBytes ?? 0)).toBe(8 * MIB);
+});

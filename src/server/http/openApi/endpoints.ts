@@ -273,7 +273,11 @@ const MONITORING = {
     ...SCOPE,
     schema: { ...SCOPE.schema, default: 'node' },
   }),
-  getStats: read('Get the statistics of this node', 'Stats'),
+  getStats: read('Get the statistics of this node', 'Stats', {
+    ...SCOPE,
+    description: 'With `cluster`, the hit ratio curves of all nodes are added.',
+    schema: { ...SCOPE.schema, default: 'node' },
+  }),
   whoAmI: read('Get the user and permissions of the client', 'WhoAmI'),
   getHistory: read('Get recent load', 'History', SCOPE, SINCE),
   getHotKeys: read('List the most used keys', 'HotKeys', SCOPE),
@@ -323,7 +327,10 @@ const CLUSTER = {
   getStatus: read('Get the status and health', 'ClusterStatus'),
   listNodes: read('List the members as this node sees them', 'Members'),
   changeNode: change('Add, reweight or replace a member', 'NodeChangeRequest'),
-  removeNode: change('Decommission a live member, or remove one that is down'),
+  removeNode: {
+    ...change('Decommission a live member, or remove one that is down'),
+    parameters: [flag('force', 'Accepts the loss that `removal_warning` in the status names.')],
+  },
   rebalance: {
     ...change('Rebalance the cluster', 'RebalanceRequest', 'RebalanceResponse'),
     description: 'With an empty object, resets each owner to the weight it was started with.',
