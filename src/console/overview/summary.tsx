@@ -49,6 +49,7 @@ function resourceTiles(samples: Samples, isCombined: boolean) {
   const fullest = formatPercent(highest(memoryPercent)(samples));
   const disk = diskPercent(samples);
   const hasSeveral = samples.length > 1;
+  const diskDetail = hasSeveral ? 'used, on the fullest node' : 'used';
   return {
     Memory: tile(
       formatPercent(memoryPercent(samples)),
@@ -60,7 +61,7 @@ function resourceTiles(samples: Samples, isCombined: boolean) {
     ),
     Disk: tile(
       formatPercent(disk),
-      disk === null ? 'no data directory' : hasSeveral ? 'used, on the fullest node' : 'used',
+      disk === null && samples.length > 0 ? 'no data directory' : diskDetail,
     ),
     Keys: isCombined
       ? tile(formatCompact(distinctKeys(samples)), `${formatCompact(total('keys'))} with copies`)
