@@ -102,7 +102,7 @@ function typescriptTarget() {
 
 function consoleTarget() {
   const args = ['scripts/buildConsole.mjs'];
-  const shared = sourcesUnder(['src/base', 'src/protocol']);
+  const shared = sourcesUnder(['src/base', 'src/protocol', 'src/prompt']);
   return {
     name: 'console',
     args,

@@ -53,6 +53,14 @@ export function escapeControls(text: string): string {
   return text.replace(CONTROLS, (char) => `\\x${code(char)}`);
 }
 
+/** Clients choose keys and names, so control and invisible characters are escaped. */
+export function printable(cell: string | number): string {
+  return String(cell).replace(
+    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}]/gu,
+    (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`,
+  );
+}
+
 /** Decodes bytes that are valid UTF-8 without control characters; otherwise undefined. */
 function readableText(bytes: Uint8Array): string | undefined {
   try {

@@ -19,10 +19,9 @@ export const CACHE: Keyspace = {
   adaptHelp: (text) => text,
 };
 
-/** It has no consistency levels, no sessions and no scan. */
+/** It has no consistency levels and no sessions. */
 export const STRONG: Keyspace = {
   keysOf: (client) => client.strong,
   addFlags: addConnectionFlags,
-  adaptHelp: (text) =>
-    text.replace(/^.*orlop scan.*\n/gm, '').replaceAll('orlop ', 'orlop strong '),
+  adaptHelp: (text) => text.replaceAll('orlop ', 'orlop strong '),
 };

@@ -21,6 +21,8 @@ export type Chunks = AsyncGenerator<Uint8Array>;
 export interface NodeRequest {
   readonly method?: string;
   readonly body?: object | Uint8Array;
+  /** Of a body of bytes. */
+  readonly contentType?: string;
   /** Receives the headers of a successful response. */
   readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
 }
@@ -115,13 +117,14 @@ function authorizationOf(token: string): string {
 /** Resolves when the head of the response arrives. `fetch` is not used, because it takes no CA. */
 function send(
   url: string,
-  { method = 'GET', body }: NodeRequest,
+  { method = 'GET', body, contentType }: NodeRequest,
   token: string | undefined,
   options: RequestOptions,
 ): Promise<IncomingMessage> {
   const headers: Record<string, string> = token ? { authorization: authorizationOf(token) } : {};
   const isBytes = body instanceof Uint8Array;
   if (method === 'POST' && !isBytes) headers['content-type'] = 'application/json';
+  if (contentType !== undefined) headers['content-type'] = contentType;
   const request = url.startsWith('https:') ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
     request(url, { ...options, method, headers }, resolve)

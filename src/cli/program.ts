@@ -36,6 +36,11 @@ const COMMANDS: readonly CommandEntry[] = [
   { name: 'incr', summary: 'increment a counter', load: () => import('./commands/incr.js') },
   { name: 'call', summary: 'run a Redis command', load: () => import('./commands/call.js') },
   {
+    name: 'shell',
+    summary: 'open a prompt for Redis commands',
+    load: () => import('./commands/shell.js'),
+  },
+  {
     name: 'touch',
     summary: 'change the expiry of a key',
     load: () => import('./commands/touch.js'),

@@ -4,6 +4,7 @@ export type * from '../protocol/apiTypes.js';
 export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
 export type * from '../protocol/serializer.js';
+export type { HeldLock, StrongScanOptions } from '../protocol/strongScan.js';
 export type { TagSnapshot } from '../protocol/taggedEntry.js';
 export type {
   Comparison,

@@ -192,8 +192,8 @@ export class Client<V = unknown> {
     const deps = { ...runtime, router: this.#router, changes: this.#changes, level, session };
     this.#near = nearCache && new NearCache(nearCache, deps);
     this.#readThrough = this.#createReadThrough();
-    const { timeoutMs } = this.#settings;
-    this.#lockDeps = { ...runtime, control: this.#control, timeoutMs, held: new Set() };
+    const { timeoutMs, name } = this.#settings;
+    this.#lockDeps = { ...runtime, control: this.#control, timeoutMs, name, held: new Set() };
   }
 
   #createStrong<T>(codec: Codec): StrongClient<T> {

@@ -30,9 +30,11 @@ import {
   UnavailableError,
 } from '../protocol/errors.js';
 import {
+  LABEL_END,
   type LockRequestOptions,
   lockRequest,
   MAX_HOLD_MS,
+  MAX_OWNER_BYTES,
   unlockRequest,
 } from '../protocol/lock.js';
 import type { Request } from '../protocol/request.js';
@@ -67,6 +69,8 @@ export interface LockDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
   readonly control: Pick<ControlPath, 'submit'>;
   /** The client's default timeout. */
   readonly timeoutMs: number;
+  /** The client's name, by which the list of locks shows it. */
+  readonly name: string;
   /** The locks that the client holds or waits for, which it releases when it is closed. */
   readonly held: Set<Pick<Lock, 'release'>>;
 }
@@ -116,7 +120,9 @@ class Lease {
     this.name = name;
     this.ttlMs = ttlMs;
     const hex = (byte: number): string => byte.toString(16).padStart(2, '0');
-    this.#owner = Array.from(deps.random.bytes(16), hex).join('');
+    const secret = LABEL_END + Array.from(deps.random.bytes(16), hex).join('');
+    const label = deps.name.replace(/[^ -~]/gu, '?');
+    this.#owner = label.slice(0, MAX_OWNER_BYTES - secret.length) + secret;
   }
 
   /** Short enough that a node which does not respond leaves time to ask another. */

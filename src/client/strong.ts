@@ -24,6 +24,15 @@ import {
 } from '../protocol/requestBuilders.js';
 import { readApplied, readBigCounter, readCounter } from '../protocol/results.js';
 import {
+  type HeldLock,
+  heldLockOf,
+  readStrongPage,
+  type StrongEntry,
+  type StrongScanOptions,
+  strongScanRequest,
+} from '../protocol/strongScan.js';
+import { readText } from '../protocol/text.js';
+import {
   readTransaction,
   type Transaction,
   type TransactionResult,
@@ -138,6 +147,42 @@ export class StrongClient<V = unknown> {
     const read: ReadResult<TransactionResult> = (response) =>
       readTransaction(response, this.#codec);
     return this.#call(build, read as ReadResult<TransactionResult<V>>, options);
+  }
+
+  /**
+   * Iterates over the keys, without locks, in no particular order. A key that exists throughout the
+   * scan is returned exactly once. `timeoutMs` applies to each page. Invalid UTF-8 becomes U+FFFD.
+   */
+  scan(options?: StrongScanOptions & StrongCallOptions): AsyncGenerator<string, void, undefined> {
+    return this.#scan('keys', options, ({ key }) => readText(key));
+  }
+
+  /** Like `scan`, but yields keys as bytes. */
+  scanBytes(
+    options?: StrongScanOptions & StrongCallOptions,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    return this.#scan('keys', options, ({ key }) => key);
+  }
+
+  /** Like `scan`, but yields the locks that are held, with their holders and waiters. */
+  locks(
+    options?: StrongScanOptions & StrongCallOptions,
+  ): AsyncGenerator<HeldLock, void, undefined> {
+    return this.#scan('locks', options, heldLockOf);
+  }
+
+  async *#scan<T>(
+    kind: 'keys' | 'locks',
+    options: (StrongScanOptions & StrongCallOptions) | undefined,
+    convert: (entry: StrongEntry) => T,
+  ): AsyncGenerator<T, void, undefined> {
+    let cursor = 0n;
+    do {
+      const build = (): Request => strongScanRequest(kind, options ?? {}, cursor);
+      const page = await this.#call(build, readStrongPage, options, true);
+      cursor = page.cursor;
+      yield* page.entries.map(convert);
+    } while (cursor !== 0n);
   }
 
   #call<T>(

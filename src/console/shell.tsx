@@ -8,9 +8,11 @@ import { ClusterPage } from './cluster/clusterPage.tsx';
 import { DiagnosticsPage } from './diagnostics/diagnosticsPage.tsx';
 import { KeysPage } from './keys/keysPage.tsx';
 import { OverviewPage } from './overview/overviewPage.tsx';
+import { PromptPage } from './prompt/promptPage.tsx';
 import { ReferencePage } from './reference/referencePage.tsx';
 import { route } from './route.js';
 import { useStore } from './store.js';
+import { StrongPage } from './strong/strongPage.tsx';
 import { theme, toggleTheme } from './theme.js';
 import { Button } from './ui/button.tsx';
 import { Icon } from './ui/icon.tsx';
@@ -23,6 +25,8 @@ const PAGES = [
   OVERVIEW,
   { id: 'cluster', title: 'Cluster', Page: ClusterPage },
   KEYS,
+  { id: 'strong', title: 'Strong', Page: StrongPage },
+  { id: 'prompt', title: 'Prompt', Page: PromptPage },
   { id: 'diagnostics', title: 'Diagnostics', Page: DiagnosticsPage },
   { id: 'api', title: 'API', Page: ReferencePage },
 ] as const;

@@ -30,6 +30,7 @@ import type { BrokerMessage } from '../services/pubsub/broker.js';
 import { InterestTable } from '../services/pubsub/interestTable.js';
 import { Store } from '../store/store.js';
 import { ClusterView } from '../topology/view.js';
+import { loadCommandRunner } from './commandRunner.js';
 import { EventLoopDelayMonitor } from './eventLoopDelay.js';
 import { installHeapLimitHandler } from './heapLimit.js';
 import type { FromIoThread, IoThreadData, ToIoThread } from './threadMessages.js';
@@ -74,6 +75,7 @@ export class IoThread {
       random: systemRandom,
       handleAdmin: (name, args) => this.#forwardAdmin(name, args),
       writeAudit: (event) => this.#post({ kind: 'audit', event }),
+      loadCommandRunner,
       connectStrong: (deliver) => {
         this.#deliverStrong = deliver;
         return (bytes) => this.#post({ kind: 'strong', bytes });

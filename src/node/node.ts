@@ -50,6 +50,7 @@ import type { Store } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
+import { loadCommandRunner } from './commandRunner.js';
 import { DiagnosticsService } from './diagnosticsService.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
@@ -310,6 +311,7 @@ class RunningNode implements Node {
       clusterState: this.#clusterState,
       handleAdmin: (name, args) => this.#adminService.handle(name, args),
       connectStrong: this.#strong.connect,
+      loadCommandRunner,
       connectBroker: this.#broker.connect,
       changeRing: this.#changeRing.buffer,
       cluster: this.#view,

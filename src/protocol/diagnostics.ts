@@ -16,6 +16,10 @@ export type WhoAmI = DocumentOf<typeof schemas.WhoAmI>;
  */
 export type KeyPage = DocumentOf<typeof schemas.KeyPage>;
 
+/** `GET /v1/strong/keys` and `GET /v1/strong/locks`, which also take `match`. */
+export type StrongKeyPage = DocumentOf<typeof schemas.StrongKeyPage>;
+export type LockPage = DocumentOf<typeof schemas.LockPage>;
+
 /** `GET /v1/meta/{key}`. `PATCH /v1/keys/{key}?ttl=10s` or `?ttl=never` changes the TTL. */
 export type KeyMeta = DocumentOf<typeof schemas.KeyMeta>;
 

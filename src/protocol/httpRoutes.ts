@@ -1,6 +1,9 @@
 /** The table of HTTP routes. A request that matches no row is never handled. */
 import type { Category } from './commands.js';
 
+/** The bodies of `POST /v1/commands`, in the Redis protocol. */
+export const RESP_MEDIA_TYPE = 'application/vnd.orlop.resp';
+
 type Method = 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
 
 /**
@@ -45,7 +48,10 @@ const ROWS = {
   getStrongKey: ['GET', '/v1/strong/keys/{key}', 'get', 'read', 'keys'],
   setStrongKey: ['PUT', '/v1/strong/keys/{key}', 'set', 'write', 'keys'],
   deleteStrongKey: ['DELETE', '/v1/strong/keys/{key}', 'delete', 'write', 'keys'],
+  scanStrongKeys: ['GET', '/v1/strong/keys', 'scan', 'read', 'keys'],
+  listLocks: ['GET', '/v1/strong/locks', 'scan', 'read', 'keys'],
   transact: ['POST', '/v1/strong/txn', 'txn', 'write', 'keys'],
+  runCommands: ['POST', '/v1/commands', 'commands', undefined, 'keys'],
   getLiveness: ['GET', '/livez', 'livez', undefined, 'public'],
   getReadiness: ['GET', '/readyz', 'readyz', undefined, 'public'],
   getMetrics: ['GET', '/metrics', 'metrics', 'monitor', 'route'],

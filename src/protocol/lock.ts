@@ -13,6 +13,8 @@ import {
 } from './wire.js';
 
 export const MAX_OWNER_BYTES = 64;
+/** Ends the part of an owner that others may see. The rest is the owner's secret. */
+export const LABEL_END = '/';
 /** A node holds the response to a waiter for at most this long. The waiter then asks again. */
 export const MAX_HOLD_MS = 1_000;
 /** A waiter that has not asked for this long, or for the TTL of its lock, has gone. */

@@ -87,6 +87,23 @@ export const KeyPage = z.object({
   cursor: string.nullable().describe('Null after the last page.'),
 });
 
+export const StrongKeyPage = z.object({
+  keys: listOf({ ...KEY, type: z.enum(VALUE_ENCODINGS), bytes: int, version, ttl_ms: ttlMs }),
+  cursor: string.nullable().describe('Null after the last page.'),
+});
+
+export const LockPage = z.object({
+  locks: listOf({
+    ...KEY,
+    holder: string.describe('The name of its client and an id; empty for a plain value.'),
+    token: version.describe('The fencing token, in decimal.'),
+    ttl_ms: ttlMs,
+    waiters: strings.describe('The first 100, in the order in which they will get the lock.'),
+    waiter_count: int,
+  }),
+  cursor: string.nullable().describe('Null after the last page.'),
+});
+
 export const KeyMeta = z.object({
   type: z.enum([...VALUE_ENCODINGS, ...COLLECTION_TYPES, 'siblings', 'tagged']),
   // Only for a tagged entry, which may have been invalidated.

@@ -7,12 +7,16 @@ import { commandOf } from './commands.js';
 import { isLockOpcode, MAX_OWNER_BYTES } from './lock.js';
 import { RequestReader } from './requestReader.js';
 import { STATUS } from './status.js';
+import { MAX_MATCH_BYTES } from './strongScan.js';
 import {
+  FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
   FLAG_INITIAL,
   FLAG_KEEP_TTL,
+  FLAG_LIMIT,
+  FLAG_LOCKS,
   FLAG_NO_VALUE,
   FLAG_RETURN_OLD,
   FLAG_TTL,
@@ -24,6 +28,7 @@ import {
   OP_GET,
   OP_INCR,
   OP_LOCK,
+  OP_SCAN,
   OP_SET,
   OP_TOUCH,
   OP_TXN,
@@ -46,6 +51,12 @@ const FLAGS: ReadonlyMap<number, number> = new Map([
   [OP_TOUCH, FLAG_WITH_META | FLAG_TTL | FLAG_VERSION],
   [OP_INCR, FLAG_WITH_META | FLAG_TTL | FLAG_DELTA | FLAG_INITIAL | FLAG_IF_PRESENT],
 ]);
+
+const SCAN_SYNTAX = {
+  flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_LOCKS,
+  key: 'optional',
+  value: true,
+} as const;
 
 function syntaxOf(opcode: number, flags: number) {
   return { flags, key: 'required', value: opcode === OP_SET || opcode === OP_TXN } as const;
@@ -83,10 +94,18 @@ function validateLock(request: RequestReader): number {
   return hasOwner && !lacksTtl ? STATUS.OK : STATUS.BAD_REQUEST;
 }
 
-/** Returns `STATUS.OK` if the reader's current request may enter the log, otherwise its error. */
+/** A scan from another node has more than the pattern in its value. */
+export function validateScan(request: RequestReader, maxValueBytes = MAX_MATCH_BYTES): number {
+  const status = request.validate(SCAN_SYNTAX, NAMESPACE_STRONG);
+  const isTooLarge = status === STATUS.OK && request.end - request.valueAt > maxValueBytes;
+  return isTooLarge ? STATUS.TOO_LARGE : status;
+}
+
+/** Returns `STATUS.OK` if the reader's current request may run, otherwise its error. */
 export function validateStrongRequest(frame: Uint8Array, request: RequestReader): number {
   const { opcode, at, end } = request;
   if (isLockOpcode(opcode)) return validateLock(request);
+  if (opcode === OP_SCAN) return validateScan(request);
   const flags = opcode === OP_TXN ? 0 : FLAGS.get(opcode);
   if (flags === undefined) return commandOf(opcode) ? STATUS.BAD_NAMESPACE : STATUS.UNSUPPORTED;
   const status = request.validate(syntaxOf(opcode, flags), NAMESPACE_STRONG);

@@ -189,6 +189,8 @@ export const FLAG_PATTERN = FLAG_IF_ABSENT;
 export const FLAG_SHARDED = FLAG_IF_PRESENT;
 /** The bit of `FLAG_IF_ABSENT` in WATCH and UNWATCH: the key is a whole key, not a prefix. */
 export const FLAG_EXACT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_ABSENT` in a SCAN of the strong keyspace: list locks, and not keys. */
+export const FLAG_LOCKS = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in TOUCH: only if the item has no expiry. */

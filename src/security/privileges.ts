@@ -1,6 +1,6 @@
 /** The privileges of a set of roles, under the firewall's denied commands and size limits. */
 
-import { databaseOf, isDatabase, prefixLength } from '../base/databases.js';
+import { databaseOf, isDatabase, prefixLength, storedKey } from '../base/databases.js';
 import { viewOf } from '../protocol/bytes.js';
 import {
   type Category,
@@ -188,8 +188,11 @@ export class Privileges {
     if ((requiredPermissions(opcode, flags) & ~this.permissions) !== 0) return 'role';
     if (opcode === OP_CLEAR) return this.#mayClear(request.encoding) ? undefined : 'role';
     // Filtering the keys is not enough: the cursor reveals whether any key matched the prefix.
-    if (opcode === OP_SCAN && !this.readable.hasKeysUnder(frame.subarray(keyAt, valueAt)))
-      return 'role';
+    if (opcode === OP_SCAN) {
+      const prefix = frame.subarray(keyAt, valueAt);
+      const stored = request.namespace === 0 ? prefix : storedKey(0, prefix);
+      return this.readable.hasKeysUnder(stored) ? undefined : 'role';
+    }
     if (opcode === OP_WATCH) {
       const mayRead =
         flags & FLAG_EXACT

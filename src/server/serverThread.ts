@@ -35,6 +35,8 @@ import type { Pipeline } from '../pipeline/pipeline.js';
 import type { Session } from '../pipeline/session.js';
 import { dotSource } from '../pipeline/siblings/register.js';
 import { SlowLog } from '../pipeline/slowLog.js';
+import { StatusError } from '../protocol/errors.js';
+import { STATUS } from '../protocol/status.js';
 import { CLOSE_GOING_AWAY, CLOSE_TOO_MANY } from '../protocol/wire.js';
 import { AccessControl, Refusal, type SecurityState } from '../security/accessControl.js';
 import type { AuditEvent, Rule } from '../security/audit.js';
@@ -49,7 +51,13 @@ import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import { ConnectionReserve } from './connectionReserve.js';
 import { admitRequest, refusalReply } from './http/authentication.js';
-import type { ExchangeHost, HttpExchange, Reply, RequestHead } from './http/exchange.js';
+import type {
+  ExchangeHost,
+  HttpExchange,
+  Reply,
+  RequestHead,
+  RunCommands,
+} from './http/exchange.js';
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
@@ -86,6 +94,8 @@ export interface ServerThreadDeps {
   readonly connectStrong?: ConnectStrong | undefined;
   /** The way to the subscribers on other threads. Without it, the thread has its own broker. */
   readonly connectBroker?: ConnectBroker | undefined;
+  /** Called at the first `POST /v1/commands`, which without it gets UNSUPPORTED. */
+  readonly loadCommandRunner?: (thread: ServerThread) => Promise<RunCommands>;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
   readonly changeRing?: SharedArrayBuffer | undefined;
   /**
@@ -131,6 +141,7 @@ export class ServerThread implements ExchangeHost {
   readonly #slowLog: SlowLog;
   /** The servers of the protocols with ports of their own, which are drained with the thread. */
   ports: { readonly isIdle: boolean; close(): void } | undefined;
+  #commandRunner: Promise<RunCommands> | undefined;
   #failed = false;
 
   constructor(deps: ServerThreadDeps) {
@@ -224,6 +235,11 @@ export class ServerThread implements ExchangeHost {
       access: this.access,
       reserve: this.reserve,
       refusesClients: this.refusesClients,
+      runCommands: async (request) => {
+        this.#commandRunner ??= this.#deps.loadCommandRunner?.(this);
+        if (this.#commandRunner === undefined) throw new StatusError(STATUS.UNSUPPORTED);
+        return (await this.#commandRunner)(request);
+      },
     });
   }
 

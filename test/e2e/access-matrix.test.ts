@@ -8,7 +8,7 @@ import { connect } from '../../src/client/index.js';
 import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
 import { encodeOperations, encodeQuery } from '../../src/protocol/elements.js';
 import { encodeHello } from '../../src/protocol/hello.js';
-import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
+import { HTTP_ROUTES, RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
 import type { Request } from '../../src/protocol/request.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { type Transaction, transactionRequest } from '../../src/protocol/transactionBuilder.js';
@@ -17,6 +17,7 @@ import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
 import { callRequest, outcomeOf } from '../support/calls.js';
 import { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
+import { waitFor } from '../support/waitFor.js';
 import { RawSocket } from './support/rawSocket.js';
 import { auditLines, keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { TestCluster } from './support/testCluster.js';
@@ -136,7 +137,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   unlock: [{ needs: 'write', request: { value: 'owner' } }],
 };
 
-const STRONG_COMMANDS = ['get', 'set', 'delete', 'touch', 'incr', 'lock', 'unlock'];
+const STRONG_COMMANDS = ['get', 'set', 'delete', 'touch', 'incr', 'scan', 'lock', 'unlock'];
 
 /** The commands are tried at both levels in every tier. */
 const HTTP_LEVELS = byTier({ ci: ['one'], nightly: ['one', 'quorum'] });
@@ -160,7 +161,10 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/strong/keys/{key}': 'read',
   'PUT /v1/strong/keys/{key}': 'write',
   'DELETE /v1/strong/keys/{key}': 'write',
+  'GET /v1/strong/keys': 'read',
+  'GET /v1/strong/locks': 'read',
   'POST /v1/strong/txn': 'write',
+  'POST /v1/commands': '',
   'GET /livez': '',
   'GET /readyz': '',
   'GET /metrics': 'monitor',
@@ -313,8 +317,8 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
         for (const level of isKeyed && !isStrong ? HTTP_LEVELS : ['one']) {
           const name = path.includes('siblings') ? `${key}-http${query}` : key;
-          const search =
-            method === 'PATCH' ? '?ttl=never' : path === '/v1/keys' ? `?prefix=${key}` : '';
+          const isList = /^\/v1\/(keys|strong\/(keys|locks))$/.test(path);
+          const search = method === 'PATCH' ? '?ttl=never' : isList ? `?prefix=${key}` : '';
           const target = path.replace('{key}', name).replace('{id}', 'absent') + search;
           const json = jsonBodies(key)[path];
           // No other POST is valid, so an allowed one changes nothing.
@@ -377,6 +381,55 @@ it('a refused write changes nothing, and a scan lists only readable keys', async
   await Promise.all([admin.close(), shop.close()]);
 });
 
+it('every node lists only the readable strong keys and locks, of all shards', async () => {
+  const admin = connect(cluster.at(0).url, { token: keyOf('admin'), name: 'cron' });
+  onTestFinished(() => admin.close());
+  const own = Array.from({ length: 30 }, (_, n) => `shop:listed${n}`);
+  for (const key of [...own, 'other:listed']) await waitFor(() => admin.strong.set(key, ''));
+  const { token } = await admin.lock('shop:listed-lock', { ttl: '1h' });
+  await admin.lock('other:listed-lock', { ttl: '1h' });
+  for (const server of servers) {
+    const list = async (name: string): Promise<{ key: string }[]> => {
+      const entries = [];
+      for (let cursor = ''; cursor !== null; ) {
+        const path = `/v1/strong/${name}?match=*:listed*&limit=7&cursor=${cursor}`;
+        const page = JSON.parse((await request(server, keyOf('shop'), path)).text);
+        entries.push(...page[name]);
+        cursor = page.cursor;
+      }
+      return entries;
+    };
+    // On a busy machine, an election can interrupt a scan.
+    await expect
+      .poll(async () => (await list('keys')).map(({ key }) => key).sort())
+      .toEqual(own.sort());
+    const lock = { holder: expect.stringMatching(/^cron\//), token: `${token}`, waiters: [] };
+    await expect.poll(() => list('locks')).toMatchObject([lock]);
+  }
+});
+
+async function overHttp(user: string, line: string, server = cluster.at(0)): Promise<string> {
+  const init = { method: 'POST', headers: { 'content-type': RESP_MEDIA_TYPE }, body: `${line}\n` };
+  const { status, text } = await request(server, keyOf(user), '/v1/commands', init);
+  expect(status, text).toBe(200);
+  return text;
+}
+
+it.each(Object.keys(GRANTED))(
+  'Redis commands on keys are decided for %s over HTTP',
+  async (role) => {
+    for (const server of servers) {
+      for (const [n, key] of KEYS.entries()) {
+        for (const { needs, call } of COMMAND_CASES.call ?? []) {
+          const line = call?.(key) ?? '';
+          const isRefused = (await overHttp(role, line, server)).startsWith('-NOPERM');
+          expect(isRefused, line).toBe(!isGranted(role, n, needs));
+        }
+      }
+    }
+  },
+);
+
 describe('the server commands of the Redis port', () => {
   type Row = (typeof SERVER_COMMANDS)[number];
   const isQueued = (row: Row): boolean => 'keys' in row || row.inTransaction === undefined;
@@ -398,19 +451,26 @@ describe('the server commands of the Redis port', () => {
     return { words, isAllowed: !isPartial && isGranted(role, n, category) };
   }
 
-  it.each(Object.keys(GRANTED))('are decided for %s, directly and in MULTI', async (role) => {
-    for (const row of SERVER_COMMANDS) {
-      const { words, isAllowed } = caseOf(role, row);
-      const client = await openAs(role);
-      if (isQueued(row)) {
-        const [, queued, executed] = await client.pipeline([['MULTI'], words, ['EXEC']]);
-        expect(queued?.raw, row.name).toMatch(isAllowed ? /^\+QUEUED/ : /^-NOPERM/);
-        expect(executed?.raw, row.name).toMatch(isAllowed ? /^\*1\r\n(?!-NOPERM)/ : /^-EXECABORT/);
+  it.each(Object.keys(GRANTED))(
+    'are decided for %s, directly, in MULTI and over HTTP',
+    async (role) => {
+      for (const row of SERVER_COMMANDS) {
+        const { words, isAllowed } = caseOf(role, row);
+        const client = await openAs(role);
+        if (isQueued(row)) {
+          const [, queued, executed] = await client.pipeline([['MULTI'], words, ['EXEC']]);
+          expect(queued?.raw, row.name).toMatch(isAllowed ? /^\+QUEUED/ : /^-NOPERM/);
+          expect(executed?.raw, row.name).toMatch(
+            isAllowed ? /^\*1\r\n(?!-NOPERM)/ : /^-EXECABORT/,
+          );
+        }
+        expect((await client.raw(...words)).startsWith('-NOPERM'), row.name).toBe(!isAllowed);
+        await client.close();
+        const outcome = isAllowed ? /^(?!-NOPERM)/ : /^-NOPERM|needs a lasting connection/;
+        expect(await overHttp(role, words.join(' ')), row.name).toMatch(outcome);
       }
-      expect((await client.raw(...words)).startsWith('-NOPERM'), row.name).toBe(!isAllowed);
-      await client.close();
-    }
-  });
+    },
+  );
 
   it('are decided by the new role on connections that were open, waiting or in MULTI', async () => {
     const cases = [];

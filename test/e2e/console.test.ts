@@ -229,6 +229,73 @@ it('shows only the start of a 16 MiB value, and does not edit it', async () => {
   await tab.act('Delete');
 });
 
+it('lists, edits and deletes strong keys', async () => {
+  await waitFor(() => client.strong.set('config:flags', { checkout: true }, { ttl: '2h' }));
+  await waitFor(() => client.strong.set('invoice:next', '1041'));
+  await tab.goTo('strong');
+  await tab.act('New key', { Key: 'config:<b>', Value: '<img src=y>' });
+  await tab.button('config:<b>').click();
+  await tab.see('<img src=y>', tab.region('Stored value'));
+  await tab.act('Delete');
+  await tab.button('config:<b>').waitFor({ state: 'detached' });
+  await tab.button('config:flags').click();
+  await tab.see('"checkout": true');
+  await tab.inspect('strong');
+  await tab.act('Edit', { Value: '{"checkout":false}' });
+  const edited = { value: { checkout: false }, ttlMs: expect.any(Number) };
+  await expect.poll(() => client.strong.getWithMeta('config:flags'), WAIT).toMatchObject(edited);
+  await tab.page.getByLabel('Prefix or pattern').fill('*:next');
+  await tab.button('Search').click();
+  await expect
+    .poll(() => tab.page.locator('td button').allTextContents(), WAIT)
+    .toEqual(['invoice:next']);
+});
+
+it('shows a lock with its holder and its waiter', async () => {
+  const lock = await client.lock('nightly-report', { ttl: '1h' });
+  const waiter = shop.lock('nightly-report', { ttl: '1h' });
+  await tab.goTo('strong/locks');
+  const row = tab.page.getByRole('row', { name: /nightly-report test\// });
+  await tab.see(`${lock.token}`, row);
+  await tab.see(/^shop\//, row.getByRole('listitem'));
+  await tab.inspect('locks');
+  await lock.release();
+  await (await waiter).release();
+  await tab.see('No locks found');
+});
+
+it('runs commands at the prompt, and asks before a flush', async () => {
+  await tab.goTo('prompt');
+  const input = tab.page.getByLabel('Command', { exact: true });
+  const enter = async (line: string, reply?: string): Promise<void> => {
+    await input.fill(line);
+    await input.press('Enter');
+    const output = tab.page.locator('.exchange').last();
+    if (reply !== undefined)
+      await expect.poll(() => output.textContent(), WAIT).toContain(`> ${line}${reply}`);
+  };
+  await enter('select 9', 'OK');
+  await enter('rpush jobs "<img src=y>" "\\x1b"', '(integer) 2');
+  await enter('lrange jobs 0 -1', '1) "<img src=y>"\n2) "\\x1b"');
+  expect(await tab.page.locator('main img').count()).toBe(0);
+  await enter('subscribe news', '(error) ERR SUBSCRIBE needs');
+  await enter('help hset', 'HSET ');
+  await input.press('ArrowUp');
+  expect(await input.inputValue()).toBe('help hset');
+  await input.fill('hgeta');
+  await input.press('Tab');
+  expect(await input.inputValue()).toBe('hgetall ');
+  await tab.inspect('prompt');
+  await enter('"FLUSHDB"');
+  await tab.see('Delete all keys of database 9?');
+  await tab.button('Cancel').click();
+  await enter('llen jobs', '(integer) 2');
+  await enter('flushdb');
+  await tab.submit();
+  await tab.page.getByRole('dialog').waitFor({ state: 'detached' });
+  await enter('llen jobs', '(integer) 0');
+});
+
 it.each([
   ['hotkeys', /^(product|session):/],
   ['bigkeys', /^product:/],

@@ -12,7 +12,7 @@ import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { connect } from '../../src/client/index.js';
-import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
+import { HTTP_ROUTES, RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
 import type { OpenApiDocument } from '../../src/protocol/openApi.js';
 import {
   ENCODING_JSON,
@@ -449,6 +449,8 @@ it('every route responds as the document says', async () => {
       { op: 'get', key: 'k' },
     ],
   });
+  const resp = { headers: { 'content-type': RESP_MEDIA_TYPE } };
+  expect((await api('POST /v1/commands', Buffer.from('PING\n'), resp)).text).toBe('+PONG\r\n');
   const gets = HTTP_ROUTES.filter(({ method }) => method === 'GET').map(({ path }) =>
     path
       .replace('{file}', 'index.html')

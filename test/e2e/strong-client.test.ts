@@ -40,6 +40,20 @@ describe('strong keys', () => {
     expect((await strong.setWithMeta('n', '1')).version).toBeGreaterThan(version);
   });
 
+  it('are listed as bytes, and by more scans at once than one tick has time for', async () => {
+    const { strong } = client;
+    const keys = Array.from({ length: 400 }, (_, n) => Uint8Array.of(0xff, 1, n >> 8, n));
+    await Promise.all(keys.map((key) => strong.set(key, '')));
+    const list = async (): Promise<number> => {
+      const found = new Set<string>();
+      for await (const key of strong.scanBytes({ prefix: Uint8Array.of(0xff), pageSize: 1000 }))
+        found.add(key.join());
+      return found.size;
+    };
+    expect(new Set(await Promise.all(Array.from({ length: 100 }, list)))).toEqual(new Set([400]));
+    await Promise.all(keys.map((key) => strong.del(key)));
+  });
+
   it('expire without further writes', async () => {
     await client.strong.set('short', 'lived');
     expect(await client.strong.touch('short', 20)).toBe(true);
@@ -173,7 +187,8 @@ it('an invalid request in the strong namespace gets its error status', async () 
   });
   const get = { id: 1, opcode: OP_GET, key: 'k' };
   const cases: [Omit<Request, 'id'>, number][] = [
-    [{ opcode: wire.OP_SCAN }, STATUS.BAD_NAMESPACE],
+    [{ opcode: wire.OP_SCAN, flags: wire.FLAG_WITH_META }, STATUS.BAD_REQUEST],
+    [{ opcode: wire.OP_SCAN, value: '?'.repeat(1025) }, STATUS.TOO_LARGE],
     [{ opcode: wire.OP_CLEAR }, STATUS.BAD_NAMESPACE],
     [{ opcode: OP_COMPARE, key: 'k' }, STATUS.UNSUPPORTED],
     [{ opcode: wire.OP_RAFT, value: 'x' }, STATUS.FORBIDDEN],

@@ -78,6 +78,45 @@ describe('/v1/strong/keys', () => {
   });
 });
 
+describe('the lists of strong keys and locks', () => {
+  it('have the keys in one page, and in `orlop strong scan`', async () => {
+    await put('list:1?ttl=1h', 'abc');
+    await put('list:22', '{}', JSON_TYPE);
+    const page = JSON.parse((await request(server, '', '/v1/strong/keys?match=list:?')).text);
+    const entry = { key: 'list:1', type: 'text', bytes: 3, ttl_ms: expect.any(Number) };
+    expect(page).toEqual({ keys: [{ ...entry, version: VERSION }], cursor: null });
+    const { stdout } = await orlop([
+      'strong',
+      'scan',
+      '--url',
+      server.url,
+      '--timeout',
+      '60s',
+      '--prefix',
+      'list:2',
+    ]);
+    expect(stdout).toBe('list:22\n');
+  });
+
+  it.each(['limit=0', 'limit=1001', 'cursor=x', 'cursor=999', 'database=1'])(
+    'refuse %s',
+    async (query) => {
+      expect((await request(server, '', `/v1/strong/locks?${query}`)).status).toBe(400);
+    },
+  );
+
+  it('have a lock with its waiter in `orlop strong locks`', async () => {
+    const lock = await client.lock('list:\x1b', { ttl: '1h' });
+    const waiter = client.lock('list:\x1b', { ttl: '1h' });
+    const line = `^list:.u\\{1b} +orlop-js/\\w{16} +${lock.token} .* orlop-js/\\w{16}$`;
+    await expect
+      .poll(async () => (await orlop(['strong', 'locks', '--url', server.url])).stdout)
+      .toMatch(new RegExp(line, 'm'));
+    await lock.release();
+    await (await waiter).release();
+  });
+});
+
 describe('/v1/strong/txn', () => {
   it('runs the branch that its comparisons select', async () => {
     const version = (await put('{t}a', 'old')).headers.get('etag')?.slice(1, -1);

@@ -44,7 +44,15 @@ class Contention extends Script {
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     const { clock, timers, random } = this.#host;
     const control = { submit: this.#submitFor(name) };
-    const deps: LockDeps = { clock, timers, random, control, timeoutMs: 2_000, held: new Set() };
+    const deps: LockDeps = {
+      clock,
+      timers,
+      random,
+      control,
+      name,
+      timeoutMs: 2_000,
+      held: new Set(),
+    };
     const lock = await acquireLock(deps, 'job', { ttl: HOUR_MS, ...options });
     this.order.push(name);
     this.locks.set(name, lock);

@@ -4,7 +4,7 @@ import { formatDuration } from '../../base/durations.js';
 import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/diagnostics.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
-import { jsonText } from '../formatValue.js';
+import { jsonText, printable } from '../formatValue.js';
 import { fetchFromAnyNode } from '../nodeHttp.js';
 import { formatTable } from '../table.js';
 
@@ -23,14 +23,6 @@ interface View<Report> {
   readonly rows: (report: Report) => Row[];
   /** A remark on what a node's rows leave out. */
   readonly note?: (report: Report) => string | undefined;
-}
-
-/** Clients choose keys and names, so control and invisible characters are escaped. */
-function printable(cell: string | number): string {
-  return String(cell).replace(
-    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}]/gu,
-    (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`,
-  );
 }
 
 function keyCell({ key = '-', key_truncated, database }: OptionalKey): string {

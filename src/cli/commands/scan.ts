@@ -1,5 +1,6 @@
 /** `orlop scan`: lists keys. */
 import type { Command } from 'commander';
+import type { Client } from '../../client/client.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, waitForDrain } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
@@ -22,13 +23,17 @@ Every key that exists throughout the scan is printed; a key that moves may be pr
 
 const PAGE_KEYS = 1_000;
 
-async function scan(flags: ScanFlags, shell: Shell): Promise<void> {
+export async function printKeys(
+  flags: ScanFlags,
+  shell: Shell,
+  scan: (client: Client, pageSize: number) => AsyncIterable<string>,
+): Promise<void> {
   const limit = parseCountFlag(flags.count);
   const isTerminal = shell.stdout.isTTY === true;
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     let printed = 0;
     const pageSize = Math.min(limit, PAGE_KEYS);
-    for await (const key of client.scan({ prefix: flags.prefix, pageSize })) {
+    for await (const key of scan(client, pageSize)) {
       print(shell, flags.json ? jsonText({ key }) : isTerminal ? escapeControls(key) : key);
       await waitForDrain(shell);
       printed += 1;
@@ -44,5 +49,9 @@ export function define(command: Command, shell: Shell): void {
     .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many keys')
     .addHelpText('after', EXAMPLES)
-    .action((flags: ScanFlags) => scan(flags, shell));
+    .action((flags: ScanFlags) =>
+      printKeys(flags, shell, (client, pageSize) =>
+        client.scan({ prefix: flags.prefix, pageSize }),
+      ),
+    );
 }

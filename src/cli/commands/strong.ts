@@ -17,6 +17,7 @@ import { define as defineDel } from './del.js';
 import { define as defineGet } from './get.js';
 import { define as defineIncr } from './incr.js';
 import { define as defineSet } from './set.js';
+import { defineLists } from './strongLists.js';
 import { define as defineTouch } from './touch.js';
 
 interface TxnFlags extends ConnectionFlags {
@@ -28,6 +29,8 @@ Examples:
   orlop strong set leader node-1 --if-absent --ttl 30s
   orlop strong get leader --meta
   orlop strong incr invoice-number
+  orlop strong scan --match 'config:*'
+  orlop strong locks
   orlop strong txn --file transfer.json`;
 
 const TXN_EXAMPLES = `
@@ -85,6 +88,7 @@ export function define(command: Command, shell: Shell): void {
     .addHelpText('after', EXAMPLES);
   for (const [name, summary, defineCommand] of KEY_COMMANDS)
     defineCommand(command.command(name).summary(summary), shell, STRONG);
+  defineLists(command, shell);
   addConnectionFlags(command.command('txn'))
     .summary('run a transaction')
     .description('Atomically evaluates "compare", and runs "on_success" or "on_failure".')

@@ -17,7 +17,7 @@ import {
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
-import { NAMESPACE_STRONG } from '../../protocol/wire.js';
+import { NAMESPACE_STRONG, OP_SCAN } from '../../protocol/wire.js';
 import type { Call, RequestSink } from '../call.js';
 import { hedgeDelayMs } from '../options.js';
 import type { SingleCall } from '../singleCall.js';
@@ -197,8 +197,10 @@ export class RoutedCall implements ParkedCall {
 
   /** Voters are tried in the order in which they prefer to lead, so the first to serve leads. */
   #rememberLeader(peer: Peer): void {
-    const { key, namespace } = this.request;
-    if (namespace === NAMESPACE_STRONG && key !== undefined) this.#router.rememberLeader(key, peer);
+    const { key, namespace, opcode } = this.request;
+    // The key of a scan is a prefix, which does not select the shard.
+    if (namespace === NAMESPACE_STRONG && key !== undefined && opcode !== OP_SCAN)
+      this.#router.rememberLeader(key, peer);
   }
 
   /** A node may wait for a leader before it refuses a strong request: a late attempt times out. */

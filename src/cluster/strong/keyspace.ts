@@ -15,11 +15,12 @@ import { slotOf } from '../../base/slot.js';
 import type { Timer } from '../../base/timers.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_CURSOR, OP_DUMP_SHARD, OP_RAFT, REQUEST_LEVEL_AT } from '../../protocol/wire.js';
+import { OP_DUMP_SHARD, OP_RAFT, OP_SCAN, REQUEST_LEVEL_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { Batcher } from './batcher.js';
 import { RaftGroups, type RaftGroupsDeps } from './raftGroups.js';
 import type { Replica } from './replica.js';
+import { shardOf } from './scan.js';
 import { ResponseBatch, StrongRequest } from './strongRequest.js';
 
 /** Takes a frame of validated requests, which it may keep and modify. */
@@ -96,10 +97,8 @@ export class StrongKeyspace {
         this.groups.receive(frame.subarray(valueAt, end));
         continue;
       }
-      const slot =
-        opcode === OP_DUMP_SHARD
-          ? Number(reader.field(FLAG_CURSOR) ?? 0)
-          : slotOf(frame, keyAt, valueAt);
+      const isForShard = opcode === OP_DUMP_SHARD || opcode === OP_SCAN;
+      const slot = isForShard ? shardOf(reader) : slotOf(frame, keyAt, valueAt);
       const request = new StrongRequest(frame.subarray(at, end), reader, slot, batch, nowMs);
       this.#requests.push(request);
       this.#timer ??= timers.every(POLL_MS, () => this.#poll());

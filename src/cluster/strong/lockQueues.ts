@@ -1,4 +1,6 @@
 /** The waiters for the locks of one shard, in order of arrival. Part of its replicated state. */
+import { createHash } from 'node:crypto';
+import { LABEL_END } from '../../protocol/lock.js';
 import { type Expiring, ExpiryQueue } from './expiryQueue.js';
 
 /** The fields that each request of a waiter sets. */
@@ -11,7 +13,7 @@ interface WaitTerms {
   expiryMs: number;
 }
 
-/** The key and the owner are Latin-1 strings. */
+/** The key and the owner, which is a result of `publicOwner`, are Latin-1 strings. */
 export interface Waiter extends Expiring, WaitTerms {
   readonly key: string;
   readonly owner: string;
@@ -22,6 +24,17 @@ export interface Waiter extends Expiring, WaitTerms {
 
 /** TTL f64, attempt f64, expiry f64, author f64, key length u16, owner length u8. */
 const HEADER_BYTES = 35;
+
+const DIGEST_DIGITS = 16;
+
+/**
+ * An owner as it is stored: its label, and a digest in place of its secret. A client that reads
+ * the lock cannot renew or release it with that.
+ */
+export function publicOwner(owner: string): string {
+  const digest = createHash('sha256').update(owner, 'latin1').digest('hex');
+  return owner.slice(0, owner.lastIndexOf(LABEL_END) + 1) + digest.slice(0, DIGEST_DIGITS);
+}
 
 export class LockQueues {
   /** By key and owner. A `Map` keeps the order of insertion. No queue is empty. */
@@ -49,6 +62,14 @@ export class LockQueues {
 
   firstFor(key: string): Waiter | undefined {
     return this.#queues.get(key)?.values().next().value;
+  }
+
+  /** The length of the queue of `key`, and its first `limit` owners. */
+  peek(key: string, limit: number): { readonly count: number; readonly owners: string[] } {
+    const queue = this.#queues.get(key);
+    const owners: string[] = [];
+    for (const owner of queue?.keys() ?? []) if (owners.push(owner) === limit) break;
+    return { count: queue?.size ?? 0, owners };
   }
 
   /** Appends an owner to the queue of `key`, or updates it in its place. */

@@ -11,12 +11,13 @@ import type { Runtime } from '../../base/runtime.js';
 import { isWithinShare, Usage } from '../../base/sharedPool.js';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, OP_DUMP_SHARD, RESPONSE_CURSOR } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, OP_DUMP_SHARD, OP_SCAN, RESPONSE_CURSOR } from '../../protocol/wire.js';
 import { Raft } from '../consensus/raft/raft.js';
 import type { Entry, Envelope, ReadState } from '../consensus/raft/types.js';
 import { NO_AUTHOR } from './authors.js';
 import type { Waiter } from './lockQueues.js';
 import { replay } from './savedReplicas.js';
+import { scanShard } from './scan.js';
 import {
   type Outcome,
   StateMachine,
@@ -325,7 +326,16 @@ export class Replica {
       const cursor = BigInt((this.shard + 1) % this.#deps.shardCount);
       const body = flags & FLAG_NO_VALUE ? new Uint8Array(0) : machine.dump();
       request.respond({ id, opcode, status: STATUS.OK, flags: RESPONSE_CURSOR, cursor, body });
-    } else this.#respond(request, machine.read(bytes));
+    } else if (opcode === OP_SCAN) this.#serveScan(request);
+    else this.#respond(request, machine.read(bytes));
+  }
+
+  #serveScan(request: StrongRequest): void {
+    if (request.mayScanNow) {
+      const { response, work } = scanShard(this.#machine, request.bytes, this.#deps.shardCount);
+      request.chargeScan(work);
+      request.respond(response);
+    } else this.#deps.retry(request);
   }
 
   /** Keys expire only while an entry is applied, so the leader appends one when a key is due. */

@@ -14,7 +14,7 @@ import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { validateStrongRequest } from '../../protocol/transaction.js';
+import { validateScan, validateStrongRequest } from '../../protocol/transaction.js';
 import {
   FLAG_CURSOR,
   FLAG_NO_VALUE,
@@ -22,6 +22,7 @@ import {
   NAMESPACE_STRONG,
   OP_DUMP_SHARD,
   OP_RAFT,
+  OP_SCAN,
   REQUEST_HEADER_BYTES,
   REQUEST_LEVEL_AT,
   REQUEST_NAMESPACE_AT,
@@ -29,6 +30,7 @@ import {
 } from '../../protocol/wire.js';
 import { validateWithAuthor, withAuthor } from './authors.js';
 import type { ConnectStrong, SubmitStrong } from './keyspace.js';
+import { withScope } from './scan.js';
 
 export interface StrongStageDeps {
   readonly connect: ConnectStrong;
@@ -69,10 +71,17 @@ function mayHaveStrongRequest(frame: Uint8Array): boolean {
 function validate(session: Session, frame: Uint8Array, request: RequestReader): number {
   const { opcode } = request;
   if (opcode === OP_RAFT) return session.isPeer ? STATUS.OK : STATUS.FORBIDDEN;
+  if (opcode === OP_SCAN && session.isPeer) return validateScan(request, Number.POSITIVE_INFINITY);
   const mayCopyData = (session.principal.permissions & PERMISSION.merge) !== 0;
   if (opcode !== OP_DUMP_SHARD)
     return (mayCopyData ? validateWithAuthor : validateStrongRequest)(frame, request);
   return mayCopyData ? request.validate(DUMP_SYNTAX, NAMESPACE_STRONG) : STATUS.FORBIDDEN;
+}
+
+/** Adds what the shard needs to know of the client. `bytes` is the reader's current request. */
+function withClient({ principal, isPeer }: Session, bytes: Uint8Array, request: RequestReader) {
+  if (request.opcode !== OP_SCAN) return withAuthor(bytes, request, principal);
+  return isPeer ? bytes : withScope(bytes, request, principal);
 }
 
 export class StrongStage implements Stage {
@@ -123,7 +132,7 @@ export class StrongStage implements Stage {
         pending ??= this.#open(session);
         reservedBytes += REQUEST_OVERHEAD_BYTES + bytes.length;
         if (pending?.reservation.tryReserve(reservedBytes))
-          this.#add(pending, reader, withAuthor(bytes, reader, session.principal));
+          this.#add(pending, reader, withClient(session, bytes, reader));
         else status = STATUS.BUSY;
       }
       if (status === STATUS.OK) continue;

@@ -10,8 +10,8 @@
  * grow. The clock keeps it comparable with the versions of other groups: after a reset, a move to
  * another cluster, or a token from a cluster that should not have existed, later tokens are higher.
  *
- * A lock is a key whose value is its owner. The command that removes the key, in whatever way, also
- * writes it for the first waiter, so a lock changes hands in one log entry.
+ * A lock is a key whose value names its owner. The command that removes the key, in whatever way,
+ * also writes it for the first waiter, so a lock changes hands in one log entry.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
@@ -23,6 +23,7 @@ import { encodeRequest } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
+import { MAX_LISTED_WAITERS, type StrongEntry } from '../../protocol/strongScan.js';
 import { MAX_STRONG_REQUEST_BYTES, SECTION } from '../../protocol/transaction.js';
 import {
   ENCODING_UTF8,
@@ -53,8 +54,9 @@ import {
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
 import { authorOf, NO_AUTHOR } from './authors.js';
+import { CreationOrder, type Position } from './creationOrder.js';
 import { type Expiring, ExpiryQueue } from './expiryQueue.js';
-import { LockQueues, type Waiter } from './lockQueues.js';
+import { LockQueues, publicOwner, type Waiter } from './lockQueues.js';
 
 /** Keys and values are Latin-1 strings, which take less memory than byte arrays. */
 interface Item extends Expiring {
@@ -66,6 +68,9 @@ interface Item extends Expiring {
   /** The highest wall clock up to that entry. */
   readonly wallMs: number;
   readonly author: number;
+  /** For a lock: the version of the write that granted it. Otherwise 0. */
+  readonly token: bigint;
+  readonly position: Position<Item>;
 }
 
 /** The outcome of one operation. */
@@ -98,8 +103,11 @@ export const TIME_BYTES = 16;
 export const WALL_CLOCK_AT = 8;
 /** The approximate memory of an item besides its key and value. */
 const ITEM_OVERHEAD_BYTES = 160;
-/** Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock, author f64. */
-const ITEM_HEADER_BYTES = 39;
+/**
+ * Index f64, expiry f64, encoding u8, key length u16, value length u32, wall clock f64, author f64,
+ * token u64, index of creation f64.
+ */
+const ITEM_HEADER_BYTES = 55;
 /** The values that one transaction may return. Copying them blocks the main thread. */
 const MAX_RETURNED_BYTES = 4 * 1024 * 1024;
 const MAX_COUNTER_BYTES = 20;
@@ -115,6 +123,7 @@ const bytesOf = (item: Item | undefined): number =>
   item === undefined ? 0 : ITEM_OVERHEAD_BYTES + item.key.length + item.value.length;
 const bytesOfWaiter = ({ key, owner }: Waiter): number =>
   ITEM_OVERHEAD_BYTES + key.length + owner.length;
+const latin1Bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const fitsCounter = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
 
 /**
@@ -156,6 +165,11 @@ class Operations extends RequestReader {
     return this.#buffer.toString('latin1', this.valueAt, this.end);
   }
 
+  /** Of a LOCK or an UNLOCK. */
+  get owner(): string {
+    return publicOwner(this.valueText);
+  }
+
   /** Moves to before the comparisons and operations of the current request, a transaction. */
   enter(): this {
     this.reset(this.valueAt, this.end);
@@ -181,8 +195,9 @@ export class StateMachine {
   readonly #items = new Map<string, Item>();
   readonly #expiries = new ExpiryQueue<Item>();
   readonly #waiters = new LockQueues();
-  /** The keys with waiters that the current command has removed. */
-  readonly #freed: string[] = [];
+  readonly order = new CreationOrder<Item>();
+  /** The items with waiters that the current command has removed. */
+  readonly #freed: Item[] = [];
   #endedWaits: EndedWait[] = [];
   #bytes = 0;
   /** By author, the part of `bytes` that its items and waiters take. */
@@ -210,9 +225,24 @@ export class StateMachine {
       const value = bytes.toString('latin1', valueAt, end);
       const wallMs = bytes.readDoubleLE(at + 23);
       const author = bytes.readDoubleLE(at + 31);
-      this.#replace(key, { key, value, encoding, index, wallMs, author, expiryMs, queueIndex: 0 });
+      const token = bytes.readBigUInt64LE(at + 39);
+      const position = this.order.add(bytes.readDoubleLE(at + 47));
+      const queueIndex = 0;
+      this.#replace(key, {
+        key,
+        value,
+        encoding,
+        index,
+        wallMs,
+        author,
+        token,
+        position,
+        expiryMs,
+        queueIndex,
+      });
       at = end;
     }
+    this.order.sort();
     for (const waiter of this.#waiters) this.usage.add(waiter.author, bytesOfWaiter(waiter));
   }
 
@@ -223,7 +253,8 @@ export class StateMachine {
     let at = bytes.writeDoubleLE(this.#timeMs, 0);
     at = bytes.writeDoubleLE(this.#wallMs, at);
     at = this.#waiters.write(bytes, at);
-    for (const { key, value, encoding, index, wallMs, author, expiryMs } of this.#items.values()) {
+    for (const item of this.#items.values()) {
+      const { key, value, encoding, index, wallMs, author, expiryMs } = item;
       at = bytes.writeDoubleLE(index, at);
       at = bytes.writeDoubleLE(expiryMs, at);
       at = bytes.writeUInt8(encoding, at);
@@ -231,6 +262,8 @@ export class StateMachine {
       at = bytes.writeUInt32LE(value.length, at);
       at = bytes.writeDoubleLE(wallMs, at);
       at = bytes.writeDoubleLE(author, at);
+      at = bytes.writeBigUInt64LE(item.token, at);
+      at = bytes.writeDoubleLE(item.position.index, at);
       at += bytes.write(key, at, 'latin1');
       at += bytes.write(value, at, 'latin1');
     }
@@ -279,7 +312,8 @@ export class StateMachine {
     while (this.nextExpiryMs <= this.#timeMs) this.#expireOne();
     const outcome = command.length === TIME_BYTES ? undefined : this.#run(operation);
     // Last, so that a transaction stays atomic and no two holders get the version of one entry.
-    if (this.#freed.length > 0) for (const key of this.#freed.splice(0)) this.#grant(key);
+    if (this.#freed.length > 0) for (const item of this.#freed.splice(0)) this.#grant(item);
+    this.order.compact(this.keys);
     return outcome;
   }
 
@@ -298,7 +332,7 @@ export class StateMachine {
   }
 
   #lock(operation: Operations): Outcome {
-    const { opcode, flags, keyText: key, valueText: owner } = operation;
+    const { opcode, flags, keyText: key, owner } = operation;
     const ttlMs = Number(operation.field(FLAG_TTL));
     const holder = this.#items.get(key)?.value;
     if (holder === owner) return this.#lease(key, owner, ttlMs);
@@ -316,7 +350,7 @@ export class StateMachine {
   }
 
   #unlock(operation: Operations): Outcome {
-    const { keyText: key, valueText: owner } = operation;
+    const { keyText: key, owner } = operation;
     const attempt = operation.field(FLAG_CURSOR);
     const waiter = this.#waiters.find(key, owner);
     if (waiter !== undefined && (attempt === undefined || Number(attempt) === waiter.attempt))
@@ -327,15 +361,20 @@ export class StateMachine {
     return OK;
   }
 
-  #lease(key: string, owner: string, ttlMs: number): Outcome {
-    return { ...OK, item: this.#store(key, owner, ENCODING_UTF8, this.#timeMs + ttlMs) };
+  /** A renewal keeps the token. */
+  #lease(key: string, owner: string, ttlMs: number, position?: Position<Item>): Outcome {
+    const token =
+      this.#items.get(key)?.token || this.#versionOf({ index: this.#index, wallMs: this.#wallMs });
+    const expiryMs = this.#timeMs + ttlMs;
+    return { ...OK, item: this.#store(key, owner, ENCODING_UTF8, expiryMs, token, position) };
   }
 
-  #grant(key: string): void {
+  /** The lock keeps its position, so that a scan does not miss one that is always held. */
+  #grant({ key, position }: Item): void {
     const waiter = this.#items.has(key) ? undefined : this.#waiters.firstFor(key);
     if (waiter === undefined) return;
     this.#author = waiter.author;
-    this.#endWait(waiter, this.#lease(key, waiter.owner, waiter.ttlMs));
+    this.#endWait(waiter, this.#lease(key, waiter.owner, waiter.ttlMs, position));
   }
 
   #endWait(waiter: Waiter, outcome: Outcome): void {
@@ -360,7 +399,7 @@ export class StateMachine {
     return Math.max(...growth);
   }
 
-  #growthOfLock({ opcode, flags, keyText: key, valueText: owner }: Operations): number {
+  #growthOfLock({ opcode, flags, keyText: key, owner }: Operations): number {
     const holder = this.#items.get(key)?.value;
     const renews = flags & FLAG_IF_PRESENT || holder === owner || this.#waiters.find(key, owner);
     const isRefused = holder !== undefined && !isLockWait(opcode, flags);
@@ -383,14 +422,37 @@ export class StateMachine {
     this.#bytes += bytesOf(item) - bytesOf(old);
     if (old !== undefined) this.usage.add(old.author, -bytesOf(old));
     if (item !== undefined) this.usage.add(item.author, bytesOf(item));
-    if (item === undefined) this.#items.delete(key);
-    else this.#items.set(key, item);
-    if (item === undefined && this.#waiters.firstFor(key) !== undefined) this.#freed.push(key);
+    if (old !== undefined) old.position.item = undefined;
+    if (item !== undefined) {
+      item.position.item = item;
+      this.#items.set(key, item);
+    } else if (old !== undefined) {
+      this.#items.delete(key);
+      if (this.#waiters.firstFor(key) !== undefined) this.#freed.push(old);
+    }
   }
 
-  #store(key: string, value: string, encoding: number, expiryMs: number): Item {
+  #store(
+    key: string,
+    value: string,
+    encoding: number,
+    expiryMs: number,
+    token = 0n,
+    position = this.#items.get(key)?.position ?? this.order.add(this.#index),
+  ): Item {
     const [index, wallMs, author] = [this.#index, this.#wallMs, this.#author];
-    const item = { key, value, encoding, index, wallMs, author, expiryMs, queueIndex: 0 };
+    const item = {
+      key,
+      value,
+      encoding,
+      index,
+      wallMs,
+      author,
+      token,
+      position,
+      expiryMs,
+      queueIndex: 0,
+    };
     this.#replace(key, item);
     return item;
   }
@@ -400,7 +462,7 @@ export class StateMachine {
     return ttlMs === undefined ? NEVER : this.#timeMs + Number(ttlMs);
   }
 
-  #versionOf({ index, wallMs }: Item): bigint {
+  #versionOf({ index, wallMs }: Pick<Item, 'index' | 'wallMs'>): bigint {
     return firstVersionAt(wallMs) + BigInt(index);
   }
 
@@ -427,8 +489,10 @@ export class StateMachine {
       return { status, item, returned };
     }
     if (old === undefined) return NOT_FOUND;
-    if (opcode === OP_TOUCH)
-      return { status, item: this.#store(key, old.value, old.encoding, this.#expiryOf(operation)) };
+    if (opcode === OP_TOUCH) {
+      const expiryMs = this.#expiryOf(operation);
+      return { status, item: this.#store(key, old.value, old.encoding, expiryMs, old.token) };
+    }
     if (opcode === OP_DELETE) this.#replace(key, undefined);
     const returnsValue = opcode === OP_GET && (flags & FLAG_NO_VALUE) === 0;
     return { status, item: old, returned: returnsValue ? old : returned };
@@ -501,7 +565,7 @@ export class StateMachine {
     const wantsMeta = requestFlags & (FLAG_WITH_META | FLAG_NO_VALUE);
     if (item !== undefined && (wantsMeta || status === STATUS.VERSION_MISMATCH)) {
       response.flags = item.expiryMs === NEVER ? RESPONSE_VERSION : RESPONSE_VERSION | RESPONSE_TTL;
-      response.version = this.#versionOf(item);
+      response.version = opcode === OP_LOCK ? item.token : this.#versionOf(item);
       if (item.expiryMs !== NEVER) response.ttlMs = this.#remainingMs(item);
     }
     if (returned === undefined) return response;
@@ -513,6 +577,28 @@ export class StateMachine {
 
   #remainingMs({ expiryMs }: Item): number {
     return Math.max(1, Math.round(expiryMs - this.#timeMs));
+  }
+
+  /** A plain value that has waiters is listed both as a key and as a lock. */
+  isListedAs(isLock: boolean, { key, token }: Item): boolean {
+    return isLock ? token !== 0n || this.#waiters.firstFor(key) !== undefined : token === 0n;
+  }
+
+  keyEntryOf(item: Item): StrongEntry {
+    return {
+      key: latin1Bytes(item.key),
+      encoding: item.encoding,
+      size: item.value.length,
+      version: this.#versionOf(item),
+      ttlMs: item.expiryMs === NEVER ? undefined : this.#remainingMs(item),
+      names: [],
+    };
+  }
+
+  lockEntryOf(item: Item): StrongEntry {
+    const { count, owners } = this.#waiters.peek(item.key, MAX_LISTED_WAITERS);
+    const names = [item.token === 0n ? '' : item.value, ...owners].map(latin1Bytes);
+    return { ...this.keyEntryOf(item), size: count, version: item.token, names };
   }
 
   /** All keys as a frame of the SET requests that would create them, with their remaining TTLs. */

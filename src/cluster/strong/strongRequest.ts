@@ -5,7 +5,7 @@ import type { RequestReader } from '../../protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_LIMIT, ID_AT, OP_DUMP_SHARD, OP_GET } from '../../protocol/wire.js';
+import { FLAG_LIMIT, ID_AT, OP_DUMP_SHARD, OP_GET, OP_SCAN } from '../../protocol/wire.js';
 import { authorOf } from './authors.js';
 
 /** For a request without a deadline, and the limit for all others. */
@@ -18,11 +18,14 @@ const UNKNOWN_SHARE = 0.9;
 /** Small requests can ask for large values. Beyond this size, a batch takes no more of those. */
 const MAX_BATCH_BYTES = 16 * 1024 * 1024;
 const SMALL_BODY_BYTES = 1024;
+/** Beyond this much work for one thread's scans in a tick, the others wait. */
+const MAX_BATCH_SCAN_WORK = 10_000;
 const KEEP_BYTES = 64 * 1024;
 
 /** Collects the responses for one server thread until the end of the tick. */
 export class ResponseBatch {
   readonly writer = new FrameWriter(KEEP_BYTES);
+  scanWork = 0;
   readonly #deliver: (responses: Uint8Array<ArrayBuffer>) => void;
   readonly #onFirstResponse: (batch: ResponseBatch) => void;
 
@@ -46,6 +49,7 @@ export class ResponseBatch {
   flush(): void {
     const responses = this.writer.frame().slice();
     this.writer.clear(KEEP_BYTES);
+    this.scanWork = 0;
     this.#deliver(responses);
   }
 }
@@ -59,7 +63,7 @@ export class StrongRequest {
   readonly author: number;
   /** How often other nodes have forwarded it. Between nodes, the level field carries this. */
   readonly hops: number;
-  /** The slot of the key, or for DUMP_SHARD the index of the shard. */
+  /** The slot of the key, or for DUMP_SHARD and SCAN the index of the shard. */
   readonly slot: number;
   /** A write has been proposed or forwarded, and so may take effect. */
   mayBeApplied = false;
@@ -100,7 +104,15 @@ export class StrongRequest {
   }
 
   get isRead(): boolean {
-    return this.opcode === OP_GET || this.opcode === OP_DUMP_SHARD;
+    return this.opcode === OP_GET || this.opcode === OP_DUMP_SHARD || this.opcode === OP_SCAN;
+  }
+
+  get mayScanNow(): boolean {
+    return this.#batch.scanWork < MAX_BATCH_SCAN_WORK;
+  }
+
+  chargeScan(work: number): void {
+    this.#batch.scanWork += work;
   }
 
   /** When the request fails if it still has no response. */

@@ -83,6 +83,17 @@ export interface HttpExchange extends RequestHead {
   stream(head: Omit<Reply, 'body'>, onDrain: () => void, open: (body: ReplyStream) => void): void;
 }
 
+/** The body of `POST /v1/commands`, and its client. */
+export interface CommandRequest extends Pick<HttpExchange, 'onAborted'> {
+  readonly principal: Principal;
+  readonly address: string;
+  readonly database: number;
+  readonly body: Uint8Array;
+}
+
+/** Runs Redis commands, and resolves to their replies. Rejects with `StatusError`. */
+export type RunCommands = (request: CommandRequest) => Promise<Uint8Array>;
+
 /** Serves a request that the router has matched to `route`, and has authorized. */
 export type RouteHandler = (exchange: HttpExchange, route: HttpRoute, principal: Principal) => void;
 export type RouteHandlers = Readonly<Record<RouteId, RouteHandler>>;

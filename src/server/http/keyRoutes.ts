@@ -20,7 +20,7 @@ import { TokenState } from '../../pipeline/tokenState.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import { type HttpRoute, RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
 import { encodeRequest, maxNameBytes, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
@@ -51,10 +51,11 @@ import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
+import { addressOf, commandsReply } from './commands.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
-import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
+import type { HttpExchange, Reply, RouteHandler, RouteHandlers, RunCommands } from './exchange.js';
 import type { JsonRouteId } from './jsonRoutes.js';
 import { metaReply } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
@@ -68,6 +69,7 @@ import {
   statusReply,
 } from './replies.js';
 import { parseContextParameter, siblingsReply } from './siblings.js';
+import { STRONG_LIST_PARAMETERS, StrongList } from './strongLists.js';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
@@ -94,6 +96,7 @@ export interface KeyRoutesDeps {
   readonly limits: Limits;
   readonly cluster: ClusterView;
   readonly timers: Timers;
+  readonly runCommands: RunCommands;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   readonly access: AccessControl | undefined;
@@ -138,6 +141,9 @@ export class KeyRoutes {
     getStrongKey: this.#inStrong((call) => this.#get(call)),
     setStrongKey: this.#inStrong((call) => this.#put(call)),
     deleteStrongKey: this.#inStrong((call) => this.#delete(call)),
+    scanStrongKeys: this.#inStrong((call) => this.#listStrong(call, 'keys')),
+    listLocks: this.#inStrong((call) => this.#listStrong(call, 'locks')),
+    runCommands: this.#inCache((call) => this.#runCommands(call)),
     transact: this.#inStrong((call) => this.#post(call, 'transact', transactionLimitBytes)),
   } satisfies Partial<RouteHandlers>;
 
@@ -261,13 +267,44 @@ export class KeyRoutes {
   }
 
   #getAnyType(call: Call, translate: (response: ResponseReader) => Reply): void {
-    const read = new AnyTypeRead(storedKeyOf(call), FLAG_WITH_META);
-    const send = (): void =>
-      this.#submit(call, read.request, (response) => {
-        if (read.accept(response)) this.#translate(call, response, translate);
-        else this.#deps.timers.soon(send);
-      });
-    send();
+    this.#readInSteps(call, new AnyTypeRead(storedKeyOf(call), FLAG_WITH_META), translate);
+  }
+
+  #listStrong(call: Call, kind: 'keys' | 'locks'): void {
+    if (!this.#checkQuery(call, STRONG_LIST_PARAMETERS)) return;
+    const list = StrongList.parse(kind, call.exchange.query);
+    if ('status' in list) this.#reject(call.exchange, list);
+    else this.#readInSteps(call, list, (response) => list.reply(response));
+  }
+
+  /** Sends the request of `read` until it accepts a response. */
+  #readInSteps(
+    call: Call,
+    read: Pick<AnyTypeRead, 'request' | 'accept'>,
+    translate: (response: ResponseReader) => Reply,
+  ): void {
+    this.#submit(call, read.request, (response) => {
+      if (read.accept(response)) this.#translate(call, response, translate);
+      else this.#deps.timers.soon(() => this.#readInSteps(call, read, translate));
+    });
+  }
+
+  #runCommands(call: Call): void {
+    const { exchange, database = 0 } = call;
+    const { limits, runCommands, reply } = this.#deps;
+    // A browser cannot send this content type cross-origin without a CORS preflight.
+    if (exchange.headers.contentType !== RESP_MEDIA_TYPE) {
+      this.#reject(exchange, badRequest(`content-type must be ${RESP_MEDIA_TYPE}`));
+      return;
+    }
+    if (!this.#checkQuery(call, [])) return;
+    const address = addressOf(call);
+    const onAborted = exchange.onAborted.bind(exchange);
+    this.#collect(call, limits.maxFrameBytes, (body, principal) =>
+      commandsReply(runCommands, { principal, address, database, body, onAborted }).then((result) =>
+        reply(exchange, result),
+      ),
+    );
   }
 
   #checkNoCondition(exchange: HttpExchange): boolean {
@@ -403,7 +440,8 @@ export class KeyRoutes {
     const user = poolUserOf(call.principal);
     // Clients that may only read must not be able to block writes with bodies that they never send.
     const maxReadBytes = (BODY_BUDGET_FRAMES / 2) * limits.maxFrameBytes;
-    const isCapped = route.id === 'batchGet' && this.#bodies.totalBytes + reserved > maxReadBytes;
+    const mayOnlyRead = route.id === 'batchGet' || route.id === 'runCommands';
+    const isCapped = mayOnlyRead && this.#bodies.totalBytes + reserved > maxReadBytes;
     if (!isSmall && (isCapped || !this.#bodies.hasRoom(user, reserved))) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;

@@ -34,7 +34,7 @@ import { BackupRoutes } from './backupRoutes.js';
 import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import { whoAmIReply } from './diagnosticRoutes.js';
-import type { HttpExchange, Reply, RequestHead, RouteHandlers } from './exchange.js';
+import type { HttpExchange, Reply, RequestHead, RouteHandlers, RunCommands } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
 import {
@@ -66,6 +66,7 @@ export interface HttpRouterDeps {
   readonly sharedState: SharedState;
   readonly counters: ThreadCounters;
   readonly handleAdmin: AdminHandler;
+  readonly runCommands: RunCommands;
   /** Runs a callback. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
   /** The data log, if persistence is on. */

@@ -51,6 +51,8 @@ export interface ConnectionState extends RespClient {
   readonly batch: number;
   /** Parts of replies that are being collected. */
   collectedBytes: number;
+  /** Set if the connection lasts for one HTTP request: the commands that it cannot serve. */
+  readonly refusedCommands: ReadonlySet<string> | undefined;
   libraryName: string;
   libraryVersion: string;
   /** The connection's line in CLIENT LIST. */

@@ -63,6 +63,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   libraryVersion = '';
   subscriptionCount = 0;
   redirect: Redirect | undefined;
+  refusedCommands: ReadonlySet<string> | undefined;
   transaction = new Transaction();
   tracking: Tracking | undefined;
   batch = 0;

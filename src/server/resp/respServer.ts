@@ -12,20 +12,23 @@ import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respC
 import { ID_STEP } from './serverCommand.js';
 import { ThreadTracking } from './tracking/threadTracking.js';
 
-class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
+/** Each way to a thread has client ids of its own. */
+const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
+
+export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
   readonly nativeRequest: NativeRequest;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
   #lastId: number;
 
-  constructor(thread: ProtocolHost, isClusterPort: boolean) {
+  constructor(thread: ProtocolHost, kind: keyof typeof FIRST_IDS) {
     super(thread, Math.ceil(thread.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
-    this.#isClusterPort = isClusterPort;
+    this.#isClusterPort = kind === 'clusterPort';
     this.thread = thread;
     this.#tracking = ThreadTracking.of(thread);
     this.nativeRequest = new NativeRequest(thread.limits, () => thread.clock.nowMs());
-    this.#lastId = thread.lane.index + (isClusterPort ? ID_STEP / 2 : 0);
+    this.#lastId = thread.lane.index + FIRST_IDS[kind];
   }
 
   get hasPeers(): boolean {
@@ -33,13 +36,14 @@ class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost
     return (target?.members.length ?? 0) > 1 || (previous?.members.length ?? 0) > 1;
   }
 
-  accept(clientConnection: ClientConnection): void {
+  accept(clientConnection: ClientConnection): RespConnection {
     this.#lastId += ID_STEP;
     const connection = new RespConnection(this, clientConnection, this.#lastId);
     if (this.#isClusterPort)
       connection.redirect = SlotRouting.of(connection).redirectFor(connection);
     this.add(connection, connection.socket);
     this.#tracking.redirects.add(connection);
+    return connection;
   }
 
   override close(): void {
@@ -48,7 +52,8 @@ class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost
   }
 }
 
-export const createProtocolServer: ProtocolServerFactory = (host) => new RespServer(host, false);
+export const createProtocolServer: ProtocolServerFactory = (host) => new RespServer(host, 'port');
 
 /** Replies with MOVED where the other server forwards. */
-export const createClusterServer: ProtocolServerFactory = (host) => new RespServer(host, true);
+export const createClusterServer: ProtocolServerFactory = (host) =>
+  new RespServer(host, 'clusterPort');

@@ -14,7 +14,7 @@ export const REDIS_VERSION = '7.2.4';
 /** Reported by HELLO, because redis-py refuses client-side caching below it. */
 export const HELLO_VERSION = '7.4.0';
 
-/** Above twice the number of lanes, so that the low digits of a client id name thread and port. */
+/** Above four times the number of lanes, so that a client id's low digits name thread and port. */
 export const ID_STEP = 1000;
 
 /** The channel of the invalidations that are redirected to a RESP2 connection. */

@@ -24,7 +24,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/base'],
   ['src/config'],
   ['src/protocol', 'src/sockets'],
-  ['src/security'],
+  ['src/security', 'src/prompt'],
   ['src/store'],
   ['src/embedded', 'src/persistence/disk', 'src/topology'],
   ['src/client', 'src/persistence/format'],
@@ -64,7 +64,7 @@ const LAYERS: readonly (readonly string[])[] = [
 const LIBRARY_IMPORTS: Readonly<Record<string, RegExp>> = {
   'src/adapters': /^src\/(base|protocol|client)$/,
   'src/client': /^src\/(base|config|protocol|sockets|topology)$/,
-  'src/console': /^src\/(base|protocol)$/,
+  'src/console': /^src\/(base|protocol|prompt)$/,
   'src/embedded': /^src\/(base|config|protocol|store)$/,
 };
 

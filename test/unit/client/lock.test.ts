@@ -41,6 +41,7 @@ function rig() {
   };
   const deps = {
     control: { submit },
+    name: 'test',
     clock: timers,
     timers,
     random: seededRandom(1),

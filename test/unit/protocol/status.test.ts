@@ -63,9 +63,9 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
   });
 
   test('opcodes and their allowed flags', () => {
-    // Pub/sub and watch are services, and give two bits another meaning.
+    // Pub/sub, watch and the strong keyspace give two bits another meaning.
     const flags = named('FLAG_').filter(
-      ([name]) => !['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT'].includes(name),
+      ([name]) => !['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT', 'LOCKS'].includes(name),
     );
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;

@@ -2,11 +2,12 @@ import { describe, expect, test } from 'vitest';
 import { commandOf } from '../../../src/protocol/commands.js';
 import { ProtocolError } from '../../../src/protocol/errors.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
-import { encodeRequest, type Request } from '../../../src/protocol/request.js';
+import { encodeRequest, type Request, requestFrame } from '../../../src/protocol/request.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { encodeResponse } from '../../../src/protocol/response.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../src/protocol/status.js';
+import { heldLockOf, readStrongPage, strongScanRequest } from '../../../src/protocol/strongScan.js';
 import {
   bigOf,
   bytesOf,
@@ -14,6 +15,7 @@ import {
   fieldOf,
   hex,
   numberOf,
+  unhex,
   type Vector,
   vectorsOf,
 } from './support/vectors.js';
@@ -133,6 +135,20 @@ describe('an invalid vector', () => {
       expect(reader.next()).toBe(false);
     },
   );
+});
+
+test('the strong scan vector is encoded and decoded', () => {
+  const [vector] = vectorsOf('strong-scan') as [Vector];
+  const request = strongScanRequest('locks', { prefix: 'j', match: '*ob' }, 0n);
+  expect(hex(requestFrame({ ...request, id: 9 }))).toBe(
+    hex(unhex(fieldOf(vector, 'request') ?? '')),
+  );
+  const reader = new ResponseReader();
+  reader.reset(unhex(fieldOf(vector, 'response') ?? ''));
+  reader.next();
+  const { entries, cursor } = readStrongPage(reader);
+  const lock = { name: 'job', holder: 'a/x', token: 7n, ttlMs: 1000, waiters: ['b/y'] };
+  expect([entries.map(heldLockOf), cursor]).toEqual([[{ ...lock, waiterCount: 1 }], 1n]);
 });
 
 describe('the exchange vector', () => {

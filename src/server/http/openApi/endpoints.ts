@@ -4,7 +4,7 @@ import { MAX_PAGE_KEYS } from '../../../admin/diagnostics/keyListRequest.js';
 import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { DATABASES } from '../../../base/databases.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
-import type { RouteId } from '../../../protocol/httpRoutes.js';
+import { RESP_MEDIA_TYPE, type RouteId } from '../../../protocol/httpRoutes.js';
 import type { Parameter } from '../../../protocol/openApi.js';
 import type * as responses from '../../../protocol/responseSchemas.js';
 import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
@@ -219,6 +219,15 @@ const KEYS = {
     body: 'ClearRequest',
     responses: { 204: ['Cleared.'] },
   },
+  runCommands: {
+    summary: 'Run Redis commands',
+    description:
+      'Each command needs what it needs on the Redis port. The body is the whole input of a ' +
+      'connection in the Redis protocol, such as `PING` and a line break.',
+    parameters: [DATABASE],
+    body: [RESP_MEDIA_TYPE],
+    responses: { 200: ['The replies in RESP2, errors too.', [RESP_MEDIA_TYPE]], 413: TOO_LARGE },
+  },
 } satisfies Partial<Endpoints>;
 
 const NOT_SIBLINGS: Outcome = ['The key has a plain value, or would have too many siblings.'];
@@ -242,10 +251,24 @@ const SIBLINGS = {
   },
 } satisfies Partial<Endpoints>;
 
+const STRONG_LIST = [
+  query('prefix', 'Only names that start with it.'),
+  query('match', 'Only names that match this glob pattern.'),
+  query('limit', 'About the most entries on a page. It may have none before the last one.', {
+    type: 'integer',
+    minimum: 1,
+    maximum: MAX_PAGE_KEYS,
+    default: DEFAULT_SCAN_LIMIT,
+  }),
+  query('cursor', 'From the previous page. Any node accepts it.'),
+];
+
 const STRONG = {
   getStrongKey: STRONG_KEY.get,
   setStrongKey: STRONG_KEY.set,
   deleteStrongKey: STRONG_KEY.delete,
+  scanStrongKeys: read('List one page of the strong keys', 'StrongKeyPage', ...STRONG_LIST),
+  listLocks: read('List one page of the held locks', 'LockPage', ...STRONG_LIST),
   transact: {
     summary: 'Run a transaction',
     description: 'Runs `on_success` if all of `compare` hold, otherwise `on_failure`, atomically.',

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ExpiryQueue } from '../../../../src/cluster/strong/expiryQueue.js';
+import { publicOwner } from '../../../../src/cluster/strong/lockQueues.js';
 import { StateMachine } from '../../../../src/cluster/strong/stateMachine.js';
 import { lockRequest, unlockRequest } from '../../../../src/protocol/lock.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
@@ -126,7 +127,7 @@ describe('the state machine of a shard', () => {
     expect([copy.serialize(), copy.bytes]).toEqual([machine.serialize(), machine.bytes]);
     copy.apply(5, command(10, unlockRequest('lock', 'holder')));
     expect(copy.endedWaits).toMatchObject([
-      { waiter: { owner: 'z', attempt: 7 }, outcome: { item: { expiryMs: 9_013 } } },
+      { waiter: { owner: publicOwner('z'), attempt: 7 }, outcome: { item: { expiryMs: 9_013 } } },
     ]);
   });
 

@@ -1,6 +1,10 @@
 /** Access control of requests that wait for their body or for their login. */
 import { describe, expect, it, vi } from 'vitest';
-import { HTTP_ROUTES, type HttpRoute } from '../../../../src/protocol/httpRoutes.js';
+import {
+  HTTP_ROUTES,
+  type HttpRoute,
+  RESP_MEDIA_TYPE,
+} from '../../../../src/protocol/httpRoutes.js';
 import { parseUsersFile } from '../../../../src/security/usersFile.js';
 import type { HttpExchange } from '../../../../src/server/http/exchange.js';
 import { HttpRouter, type HttpRouterDeps } from '../../../../src/server/http/router.js';
@@ -32,6 +36,7 @@ function createRouter() {
     pipeline: { call: execute, submit: execute, open, flush() {} },
     guard: (work: () => void) => work(),
     handleAdmin: execute,
+    runCommands: execute,
     reserve: { isInUse: false, onRequest() {} },
     sharedState: {},
     counters: [],
@@ -44,7 +49,8 @@ function createRouter() {
     contentLength = '',
   ) {
     const request = { status: 0, finish: () => {} };
-    const given = { authorization, contentLength, contentType: 'application/json' };
+    const contentType = path === '/v1/commands' ? RESP_MEDIA_TYPE : 'application/json';
+    const given = { authorization, contentLength, contentType };
     const exchange: Partial<HttpExchange> = {
       method,
       path: path.replace(/\{.*/, 'k'),
@@ -57,7 +63,7 @@ function createRouter() {
       suspend: () => () => {},
       onAborted: () => {},
       collect: (_, done) => {
-        request.finish = () => done(Buffer.from(JSON.stringify(BODIES[path] ?? {})));
+        request.finish = () => done(Buffer.from(`${JSON.stringify(BODIES[path] ?? {})}\n`));
       },
       respond: ({ status }) => {
         request.status = status;
@@ -79,7 +85,9 @@ describe.each(ROUTES)('$method $path with a delayed body', (route) => {
     ['is executed if the user keeps the role', { ann: ['admin'] }, 0, 1],
     ['is refused if the user was removed', { bob: ['admin'] }, 401, 0],
     ['is refused if the user has lost the role', { ann: ['monitor'] }, 403, 0],
-  ])('%s', async (_, users, status, executions) => {
+  ])('%s', async (_, users, refusal, runs) => {
+    // Such a route needs no permission itself: each of its commands is authorized.
+    const [status, executions] = refusal === 403 && !route.category ? [0, 1] : [refusal, runs];
     const { harness, execute, start } = createRouter();
     const request = start(route);
     harness.access.update(policyOf(users));

@@ -1,0 +1,81 @@
+/** `orlop strong scan` and `orlop strong locks`. */
+import type { Command } from 'commander';
+import { formatDuration } from '../../base/durations.js';
+import type { HeldLock } from '../../protocol/strongScan.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell } from '../context.js';
+import { EXIT } from '../exitCodes.js';
+import { jsonText, printable } from '../formatValue.js';
+import { parseCountFlag } from '../numbers.js';
+import { formatTable } from '../table.js';
+import { withClient } from '../withClient.js';
+import { printKeys } from './scan.js';
+
+interface ListFlags extends ConnectionFlags {
+  readonly prefix?: string;
+  readonly match?: string;
+  readonly count?: string;
+}
+
+const SCAN_EXAMPLES = `
+Examples:
+  orlop strong scan --prefix config:
+  orlop strong scan --match '*:balance' --count 20`;
+
+const LOCKS_EXAMPLES = `
+Examples:
+  orlop strong locks
+  orlop strong locks --match 'job:*' --json | jq .waiters`;
+
+function rowOf({ name, holder, token, ttlMs, waiters, waiterCount }: HeldLock): string[] {
+  const unlisted = waiterCount > waiters.length ? [`${waiterCount - waiters.length} more`] : [];
+  const left = ttlMs === undefined ? '-' : formatDuration(1000 * Math.ceil(ttlMs / 1000));
+  const queue = [...waiters, ...unlisted].join(', ');
+  return [name, holder || '-', `${token}`, left, queue || '-'].map(printable);
+}
+
+function listLocks(flags: ListFlags, shell: Shell): Promise<void> {
+  const limit = parseCountFlag(flags.count);
+  return withClient(flags, shell, async (client) => {
+    const locks: HeldLock[] = [];
+    for await (const lock of client.strong.locks({ prefix: flags.prefix, match: flags.match }))
+      if (locks.push(lock) >= limit) break;
+    locks.sort((a, b) => (a.name < b.name ? -1 : 1));
+    if (flags.json) {
+      for (const { ttlMs, waiterCount, ...lock } of locks)
+        print(shell, jsonText({ ...lock, ttl_ms: ttlMs, waiter_count: waiterCount }));
+    } else
+      print(
+        shell,
+        formatTable([['LOCK', 'HOLDER', 'TOKEN', 'LEFT', 'WAITERS'], ...locks.map(rowOf)]),
+      );
+    return EXIT.ok;
+  });
+}
+
+function listKeys(flags: ListFlags, shell: Shell): Promise<void> {
+  const { prefix, match } = flags;
+  return printKeys(flags, shell, (client, pageSize) =>
+    client.strong.scan({ prefix, match, pageSize }),
+  );
+}
+
+function addListFlags(command: Command): Command {
+  return addConnectionFlags(command)
+    .option('--prefix <text>', 'only names with this prefix')
+    .option('--match <pattern>', 'only names that match this glob pattern')
+    .option('--count <number>', 'stop after this many');
+}
+
+export function defineLists(strong: Command, shell: Shell): void {
+  addListFlags(strong.command('scan'))
+    .summary('list keys')
+    .description('Lists the strong keys in no particular order. Locks are left out.')
+    .addHelpText('after', SCAN_EXAMPLES)
+    .action((flags: ListFlags) => listKeys(flags, shell));
+  addListFlags(strong.command('locks'))
+    .summary('list held locks')
+    .description('Lists the held locks, with their holders and their waiters in order.')
+    .addHelpText('after', LOCKS_EXAMPLES)
+    .action((flags: ListFlags) => listLocks(flags, shell));
+}

@@ -1,0 +1,16 @@
+/** The Prompt page. Its code is a file of its own, which the browser fetches on the first visit. */
+import { useResource } from '../api/resource.js';
+import { PageHeader } from '../ui/layout.tsx';
+import { Loaded } from '../ui/states.tsx';
+
+const load = () => import('./terminal.tsx');
+
+export function PromptPage() {
+  const resource = useResource(load);
+  return (
+    <>
+      <PageHeader title="Prompt" subtitle="Redis commands on the whole cluster" />
+      <Loaded resource={resource}>{({ Terminal }) => <Terminal />}</Loaded>
+    </>
+  );
+}
