@@ -433,6 +433,7 @@ class RunningNode implements Node {
       peers: replicator,
       thresholdPercent: this.#config.cluster.rebalancePercent,
       stats: this.#adminService.nodeStats,
+      defaultLevel: () => this.#thread.limits.consistency ?? 'one',
     });
     this.#adminService.attachCluster(cluster, admin);
     void cluster.decommission.done.then(() => this.#onDecommissioned());

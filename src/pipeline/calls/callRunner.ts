@@ -11,6 +11,7 @@
  */
 
 import type { Clock } from '../../base/clock.js';
+import { storedKey } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import { seededRandom, systemRandom } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
@@ -24,8 +25,8 @@ import {
   withTemporaryObjects,
 } from '../../base/workBudget.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { requestFrame } from '../../protocol/request.js';
-import { NOTHING_STORED } from '../../protocol/resp/call.js';
+import { maxNameBytes, requestFrame } from '../../protocol/request.js';
+import { NOTHING_STORED, writeLookups } from '../../protocol/resp/call.js';
 import { error, ReplyError } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
@@ -43,6 +44,7 @@ import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
+import type { Stage } from '../stage.js';
 import { BufferedKeyspace, type Entry, type KeyspaceDeps } from './bufferedKeyspace.js';
 import type { RecordRefusal } from './callGuard.js';
 import { COMMIT_ATTEMPTS } from './directLane.js';
@@ -73,6 +75,7 @@ export interface CallRunnerDeps {
   readonly log: LogLink | undefined;
   readonly work: WorkLimits;
   readonly counters: ThreadCounters;
+  readonly onCalled: NonNullable<Stage['called']>;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
   /** Without it, scripts cannot publish. */
@@ -137,7 +140,6 @@ export class CallRunner {
   /** The end of the current `run`. */
   #endMs = 0;
   /** The start of the current call's turn. */
-  #startMs = 0;
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;
@@ -164,13 +166,26 @@ export class CallRunner {
   run(queue: CallQueue): Uint8Array {
     this.#output.clear(KEEP_BYTES);
     const hasRun = this.#deps.executor.lendLane(() => {
-      this.#startMs = this.#deps.clock.monotonicMs();
-      this.#endMs = this.#startMs + SLICE_MS;
+      this.#endMs = this.#deps.clock.monotonicMs() + SLICE_MS;
       while (this.#runFrame(queue) && queue.calls.length > 0);
       return true;
     });
     if (hasRun === undefined) this.#deps.timers.soon(beginWait(queue));
     return this.#output.frame();
+  }
+
+  /** The distinct stored keys that a CALL request names. An invalid one has only its own. */
+  keysOf(request: Uint8Array): Uint8Array[] {
+    const frame = new CallFrame(request);
+    frame.request.next();
+    const prepared = new PreparedCall(frame, this.#deps.view, this.#deps.work);
+    if (prepared.failure !== undefined) return [frame.request.key()];
+    const { database } = prepared;
+    const keys = new Map<string, Uint8Array>();
+    for (const key of prepared.namedKeys())
+      if (key.length > 0 && key.length <= maxNameBytes(database, key))
+        keys.set(mapKeyOf(key), storedKey(database, key));
+    return [...keys.values()];
   }
 
   /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */
@@ -186,16 +201,13 @@ export class CallRunner {
       const prepared = resumed ?? new PreparedCall(frame, view, work);
       resumed = undefined;
       const hasFinished = this.#runCall(queue, prepared);
-      const nowMs = clock.monotonicMs();
-      queue.session.slowLog?.onCall(queue.session, frame.bytes, request, nowMs - this.#startMs);
-      this.#startMs = nowMs;
       if (!hasFinished) {
         prepared.guard?.endAttempt();
         queue.calls.skip(request.at);
         queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
         return false;
       }
-      hasTime = this.#output.at < SLICE_BYTES && nowMs < this.#endMs;
+      hasTime = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
     }
     queue.calls.skip(request.end);
     return hasTime;
@@ -205,21 +217,25 @@ export class CallRunner {
   #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
     const output = this.#output;
     const start = output.at;
-    const { id } = prepared;
-    const flags = prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0;
+    const { id, listsWrites, awaitsReplicas } = prepared;
+    const flags = wire.RESPONSE_CURSOR | (prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0);
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
-    const changes = prepared.listsWrites ? new FrameWriter(CHANGES_BYTES) : undefined;
+    const bodyAt = output.at;
+    const changes = listsWrites || awaitsReplicas ? new FrameWriter(CHANGES_BYTES) : undefined;
     this.#access.changes = changes;
     const status = this.#advance(queue, prepared);
-    if (changes !== undefined) {
+    if (changes !== undefined && listsWrites) {
       output.data(changes.frame());
       output.reserve(wire.FIELD_BYTES);
       output.u64(changes.at);
     }
-    if (status === STATUS.OK) output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
-    else output.at = start;
+    if (status === STATUS.OK) {
+      output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
+      writeLookups(output.view, bodyAt, prepared);
+    } else output.at = start;
     if (status === undefined) return false;
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
+    if (changes && awaitsReplicas) this.#deps.onCalled(queue.session, id, changes.frame());
     this.#report(prepared);
     return true;
   }
@@ -243,7 +259,9 @@ export class CallRunner {
       const loading = command.load?.();
       if (loading !== undefined) return waitFor(queue, prepared, loading);
     }
-    const status = this.#multiKey.tryRun(prepared, this.#output, !this.#isPausing);
+    // The fast path does not list its writes.
+    const mayWrite = !this.#isPausing && !prepared.awaitsReplicas;
+    const status = this.#multiKey.tryRun(prepared, this.#output, mayWrite);
     if (status !== undefined) return status;
     const start = this.#output.at;
     let outcome: Outcome = 'again';
@@ -334,8 +352,6 @@ export class CallRunner {
   #attempt(prepared: PreparedCall): Outcome {
     const keyspace = new BufferedKeyspace(this.#keyspaceDeps, prepared, this.#deps.clock.nowMs());
     const start = this.#output.at;
-    const { refusal } = prepared;
-    if (refusal !== undefined) return this.#refuse(prepared, refusal);
     let result: Outcome | Entry[];
     try {
       result = prepared.newBudget().run(() => this.#evaluate(prepared, keyspace));
@@ -345,6 +361,8 @@ export class CallRunner {
       prepared.isOverBudget = thrown instanceof OverBudgetError;
       return this.#refuse(prepared, errorTextOf(thrown));
     }
+    prepared.hits = keyspace.hits;
+    prepared.misses = keyspace.misses;
     if (!Array.isArray(result)) return result;
     const { nowMs, messages } = keyspace;
     this.#messages = messages;
@@ -369,8 +387,10 @@ export class CallRunner {
     return room === MUST_WAIT ? 'stalled' : room;
   }
 
-  #refuse({ commandCount }: PreparedCall, text: string): number {
-    for (let n = 0; n < commandCount; n++) this.#output.write(error(text));
+  #refuse(prepared: PreparedCall, text: string): number {
+    prepared.hits = 0;
+    prepared.misses = 0;
+    for (let n = 0; n < prepared.commandCount; n++) this.#output.write(error(text));
     return STATUS.OK;
   }
 

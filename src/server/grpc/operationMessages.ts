@@ -1,10 +1,13 @@
 /** Translates the messages for operations on keys, which `Cache` and `Strong` have in common. */
-import { CONSISTENCY_LEVELS } from '../../protocol/consistencyLevel.js';
+import type { FailedRequest } from '../../pipeline/requests/recorder.js';
+import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
+import { OP_SCAN, OP_TXN } from '../../protocol/wire.js';
 import {
   isError,
   messageOf,
+  OPCODES,
   type Operation,
   type OperationResult,
 } from '../operations/operations.js';
@@ -21,6 +24,19 @@ export const METHODS: readonly (readonly [string, Kind])[] = [
   ['Touch', 'touch'],
   ['Increment', 'increment'],
 ];
+
+const OPCODE_BY_METHOD = new Map([
+  ...METHODS.map(([name, kind]) => [name, OPCODES[kind]] as const),
+  ['Scan', OP_SCAN],
+  ['Transact', OP_TXN],
+]);
+
+/** The request that a call stands for; undefined unless it is for `Cache` or `Strong`. */
+export function requestOfPath(path: string): FailedRequest | undefined {
+  const [, service, method = ''] = /^\/orlop\.v1\.(Cache|Strong)\/(?:Batch)?(\w+)$/.exec(path) ?? [];
+  if (service === undefined) return undefined;
+  return { opcode: OPCODE_BY_METHOD.get(method) ?? 0, isStrong: service === 'Strong' };
+}
 
 export interface ValueMessage {
   readonly data: Uint8Array;
@@ -52,11 +68,11 @@ export function kindOf({ operation }: OneOperation): Kind {
   return operation;
 }
 
-/** The `LEVEL_…` constant for a `Consistency`. Throws `StatusError`. */
+/** The `LEVEL_…` constant for a `Consistency`, which has the same number. Throws `StatusError`. */
 export function levelOf(consistency = 0): number {
-  if (consistency < 0 || consistency > CONSISTENCY_LEVELS.length)
+  if (decodeLevel(consistency) === undefined)
     throw badRequest(`unknown consistency level ${consistency}`);
-  return Math.max(0, consistency - 1);
+  return consistency;
 }
 
 /** Throws `StatusError`. */

@@ -8,6 +8,8 @@ import type {
 } from '../ports/protocolServer.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { NativeRequest } from './nativeCommands.js';
+import { PORT_COMMANDS } from './portCommands.js';
+import { CommandSeries } from './recordedCommand.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
 import { ID_STEP } from './serverCommand.js';
 import { ThreadTracking } from './tracking/threadTracking.js';
@@ -18,6 +20,7 @@ const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
 export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
   readonly nativeRequest: NativeRequest;
+  readonly commandSeries: CommandSeries;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
   #lastId: number;
@@ -29,6 +32,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.#tracking = ThreadTracking.of(thread);
     this.nativeRequest = new NativeRequest(thread.limits, () => thread.clock.nowMs());
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
+    this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
   }
 
   get hasPeers(): boolean {
