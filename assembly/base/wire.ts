@@ -51,6 +51,8 @@ export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
 /** The same bit in a TOUCH. */
 export const FLAG_NO_SIBLINGS: u32 = FLAG_TOMBSTONE;
+/** The same bit in GET and ELEMENTS: a client's read that is no access and is not counted. */
+export const FLAG_INSPECT: u32 = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
 export const FLAG_PEEK: u32 = 1 << 15;
 /** The flags that each add an eight-byte field. */

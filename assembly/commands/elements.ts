@@ -1,10 +1,11 @@
-/** ELEMENTS: reads a part of a collection. It is counted as GET, unless it is a peek. */
+/** ELEMENTS: reads a part of a collection. It is counted as GET, unless with PEEK or INSPECT. */
 import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import { packedBytesMax } from "../base/layout";
 import {
-  FLAG_PEEK, FORM_ON_DISK, FORM_PACKED, FORM_TREE, QUERY_BELOW, QUERY_COUNT, QUERY_FIND,
-  QUERY_RANGE, QUERY_RANK, QUERY_SCAN, QUERY_UP_TO, STATUS_BAD_REQUEST, STATUS_NOT_FOUND, STATUS_OK,
-  STATUS_VERSION_MISMATCH, TYPE_ANY, TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET,
+  FLAG_INSPECT, FLAG_PEEK, FORM_ON_DISK, FORM_PACKED, FORM_TREE, QUERY_BELOW, QUERY_COUNT,
+  QUERY_FIND, QUERY_RANGE, QUERY_RANK, QUERY_SCAN, QUERY_UP_TO, STATUS_BAD_REQUEST,
+  STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, TYPE_ANY, TYPE_HASH, TYPE_LIST,
+  TYPE_SORTED_SET,
 } from "../base/wire";
 import { itemInlineAt, itemKind } from "../memory/item";
 import { copyValue, isPaged, valueLength as lengthOf } from "../memory/itemStatus";
@@ -46,7 +47,7 @@ export function elements(hash: u64): u32 {
       else respondWrite(STATUS_VERSION_MISMATCH, current, true, 0);
       return DONE;
     }
-    if (!isStub(current) && !has(FLAG_PEEK)) onHit(hash, current);
+    if (!isStub(current) && !has(FLAG_PEEK | FLAG_INSPECT)) onHit(hash, current);
     if (kind() == TYPE_ANY) return respondAnyItem(current);
     if (itemKind(current) != kind()) return rejectWrongType(COUNTER_GET_ERROR);
     if (isStub(current)) return awaitValue(current);
@@ -62,7 +63,7 @@ export function elements(hash: u64): u32 {
 
 @inline
 function countRead(counter: u32): void {
-  if (!has(FLAG_PEEK)) count(counter);
+  if (!has(FLAG_PEEK | FLAG_INSPECT)) count(counter);
 }
 
 function isQueryValid(): bool {

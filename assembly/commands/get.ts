@@ -3,9 +3,9 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR,
-  RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY, TYPE_MASK,
-  TYPE_TAGGED,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META,
+  RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY,
+  TYPE_MASK, TYPE_TAGGED,
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -23,7 +23,8 @@ import { respond, respondMeta, respondStatus, respondValue } from "./response";
 
 /**
  * Responds with a key's value. Writes only the policy state. A PEEK is not counted in the
- * statistics, and counts as a policy hit only when made on behalf of a client.
+ * statistics, and counts as a policy hit only when made on behalf of a client. An INSPECT is
+ * neither.
  */
 export function get(hash: u64): u32 {
   if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
@@ -31,7 +32,7 @@ export function get(hash: u64): u32 {
   if (!isAlive(item)) return miss(hash, item);
   const type = itemType(item);
   if (type != (kind() & TYPE_MASK) && !acceptsOther(type)) return refuse(type);
-  const isPeek = has(FLAG_PEEK);
+  const isPeek = has(FLAG_PEEK | FLAG_INSPECT);
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
   if (!isPeek) count(COUNTER_GET_OK);
@@ -59,7 +60,7 @@ function acceptsOther(type: u32): bool {
 
 /** Refusing a tagged entry is not counted as an error: it tells a client to read the tags too. */
 function refuse(type: u32): u32 {
-  if (type != TYPE_TAGGED) return rejectWrongType(COUNTER_GET_ERROR);
+  if (type != TYPE_TAGGED && !has(FLAG_INSPECT)) return rejectWrongType(COUNTER_GET_ERROR);
   respondStatus(STATUS_WRONG_TYPE);
   return DONE;
 }
@@ -74,8 +75,8 @@ function isForClient(): bool {
 
 /** Responds with NOT_FOUND. `item` is the key's dead item or tombstone, or 0. */
 function miss(hash: u64, item: u32): u32 {
-  if (!has(FLAG_PEEK)) count(COUNTER_GET_MISS);
-  else if (has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);
+  if (!has(FLAG_PEEK | FLAG_INSPECT)) count(COUNTER_GET_MISS);
+  else if (has(FLAG_PEEK) && has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);
   respondStatus(STATUS_NOT_FOUND);
   return DONE;
 }

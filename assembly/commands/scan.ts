@@ -9,20 +9,27 @@
  * It lists the database of its prefix. With PEEK, used by peers, it lists all databases, tombstones
  * are included, and each key is followed by its version and its value fingerprint
  * (`fingerprint.ts`). With PEEK and WITH_META, only live keys are listed, and the length of the
- * value takes the place of the fingerprint.
+ * value takes the place of the fingerprint. With WITH_EXPIRY too, it lists one database again, and
+ * describes each item:
+ *
+ *   0 expiry u64 | 8 length of the value u32 | 12 bytes in memory u32 | 16 kind u8 | 17 is stub u8
  */
 import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_META, RESPONSE_CURSOR,
-  SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META,
+  RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { hashOfItem } from "../memory/hash";
-import { STATE_LIVE, itemDatabase, itemKeyAt, itemKeyLength, itemState } from "../memory/item";
-import { isAlive, isVisibleToPeers, replicatedVersion, valueLength } from "../memory/itemStatus";
+import {
+  STATE_LIVE, itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemState,
+} from "../memory/item";
+import {
+  isAlive, isVisibleToPeers, itemFootprint, replicatedVersion, valueLength,
+} from "../memory/itemStatus";
 import { isStub, stubLength } from "../memory/stub";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
@@ -33,6 +40,7 @@ import { field, has, keyAt, keyLength } from "./request";
 import { respond, respondStatus, scratchAt } from "./response";
 
 const FINGERPRINT_BYTES: u32 = 4;
+const DESCRIPTION_BYTES: u32 = 18;
 const POSITION_BITS: u64 = 32;
 const POSITIONS: u64 = 1 << POSITION_BITS;
 /** The most buckets visited per request. */
@@ -181,12 +189,14 @@ function isListed(entry: u64): bool {
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
   if (itemKeyLength(item) < keyLength) return false;
   if (!sameBytes(itemKeyAt(item), keyAt, keyLength)) return false;
-  if (!has(FLAG_PEEK) && itemDatabase(item) != databaseOf(keyAt, keyLength)) return false;
+  const isOneDatabase = !has(FLAG_PEEK) || has(FLAG_WITH_EXPIRY);
+  if (isOneDatabase && itemDatabase(item) != databaseOf(keyAt, keyLength)) return false;
   return has(FLAG_PEEK) && !has(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
 }
 
 @inline
 function listedBytes(item: u32): u32 {
+  if (has(FLAG_WITH_EXPIRY)) return 2 + itemKeyLength(item) + DESCRIPTION_BYTES;
   return 2 + itemKeyLength(item) + (has(FLAG_PEEK) ? FIELD_BYTES + FINGERPRINT_BYTES : 0);
 }
 
@@ -197,8 +207,18 @@ function append(item: u32): void {
   copyBytes(to + 2, itemKeyAt(item), length);
   bodyBytes += listedBytes(item);
   keysLeft--;
-  if (!has(FLAG_PEEK)) return;
-  store<u64>(to + 2 + length, replicatedVersion(item));
-  const last = has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
-  store<u32>(to + 2 + length + FIELD_BYTES, last);
+  if (has(FLAG_WITH_EXPIRY)) describeItem(to + 2 + length, item);
+  else if (has(FLAG_PEEK)) {
+    store<u64>(to + 2 + length, replicatedVersion(item));
+    const last = has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
+    store<u32>(to + 2 + length + FIELD_BYTES, last);
+  }
+}
+
+function describeItem(at: u32, item: u32): void {
+  store<u64>(at, itemExpiryMs(item));
+  store<u32>(at, storedLength(item), 8);
+  store<u32>(at, itemFootprint(item), 12);
+  store<u8>(at, itemKind(item), 16);
+  store<u8>(at, u8(isStub(item)), 17);
 }

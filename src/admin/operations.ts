@@ -14,11 +14,16 @@ import type {
   ReplicationDocument,
   StatusDocument,
 } from '../protocol/clusterDocuments.js';
-import type { ByNode, Diagnostics, KeyPage } from '../protocol/diagnostics.js';
+import type { ByNode, Diagnostics, KeyPage, PrefixPage } from '../protocol/diagnostics.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ScriptRequest } from '../redis/scripting/scriptCache.js';
-import type { DiagnosticRequest, KeyListRequest, ThreadAction } from './diagnostics/messages.js';
+import type {
+  DiagnosticRequest,
+  KeyListRequest,
+  PrefixRequest,
+  ThreadAction,
+} from './diagnostics/messages.js';
 import type * as requests from './requestSchemas.js';
 import type { AckResult, ScanRequest, ScanResult } from './resp/messages.js';
 
@@ -49,6 +54,7 @@ interface AdminOperations extends ClusterChanges {
   getMetrics: { args: { readonly scope: 'node' | 'cluster' }; result: MetricsPage };
   getStats: { args: null; result: StatsDocument };
   scanKeys: { args: KeyListRequest; result: KeyPage };
+  countKeys: { args: PrefixRequest; result: PrefixPage };
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
   scripts: { args: ScriptRequest; result: string | undefined };
   respScan: { args: ScanRequest; result: ScanResult };

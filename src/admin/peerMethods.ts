@@ -1,8 +1,8 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { Family } from '../metrics/family.js';
-import type { NodePage, NodePageRequest } from './diagnostics/clusterScan.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
+import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
 import type { NodeStats } from './nodeStats.js';
 import type { CatchUpReport } from './resp/messages.js';
 import type { ScanSource } from './resp/numericScan.js';

@@ -89,6 +89,7 @@ export class AdminService {
     },
     getStats: () => this.#stats(),
     scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
+    countKeys: async (request) => (await this.#diagnostics.load()).keyList.prefixes(request),
     diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
     scripts: (request) => this.#scripts.handle(request),
     respScan: async (request) => (await this.#diagnostics.loadResp()).scan.page(request),

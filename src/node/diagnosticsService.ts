@@ -73,6 +73,8 @@ export class DiagnosticsService {
       timers: systemTimers,
       history: this.#history,
       runId: store.runId,
+      arenas: store.arenas.length,
+      maxWork: () => config.maxWork,
       settings: config.settings ?? [],
       slowlogThresholdMs: config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),

@@ -12,9 +12,9 @@
 import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import { u32At } from '../protocol/bytes.js';
-import { isRouted, isWrite } from '../protocol/commands.js';
+import { commandOf, isRouted, isWrite } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
-import { REQUEST_HEADER_BYTES, SIZE_AT } from '../protocol/wire.js';
+import { FLAG_INSPECT, REQUEST_HEADER_BYTES, SIZE_AT } from '../protocol/wire.js';
 import { BACKUP, type Principal } from '../security/principal.js';
 import { sampledKey } from './sampledKey.js';
 
@@ -85,6 +85,7 @@ export class HotKeys {
     request.reset(offsets[this.#random.below(Math.max(1, offsets.length))] ?? 0, frame.length);
     if (!request.next() || !isRouted(request.opcode) || request.namespace !== 0) return;
     if (request.keyAt === request.valueAt) return;
+    if (request.flags & FLAG_INSPECT && commandOf(request.opcode)?.category === 'read') return;
     const count = this.#countOf(sampledKey(frame, request.keyAt, request.valueAt));
     const weight = offsets.length * frames;
     count.samples++;

@@ -27,7 +27,13 @@ import { FrameWriter } from '../protocol/frameWriter.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { encodeResponse, metaFlagsFor } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
-import { FLAG_PEEK, FLAG_VERSION, OP_MERGE, RESPONSE_HAS_VALUE } from '../protocol/wire.js';
+import {
+  FLAG_INSPECT,
+  FLAG_PEEK,
+  FLAG_VERSION,
+  OP_MERGE,
+  RESPONSE_HAS_VALUE,
+} from '../protocol/wire.js';
 import { TIER } from '../security/principal.js';
 import type { Lane } from '../store/lane.js';
 import { type PendingRead, takePendingReads } from '../store/pendingReads.js';
@@ -249,11 +255,11 @@ function readRequest(pending: PendingRead): RequestReader {
   return request;
 }
 
-/** An internal peek does not count as an access, so it does not promote the value. */
+/** An internal peek and an inspection are no access, so they do not promote the value. */
 function isPeek({ pending }: { readonly pending: PendingRead }): boolean {
-  return (
-    !pending.blocking && (readRequest(pending).flags & (FLAG_PEEK | FLAG_VERSION)) === FLAG_PEEK
-  );
+  if (pending.blocking) return false;
+  const { flags } = readRequest(pending);
+  return (flags & (FLAG_PEEK | FLAG_VERSION)) === FLAG_PEEK || (flags & FLAG_INSPECT) !== 0;
 }
 
 const isMerge = ({ pending }: { readonly pending: PendingRead }): boolean =>

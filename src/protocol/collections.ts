@@ -31,6 +31,23 @@ export interface CollectionPage {
   readonly elements: readonly JsonElement[];
 }
 
+/** The body of `POST /v1/collections/{key}`. */
+export interface CollectionEdit {
+  readonly type: CollectionType;
+  /** In a list, `index` names the element to replace, or the end to add to. */
+  readonly put?:
+    | {
+        readonly field?: JsonBytes | undefined;
+        readonly value: JsonBytes;
+        readonly score?: string | undefined;
+        readonly index?: number | 'head' | 'tail' | undefined;
+      }
+    | undefined;
+  /** A field, a member, or an index of a list. */
+  readonly remove?: JsonBytes | number | undefined;
+  readonly ttl_ms?: number | undefined;
+}
+
 /**
  * The command of a CALL that stores a collection: see `redis/datatypes/restoreCollection.ts`.
  */

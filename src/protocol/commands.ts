@@ -15,6 +15,7 @@ import {
   FLAG_IF_PERSISTENT,
   FLAG_IF_PRESENT,
   FLAG_INITIAL,
+  FLAG_INSPECT,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
   FLAG_NO_SIBLINGS,
@@ -103,6 +104,7 @@ export interface Command {
   readonly value: boolean;
 }
 
+const READ_FLAGS = FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_PEEK | FLAG_INSPECT;
 const EXPIRY_FLAGS = FLAG_TTL | FLAG_EXPIRY;
 const CONDITION_FLAGS = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
 const TOUCH_CONDITION_FLAGS =
@@ -134,8 +136,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'read',
     permission: PERMISSION.get,
-    flags:
-      FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION | FLAG_CURSOR,
+    flags: READ_FLAGS | FLAG_NO_VALUE | FLAG_CURSOR,
   }),
   command(OP_SET, 'set', {
     access: 'write',
@@ -178,7 +179,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'read',
     category: 'read',
     permission: PERMISSION.scan,
-    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META,
+    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY,
     key: 'optional',
   }),
   command(OP_CLEAR, 'clear', {
@@ -235,7 +236,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'read',
     permission: PERMISSION.get,
-    flags: FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_PEEK,
+    flags: READ_FLAGS,
     value: true,
   }),
   command(OP_EDIT, 'edit', {

@@ -16,6 +16,12 @@ export type WhoAmI = DocumentOf<typeof schemas.WhoAmI>;
  */
 export type KeyPage = DocumentOf<typeof schemas.KeyPage>;
 
+/** `GET /v1/prefixes`: the keys of one page of a scan, counted by their prefix. */
+export type PrefixPage = DocumentOf<typeof schemas.PrefixPage>;
+/** A key with its type, size and TTL. */
+export type DescribedKey = PrefixPage['examples'][number];
+export type KeyTotals = PrefixPage['other'];
+
 /** `GET /v1/meta/{key}`. `PATCH /v1/keys/{key}?ttl=10s` or `?ttl=never` changes the TTL. */
 export type KeyMeta = DocumentOf<typeof schemas.KeyMeta>;
 

@@ -26,6 +26,7 @@ import {
   FLAG_TOMBSTONE,
   FLAG_TTL,
   FLAG_VERSION,
+  FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
   ID_AT,
   LEVEL_ALL,
@@ -303,10 +304,11 @@ export class RequestReader {
     const isPeek = (flags & FLAG_PEEK) !== 0;
     if (opcode === OP_GET && flags & (FLAG_VERSION | FLAG_CURSOR) && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
+    if (opcode === OP_SCAN && flags & FLAG_WITH_EXPIRY && !(flags & FLAG_WITH_META)) return false;
     if (opcode === OP_DELETE && isPeek) return flags === CLEANUP_FLAGS;
     if (hasMultipleBits(flags, FLAG_TTL | FLAG_EXPIRY | FLAG_KEEP_TTL)) return false;
     if (flags & FLAG_IF_ABSENT && flags & (FLAG_IF_PRESENT | FLAG_VERSION)) return false;
-    if (flags & FLAG_TOMBSTONE && this.end !== this.valueAt) return false;
+    if (opcode === OP_MERGE && flags & FLAG_TOMBSTONE && this.end !== this.valueAt) return false;
     if (opcode === OP_LEASE) return (flags & FLAG_TTL) !== 0;
     if (opcode === OP_FILL) return this.#isFillValid();
     const isRecord = this.opcode === OP_MERGE || this.opcode === OP_CLEAR;

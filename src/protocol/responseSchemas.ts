@@ -5,6 +5,7 @@
  */
 import { z } from 'zod';
 import { COLLECTION_TYPES } from './collections.js';
+import { KEY_TYPES } from './keyTypes.js';
 import { REMOTE_STATES } from './remoteStates.js';
 import { VALUE_ENCODINGS } from './typedValue.js';
 
@@ -82,15 +83,45 @@ const KEY = {
   key_base64: base64.optional().describe('The bytes of a key that is not UTF-8.'),
 };
 
-export const KeyPage = z.object({
-  keys: listOf(KEY).describe('May be empty before the scan is complete.'),
+const KEY_DETAILS = z.object({
+  type: z.enum(KEY_TYPES),
+  encoding: z.enum(VALUE_ENCODINGS).optional().describe('Of a string.'),
+  bytes: int.describe('The stored size of the value.'),
+  memory_bytes: int.describe('The memory that one copy of the item takes.'),
+  ttl_ms: int.nullable(),
+  on_disk: z.literal(true).optional().describe('The value is in the disk tier.'),
+});
+
+const SCAN_STATE = {
   cursor: string.nullable().describe('Null after the last page.'),
+  progress: number.describe('The part of the scan that is done, from 0 to 1.'),
+  restarted: z.literal(true).optional().describe('The cluster changed, so this is the first page.'),
+};
+
+export const KeyPage = z.object({
+  keys: listOf({ ...KEY, ...KEY_DETAILS.partial().shape }).describe(
+    'May be empty before the scan is complete. The other fields need `details`.',
+  ),
+  ...SCAN_STATE,
+});
+
+const KEY_TOTALS = fields(int, 'count memory_bytes');
+
+export const PrefixPage = z.object({
+  prefixes: listOf({ prefix: string, ...KEY_TOTALS }).describe('Those with the most memory.'),
+  other: z.object(KEY_TOTALS).describe('The keys of the prefixes that are not listed.'),
+  leaves: z.object(KEY_TOTALS).describe('The keys without a further separator.'),
+  examples: z.array(KEY_DETAILS.extend(KEY)).describe('Some of the leaves.'),
+  counted: int.describe('The keys that were seen. In a sample, the other figures are estimates.'),
+  ...SCAN_STATE,
 });
 
 export const KeyMeta = z.object({
   type: z.enum([...VALUE_ENCODINGS, ...COLLECTION_TYPES, 'siblings', 'tagged']),
-  // Only for a tagged entry, which may have been invalidated.
-  tags: z.array(z.string()).optional(),
+  tags: strings.optional().describe('Of a tagged entry.'),
+  invalidated_tags: strings.optional().describe('Clients get a miss unless this is empty.'),
+  unchecked_tags: strings.optional().describe('The tags whose keys could not be read.'),
+  length: int.optional().describe('The number of elements of a collection.'),
   type_name: typeName,
   bytes: int,
   version,

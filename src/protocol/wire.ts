@@ -209,6 +209,8 @@ export const FLAG_WITH_META = 1 << 12;
 export const FLAG_TOMBSTONE = 1 << 13;
 /** The same bit in a TOUCH: a register of siblings has the wrong type. */
 export const FLAG_NO_SIBLINGS = FLAG_TOMBSTONE;
+/** The same bit in GET and ELEMENTS: neither a hit nor a miss, and no access for eviction. */
+export const FLAG_INSPECT = FLAG_TOMBSTONE;
 /** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */

@@ -1,60 +1,37 @@
 /**
- * `GET /v1/keys`: lists the keys of the whole cluster. The owners are scanned one after another,
- * and each lists only the keys of which it is the first owner that is not skipped. An owner that is
- * down or may lack keys is skipped. If one has to be skipped later, or the topology changes, keys
- * move to owners that have been scanned already, so the scan starts again and repeats keys.
+ * `GET /v1/keys` and `/v1/prefixes`: list and count the keys of the whole cluster. The owners are
+ * scanned one after another, and each lists only the keys of which it is the first owner that is
+ * not skipped. An owner that is down or may lack keys is skipped. If one has to be skipped later,
+ * or the topology changes, keys move to owners that have been scanned already, so the scan starts
+ * again and repeats keys. So it does after the restart of the owner that is being scanned.
  */
 
-import { nameOf } from '../../base/databases.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
-import type { SendRequest } from '../../pipeline/scan.js';
-import { viewOf } from '../../protocol/bytes.js';
-import type { KeyPage } from '../../protocol/diagnostics.js';
+import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
-import { decodeRawScanPage } from '../../protocol/scanPage.js';
+import { keyTypeOf } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';
-import { KeyScope } from '../../security/roles.js';
-import type { ClusterView } from '../../topology/view.js';
+import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
-import { keysOfTypes, scanLocally } from './localScan.js';
-import { type KeyListRequest, STANDALONE } from './messages.js';
+import { type KeyListRequest, type PrefixRequest, STANDALONE } from './messages.js';
+import {
+  type NodeKeys,
+  type NodePage,
+  type NodePageRequest,
+  type NodeScanDeps,
+  scanNode,
+} from './nodeScan.js';
+import { estimateTotals, sumTotals } from './prefixTotals.js';
 
-/** SCAN requests for one page of one node. The core bounds the work of each. */
-const MAX_SCANS = 32;
 /** Pages of nodes for one page of the cluster. */
 const MAX_NODE_PAGES = 4;
-/** The keys of a node's page. The longest key fits, and in base64 they fit an RPC response. */
-const MAX_PAGE_BYTES = 96 * 1024;
 
-export interface NodePageRequest extends KeyCursor {
-  readonly database: number;
-  readonly prefix: string;
-  readonly limit: number;
-  /** Selects the keys whose kind has one of these `TYPE_…` values; 0 is a string. */
-  readonly types?: readonly number[] | undefined;
-  /** The page has `count` in place of keys, and `limit` only sets the size of each step. */
-  readonly isCount?: boolean;
-}
-
-export type NodePage =
-  /** `keys` are names in base64, and `position` is 0 after the node's last page. */
-  | {
-      readonly keys: readonly string[];
-      readonly count?: number;
-      readonly run: string;
-      readonly position: string;
-    }
-  | { readonly refusal: 'incomplete' | 'topology' | 'cursor' };
-
-export interface ClusterScanDeps {
-  readonly view: ClusterView;
-  readonly send: SendRequest;
-  readonly runId: string;
-  /** Why this node's keys may be incomplete, if they may be. */
-  readonly incompleteReason: () => string | undefined;
+export interface ClusterScanDeps extends NodeScanDeps {
   /** Resolves to the member's `nodePage`, or to undefined if it does not respond. */
   readonly call: (id: string, request: NodePageRequest) => Promise<NodePage | undefined>;
 }
+
+type ScanState = Omit<KeyPage, 'keys'>;
 
 const badCursor = (): StatusError =>
   new StatusError(STATUS.BAD_REQUEST, 'cursor must be one from an earlier page');
@@ -62,6 +39,33 @@ const badCursor = (): StatusError =>
 /** The error of a scan that would miss keys. */
 export function incompleteScan(reason: string): StatusError {
   return new StatusError(STATUS.UNAVAILABLE, `the list of keys cannot be complete: ${reason}`);
+}
+
+/** Undefined if the node has to be skipped. Throws the error for any other refusal. */
+function keysOf(page: NodePage | undefined): NodeKeys | undefined {
+  if (page === undefined || !('refusal' in page)) return page;
+  if (page.refusal === 'cursor') throw badCursor();
+  if (page.refusal === 'topology') throw incompleteScan('the topology is changing; try again');
+  if (page.refusal === 'work')
+    throw new StatusError(STATUS.TOO_LARGE, 'the pattern exceeds the budget of work; simplify it');
+  return undefined;
+}
+
+const nameOf = (base64: string) => jsonKeyOf(Buffer.from(base64, 'base64'));
+
+function describedKeysOf({ keys, details = [] }: NodeKeys): DescribedKey[] {
+  return details.map(([kind, bytes, memoryBytes, ttlMs, isOnDisk], at) => {
+    const encoding = VALUE_ENCODINGS[kind];
+    return {
+      ...nameOf(keys[at] as string),
+      type: keyTypeOf(kind),
+      ...(encoding && { encoding }),
+      bytes,
+      memory_bytes: memoryBytes,
+      ttl_ms: ttlMs,
+      ...(isOnDisk && { on_disk: true }),
+    };
+  });
 }
 
 export class ClusterScan {
@@ -81,33 +85,72 @@ export class ClusterScan {
 
   /** Rejects with `StatusError` for a bad cursor, or if keys would be missing. */
   async page(request: KeyListRequest): Promise<KeyPage> {
-    const { database, prefix, limit } = request;
-    const given = request.cursor === undefined ? undefined : decodeCursor(request.cursor);
-    if (given === undefined && request.cursor !== undefined) throw badCursor();
+    const [pages, state] = await this.#advance(request);
+    const keys = request.hasDetails
+      ? pages.flatMap(describedKeysOf)
+      : pages.flatMap((page) => page.keys.map(nameOf));
+    return { keys, ...state };
+  }
+
+  /** Rejects like `page`. */
+  async prefixes(request: PrefixRequest): Promise<PrefixPage> {
+    const [pages, state] = await (request.isSample
+      ? this.#sample(request)
+      : this.#advance(request));
+    return {
+      ...(request.isSample ? estimateTotals(pages) : sumTotals(pages)),
+      examples: pages.flatMap(describedKeysOf).slice(0, request.limit),
+      counted: pages.reduce((sum, { count }) => sum + count, 0),
+      ...state,
+    };
+  }
+
+  /** Continues a scan by some pages of nodes. */
+  async #advance(request: KeyListRequest | PrefixRequest): Promise<[NodeKeys[], ScanState]> {
+    const { cursor: text, ...selection } = request;
+    const given = text === undefined ? undefined : decodeCursor(text);
+    if (given === undefined && text !== undefined) throw badCursor();
     let cursor: KeyCursor | undefined = given?.version === this.#version ? given : this.#start([]);
-    const keys: Buffer[] = [];
-    for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && keys.length < limit; n++) {
+    let isRestarted = cursor !== given;
+    let pages: NodeKeys[] = [];
+    let [limit, progress] = [request.limit, 0];
+    for (let n = 0; n < MAX_NODE_PAGES && cursor !== undefined && limit > 0; n++) {
       this.#check(cursor);
-      const page = await this.fetch({ ...cursor, database, prefix, limit: limit - keys.length });
-      if (page === undefined || 'refusal' in page) {
-        if (page?.refusal === 'cursor') throw badCursor();
-        if (page?.refusal === 'topology')
-          throw incompleteScan('the topology is changing; try again');
-        cursor = this.#start([...cursor.skipped, cursor.node]);
-        keys.length = 0;
+      const page = keysOf(await this.fetch({ ...selection, ...cursor, limit }));
+      if (page === undefined || (cursor.run !== '' && page.run !== cursor.run)) {
+        cursor = this.#start(
+          page === undefined ? [...cursor.skipped, cursor.node] : cursor.skipped,
+        );
+        [pages, limit, progress, isRestarted] = [[], request.limit, 0, true];
         continue;
       }
-      keys.push(...page.keys.map((key) => Buffer.from(key, 'base64')));
+      pages.push(page);
+      if (!('separator' in request)) limit -= page.keys.length;
+      const owners = this.owners(cursor.skipped);
+      progress = (owners.indexOf(cursor.node) + page.progress) / owners.length;
       const { run, position } = page;
       cursor = position === '0' ? this.#nextNode(cursor) : { ...cursor, run, position };
     }
-    const scope = new KeyScope(request.readable);
-    return {
-      keys: keys
-        .filter((key) => scope.includesName(database, viewOf(key), 0, key.length))
-        .map(jsonKeyOf),
-      cursor: cursor === undefined ? null : encodeCursor(cursor),
-    };
+    const state = { cursor: cursor === undefined ? null : encodeCursor(cursor), progress };
+    return [pages, isRestarted && given !== undefined ? { ...state, restarted: true } : state];
+  }
+
+  /**
+   * The first page of every owner. The order of a node's keys is that of their hashes, so each page
+   * is a fair sample of its node. One node is no fair sample of a cluster with ranges or hash tags.
+   */
+  async #sample(request: PrefixRequest, failed: string[] = []): Promise<[NodeKeys[], ScanState]> {
+    const start = this.#start(failed);
+    this.#check(start);
+    const owners = this.owners(start.skipped);
+    const results = await Promise.all(
+      owners.map(async (node) => keysOf(await this.fetch({ ...request, ...start, node }))),
+    );
+    const missing = owners.filter((_, at) => results[at] === undefined);
+    if (missing.length > 0) return this.#sample(request, [...failed, ...missing]);
+    const pages = results.filter((page) => page !== undefined);
+    const progress = pages.reduce((sum, page) => sum + page.progress, 0) / pages.length;
+    return [pages, { cursor: null, progress }];
   }
 
   /** The members that hold keys and are not skipped, in the order in which they are scanned. */
@@ -156,40 +199,8 @@ export class ClusterScan {
     return view.isAlive(request.node) ? call(request.node, request) : undefined;
   }
 
-  /** The next keys that this node is responsible for. After a restart, it lists them all again. */
-  async nodePage(request: NodePageRequest): Promise<NodePage> {
-    const { send, runId, incompleteReason } = this.#deps;
-    if (incompleteReason() !== undefined) return { refusal: 'incomplete' };
-    const { database, skipped, types, isCount } = request;
-    const keys: string[] = [];
-    let cursor = request.run === runId ? BigInt(request.position) : 0n;
-    let [limit, bytes, count] = [request.limit, 0, 0];
-    for (let n = 0; n < MAX_SCANS && limit > 0; n++) {
-      const page = await scanLocally(send, { database, key: request.prefix, cursor, limit });
-      if (page === undefined) return { refusal: 'cursor' };
-      if (request.version !== this.#version) return { refusal: 'topology' };
-      if (bytes + page.body.length > MAX_PAGE_BYTES) {
-        if (bytes > 0) break;
-        limit = Math.ceil(limit / 2);
-        continue;
-      }
-      const own = decodeRawScanPage(page.body).filter((key) => this.#isResponsible(key, skipped));
-      const selected = types === undefined ? own : await keysOfTypes(send, own, types);
-      if (selected === undefined) return { refusal: 'incomplete' };
-      count += selected.length;
-      for (const key of isCount ? [] : selected) {
-        keys.push(Buffer.from(nameOf(key)).toString('base64'));
-        bytes += key.length;
-      }
-      cursor = page.cursor;
-      if (cursor === 0n) break;
-      limit = Math.min(limit, request.limit - keys.length);
-    }
-    return { keys, ...(isCount && { count }), run: runId, position: String(cursor) };
-  }
-
-  #isResponsible(key: Uint8Array, skipped: readonly string[]): boolean {
-    const [holders] = this.#deps.view.groupsOf(key);
-    return !holders || holders.find(({ id }) => !skipped.includes(id))?.id === this.#self;
+  /** This node's part of a scan. */
+  nodePage(request: NodePageRequest): Promise<NodePage> {
+    return scanNode(this.#deps, request);
   }
 }

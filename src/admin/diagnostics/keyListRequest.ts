@@ -3,9 +3,11 @@ import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
+import { MAX_PATTERN_BYTES } from '../../redis/datatypes/glob.js';
+import { literalPrefixOf } from '../../redis/datatypes/keyScan.js';
 import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
-import type { KeyListRequest } from './messages.js';
+import type { KeyFilter, KeyListRequest } from './messages.js';
 
 export const MAX_PAGE_KEYS = 1000;
 const MAX_PREFIX_BYTES = 4096;
@@ -20,24 +22,42 @@ export interface ScanPageRequest {
   readonly cursor?: string | undefined;
 }
 
+/** The conditions that only the HTTP API has. */
+type Search = Pick<KeyFilter, 'match' | 'exclude' | 'types'>;
+
+const badRequest = (message: string): StatusError => new StatusError(STATUS.BAD_REQUEST, message);
+
+function checkLength(name: string, text: string | undefined, maxBytes: number): void {
+  if (Buffer.byteLength(text ?? '') > maxBytes)
+    throw badRequest(`${name} must be at most ${maxBytes} bytes`);
+}
+
+/** The start that all selected keys have, by which the core skips the others. */
+export function commonPrefixOf({ prefix, match }: Pick<KeyFilter, 'prefix' | 'match'>): string {
+  const literal = literalPrefixOf(Buffer.from(match ?? ''));
+  return literal.startsWith(prefix) ? literal : prefix;
+}
+
 /** Throws `StatusError` if the request is invalid, or the principal may read none of its keys. */
-export function keyListRequest(request: ScanPageRequest, principal: Principal): KeyListRequest {
+export function keyListRequest(
+  request: ScanPageRequest,
+  principal: Principal,
+  search: Search = {},
+): KeyListRequest {
   const { database = 0, prefix, limit = DEFAULT_SCAN_LIMIT, cursor } = request;
-  if (!isDatabase(database))
-    throw new StatusError(STATUS.BAD_REQUEST, `database must be ${DATABASE_RULE}`);
+  if (!isDatabase(database)) throw badRequest(`database must be ${DATABASE_RULE}`);
   if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_KEYS)
-    throw new StatusError(
-      STATUS.BAD_REQUEST,
-      `limit must be an integer from 1 to ${MAX_PAGE_KEYS}`,
-    );
-  const bytes = Buffer.from(prefix);
-  if (bytes.length > MAX_PREFIX_BYTES)
-    throw new StatusError(STATUS.BAD_REQUEST, `prefix must be at most ${MAX_PREFIX_BYTES} bytes`);
-  // As with SCAN, the cursor would reveal whether any key has the prefix.
+    throw badRequest(`limit must be an integer from 1 to ${MAX_PAGE_KEYS}`);
+  checkLength('prefix', prefix, MAX_PREFIX_BYTES);
+  checkLength('exclude', search.exclude, MAX_PREFIX_BYTES);
+  checkLength('match', search.match, MAX_PATTERN_BYTES);
+  const checked = { ...search, database, prefix, limit, cursor: cursor || undefined };
   const scope = readableKeys(principal);
-  if (principal instanceof ClientPrincipal && !scope.hasKeysUnder(storedKey(database, bytes))) {
+  if (!(principal instanceof ClientPrincipal)) return { ...checked, readable: scope.prefixes };
+  // As with SCAN, the cursor would reveal whether any key has the prefix.
+  if (!scope.hasKeysUnder(storedKey(database, Buffer.from(commonPrefixOf(checked))))) {
     principal.recordRefusal('role', 'scan');
     throw new StatusError(STATUS.FORBIDDEN);
   }
-  return { database, prefix, limit, cursor: cursor || undefined, readable: scope.prefixes };
+  return { ...checked, readable: scope.prefixes, maxWork: principal.privileges.maxWork };
 }

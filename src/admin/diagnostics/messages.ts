@@ -19,14 +19,36 @@ export interface DiagnosticRequest {
   readonly readable: readonly KeyPrefix[];
 }
 
-export interface KeyListRequest {
+/** Selects the keys that meet all of its conditions. */
+export interface KeyFilter {
   readonly database: number;
   readonly prefix: string;
+  /** A glob pattern for the whole name. */
+  readonly match?: string | undefined;
+  /** Leaves out the keys with this prefix. */
+  readonly exclude?: string | undefined;
+  /** Selects the keys whose kind has one of these `TYPE_…` values; 0 is a string. */
+  readonly types?: readonly number[] | undefined;
+  /** The prefixes of the keys that the caller may read. Without it, all. */
+  readonly readable?: readonly KeyPrefix[] | undefined;
+  /** The caller's budget of work. */
+  readonly maxWork?: number | undefined;
+}
+
+export interface KeyListRequest extends KeyFilter {
   readonly limit: number;
   /** Not validated yet. */
   readonly cursor: string | undefined;
-  /** The prefixes of the keys that the caller may read. */
-  readonly readable: readonly KeyPrefix[];
+  /** Adds the type, size and TTL of each key. */
+  readonly hasDetails?: boolean;
+}
+
+/** Its `limit` is that of the examples. */
+export interface PrefixRequest extends KeyListRequest {
+  /** One ASCII character, or empty to count all keys as leaves. */
+  readonly separator: string;
+  /** Estimates the totals from the first page of each node. */
+  readonly isSample: boolean;
 }
 
 /** The data that each server thread keeps for itself. */

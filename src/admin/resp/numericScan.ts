@@ -98,7 +98,7 @@ export class NumericScan {
     const next = start + (isLast ? cursorsOf([source]) : fromStoreCursor(BigInt(page.position)));
     return {
       keys: page.keys,
-      count: page.count ?? page.keys.length,
+      count: page.count,
       cursor: next === first + span ? 0 : next,
       isRestarted: !isCurrent && cursor !== 0,
     };

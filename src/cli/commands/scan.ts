@@ -1,5 +1,8 @@
 /** `orlop scan`: lists keys. */
 import type { Command } from 'commander';
+import { InputError } from '../../base/errors.js';
+import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
+import { literalPrefixOf } from '../../redis/datatypes/keyScan.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, waitForDrain } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
@@ -15,34 +18,63 @@ interface ScanFlags extends ConnectionFlags {
 const EXAMPLES = `
 Examples:
   orlop scan                                  every key, one per line
+  orlop scan 'user:*:cart'                    the keys that match a glob pattern
   orlop scan --prefix session: --count 20
   orlop scan --json | jq -r .key
 
 Every key that exists throughout the scan is printed; a key that moves may be printed twice.`;
 
 const PAGE_KEYS = 1_000;
+const PROGRESS_KEYS = 20_000;
 
-async function scan(flags: ScanFlags, shell: Shell): Promise<void> {
+/** Shows on a terminal how far a search has come, until `clear` makes room for other output. */
+function progressLine({ stderr }: Shell) {
+  let isShown = false;
+  return {
+    show(text: string): void {
+      isShown = stderr.isTTY === true;
+      if (isShown) stderr.write(`\r${text}`);
+    },
+    clear(): void {
+      if (isShown) stderr.write('\r\u001b[K');
+      isShown = false;
+    },
+  };
+}
+
+async function scan(glob: string | undefined, flags: ScanFlags, shell: Shell): Promise<void> {
   const limit = parseCountFlag(flags.count);
+  const pattern = glob === undefined ? undefined : Buffer.from(glob);
+  if (pattern !== undefined && pattern.length > MAX_PATTERN_BYTES)
+    throw new InputError(`the pattern must be at most ${MAX_PATTERN_BYTES} bytes`);
+  const prefix = flags.prefix ?? literalPrefixOf(pattern);
+  const pageSize = pattern === undefined ? Math.min(limit, PAGE_KEYS) : PAGE_KEYS;
   const isTerminal = shell.stdout.isTTY === true;
+  const progress = progressLine(shell);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
-    let printed = 0;
-    const pageSize = Math.min(limit, PAGE_KEYS);
-    for await (const key of client.scan({ prefix: flags.prefix, pageSize })) {
+    let [scanned, printed] = [0, 0];
+    for await (const key of client.scan({ prefix, pageSize })) {
+      scanned += 1;
+      if (pattern !== undefined && !matchesGlob(pattern, Buffer.from(key))) {
+        if (scanned % PROGRESS_KEYS === 0) progress.show(`${scanned} keys scanned`);
+        continue;
+      }
+      progress.clear();
       print(shell, flags.json ? jsonText({ key }) : isTerminal ? escapeControls(key) : key);
       await waitForDrain(shell);
       printed += 1;
       if (printed >= limit) break;
     }
     return EXIT.ok;
-  });
+  }).finally(progress.clear);
 }
 
 export function define(command: Command, shell: Shell): void {
   addDatabaseFlag(addConnectionFlags(command))
     .description('Lists keys in no particular order, without blocking other clients.')
+    .argument('[pattern]', 'only keys that match it: *, ?, [a-c] and \\, as in Redis')
     .option('--prefix <text>', 'only keys with this prefix')
     .option('--count <number>', 'stop after this many keys')
     .addHelpText('after', EXAMPLES)
-    .action((flags: ScanFlags) => scan(flags, shell));
+    .action((pattern: string | undefined, flags: ScanFlags) => scan(pattern, flags, shell));
 }

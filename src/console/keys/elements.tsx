@@ -1,36 +1,128 @@
-/** The elements of a hash, list, set or sorted set. */
-import type { CollectionPage, JsonBytes, JsonElement } from '../../protocol/collections.js';
-import { formatCount, printable } from '../format.js';
-import { Notice } from '../ui/states.tsx';
-import { type Column, Table } from '../ui/table.tsx';
+/** The elements of a hash, list, set or sorted set, a page at a time. */
+import { useCallback, useRef, useState } from 'react';
+import type { CollectionType } from '../../protocol/collections.js';
+import { useResource } from '../api/resource.js';
+import { formatCount } from '../format.js';
+import { textOf } from '../ui/form.tsx';
+import { Loaded, Placeholder } from '../ui/states.tsx';
+import { type Column, Pager, Table } from '../ui/table.tsx';
+import {
+  AddElement,
+  Bytes,
+  type CollectionProps,
+  ElementActions,
+  type ElementRow,
+} from './elementActions.tsx';
+import { type ElementPage, PAGE_ELEMENTS, type Position, readElements } from './keyApi.js';
 
-type Row = JsonElement & { readonly position: number };
-
-function show(bytes: JsonBytes = ''): string {
-  return printable(typeof bytes === 'string' ? bytes : `base64:${bytes.base64}`, 500);
-}
-
-const valueColumn = (title: string): Column<Row> => ({
+const valueColumn = (title: string): Column<ElementRow> => ({
   title,
   kind: 'wide',
-  cell: ({ value }) => show(value),
+  cell: ({ value }) => <Bytes bytes={value} />,
 });
 
-const COLUMNS: Readonly<Record<CollectionPage['type'], readonly Column<Row>[]>> = {
-  hash: [{ title: 'Field', kind: 'wide', cell: ({ field }) => show(field) }, valueColumn('Value')],
-  list: [{ title: 'Index', kind: 'number', cell: (row) => row.position }, valueColumn('Value')],
+const COLUMNS: Readonly<Record<CollectionType, readonly Column<ElementRow>[]>> = {
+  hash: [
+    { title: 'Field', kind: 'wide', cell: ({ field }) => <Bytes bytes={field} /> },
+    valueColumn('Value'),
+  ],
+  list: [{ title: 'Index', kind: 'number', cell: ({ index }) => index }, valueColumn('Value')],
   set: [valueColumn('Member')],
   zset: [valueColumn('Member'), { title: 'Score', kind: 'number', cell: ({ score }) => score }],
 };
 
-export function Elements({ page: { type, length, elements } }: { page: CollectionPage }) {
-  const rows = elements.map((element, position) => ({ ...element, position }));
+const FIND_LABELS: Readonly<Record<CollectionType, string>> = {
+  hash: 'Find a field',
+  list: 'Go to an index',
+  set: 'Find a member',
+  zset: 'Find a member',
+};
+
+function FindForm({ type, onFind }: { type: CollectionType; onFind: (at: Position) => void }) {
   return (
-    <>
-      {length > rows.length && (
-        <Notice tone="warn">Only the first {formatCount(rows.length)} elements are shown.</Notice>
-      )}
-      <Table label="elements" columns={COLUMNS[type]} rows={rows} />
-    </>
+    <form
+      className="row search"
+      onSubmit={(event) => {
+        event.preventDefault();
+        const text = textOf(new FormData(event.currentTarget), 'find');
+        onFind(type === 'list' || text === '' ? { offset: Number(text) } : { member: text });
+      }}
+    >
+      <input
+        type="search"
+        name="find"
+        aria-label={FIND_LABELS[type]}
+        placeholder={FIND_LABELS[type]}
+        pattern={type === 'list' ? '[0-9]{1,9}' : undefined}
+        autoComplete="off"
+        autoCapitalize="off"
+        spellCheck={false}
+      />
+      <button type="submit" className="button">
+        Find
+      </button>
+    </form>
+  );
+}
+
+interface ElementsProps extends CollectionProps {
+  /** Called in place of `onChanged` when the last element, and so the key, is removed. */
+  readonly onEmptied: () => void;
+}
+
+function Rows({ page, onEmptied, ...collection }: ElementsProps & { page: ElementPage }) {
+  const { position, version, length, elements } = page;
+  if (elements.length === 0) return <Placeholder title="No such element" />;
+  const offset = 'offset' in position ? position.offset : 0;
+  const rows = elements.map((element, at) => ({ ...element, index: offset + at, version }));
+  const onRemoved = length === 1 ? onEmptied : collection.onChanged;
+  const actions: Column<ElementRow> = {
+    title: 'Actions',
+    kind: 'actions',
+    cell: (row) => <ElementActions {...collection} row={row} onRemoved={onRemoved} />,
+  };
+  return <Table label="elements" columns={[...COLUMNS[page.type], actions]} rows={rows} />;
+}
+
+function ElementPager({ page, onMove }: { page: ElementPage; onMove: (at: Position) => void }) {
+  const { position, length, elements } = page;
+  if (!('offset' in position) || (position.offset === 0 && length <= PAGE_ELEMENTS)) return null;
+  const offset = Math.min(position.offset, length);
+  const end = offset + elements.length;
+  return (
+    <Pager
+      previous={offset > 0 && (() => onMove({ offset: Math.max(0, offset - PAGE_ELEMENTS) }))}
+      next={end < length && (() => onMove({ offset: end }))}
+    >
+      {end > offset ? `${formatCount(offset + 1)}–${formatCount(end)}` : 'None'} of{' '}
+      {formatCount(length)}
+    </Pager>
+  );
+}
+
+export function Elements(props: ElementsProps) {
+  const { type, item, onChanged } = props;
+  const [position, setPosition] = useState<Position>({ offset: 0 });
+  const resource = useResource(
+    useCallback((signal: AbortSignal) => readElements(item, position, signal), [item, position]),
+  );
+  // The last page stays until the next one has arrived, so that the buttons keep their places.
+  const last = useRef(resource.data);
+  last.current = resource.data ?? last.current;
+  return (
+    <div className="stack elements">
+      <div className="row">
+        <FindForm type={type} onFind={setPosition} />
+        <AddElement type={type} item={item} onChanged={onChanged} />
+      </div>
+      <Loaded resource={{ ...resource, data: last.current }}>
+        {(page) => (
+          <>
+            <Rows {...props} page={page} />
+            <ElementPager page={page} onMove={setPosition} />
+          </>
+        )}
+      </Loaded>
+    </div>
   );
 }

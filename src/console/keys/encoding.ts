@@ -1,4 +1,5 @@
 /** Converts keys and values between bytes and what the page shows. */
+import type { JsonBytes } from '../../protocol/collections.js';
 import type { JsonKey } from '../../protocol/diagnostics.js';
 
 /** A request's head is limited to 16 KiB, which the other headers share. */
@@ -36,6 +37,22 @@ export function decodeText(bytes: Uint8Array, isPrefix = false): string | undefi
   } catch {
     return undefined;
   }
+}
+
+/** The text of bytes that are UTF-8 without control characters other than white space. */
+export function readableText(bytes: Uint8Array, isPrefix = false): string | undefined {
+  const text = decodeText(bytes, isPrefix);
+  return text === undefined || /[^\P{Cc}\t\n\r]/u.test(text) ? undefined : text;
+}
+
+export function fromJsonBytes(bytes: JsonBytes): Uint8Array {
+  if (typeof bytes === 'string') return new TextEncoder().encode(bytes);
+  return Uint8Array.from(atob(bytes.base64), (char) => char.charCodeAt(0));
+}
+
+export function toJsonBytes(bytes: Uint8Array): JsonBytes {
+  const binary = (): string => Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
+  return decodeText(bytes) ?? { base64: btoa(binary()) };
 }
 
 export function toHex(bytes: Uint8Array): string {

@@ -1,6 +1,8 @@
 /** The dialogs that create, edit, expire and delete a key. */
 
 import { useId, useState } from 'react';
+import { parseDuration } from '../../base/durations.js';
+import { COLLECTION_TYPES } from '../../protocol/collections.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { route } from '../route.js';
@@ -9,8 +11,11 @@ import { Action } from '../ui/action.tsx';
 import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Icon } from '../ui/icon.tsx';
 import { Notice } from '../ui/states.tsx';
+import { ElementFields, elementOf } from './elementActions.tsx';
 import { decodeText, toHex } from './encoding.js';
 import {
+  type Address,
+  createCollection,
   createItem,
   type Draft,
   deleteItem,
@@ -35,7 +40,7 @@ function ValueFields({ draft, isFixed = false }: { draft: Draft; isFixed?: boole
       <input type="hidden" name="format" value={format} />
       <div className="field">
         <label htmlFor={id}>Value</label>
-        <textarea id={id} name="value" rows={9} spellCheck={false} defaultValue={draft.text} />
+        <textarea id={id} name="value" rows={7} spellCheck={false} defaultValue={draft.text} />
       </div>
     </>
   );
@@ -57,11 +62,36 @@ function TtlField() {
   );
 }
 
+const NEW_TYPES = ['string', ...COLLECTION_TYPES] as const;
+
+function NewValueFields() {
+  const [type, setType] = useState<(typeof NEW_TYPES)[number]>('string');
+  return (
+    <>
+      <Choice label="Type" options={NEW_TYPES} value={type} onChange={setType} />
+      <input type="hidden" name="type" value={type} />
+      {type === 'string' ? (
+        <ValueFields draft={{ format: 'Text', text: '' }} />
+      ) : (
+        <ElementFields key={type} type={type} />
+      )}
+    </>
+  );
+}
+
+function createFrom(at: Address, form: FormData): Promise<string> {
+  const ttl = textOf(form, 'ttl');
+  const type = COLLECTION_TYPES.find((candidate) => candidate === textOf(form, 'type'));
+  if (type === undefined) return createItem(at, draftOf(form), ttl);
+  const ttlMs = ttl === '' ? undefined : parseDuration(ttl);
+  return createCollection(at, { type, put: elementOf(type, form), ttl_ms: ttlMs });
+}
+
 export function CreateKey({ onCreated }: { onCreated: (key: string, session: string) => void }) {
   const { database } = useStore(route);
   const create = async (form: FormData): Promise<string> => {
     const key = textOf(form, 'key');
-    onCreated(key, await createItem({ key, database }, draftOf(form), textOf(form, 'ttl')));
+    onCreated(key, await createFrom({ key, database }, form));
     return 'Key created.';
   };
   return (
@@ -78,14 +108,13 @@ export function CreateKey({ onCreated }: { onCreated: (key: string, session: str
       run={create}
     >
       <Field label="Key" name="key" required />
-      <ValueFields draft={{ format: 'Text', text: '' }} />
+      <NewValueFields />
       <TtlField />
     </Action>
   );
 }
 
-function editProblem({ isTruncated, type, format, collection }: Item): string | undefined {
-  if (collection !== undefined) return 'Collections are edited with a Redis client.';
+function editProblem({ isTruncated, type, format }: Item): string | undefined {
   if (isTruncated) return `Values above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`;
   if (type === 'tagged') return 'Tagged entries are written with the client library.';
   if (type === 'siblings') return 'Siblings are resolved with a client library or the HTTP API.';

@@ -1,15 +1,19 @@
 /** Reads and writes keys over the HTTP API. */
-import { COLLECTION_TYPES, type CollectionPage } from '../../protocol/collections.js';
-import type { JsonKey, KeyMeta, KeyPage } from '../../protocol/diagnostics.js';
+import {
+  COLLECTION_TYPES,
+  type CollectionEdit,
+  type CollectionPage,
+  type CollectionType,
+} from '../../protocol/collections.js';
+import type { JsonKey, KeyMeta } from '../../protocol/diagnostics.js';
 import { ApiError, type RequestOptions, request, requestJson } from '../api/http.js';
-import { keyUrl, parseHex } from './encoding.js';
+import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
 
 /** The most that is read of a value. */
 export const MAX_VALUE_BYTES = 64 * 1024;
-const MAX_ELEMENTS = 1000;
-const PAGE_KEYS = 50;
-/** Bounds the work of one search for a rare prefix. The user can continue with the next page. */
-const MAX_SCANS_PER_PAGE = 50;
+export const PAGE_ELEMENTS = 25;
+/** Looking at a key must change neither the hit ratio nor the order of eviction. */
+const INSPECT = { inspect: 'true' };
 
 export const FORMATS = ['Text', 'JSON', 'Hex'] as const;
 export type Format = (typeof FORMATS)[number];
@@ -28,32 +32,13 @@ export interface Address {
   readonly database?: number;
 }
 
-function queryOf(database: number, parameters: Record<string, string>): URLSearchParams {
+export function queryOf(database: number, parameters: Record<string, string>): URLSearchParams {
   return new URLSearchParams({ ...parameters, ...(database !== 0 && { database: `${database}` }) });
 }
 
 function urlOf(resource: Parameters<typeof keyUrl>[0], address: Address, parameters = {}): string {
   const query = queryOf(address.database ?? 0, parameters);
   return keyUrl(resource, address.key) + (query.size === 0 ? '' : `?${query}`);
-}
-
-export async function scanKeys(
-  database: number,
-  prefix: string,
-  start: string | null,
-  signal: AbortSignal,
-): Promise<KeyPage> {
-  const keys = new Map<string, JsonKey>();
-  let cursor = start;
-  for (let scans = 0; scans < MAX_SCANS_PER_PAGE && keys.size < PAGE_KEYS; scans++) {
-    const query = queryOf(database, { limit: `${PAGE_KEYS}`, ...(cursor && { cursor }) });
-    const path = `/v1/keys?prefix=${encodeURIComponent(prefix)}&${query}`;
-    const page = await requestJson<KeyPage>(path, { signal });
-    for (const key of page.keys) keys.set(identityOf(key), key);
-    cursor = page.cursor;
-    if (cursor === null) break;
-  }
-  return { keys: [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1)), cursor };
 }
 
 /** Unlike `key`, this differs for any two keys. */
@@ -66,20 +51,50 @@ export interface Item extends KeyMeta, Address {
   readonly format: Format;
   /** Set for protobuf and custom values: an edit must keep their encoding and type name. */
   readonly fixedContentType?: string | undefined;
-  /** Set for a collection, whose `value` is empty. */
-  readonly collection?: CollectionPage;
+  /** The read-your-writes token that the item was read with. */
+  readonly session?: string | undefined;
 }
 
+/** The `value` of a collection is empty. */
+export const collectionTypeOf = ({ type }: KeyMeta): CollectionType | undefined =>
+  COLLECTION_TYPES.find((candidate) => candidate === type);
+
 /** An edit or a deletion must name the version that the user saw. */
-const versionOf = ({ headers }: Response, meta: KeyMeta): string =>
-  /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? meta.version;
+const versionOf = ({ headers }: Response, { version }: KeyMeta): string =>
+  /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? version;
 
 const NO_VALUE = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
 
-async function readCollection(at: Address, meta: KeyMeta, options: RequestOptions): Promise<Item> {
-  const response = await request(urlOf('collections', at, { limit: `${MAX_ELEMENTS}` }), options);
-  const collection = (await response.json()) as CollectionPage;
-  return { ...meta, ...NO_VALUE, ...at, collection, version: versionOf(response, meta) };
+function readOptions(session: string | undefined, signal: AbortSignal): RequestOptions {
+  return { signal, headers: session ? { 'orlop-session': session } : {} };
+}
+
+/** Where a page of elements starts, or the one field or member to find. */
+export type Position = { readonly offset: number } | { readonly member: string };
+
+export interface ElementPage extends CollectionPage {
+  readonly position: Position;
+  readonly version: string;
+}
+
+export async function readElements(
+  item: Item,
+  position: Position,
+  signal: AbortSignal,
+): Promise<ElementPage> {
+  const url = urlOf('collections', item, { ...position, ...INSPECT, limit: PAGE_ELEMENTS });
+  const response = await request(url, readOptions(item.session, signal));
+  const page = (await response.json()) as CollectionPage;
+  return { ...page, position, version: versionOf(response, item) };
+}
+
+/** Redis clients store all values as bytes, so the content decides where the encoding does not. */
+function formatOf(contentType: string, content: Pick<Item, 'value' | 'isTruncated'>): Format {
+  const stated = FORMATS.find((format) => contentType.startsWith(CONTENT_TYPES[format]));
+  if (stated === undefined || stated === 'JSON') return stated ?? 'Hex';
+  const text = readableText(content.value, content.isTruncated);
+  if (text === undefined) return stated;
+  return /^\s*[[{]/.test(text) && indentJson(text) !== undefined ? 'JSON' : 'Text';
 }
 
 async function readPrefix({ body }: Response): Promise<Pick<Item, 'value' | 'isTruncated'>> {
@@ -102,20 +117,19 @@ export async function readItem(
   session: string | undefined,
   signal: AbortSignal,
 ): Promise<Item | null> {
-  const options = { signal, headers: session ? { 'orlop-session': session } : {} };
+  const options = readOptions(session, signal);
   try {
     const meta = await requestJson<KeyMeta>(urlOf('meta', at), options);
-    if (COLLECTION_TYPES.some((type) => type === meta.type))
-      return await readCollection(at, meta, options);
-    if (meta.type === 'tagged') return { ...meta, ...NO_VALUE, ...at };
+    if (collectionTypeOf(meta) !== undefined) return { ...meta, ...NO_VALUE, ...at, session };
     const isSiblings = meta.type === 'siblings';
-    const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', at), options);
+    const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT), options);
     const type = response.headers.get('content-type') ?? '';
+    const content = await readPrefix(response);
     return {
       ...meta,
-      ...(await readPrefix(response)),
+      ...content,
       ...at,
-      format: FORMATS.find((format) => type.startsWith(CONTENT_TYPES[format])) ?? 'Hex',
+      format: formatOf(type, content),
       fixedContentType: HAS_TYPE_NAME.test(type) ? type : undefined,
       version: versionOf(response, meta),
     };
@@ -153,11 +167,20 @@ function putOptions(
 
 const withTtl = (at: Address, ttl: string): string => urlOf('keys', at, ttl === '' ? {} : { ttl });
 
-const ifUnchanged = ({ version }: Item): Record<string, string> => ({ 'if-match': `"${version}"` });
+export const ifUnchanged = ({ version }: { version: string }): Record<string, string> => ({
+  'if-match': `"${version}"`,
+});
+const IF_ABSENT = { 'if-none-match': '*' };
+const EXISTS = 'This key exists already.';
 
 export function createItem(at: Address, draft: Draft, ttl: string): Promise<string> {
-  const options = putOptions(draft, { 'if-none-match': '*' });
-  return write(withTtl(at, ttl), options, 'This key exists already.');
+  return write(withTtl(at, ttl), putOptions(draft, IF_ABSENT), EXISTS);
+}
+
+/** Bytes that are shown as text stay bytes, so that clients read the same type as before. */
+function keptContentType({ type, format }: Item, draft: Draft): string | undefined {
+  if (draft.format !== format) return undefined;
+  return type === 'bytes' ? CONTENT_TYPES.Hex : type === 'text' ? CONTENT_TYPES.Text : undefined;
 }
 
 /** Keeps the expiry time, which a PUT would remove. */
@@ -166,7 +189,8 @@ export async function updateItem(item: Item, draft: Draft): Promise<string> {
   // A replica that is behind would report the TTL of an earlier version.
   const { ttl_ms: ttlMs } = current.version === item.version ? current : item;
   const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
-  return write(withTtl(item, ttl), putOptions(draft, ifUnchanged(item), item.fixedContentType));
+  const type = item.fixedContentType ?? keptContentType(item, draft);
+  return write(withTtl(item, ttl), putOptions(draft, ifUnchanged(item), type));
 }
 
 export function expireItem(item: Item, ttl: string): Promise<string> {
@@ -175,4 +199,42 @@ export function expireItem(item: Item, ttl: string): Promise<string> {
 
 export function deleteItem(item: Item): Promise<string> {
   return write(urlOf('keys', item), { method: 'DELETE', headers: ifUnchanged(item) });
+}
+
+function postOptions(body: object, headers: Record<string, string> = {}): RequestOptions {
+  const type = { 'content-type': 'application/json' };
+  return { method: 'POST', headers: { ...headers, ...type }, body: JSON.stringify(body) };
+}
+
+export function createCollection(at: Address, edit: CollectionEdit): Promise<string> {
+  return write(urlOf('collections', at), postOptions(edit, IF_ABSENT), EXISTS);
+}
+
+export function editCollection(
+  at: Address,
+  edit: CollectionEdit,
+  condition?: Record<string, string>,
+): Promise<string> {
+  return write(urlOf('collections', at), postOptions(edit, condition));
+}
+
+export interface Deletion {
+  readonly deleted: number;
+  /** Why each key that may still exist was not deleted. */
+  readonly failures: readonly string[];
+  readonly session: string;
+}
+
+/** Deletes up to 1000 keys, including those that no URL can name. */
+export async function deleteKeys(database: number, keys: readonly JsonKey[]): Promise<Deletion> {
+  const items = keys.map(({ key, key_base64 }) => (key_base64 ? { key_base64 } : { key }));
+  const options = postOptions({ items }, { 'orlop-session': 'new' });
+  const response = await request(`/v1/batch/delete?${queryOf(database, {})}`, options);
+  const { results } = (await response.json()) as { results: { code: string; detail?: string }[] };
+  const failed = results.filter(({ code }) => code !== 'OK' && code !== 'NOT_FOUND');
+  return {
+    deleted: results.filter(({ code }) => code === 'OK').length,
+    failures: failed.map(({ code, detail }) => detail ?? code),
+    session: response.headers.get('orlop-session') ?? '',
+  };
 }

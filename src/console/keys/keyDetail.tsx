@@ -1,4 +1,4 @@
-import { useCallback, useMemo, useState } from 'react';
+import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { useResource } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
 import { route } from '../route.js';
@@ -11,7 +11,16 @@ import { Loaded, Notice, Placeholder } from '../ui/states.tsx';
 import { Elements } from './elements.tsx';
 import { hexDump, indentJson } from './encoding.js';
 import { DeleteKey, EditKey, ExpireKey } from './keyActions.tsx';
-import { FORMATS, type Format, type Item, MAX_VALUE_BYTES, readItem } from './keyApi.js';
+import {
+  collectionTypeOf,
+  FORMATS,
+  type Format,
+  type Item,
+  MAX_VALUE_BYTES,
+  readItem,
+} from './keyApi.js';
+import { typeLabelOf } from './keyRow.tsx';
+import { EntryTags } from './tags.tsx';
 
 function render({ value, isTruncated }: Item, format: Format): string | undefined {
   if (format === 'Hex') return hexDump(value);
@@ -42,21 +51,10 @@ function Value({ item }: { item: Item }) {
   );
 }
 
-function Content({ item }: { readonly item: Item }) {
-  if (item.collection) return <Elements page={item.collection} />;
-  if (item.type !== 'tagged') return <Value item={item} />;
-  return (
-    <Placeholder title="This entry has tags">
-      It may have been invalidated. Read it with the client library or orlop get, which check them.
-    </Placeholder>
-  );
-}
-
 function factsOf(item: Item): Record<string, string> {
   return {
-    Type: item.type_name === undefined ? item.type : `${item.type} ${item.type_name}`,
-    ...(item.collection && { Elements: formatCount(item.collection.length) }),
-    ...(item.tags && { Tags: printable(item.tags.join(', '), 500) }),
+    Type: [typeLabelOf(item.type), item.type_name].filter(Boolean).join(' '),
+    ...(item.length !== undefined && { Elements: formatCount(item.length) }),
     Size: formatBytes(item.bytes),
     Expires: item.ttl_ms === null ? 'never' : `in ${formatDuration(item.ttl_ms)}`,
     Slot: `${item.slot}`,
@@ -69,31 +67,41 @@ interface KeyDetailProps {
   readonly name: string;
   /** The read-your-writes token of the write that created the key. */
   readonly session: string | undefined;
+  /** Gets null if the key does not exist. */
+  readonly onLoaded: (key: string, item: Item | null) => void;
   readonly onDeleted: () => void;
 }
 
-export function KeyDetail({ name, session, onDeleted }: KeyDetailProps) {
+export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps) {
   const { database } = useStore(route);
-  // A new object loads the key again, even with the same token.
-  const [lastWrite, setLastWrite] = useState({ session });
+  const token = useRef(session);
   const resource = useResource(
     useCallback(
-      (signal: AbortSignal) => readItem({ key: name, database }, lastWrite.session, signal),
-      [name, database, lastWrite],
+      (signal: AbortSignal) => readItem({ key: name, database }, token.current, signal),
+      [name, database],
     ),
   );
-  const onChanged = (token: string): void => setLastWrite({ session: token });
   const { data } = resource;
+  useEffect(() => (data === undefined ? undefined : onLoaded(name, data)), [name, data, onLoaded]);
+  const reload = (next?: string): void => {
+    token.current = next;
+    resource.reload();
+  };
+  const content = (item: Item) => {
+    const type = collectionTypeOf(item);
+    if (type === undefined) return <Value key={item.version} item={item} />;
+    return <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />;
+  };
   return (
     <>
       <header className="heading">
         <h2 className="key">{printable(name, 500)}</h2>
         <div className="row">
-          <Button label="Reload the key" onClick={() => setLastWrite({ session: undefined })}>
+          <Button label="Reload the key" onClick={() => reload()}>
             <Icon name="refresh" />
           </Button>
-          {data && <EditKey item={data} onChanged={onChanged} />}
-          {data && <ExpireKey item={data} onChanged={onChanged} />}
+          {data && !collectionTypeOf(data) && <EditKey item={data} onChanged={reload} />}
+          {data && <ExpireKey item={data} onChanged={reload} />}
           {data && <DeleteKey item={data} onDeleted={onDeleted} />}
         </div>
       </header>
@@ -104,7 +112,8 @@ export function KeyDetail({ name, session, onDeleted }: KeyDetailProps) {
           ) : (
             <>
               <Facts facts={factsOf(item)} />
-              <Content item={item} />
+              <EntryTags item={item} onChanged={reload} />
+              {content(item)}
             </>
           )
         }

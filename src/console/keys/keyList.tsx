@@ -1,67 +1,40 @@
-/** One page of the keys with a prefix. */
+/** The keys that match a search, a hundred at a time. */
 
-import { useCallback, useState } from 'react';
-import type { JsonKey } from '../../protocol/diagnostics.js';
-import { useResource } from '../api/resource.js';
-import { plural, printable } from '../format.js';
-import { route } from '../route.js';
-import { useStore } from '../store.js';
-import { Loaded, Placeholder } from '../ui/states.tsx';
-import { Pager } from '../ui/table.tsx';
-import { identityOf, scanKeys } from './keyApi.js';
+import { type ReactNode, useContext } from 'react';
+import type { DescribedKey } from '../../protocol/diagnostics.js';
+import { plural } from '../format.js';
+import { Placeholder } from '../ui/states.tsx';
+import { identityOf } from './keyApi.js';
+import { byName, SelectionContext } from './keyRow.tsx';
+import { type DescribedPage, listKeys, type Search, useScan } from './scan.js';
+import { ScanStatus } from './scanStatus.tsx';
+
+const PAGE_KEYS = 100;
 
 interface KeyListProps {
-  readonly prefix: string;
-  readonly selected: JsonKey | undefined;
-  /** The identities of keys that were deleted after the scan. */
-  readonly deleted: readonly string[];
-  readonly onSelect: (key: JsonKey) => void;
+  readonly search: Search;
+  readonly noun: 'key' | 'tag';
+  readonly row: (key: DescribedKey) => ReactNode;
 }
 
-export function KeyList({ prefix, selected, deleted, onSelect }: KeyListProps) {
-  const { database } = useStore(route);
-  // The cursors that lead to this page, because a scan cannot go backward.
-  const [cursors, setCursors] = useState<readonly string[]>([]);
-  const start = cursors.at(-1) ?? null;
-  const page = useResource(
-    useCallback(
-      (signal: AbortSignal) => scanKeys(database, prefix, start, signal),
-      [database, prefix, start],
-    ),
-  );
-  const keys = page.data?.keys.filter((key) => !deleted.includes(identityOf(key))) ?? [];
-  const next = page.data?.cursor ?? null;
-  const list = (
-    <ul className="key-list">
-      {keys.map((key) => (
-        <li key={identityOf(key)}>
-          <button
-            type="button"
-            aria-current={selected && identityOf(selected) === identityOf(key)}
-            onClick={() => onSelect(key)}
-          >
-            {printable(key.key)}
-          </button>
-        </li>
-      ))}
-    </ul>
-  );
-  const empty =
-    next === null ? (
-      <Placeholder title={start === null ? 'No keys found' : 'No further keys'} />
-    ) : (
-      <Placeholder title="No match so far">Next continues the search.</Placeholder>
-    );
+export function KeyList({ search, noun, row }: KeyListProps) {
+  const { updates } = useContext(SelectionContext);
+  const scan = useScan<DescribedPage, readonly DescribedKey[]>({
+    initial: [],
+    fetch: (cursor, signal) => listKeys(search, PAGE_KEYS, cursor, signal),
+    add: (keys, page) => [...keys, ...page.keys].sort(byName),
+    // A page may fall short of its limit by a few keys.
+    isEnough: (keys, before) => keys.length - before.length >= PAGE_KEYS / 2,
+  });
+  const keys = scan.result.filter((key) => updates.get(identityOf(key)) !== null);
+  const emptyTitle = scan.cursor === null ? `No ${noun}s found` : 'No match so far';
   return (
     <>
-      <Loaded resource={page}>{() => (keys.length > 0 ? list : empty)}</Loaded>
-      <Pager
-        previous={start !== null && (() => setCursors(cursors.slice(0, -1)))}
-        next={next !== null && (() => setCursors([...cursors, next]))}
-      >
-        Page {cursors.length + 1}
-        {page.data && `, ${plural(keys.length, 'key')}`}
-      </Pager>
+      {keys.length > 0 && <ul className="key-list">{keys.map(row)}</ul>}
+      {keys.length === 0 && scan.progress > 0 && <Placeholder title={emptyTitle} />}
+      <ScanStatus scan={scan} resumeLabel="Load more">
+        {plural(keys.length, noun)}
+      </ScanStatus>
     </>
   );
 }

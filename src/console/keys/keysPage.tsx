@@ -1,55 +1,23 @@
-import { useEffect, useRef, useState } from 'react';
+import { type Ref, useCallback, useEffect, useImperativeHandle, useRef, useState } from 'react';
 import { DATABASE_NUMBERS } from '../../base/databases.js';
 import type { JsonKey } from '../../protocol/diagnostics.js';
 import { printable } from '../format.js';
 import { keyLink, route } from '../route.js';
 import { useStore } from '../store.js';
-import { Button } from '../ui/button.tsx';
 import { PageHeader } from '../ui/layout.tsx';
 import { Permitted, Placeholder } from '../ui/states.tsx';
 import { addressProblem } from './encoding.js';
 import { CreateKey } from './keyActions.tsx';
-import { identityOf } from './keyApi.js';
+import { type Item, identityOf } from './keyApi.js';
 import { KeyDetail } from './keyDetail.tsx';
-import { KeyList } from './keyList.tsx';
+import { SelectionContext, type Updates } from './keyRow.tsx';
+import { SearchPanel } from './searchPanel.tsx';
 
 type Selection = JsonKey & { readonly session?: string };
 
-function SearchForm(props: { onSearch: (prefix: string) => void; onOpen: (key: string) => void }) {
-  const [text, setText] = useState('');
-  return (
-    <form
-      className="row search"
-      onSubmit={(event) => {
-        event.preventDefault();
-        props.onSearch(text);
-      }}
-    >
-      <input
-        type="search"
-        aria-label="Key prefix"
-        placeholder="Prefix, such as user:"
-        autoCapitalize="off"
-        spellCheck={false}
-        value={text}
-        onChange={(event) => setText(event.target.value)}
-      />
-      <button type="submit" className="button">
-        Search
-      </button>
-      <Button
-        label="Open exactly this key"
-        disabledReason={text === '' ? 'Type a whole key to open it without a search.' : undefined}
-        onClick={() => props.onOpen(text)}
-      >
-        Open
-      </Button>
-    </form>
-  );
-}
-
 function SelectedKey(props: {
   selected: Selection | undefined;
+  onLoaded: (key: string, item: Item | null) => void;
   onDeleted: (key: JsonKey) => void;
 }) {
   const { selected } = props;
@@ -60,7 +28,13 @@ function SelectedKey(props: {
   if (problem === undefined) {
     const onDeleted = (): void => props.onDeleted(selected);
     return (
-      <KeyDetail key={`${session} ${key}`} name={key} session={session} onDeleted={onDeleted} />
+      <KeyDetail
+        key={`${session} ${key}`}
+        name={key}
+        session={session}
+        onLoaded={props.onLoaded}
+        onDeleted={onDeleted}
+      />
     );
   }
   return (
@@ -104,57 +78,68 @@ function DatabaseSelect({ database }: { database: number }) {
   );
 }
 
-export function KeysPage() {
-  const { database } = useStore(route);
+type ShowCreated = (key: string, session: string) => void;
+
+function Browser({ database, ref }: { database: number; ref: Ref<ShowCreated> }) {
   const [selected, select] = useSelection();
-  const [search, setSearch] = useState({ prefix: '', serial: 0 });
-  const [deleted, setDeleted] = useState<readonly string[]>([]);
+  const [serial, setSerial] = useState(0);
+  const [updates, setUpdates] = useState<Updates>(new Map());
   const detail = useRef<HTMLElement>(null);
   useEffect(() => {
     // Saves tabbing through the list, and scrolls to the value on a narrow screen.
     if (selected !== undefined) detail.current?.focus();
   }, [selected]);
-  const onSearch = (prefix: string): void => {
-    setDeleted([]);
-    setSearch({ prefix, serial: search.serial + 1 });
+  const update = useCallback((key: JsonKey, item: Item | null): void => {
+    const figures = item && { bytes: item.bytes, ttl_ms: item.ttl_ms };
+    setUpdates((known) => new Map(known).set(identityOf(key), figures));
+  }, []);
+  const onLoaded = useCallback((key: string, item: Item | null) => update({ key }, item), [update]);
+  const refresh = (): void => {
+    setUpdates(new Map());
+    setSerial((last) => last + 1);
   };
-  const onCreated = (key: string, session: string): void => {
+  useImperativeHandle(ref, () => (key, session) => {
     select({ key, session });
-    onSearch(search.prefix);
-  };
+    refresh();
+  });
   const onDeleted = (key: JsonKey): void => {
-    setDeleted([...deleted, identityOf(key)]);
+    update(key, null);
     select();
   };
   return (
-    <>
-      <PageHeader
-        title="Keys"
-        subtitle="The cache of the whole cluster"
-        actions={
-          <>
-            <DatabaseSelect database={database} />
-            <CreateKey onCreated={onCreated} />
-          </>
-        }
-      />
+    <SelectionContext value={{ selected, select, updates }}>
       <Permitted path="/v1/keys">
-        <div className="split" key={database}>
-          <section className="card stack" aria-label="Search">
-            <SearchForm onSearch={onSearch} onOpen={(key) => select({ key })} />
-            <KeyList
-              key={search.serial}
-              prefix={search.prefix}
-              selected={selected}
-              deleted={deleted}
-              onSelect={select}
-            />
-          </section>
+        <div className="split browser">
+          <SearchPanel
+            database={database}
+            serial={serial}
+            onRefresh={refresh}
+            onOpen={(key) => select({ key })}
+            onDeleted={onDeleted}
+            onBulkDeleted={() => select()}
+          />
           <section ref={detail} className="card stack" aria-label="Selected key" tabIndex={-1}>
-            <SelectedKey selected={selected} onDeleted={onDeleted} />
+            <SelectedKey selected={selected} onLoaded={onLoaded} onDeleted={onDeleted} />
           </section>
         </div>
       </Permitted>
+    </SelectionContext>
+  );
+}
+
+export function KeysPage() {
+  const { database } = useStore(route);
+  const showCreated = useRef<ShowCreated>(null);
+  const actions = (
+    <>
+      <DatabaseSelect database={database} />
+      <CreateKey onCreated={(key, session) => showCreated.current?.(key, session)} />
+    </>
+  );
+  return (
+    <>
+      <PageHeader title="Keys" subtitle="The cache of the whole cluster" actions={actions} />
+      <Browser key={database} database={database} ref={showCreated} />
     </>
   );
 }

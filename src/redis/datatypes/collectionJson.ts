@@ -22,18 +22,11 @@ function readElement(type: CollectionType, cursor: Cursor): JsonElement {
   return type === 'hash' ? { field: value, value: jsonBytes(cursor.advance()) } : { value };
 }
 
-/** At most `limit` elements from position `offset`. Throws `ReplyError` if `value` is corrupt. */
-export function collectionPage(
-  type: CollectionType,
-  value: Uint8Array,
-  offset = 0,
-  limit = Infinity,
-): CollectionPage {
+/** All elements of a packed value. Throws `ReplyError` if it is corrupt. */
+export function collectionPage(type: CollectionType, value: Uint8Array): CollectionPage {
   const packed = asBuffer(value);
   const cursor = type === 'zset' ? new EntryCursor(packed) : new Cursor(packed);
-  const stride = type === 'hash' ? 2 : 1;
-  cursor.seek(offset * stride - 1);
   const elements: JsonElement[] = [];
-  while (elements.length < limit && cursor.next()) elements.push(readElement(type, cursor));
-  return { type, length: Math.floor(cursor.count / stride), elements };
+  while (cursor.next()) elements.push(readElement(type, cursor));
+  return { type, length: elements.length, elements };
 }

@@ -18,7 +18,12 @@ import { statusOf } from '../../protocol/status.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 import { readAuthorizedBody } from './authorizedBody.js';
-import { parseDiagnosticRequest, parseKeyList, parseScope } from './diagnosticRoutes.js';
+import {
+  parseDiagnosticRequest,
+  parseKeyList,
+  parsePrefixRequest,
+  parseScope,
+} from './diagnosticRoutes.js';
 import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { errorReply, jsonReply, statusReply } from './replies.js';
@@ -73,6 +78,7 @@ export class AdminRoutes {
       return null;
     }),
     scanKeys: this.#get('scanKeys', parseKeyList),
+    countKeys: this.#get('countKeys', parsePrefixRequest),
     getHistory: this.#diagnostic('history'),
     getHotKeys: this.#diagnostic('hotkeys'),
     getBigKeys: this.#diagnostic('bigkeys'),

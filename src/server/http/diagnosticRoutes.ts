@@ -1,21 +1,24 @@
-/** The queries of `/v1/keys`, `/v1/diagnostics/…` and `/metrics`, and the body of `/v1/whoami`. */
+/** The queries of the key scans, `/v1/diagnostics/…` and `/metrics`; the body of `/v1/whoami`. */
 
 import { keyListRequest } from '../../admin/diagnostics/keyListRequest.js';
 import {
   type DiagnosticRequest,
   type KeyListRequest,
+  type PrefixRequest,
   STANDALONE,
 } from '../../admin/diagnostics/messages.js';
 import { VERSION } from '../../base/version.js';
 import type { WhoAmI } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
 import { HTTP_ROUTES } from '../../protocol/httpRoutes.js';
+import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
 import type { Reply } from './exchange.js';
+import { flagOf } from './flagParameter.js';
 import { jsonReply } from './replies.js';
 
 const badRequest = (message: string): StatusError => new StatusError(STATUS.BAD_REQUEST, message);
@@ -41,16 +44,47 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
   return jsonReply(200, body);
 }
 
-export function parseKeyList(text: string, principal: Principal): KeyListRequest {
-  const query = parseQuery(text, ['prefix', 'limit', 'cursor', 'database']);
+const SCAN_PARAMETERS = ['prefix', 'match', 'exclude', 'type', 'limit', 'cursor', 'database'];
+
+function parseFlag(query: URLSearchParams, name: string): boolean {
+  const flag = flagOf(query, name);
+  if (flag === undefined) throw badRequest(`${name} must be true or false`);
+  return flag;
+}
+
+function parseTypes(name: string | null): number[] | undefined {
+  if (name === null) return undefined;
+  const type = KEY_TYPES.find((candidate) => candidate === name);
+  if (type === undefined) throw badRequest(`type must be one of: ${KEY_TYPES.join(', ')}`);
+  return [kindOfKeyType(type)];
+}
+
+function parseScan(query: URLSearchParams, principal: Principal): KeyListRequest {
   const prefix = query.get('prefix') ?? '';
   const cursor = query.get('cursor') ?? '';
   const digits = query.get('limit');
   const limit = digits === null ? undefined : /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
-  return keyListRequest(
-    { database: parseDatabaseParameter(text), prefix, limit, cursor },
-    principal,
-  );
+  const database = parseDatabaseParameter(query.toString());
+  return keyListRequest({ database, prefix, limit, cursor }, principal, {
+    match: query.get('match') || undefined,
+    exclude: query.get('exclude') || undefined,
+    types: parseTypes(query.get('type')),
+  });
+}
+
+export function parseKeyList(text: string, principal: Principal): KeyListRequest {
+  const query = parseQuery(text, [...SCAN_PARAMETERS, 'details']);
+  return { ...parseScan(query, principal), hasDetails: parseFlag(query, 'details') };
+}
+
+export function parsePrefixRequest(text: string, principal: Principal): PrefixRequest {
+  const query = parseQuery(text, [...SCAN_PARAMETERS, 'separator', 'sample']);
+  const separator = query.get('separator') ?? ':';
+  if (!/^[ -~]?$/.test(separator))
+    throw badRequest('separator must be one ASCII character, or empty');
+  const isSample = parseFlag(query, 'sample');
+  if (isSample && query.get('cursor')) throw badRequest('a sample has no cursor');
+  return { ...parseScan(query, principal), hasDetails: true, separator, isSample };
 }
 
 export function parseDiagnosticRequest(

@@ -1,6 +1,7 @@
 /**
- * The routes for keys that take a JSON body: batches, counters, clear and transactions. A thread
- * loads this file, and zod with it, on the first such request; `keyRoutes.ts` reads the body.
+ * The routes for keys that take a JSON body: batches, counters, collections, clear and
+ * transactions. A thread loads this file, and zod with it, on the first such request;
+ * `keyRoutes.ts` reads the body.
  */
 
 import type { z } from 'zod';
@@ -19,6 +20,7 @@ import type { Principal } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';
 import { type Operation, requestOf, resultOf } from '../operations/operations.js';
 import { type BatchItem, batchResultText, operationOf } from './batchJson.js';
+import { collectionEditReply, collectionEditRequest } from './collectionEdit.js';
 import type { HttpExchange, Reply } from './exchange.js';
 import { parseBody } from './jsonBody.js';
 import { codeReply, jsonReply, jsonTextReply, statusReply } from './replies.js';
@@ -27,6 +29,7 @@ import {
   BatchGetRequest,
   BatchSetRequest,
   ClearRequest,
+  CollectionEditRequest,
   IncrementRequest,
 } from './requestSchemas.js';
 import { parseTransaction, transactionResultText } from './transactionJson.js';
@@ -97,6 +100,11 @@ function increment({ key, body, execute }: JsonCall): void {
   });
 }
 
+function editCollection({ key, body, exchange, execute }: JsonCall): void {
+  const edit = parseBody(CollectionEditRequest, body);
+  execute(collectionEditRequest(key, edit, exchange.headers), collectionEditReply);
+}
+
 function clear({ body, database, execute }: JsonCall): void {
   const { all } = parseBody(ClearRequest, body);
   if (all && database) throw new InvalidArgumentError('give either a database or "all"');
@@ -119,6 +127,7 @@ const HANDLERS = {
   batchSet: (call) => batch(call, 'set', BatchSetRequest),
   batchDelete: (call) => batch(call, 'delete', BatchDeleteRequest),
   increment,
+  editCollection,
   clear,
   transact,
 } satisfies Partial<Record<RouteId, (call: JsonCall) => void>>;

@@ -1,14 +1,26 @@
-/** The reply to `GET /v1/meta/{key}`. */
+/** `GET /v1/meta/{key}`. Its requests are inspections, so they are no access to the key. */
 
 import { STANDALONE } from '../../admin/diagnostics/messages.js';
+import { databaseOf } from '../../base/databases.js';
 import { slotOf } from '../../base/slot.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { KeyMeta } from '../../protocol/diagnostics.js';
+import { decodeElementsResult } from '../../protocol/elements.js';
+import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { decodeTaggedEntry } from '../../protocol/taggedEntry.js';
-import { typedValueOf } from '../../protocol/typedValue.js';
-import { TYPE_SIBLINGS, TYPE_TAGGED } from '../../protocol/wire.js';
+import { AnyTypeRead } from '../../protocol/storedItems.js';
+import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
+import { readText } from '../../protocol/text.js';
+import { type StoredValue, typedValueOf } from '../../protocol/typedValue.js';
+import {
+  ENCODING_RAW,
+  FLAG_INSPECT,
+  FLAG_WITH_META,
+  OP_GET,
+  TYPE_SIBLINGS,
+  TYPE_TAGGED,
+} from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
 import { codeReply, jsonReply } from './replies.js';
@@ -18,21 +30,90 @@ const TYPE_NAMES: Readonly<Record<number, KeyMeta['type']>> = {
   [TYPE_TAGGED]: 'tagged',
 };
 
-/** `response` is that of a GET with the value and its metadata. */
-export function metaReply(key: Uint8Array, response: ResponseReader, view: ClusterView): Reply {
-  if (response.status !== STATUS.OK) return codeReply(response.status);
-  const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const { encoding, typeName } = typedValueOf({ value, encoding: response.encoding });
-  const entry = response.encoding === TYPE_TAGGED ? decodeTaggedEntry(value) : undefined;
-  const body: KeyMeta = {
-    type: TYPE_NAMES[response.encoding] ?? collectionTypeOf(response.encoding) ?? encoding,
-    ...(entry !== undefined && { tags: [...entry.tags.keys()] }),
+const bodyOf = ({ bytes, bodyAt, bodyEnd }: ResponseReader) => bytes.subarray(bodyAt, bodyEnd);
+
+/** The value of a response, without the tags of a tagged entry. A malformed one is bytes. */
+export function withoutTags(response: ResponseReader): StoredValue {
+  const [value, { encoding }] = [bodyOf(response), response];
+  if (encoding !== TYPE_TAGGED) return { value, encoding };
+  return decodeTaggedEntry(value) ?? { value, encoding: ENCODING_RAW };
+}
+
+function contentOf(response: ResponseReader) {
+  const value = bodyOf(response);
+  const collection = collectionTypeOf(response.encoding);
+  if (collection !== undefined) {
+    const { count, length } = decodeElementsResult(value);
+    return { type: collection, length: count, bytes: length };
+  }
+  const { encoding, typeName } = typedValueOf(withoutTags(response));
+  return {
+    type: TYPE_NAMES[response.encoding] ?? encoding,
     ...(typeName !== undefined && { type_name: typeName }),
     bytes: value.length,
-    version: String(response.version() ?? 0n),
-    ttl_ms: response.ttlMs() ?? null,
-    slot: slotOf(key),
-    owners: view.groupsOf(key)[0]?.map(({ id }) => id) ?? [view.self || STANDALONE],
   };
-  return jsonReply(200, body);
+}
+
+/** Reads an item, and then the key of each of its tags. Its methods are those of `AnyTypeRead`. */
+export class MetaRead {
+  readonly #key: Uint8Array;
+  readonly #view: ClusterView;
+  readonly #item: AnyTypeRead;
+  #meta: KeyMeta | undefined;
+  /** The names and tokens that are still to be checked. */
+  #tags: (readonly [string, string])[] = [];
+  readonly #invalidated: string[] = [];
+  readonly #unchecked: string[] = [];
+
+  /** `key` is the stored key. */
+  constructor(key: Uint8Array, view: ClusterView) {
+    this.#key = key;
+    this.#view = view;
+    this.#item = new AnyTypeRead(key, FLAG_WITH_META | FLAG_INSPECT, { kind: 'count' });
+  }
+
+  get request(): Request {
+    const [tag] = this.#tags;
+    if (tag === undefined) return this.#item.request;
+    const [database, key] = [databaseOf(this.#key), TAG_KEY_PREFIX + tag[0]];
+    return { id: 0, opcode: OP_GET, flags: FLAG_INSPECT, database, key };
+  }
+
+  accept(response: ResponseReader): boolean {
+    const tag = this.#tags.shift();
+    if (tag !== undefined) this.#checkTag(tag, response);
+    else if (!this.#item.accept(response)) return false;
+    else if (response.status === STATUS.OK) this.#describe(response);
+    return this.#tags.length === 0;
+  }
+
+  #describe(response: ResponseReader): void {
+    const isTagged = response.encoding === TYPE_TAGGED;
+    const entry = isTagged ? decodeTaggedEntry(bodyOf(response)) : undefined;
+    this.#tags = [...(entry?.tags ?? [])];
+    const { self } = this.#view;
+    this.#meta = {
+      ...contentOf(response),
+      ...(entry !== undefined && { tags: [...entry.tags.keys()] }),
+      version: String(response.version() ?? 0n),
+      ttl_ms: response.ttlMs() ?? null,
+      slot: slotOf(this.#key),
+      owners: this.#view.groupsOf(this.#key)[0]?.map(({ id }) => id) ?? [self || STANDALONE],
+    };
+  }
+
+  #checkTag([name, token]: readonly [string, string], response: ResponseReader): void {
+    const { status } = response;
+    const body = bodyOf(response);
+    const isRead = status === STATUS.OK || status === STATUS.NOT_FOUND;
+    if (!isRead) this.#unchecked.push(name);
+    else if (body.length !== token.length || readText(body) !== token) this.#invalidated.push(name);
+  }
+
+  /** `response` is the last one that was accepted. */
+  reply(response: ResponseReader): Reply {
+    if (this.#meta === undefined) return codeReply(response.status);
+    const checks = { invalidated_tags: this.#invalidated, unchecked_tags: this.#unchecked };
+    return jsonReply(200, { ...this.#meta, ...(this.#meta.tags && checks) });
+  }
 }

@@ -31,6 +31,7 @@ import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,
+  FLAG_INSPECT,
   FLAG_KEEP_TTL,
   FLAG_NO_VALUE,
   FLAG_TTL,
@@ -44,6 +45,7 @@ import {
   OP_SET,
   OP_TOUCH,
   TYPE_SIBLINGS,
+  TYPE_TAGGED,
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
@@ -55,8 +57,9 @@ import { representationOf, type StoredValue, storedValueOf } from './contentType
 import { parseDatabaseParameter } from './databaseParameter.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
 import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
+import { flagOf } from './flagParameter.js';
 import type { JsonRouteId } from './jsonRoutes.js';
-import { metaReply } from './keyMeta.js';
+import { MetaRead, withoutTags } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
 import { badRequest, parseCondition, type Rejection } from './preconditions.js';
 import {
@@ -110,6 +113,9 @@ interface Call extends RoutedRequest {
   readonly tokenState: TokenState | undefined;
 }
 
+/** A read that takes several requests. */
+type Steps = Pick<AnyTypeRead, 'request' | 'accept'>;
+
 /** Strong keys are linearizable, so no level or session could add to their guarantee. */
 const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_ONE, tokenState: undefined };
 
@@ -127,6 +133,7 @@ export class KeyRoutes {
     touchKey: this.#inCache((call) => this.#touch(call)),
     getKeyMeta: this.#inCache((call) => this.#meta(call)),
     getCollection: this.#inCache((call) => this.#collection(call)),
+    editCollection: this.#inCache((call) => this.#post(call, 'editCollection', batchLimitBytes)),
     increment: this.#inCache((call) => this.#post(call, 'increment', optionsLimitBytes)),
     batchGet: this.#inCache((call) => this.#post(call, 'batchGet', batchLimitBytes)),
     batchSet: this.#inCache((call) => this.#post(call, 'batchSet', batchLimitBytes)),
@@ -183,8 +190,10 @@ export class KeyRoutes {
         return;
       }
     }
-    if (!this.#checkQuery(call, [])) return;
-    const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, key };
+    const flags = this.#readFlags(call);
+    if (flags === undefined) return;
+    const encoding = flags & FLAG_INSPECT ? TYPE_TAGGED : 0;
+    const request = { id: 0, opcode: OP_GET, flags, encoding, key };
     this.#execute(call, request, (response) => readReply(exchange, response));
   }
 
@@ -244,30 +253,39 @@ export class KeyRoutes {
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
   }
 
-  /** Only a GET with the value tells its size. */
   #meta(call: Call): void {
     if (!this.#checkQuery(call, [])) return;
-    this.#getAnyType(call, (response) =>
-      metaReply(storedKeyOf(call), response, this.#deps.cluster),
-    );
+    const read = new MetaRead(storedKeyOf(call), this.#deps.cluster);
+    this.#readInSteps(call, read, (response) => read.reply(response));
   }
 
   #collection(call: Call): void {
-    const { exchange } = call;
-    if (!this.#checkQuery(call, ['offset', 'limit'])) return;
-    const page = parsePageQuery(exchange.query);
-    if ('status' in page) this.#reject(exchange, page);
-    else this.#getAnyType(call, (response) => collectionReply(response, page));
+    const flags = this.#readFlags(call, ['offset', 'limit', 'member']);
+    if (flags === undefined) return;
+    const query = parsePageQuery(call.exchange.query);
+    if ('status' in query) this.#reject(call.exchange, query);
+    else this.#readInSteps(call, new AnyTypeRead(storedKeyOf(call), flags, query), collectionReply);
   }
 
-  #getAnyType(call: Call, translate: (response: ResponseReader) => Reply): void {
-    const read = new AnyTypeRead(storedKeyOf(call), FLAG_WITH_META);
+  #readInSteps(call: Call, read: Steps, translate: (response: ResponseReader) => Reply): void {
     const send = (): void =>
       this.#submit(call, read.request, (response) => {
         if (read.accept(response)) this.#translate(call, response, translate);
         else this.#deps.timers.soon(send);
       });
     send();
+  }
+
+  /** Checks the query of a read, and returns the flags of its request unless it was rejected. */
+  #readFlags(call: Call, own: readonly string[] = []): number | undefined {
+    const { exchange, database } = call;
+    if (exchange.query === '') return FLAG_WITH_META;
+    if (!this.#checkQuery(call, database === undefined ? own : [...own, 'inspect']))
+      return undefined;
+    const isInspection = flagOf(new URLSearchParams(exchange.query), 'inspect');
+    if (isInspection !== undefined) return FLAG_WITH_META | (isInspection ? FLAG_INSPECT : 0);
+    this.#reject(exchange, BAD_INSPECT);
+    return undefined;
   }
 
   #checkNoCondition(exchange: HttpExchange): boolean {
@@ -279,8 +297,10 @@ export class KeyRoutes {
 
   #getSiblings(call: Call): void {
     const { exchange, key } = call;
-    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(call, [])) return;
-    this.#execute(call, { id: 0, opcode: OP_GET, encoding: TYPE_SIBLINGS, key }, siblingsReply);
+    const flags = this.#checkNoCondition(exchange) ? this.#readFlags(call) : undefined;
+    if (flags === undefined) return;
+    const request = { id: 0, opcode: OP_GET, flags, encoding: TYPE_SIBLINGS, key };
+    this.#execute(call, request, siblingsReply);
   }
 
   #writeSibling(call: Call, action: 'put' | 'delete'): void {
@@ -502,6 +522,7 @@ function optionsLimitBytes({ maxFrameBytes }: Limits): number {
   return Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
 }
 
+const BAD_INSPECT = badRequest('inspect must be true or false');
 const BAD_DATABASE = badRequest(`database must be ${DATABASE_RULE}`);
 
 function storedKeyOf({ database = 0, key }: Call): Uint8Array {
@@ -576,15 +597,14 @@ function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
   if (required !== undefined && !matchesStrongly(required, version)) {
     return statusReply('VERSION_MISMATCH');
   }
-  const { encoding } = response;
+  const stored = withoutTags(response);
   const headers = metaHeaders(response);
-  if ((encoding & ENCODING_MASK) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
+  if ((stored.encoding & ENCODING_MASK) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
   const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
   if (known !== undefined && matchesWeakly(known, version)) {
     return { status: 304, headers, body: '' };
   }
-  const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const representation = representationOf({ value, encoding }, exchange.headers.accept);
+  const representation = representationOf(stored, exchange.headers.accept);
   if (representation === undefined) return errorReply(406, 'NOT_ACCEPTABLE', NOT_CONVERTIBLE);
   const { type, body } = representation;
   return { status: 200, headers: [['content-type', type], NO_SNIFFING, ...headers], body };

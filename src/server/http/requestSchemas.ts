@@ -90,6 +90,49 @@ export const IncrementRequest = z.strictObject({
   if_present: z.boolean().optional().describe('Does not create the counter.'),
 });
 
+const bytes = z.union([text, z.strictObject({ base64 })], 'must be text, or an object with base64');
+const index = z.int().describe('From 0, or negative to count from the end.');
+
+function editOf<Type extends string, Put extends z.ZodRawShape, Name extends z.ZodType>(
+  type: Type,
+  put: Put,
+  remove: Name,
+) {
+  return z.strictObject({
+    type: z.literal(type),
+    put: z.strictObject(put).optional().describe('The element to add or to change.'),
+    remove: remove.optional().describe('The field, member or index to remove after that.'),
+    ttl_ms: z
+      .int()
+      .min(1)
+      .max(MAX_TTL_MS)
+      .optional()
+      .describe('For a new key: needs `If-None-Match`.'),
+  });
+}
+
+const LIST_ELEMENT = {
+  value: bytes,
+  index: z
+    .union([index, z.enum(['head', 'tail'])], 'must be an integer, head or tail')
+    .optional()
+    .describe('The element to replace, or the end to add to. Default: `tail`.'),
+};
+const score = z.string().describe('A number, `inf` or `-inf`.');
+
+export const CollectionEditRequest = z
+  .discriminatedUnion('type', [
+    editOf('hash', { field: bytes, value: bytes }, bytes),
+    editOf('list', LIST_ELEMENT, index),
+    editOf('set', { value: bytes }, bytes),
+    editOf('zset', { value: bytes, score }, bytes),
+  ])
+  .refine((it) => (it.put ?? it.remove) !== undefined, 'needs put or remove')
+  .refine(
+    (it) => it.type !== 'list' || it.put === undefined || it.remove === undefined,
+    'must not have both put and remove for a list',
+  );
+
 export const ClearRequest = z.strictObject({
   all: z.boolean().optional().describe('Clears all databases. Needs the `admin` permission.'),
 });

@@ -5,6 +5,7 @@ import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { DATABASES } from '../../../base/databases.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
 import type { RouteId } from '../../../protocol/httpRoutes.js';
+import { KEY_TYPES } from '../../../protocol/keyTypes.js';
 import type { Parameter } from '../../../protocol/openApi.js';
 import type * as responses from '../../../protocol/responseSchemas.js';
 import { DEFAULT_SCAN_LIMIT } from '../../../protocol/wire.js';
@@ -69,6 +70,22 @@ const SCOPE = query('scope', 'All members, or only this node.', {
   default: 'cluster',
 });
 const SINCE = query('since', 'Only later entries; in Unix milliseconds.', { type: 'integer' });
+
+const INSPECT = flag('inspect', 'Counts neither as a hit or miss, nor as an access for eviction.');
+const SCAN_PARAMETERS = [
+  query('match', 'Only keys that match this glob pattern, as in the Redis command SCAN.'),
+  query('prefix', 'Only keys that start with it.'),
+  query('exclude', 'Leaves out the keys that start with it.'),
+  query('type', 'Only keys of this type.', { enum: KEY_TYPES }),
+  query('limit', 'The most keys on a page.', {
+    type: 'integer',
+    minimum: 1,
+    maximum: MAX_PAGE_KEYS,
+    default: DEFAULT_SCAN_LIMIT,
+  }),
+  query('cursor', 'From the previous page. Any node accepts it.'),
+  DATABASE,
+];
 
 const VALUE = [
   'text/plain',
@@ -150,7 +167,11 @@ const KEY = keyEndpoints('key', CACHE_PARAMETERS);
 const STRONG_KEY = keyEndpoints('strong key', []);
 
 const KEYS = {
-  getKey: KEY.get,
+  getKey: {
+    ...KEY.get,
+    description: `${KEY.get.description} With \`inspect\`, a tagged entry is served unchecked.`,
+    parameters: [INSPECT, ...KEY.get.parameters],
+  },
   setKey: KEY.set,
   deleteKey: KEY.delete,
   touchKey: {
@@ -177,6 +198,8 @@ const KEYS = {
         maximum: MAX_PAGE_ELEMENTS,
         default: DEFAULT_PAGE_ELEMENTS,
       }),
+      query('member', 'In place of a page, only the element with this field or member.'),
+      INSPECT,
       ...CACHE_PARAMETERS,
     ],
     responses: {
@@ -185,19 +208,37 @@ const KEYS = {
       409: ['The key holds no collection.'],
     },
   },
+  editCollection: {
+    summary: 'Add, change or remove an element of a collection',
+    description: 'The first element creates the collection, and it is deleted with its last one.',
+    parameters: [header('if-match', 'A version in quotes.'), IF_ABSENT, ...CACHE_PARAMETERS],
+    body: 'CollectionEditRequest',
+    responses: {
+      204: ['Done.'],
+      409: ['The key holds another type.'],
+      412: CONDITION_FAILED,
+      413: TOO_LARGE,
+      507: NO_SPACE,
+    },
+  },
   scanKeys: read(
     'List one page of the keys of the whole cluster',
     'KeyPage',
-    query('prefix', 'Only keys that start with it.'),
-    query('limit', 'The most keys on a page.', {
-      type: 'integer',
-      minimum: 1,
-      maximum: MAX_PAGE_KEYS,
-      default: DEFAULT_SCAN_LIMIT,
-    }),
-    query('cursor', 'From the previous page. Any node accepts it.'),
-    DATABASE,
+    ...SCAN_PARAMETERS,
+    flag('details', 'Adds the type, size and TTL of each key.'),
   ),
+  countKeys: {
+    ...read(
+      'Count the keys of the whole cluster and their memory by prefix',
+      'PrefixPage',
+      ...SCAN_PARAMETERS,
+      query('separator', 'One ASCII character, or empty for no prefixes.', { default: ':' }),
+      flag('sample', 'Estimates the totals in one request.'),
+    ),
+    description:
+      'A prefix ends with the first separator after `prefix`. Add up the pages for the totals. ' +
+      '`limit` applies to the examples.',
+  },
   increment: {
     summary: 'Add to a counter',
     description: 'A counter is a text value. Needs the `read` permission too.',
@@ -226,7 +267,7 @@ const NOT_SIBLINGS: Outcome = ['The key has a plain value, or would have too man
 const SIBLINGS = {
   getSiblings: {
     summary: 'Read the concurrent values of a key',
-    parameters: CACHE_PARAMETERS,
+    parameters: [INSPECT, ...CACHE_PARAMETERS],
     responses: { 200: ['The siblings; none if the key is absent.', 'Siblings'], 409: NOT_SIBLINGS },
   },
   putSibling: {

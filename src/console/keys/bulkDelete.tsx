@@ -1,0 +1,145 @@
+/**
+ * Deletes the keys that match a search, after a preview. The page lists and deletes them in
+ * batches, so each one is authorized and replicated like any other delete.
+ */
+
+import { useEffect, useState } from 'react';
+import { messageOf } from '../../base/errors.js';
+import { useDenial } from '../api/permissions.js';
+import { formatBytes, formatCount, plural, printable } from '../format.js';
+import { Action } from '../ui/action.tsx';
+import { Button } from '../ui/button.tsx';
+import { textOf } from '../ui/form.tsx';
+import { deleteKeys, identityOf } from './keyApi.js';
+import { byName } from './keyRow.tsx';
+import { addPage, EMPTY_LEVEL } from './prefixLevel.js';
+import { countKeys, listKeys, type Search, useScan } from './scan.js';
+import { formatProgress, ScanStatus } from './scanStatus.tsx';
+
+const BATCH_KEYS = 1000;
+const EXAMPLES = 8;
+
+function Preview({ search }: { search: Search }) {
+  const scan = useScan({
+    initial: EMPTY_LEVEL,
+    fetch: (cursor, signal) =>
+      countKeys(search, { separator: '', limit: `${EXAMPLES}`, cursor }, signal),
+    add: addPage,
+  });
+  const { count, memory_bytes: memoryBytes } = scan.result.leaves;
+  const examples = scan.result.examples.slice(0, EXAMPLES).sort(byName);
+  return (
+    <>
+      <ScanStatus scan={scan}>
+        <strong>
+          {scan.cursor !== null && 'At least '}
+          {plural(count, 'key')}
+        </strong>{' '}
+        with {formatBytes(memoryBytes)} of memory
+      </ScanStatus>
+      {count > 0 && (
+        <ul className="examples" aria-label="Examples">
+          {examples.map((key) => (
+            <li key={identityOf(key)}>{printable(key.key)}</li>
+          ))}
+          {count > examples.length && <li className="muted">…</li>}
+        </ul>
+      )}
+      <input type="hidden" name="found" value={count} />
+    </>
+  );
+}
+
+interface Tally {
+  readonly deleted: number;
+  readonly failed: number;
+  /** The reason for the last failure. */
+  readonly reason?: string | undefined;
+  readonly progress: number;
+}
+
+function summaryOf({ deleted, failed, reason }: Tally): string {
+  const summary = `${plural(deleted, 'key')} deleted`;
+  return failed === 0 ? summary : `${summary}, ${formatCount(failed)} failed (${reason})`;
+}
+
+/** Resolves to a summary. A stop waits for the current batch, so that the count is exact. */
+async function deleteAll(
+  search: Search,
+  signal: AbortSignal,
+  onProgress: (tally: Tally) => void,
+): Promise<string> {
+  let tally: Tally = { deleted: 0, failed: 0, progress: 0 };
+  try {
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const page = await listKeys(search, BATCH_KEYS, cursor);
+      if (signal.aborted) return `Stopped: ${summaryOf(tally)}.`;
+      const batch = page.keys.length > 0 ? await deleteKeys(search.database, page.keys) : undefined;
+      tally = {
+        deleted: tally.deleted + (batch?.deleted ?? 0),
+        failed: tally.failed + (batch?.failures.length ?? 0),
+        reason: batch?.failures[0] ?? tally.reason,
+        progress: page.progress,
+      };
+      onProgress(tally);
+      cursor = page.cursor;
+    }
+  } catch (error) {
+    throw new Error(`Interrupted: ${summaryOf(tally)}. ${messageOf(error)}`);
+  }
+  if (tally.failed > 0) throw new Error(`${summaryOf(tally)}.`);
+  return `${summaryOf(tally)}.`;
+}
+
+interface Run {
+  readonly tally: Tally;
+  readonly controller: AbortController;
+}
+
+function Progress({ tally, controller }: Run) {
+  // Closing the dialog or leaving the page stops the deletion too.
+  useEffect(() => () => controller.abort(), [controller]);
+  return (
+    <div className="scan-status">
+      <span>
+        {summaryOf(tally)}, {formatProgress(tally.progress)} scanned
+      </span>
+      <progress aria-label="Deletion" value={tally.progress} />
+      <Button onClick={() => controller.abort()}>Stop</Button>
+    </div>
+  );
+}
+
+export function BulkDelete({ search, onDone }: { search: Search; onDone: () => void }) {
+  const [run, setRun] = useState<Run>();
+  const { database, pattern, type, prefix } = search;
+  const start = async (form: FormData): Promise<string> => {
+    if (textOf(form, 'found') === '0') throw new Error('No matching key has been found.');
+    const controller = new AbortController();
+    const show = (tally: Tally): void => setRun({ tally, controller });
+    show({ deleted: 0, failed: 0, progress: 0 });
+    try {
+      return await deleteAll(search, controller.signal, show);
+    } finally {
+      setRun(undefined);
+      onDone();
+    }
+  };
+  return (
+    <Action
+      button="Delete matching"
+      variant="danger"
+      title="Delete the matching keys"
+      confirm="Delete"
+      disabledReason={useDenial()('POST', '/v1/batch/delete')}
+      run={start}
+    >
+      <p>
+        All {type} keys of database {database} that match <code>{printable(pattern)}</code>
+        {prefix && ' and start with '}
+        {prefix && <code>{printable(prefix)}</code>} are deleted. This cannot be undone.
+      </p>
+      {run === undefined ? <Preview search={search} /> : <Progress {...run} />}
+    </Action>
+  );
+}

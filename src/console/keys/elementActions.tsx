@@ -1,0 +1,203 @@
+/** The dialogs that add, change and remove an element of a collection. */
+
+import { useId, useState } from 'react';
+import type {
+  CollectionEdit,
+  CollectionType,
+  JsonBytes,
+  JsonElement,
+} from '../../protocol/collections.js';
+import { useDenial } from '../api/permissions.js';
+import { formatBytes, printable } from '../format.js';
+import { Action } from '../ui/action.tsx';
+import { Choice, Field, textOf } from '../ui/form.tsx';
+import { Icon } from '../ui/icon.tsx';
+import { Badge } from '../ui/layout.tsx';
+import { fromJsonBytes, parseHex, readableText, toHex, toJsonBytes } from './encoding.js';
+import { editCollection, type Item, ifUnchanged, MAX_VALUE_BYTES } from './keyApi.js';
+
+const PATH = '/v1/collections/';
+const NOTATIONS = ['Text', 'Hex'] as const;
+const ENDS = ['At the end', 'At the start'] as const;
+
+/** Text, or hex for bytes that a text area would not keep as they are. */
+function draftOf(initial: JsonBytes) {
+  const bytes = fromJsonBytes(initial);
+  const text = readableText(bytes);
+  if (text !== undefined && !text.includes('\r')) return { notation: 'Text', text } as const;
+  return { notation: 'Hex', text: toHex(bytes) } as const;
+}
+
+interface BytesFieldProps {
+  readonly label: string;
+  readonly name: string;
+  readonly rows: number;
+  readonly initial: JsonBytes | undefined;
+}
+
+function BytesField({ label, name, rows, initial = '' }: BytesFieldProps) {
+  const id = useId();
+  const [draft] = useState(() => draftOf(initial));
+  const [notation, setNotation] = useState<(typeof NOTATIONS)[number]>(draft.notation);
+  return (
+    <div className="field bytes-field">
+      <label htmlFor={id}>{label}</label>
+      <textarea id={id} name={name} rows={rows} spellCheck={false} defaultValue={draft.text} />
+      <Choice label={`${label} as`} options={NOTATIONS} value={notation} onChange={setNotation} />
+      <input type="hidden" name={`${name}-notation`} value={notation} />
+    </div>
+  );
+}
+
+function bytesIn(form: FormData, name: string): JsonBytes {
+  const text = textOf(form, name);
+  return textOf(form, `${name}-notation`) === 'Hex' ? toJsonBytes(parseHex(text)) : text;
+}
+
+export function ElementFields({ type, element }: { type: CollectionType; element?: JsonElement }) {
+  const isMember = type === 'set' || type === 'zset';
+  return (
+    <>
+      {type === 'hash' && (
+        <BytesField label="Field" name="field" rows={1} initial={element?.field} />
+      )}
+      <BytesField
+        label={isMember ? 'Member' : 'Value'}
+        name="value"
+        rows={isMember ? 2 : 4}
+        initial={element?.value}
+      />
+      {type === 'zset' && (
+        <Field label="Score" name="score" required defaultValue={element?.score ?? '0'} />
+      )}
+    </>
+  );
+}
+
+/** The element in a form with `ElementFields`. */
+export function elementOf(type: CollectionType, form: FormData): JsonElement {
+  return {
+    ...(type === 'hash' && { field: bytesIn(form, 'field') }),
+    value: bytesIn(form, 'value'),
+    ...(type === 'zset' && { score: textOf(form, 'score').trim() }),
+  };
+}
+
+export interface CollectionProps {
+  readonly type: CollectionType;
+  readonly item: Item;
+  /** Receives the read-your-writes token of the change. */
+  readonly onChanged: (session: string) => void;
+}
+
+export function AddElement({ type, item, onChanged }: CollectionProps) {
+  const [end, setEnd] = useState<(typeof ENDS)[number]>('At the end');
+  const add = async (form: FormData): Promise<string> => {
+    const index = type === 'list' && end === 'At the start' ? 'head' : undefined;
+    onChanged(await editCollection(item, { type, put: { ...elementOf(type, form), index } }));
+    return 'Element saved.';
+  };
+  return (
+    <Action
+      button={
+        <>
+          <Icon name="add" /> Add
+        </>
+      }
+      title="Add an element"
+      confirm="Add"
+      disabledReason={useDenial()('POST', PATH)}
+      run={add}
+    >
+      {type === 'list' && <Choice label="Position" options={ENDS} value={end} onChange={setEnd} />}
+      <ElementFields type={type} />
+      {type === 'hash' && <p>A field that exists already gets the new value.</p>}
+    </Action>
+  );
+}
+
+/** An element with its position, and the version of the collection that it was read from. */
+export type ElementRow = JsonElement & { readonly index: number; readonly version: string };
+
+const nameOf = ({ field, value }: JsonElement): JsonBytes => field ?? value;
+
+function sizeProblem({ field = '', value }: JsonElement): string | undefined {
+  const isTooLarge = JSON.stringify([field, value]).length > MAX_VALUE_BYTES;
+  return isTooLarge
+    ? `Elements above ${formatBytes(MAX_VALUE_BYTES)} cannot be edited here.`
+    : undefined;
+}
+
+export function ElementActions(
+  props: CollectionProps & { row: ElementRow; onRemoved: CollectionProps['onChanged'] },
+) {
+  const { type, item, row } = props;
+  const denial = useDenial()('POST', PATH);
+  // After any other change of a list, an index may name another element.
+  const send = (edit: Omit<CollectionEdit, 'type'>): Promise<string> =>
+    editCollection(item, { type, ...edit }, type === 'list' ? ifUnchanged(row) : undefined);
+  const save = async (form: FormData): Promise<string> => {
+    const put = elementOf(type, form);
+    const isRenamed = JSON.stringify(nameOf(put)) !== JSON.stringify(nameOf(row));
+    const edit =
+      type === 'list'
+        ? { put: { ...put, index: row.index } }
+        : { put, remove: isRenamed ? nameOf(row) : undefined };
+    props.onChanged(await send(edit));
+    return 'Element saved.';
+  };
+  const remove = async (): Promise<string> => {
+    props.onRemoved(await send({ remove: type === 'list' ? row.index : nameOf(row) }));
+    return 'Element removed.';
+  };
+  return (
+    <div className="row end">
+      <Action
+        button={<Icon name="edit" />}
+        label="Edit the element"
+        title="Edit an element"
+        confirm="Save"
+        disabledReason={denial ?? sizeProblem(row)}
+        run={save}
+      >
+        <ElementFields type={type} element={row} />
+      </Action>
+      <Action
+        button={<Icon name="remove" />}
+        label="Remove the element"
+        variant="danger"
+        title="Remove an element"
+        confirm="Remove"
+        disabledReason={denial}
+        run={remove}
+      >
+        <Bytes bytes={nameOf(row)} />
+        <p>This cannot be undone. The key is deleted with its last element.</p>
+      </Action>
+    </div>
+  );
+}
+
+const SHOWN_CHARACTERS = 300;
+const SHOWN_BYTES = 48;
+
+/** The start of some bytes: as text if they are text, and otherwise in hex. */
+export function Bytes({ bytes = '' }: { bytes: JsonBytes | undefined }) {
+  const data = fromJsonBytes(bytes);
+  const text = readableText(data);
+  if (text === undefined) {
+    return (
+      <span className="bytes">
+        <Badge>hex</Badge> {toHex(data.subarray(0, SHOWN_BYTES))}
+        {data.length > SHOWN_BYTES && '…'}
+      </span>
+    );
+  }
+  const lines = text.slice(0, SHOWN_CHARACTERS).split('\n');
+  return (
+    <span className="bytes">
+      {lines.map((line) => printable(line, SHOWN_CHARACTERS)).join('\n')}
+      {text.length > SHOWN_CHARACTERS && '…'}
+    </span>
+  );
+}

@@ -1,0 +1,104 @@
+/**
+ * `POST /v1/collections/{key}`: the Redis commands for a change, in one CALL. An EDIT would not do,
+ * because it cannot remove an element from the middle of a list.
+ */
+import { systemRandom } from '../../base/random.js';
+import type { CollectionEdit, JsonBytes } from '../../protocol/collections.js';
+import { InvalidArgumentError } from '../../protocol/errors.js';
+import type { Request } from '../../protocol/request.js';
+import { encodeCall, type WatchedKey } from '../../protocol/resp/call.js';
+import { ReplyError } from '../../protocol/resp/reply.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS, type StatusName } from '../../protocol/status.js';
+import { readText, textBytes } from '../../protocol/text.js';
+import { FLAG_IF_PRESENT, OP_CALL } from '../../protocol/wire.js';
+import { parseDouble } from '../../redis/datatypes/arguments.js';
+import type { Reply, RequestHeaders } from './exchange.js';
+import { parseCondition } from './preconditions.js';
+import { codeReply, statusReply } from './replies.js';
+
+type Argument = JsonBytes | Uint8Array | number;
+/** The name, and the arguments after the key. */
+type Command = readonly [string, ...Argument[]];
+
+const MARKER_BYTES = 16;
+const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM' } as const;
+const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
+  [/^WRONGTYPE/, 'WRONG_TYPE'],
+  [/^NOPERM/, 'FORBIDDEN'],
+  [/ exceeds? /, 'TOO_LARGE'],
+];
+
+function putCommand({ type, put }: CollectionEdit): Command | undefined {
+  if (put === undefined) return undefined;
+  const { field = '', value, score = '', index } = put;
+  if (type === 'hash') return ['HSET', field, value];
+  if (type === 'set') return ['SADD', value];
+  if (type === 'zset') return ['ZADD', checkScore(score), value];
+  if (typeof index === 'number') return ['LSET', index, value];
+  return [index === 'head' ? 'LPUSH' : 'RPUSH', value];
+}
+
+/** The commands after a ZADD would run even if it failed. */
+function checkScore(score: string): string {
+  try {
+    parseDouble(Buffer.from(score));
+    return score;
+  } catch (error) {
+    if (!(error instanceof ReplyError)) throw error;
+    throw new InvalidArgumentError('put.score: must be a number, inf or -inf');
+  }
+}
+
+function removeCommands({ type, remove }: CollectionEdit): Command[] {
+  if (remove === undefined) return [];
+  if (type !== 'list') return [[REMOVALS[type], remove]];
+  // Redis removes from a list only by value, so the element first gets a unique one.
+  const marker = systemRandom.bytes(MARKER_BYTES);
+  return [
+    ['LSET', remove, marker],
+    ['LREM', 1, marker],
+  ];
+}
+
+function bytesOf(argument: Argument): Uint8Array {
+  if (argument instanceof Uint8Array) return argument;
+  if (typeof argument === 'object') return Buffer.from(argument.base64, 'base64');
+  return textBytes(String(argument));
+}
+
+/** The conditions are those of a PUT, as far as a watched version can express them. */
+function watchedOf(key: Uint8Array, headers: RequestHeaders): WatchedKey[] {
+  const condition = parseCondition('PUT', headers);
+  if ('status' in condition) throw new InvalidArgumentError(condition.message);
+  if (condition.flags === FLAG_IF_PRESENT)
+    throw new InvalidArgumentError('If-Match on a collection must specify a version');
+  return condition.flags === 0 ? [] : [{ key, version: condition.version ?? 0n }];
+}
+
+/** Throws `InvalidArgumentError`. */
+export function collectionEditRequest(
+  key: Uint8Array,
+  edit: CollectionEdit,
+  headers: RequestHeaders,
+): Request {
+  const watched = watchedOf(key, headers);
+  // On an existing key, PEXPIRE would also run after a change that failed.
+  if (edit.ttl_ms !== undefined && watched[0]?.version !== 0n)
+    throw new InvalidArgumentError('ttl_ms needs If-None-Match: *');
+  const expire: Command | undefined = edit.ttl_ms ? ['PEXPIRE', edit.ttl_ms] : undefined;
+  const commands = [putCommand(edit), ...removeCommands(edit), expire]
+    .filter((command) => command !== undefined)
+    .map(([name, ...args]) => [name, key, ...args].map(bytesOf));
+  return { id: 0, opcode: OP_CALL, key, value: encodeCall({ version: 2, commands, watched }) };
+}
+
+export function collectionEditReply(response: ResponseReader): Reply {
+  if (response.status !== STATUS.OK) return codeReply(response.status);
+  // Each of these commands replies with one line.
+  const replies = readText(response.bytes, response.bodyAt, response.bodyEnd);
+  const error = /^-(.*)/m.exec(replies)?.[1];
+  if (error === undefined) return { status: 204, headers: [], body: '' };
+  const status = FAILURES.find(([pattern]) => pattern.test(error))?.[1] ?? 'BAD_REQUEST';
+  return statusReply(status, error.replace(/^[A-Z]+ /, ''));
+}
