@@ -1,0 +1,107 @@
+/**
+ * One thread's record of client requests (ADR 65). A request is counted once, on the thread where
+ * it arrives, when its response is sent. The pipeline does that for the sessions that have a
+ * `protocol`. HTTP and the Redis port, whose requests are not native ones, do it themselves:
+ *
+ *   const arrivalMs = recorder.clock.monotonicMs();           // once for all that a read returned
+ *   const weight = recorder.hotKeys.weigh();                  // once for them too; mostly 0
+ *   if (weight > 0) recorder.hotKeys.add(…);
+ *   …
+ *   series.count(database, outcome, requests);
+ *   series.time(durationMs, requests);
+ *   if (recorder.slowLog.isSlow(durationMs)) recorder.slowLog.add(…);
+ */
+import type { Clock } from '../../base/clock.js';
+import { isDatabase } from '../../base/databases.js';
+import type { Random } from '../../base/random.js';
+import { STATUS, STATUSES } from '../../protocol/status.js';
+import { HotKeys } from '../hotKeys.js';
+import { SlowLog } from '../slowLog.js';
+import { NativeSeries } from './nativeSeries.js';
+import {
+  NO_DATABASE,
+  OUTCOME,
+  type Outcome,
+  type Protocol,
+  type RequestTable,
+  type Series,
+  type SeriesName,
+} from './requestTable.js';
+
+const RESULTS: readonly number[] = [STATUS.OK, STATUS.NOT_FOUND, STATUS.EXISTS, STATUS.VERSION_MISMATCH];
+const REFUSALS: readonly number[] = [
+  STATUS.UNAUTHENTICATED,
+  STATUS.FORBIDDEN,
+  STATUS.RATE_LIMITED,
+  STATUS.TOO_LARGE,
+  STATUS.TOO_MANY_SIBLINGS,
+  STATUS.NO_SPACE,
+  STATUS.DISK_FULL,
+  STATUS.BUSY,
+  STATUS.SHUTTING_DOWN,
+];
+
+const OUTCOME_BY_STATUS = new Uint8Array(256).fill(OUTCOME.error);
+for (const { code } of STATUSES) {
+  if (RESULTS.includes(code))
+    OUTCOME_BY_STATUS[code] = OUTCOME.ok;
+  else if (REFUSALS.includes(code)) OUTCOME_BY_STATUS[code] = OUTCOME.refused;
+}
+
+/** `isLookup` is for a read of one key, which is a hit or a miss. */
+export function outcomeOf(status: number, isLookup: boolean): Outcome {
+  if (isLookup && status === STATUS.OK) return OUTCOME.hit;
+  if (isLookup && status === STATUS.NOT_FOUND) return OUTCOME.miss;
+  return OUTCOME_BY_STATUS[status] as Outcome;
+}
+
+/** As much as is known of a request that was not submitted. Opcode 0 counts as `unknown`. */
+export interface FailedRequest {
+  readonly opcode: number;
+  readonly isStrong?: boolean | undefined;
+  /** Not validated. */
+  readonly database?: number | undefined;
+}
+
+export interface RecorderDeps {
+  readonly table: RequestTable;
+  readonly clock: Clock;
+  /** For sampling and hashing; it need not be cryptographically secure. */
+  readonly random: Random;
+  readonly slowlogThresholdMs?: number | undefined;
+}
+
+export class RequestRecorder {
+  readonly clock: Clock;
+  readonly slowLog: SlowLog;
+  readonly hotKeys: HotKeys;
+  /** See `RequestIndex`. */
+  readonly hashSeed: number;
+  readonly #table: RequestTable;
+  readonly #native: Partial<Record<Protocol, NativeSeries>> = {};
+
+  constructor({ table, clock, random, slowlogThresholdMs }: RecorderDeps) {
+    this.#table = table;
+    this.clock = clock;
+    this.slowLog = new SlowLog(clock, slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
+    this.hotKeys = new HotKeys(clock, random);
+    this.hashSeed = random.below(2 ** 32);
+  }
+
+  /** The counters of a command. The lookup is slow, so keep the result. */
+  series(name: SeriesName): Series {
+    return this.#table.series(name);
+  }
+
+  countFailure(protocol: Protocol, request: FailedRequest, status: number): void {
+    const { opcode, isStrong, database } = request;
+    const known = isDatabase(database) && !isStrong ? database : NO_DATABASE;
+    this.native(protocol).of(opcode, isStrong).count(known, outcomeOf(status, false));
+  }
+
+  /** The counters of the commands of the command table. */
+  native(protocol: Protocol): NativeSeries {
+    this.#native[protocol] ??= new NativeSeries(this.#table, protocol);
+    return this.#native[protocol];
+  }
+}
