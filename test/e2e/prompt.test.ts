@@ -29,6 +29,14 @@ describe('POST /v1/commands', () => {
     expect((await post('CLIENT LIST\n')).text.match(/id=\d+ addr=127/g)).toHaveLength(1);
   });
 
+  it('counts each command once, under its own name', async () => {
+    await post('STRLEN absent\nSTRLEN absent\n');
+    const { text } = await request(server, '', '/metrics');
+    expect(text.match(/^orlop_requests_total.*"strlen".*$/gm)).toEqual([
+      expect.stringMatching(/protocol="resp".*"miss".* 2$/),
+    ]);
+  });
+
   it('runs more commands than a connection may have unanswered', async () => {
     const { text } = await post('INCR many\n'.repeat(5000));
     expect(text.endsWith(':4999\r\n:5000\r\n')).toBe(true);

@@ -29,7 +29,7 @@ Examples:
   orlop strong set leader node-1 --if-absent --ttl 30s
   orlop strong get leader --meta
   orlop strong incr invoice-number
-  orlop strong scan --match 'config:*'
+  orlop strong scan 'config:*'
   orlop strong locks
   orlop strong txn --file transfer.json`;
 

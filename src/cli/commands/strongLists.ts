@@ -3,29 +3,29 @@ import type { Command } from 'commander';
 import { formatDuration } from '../../base/durations.js';
 import type { HeldLock } from '../../protocol/strongScan.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell } from '../context.js';
+import { print, type Shell, waitForDrain } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { jsonText, printable } from '../formatValue.js';
+import { escapeControls, jsonText, printable } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
 import { formatTable } from '../table.js';
 import { withClient } from '../withClient.js';
-import { printKeys } from './scan.js';
 
 interface ListFlags extends ConnectionFlags {
   readonly prefix?: string;
-  readonly match?: string;
   readonly count?: string;
 }
 
 const SCAN_EXAMPLES = `
 Examples:
   orlop strong scan --prefix config:
-  orlop strong scan --match '*:balance' --count 20`;
+  orlop strong scan '*:balance' --count 20`;
 
 const LOCKS_EXAMPLES = `
 Examples:
   orlop strong locks
-  orlop strong locks --match 'job:*' --json | jq .waiters`;
+  orlop strong locks 'job:*' --json | jq .waiters`;
+
+const PAGE_KEYS = 1_000;
 
 function rowOf({ name, holder, token, ttlMs, waiters, waiterCount }: HeldLock): string[] {
   const unlisted = waiterCount > waiters.length ? [`${waiterCount - waiters.length} more`] : [];
@@ -34,11 +34,11 @@ function rowOf({ name, holder, token, ttlMs, waiters, waiterCount }: HeldLock): 
   return [name, holder || '-', `${token}`, left, queue || '-'].map(printable);
 }
 
-function listLocks(flags: ListFlags, shell: Shell): Promise<void> {
+function listLocks(match: string | undefined, flags: ListFlags, shell: Shell): Promise<void> {
   const limit = parseCountFlag(flags.count);
   return withClient(flags, shell, async (client) => {
     const locks: HeldLock[] = [];
-    for await (const lock of client.strong.locks({ prefix: flags.prefix, match: flags.match }))
+    for await (const lock of client.strong.locks({ prefix: flags.prefix, match }))
       if (locks.push(lock) >= limit) break;
     locks.sort((a, b) => (a.name < b.name ? -1 : 1));
     if (flags.json) {
@@ -53,17 +53,24 @@ function listLocks(flags: ListFlags, shell: Shell): Promise<void> {
   });
 }
 
-function listKeys(flags: ListFlags, shell: Shell): Promise<void> {
-  const { prefix, match } = flags;
-  return printKeys(flags, shell, (client, pageSize) =>
-    client.strong.scan({ prefix, match, pageSize }),
-  );
+function listKeys(match: string | undefined, flags: ListFlags, shell: Shell): Promise<void> {
+  const limit = parseCountFlag(flags.count);
+  const options = { prefix: flags.prefix, match, pageSize: Math.min(limit, PAGE_KEYS) };
+  return withClient(flags, shell, async (client) => {
+    let printed = 0;
+    for await (const key of client.strong.scan(options)) {
+      print(shell, flags.json ? jsonText({ key }) : shell.stdout.isTTY ? escapeControls(key) : key);
+      await waitForDrain(shell);
+      if (++printed >= limit) break;
+    }
+    return EXIT.ok;
+  });
 }
 
 function addListFlags(command: Command): Command {
   return addConnectionFlags(command)
+    .argument('[pattern]', 'only names that match it: *, ?, [a-c] and \\, as in Redis')
     .option('--prefix <text>', 'only names with this prefix')
-    .option('--match <pattern>', 'only names that match this glob pattern')
     .option('--count <number>', 'stop after this many');
 }
 
@@ -72,10 +79,10 @@ export function defineLists(strong: Command, shell: Shell): void {
     .summary('list keys')
     .description('Lists the strong keys in no particular order. Locks are left out.')
     .addHelpText('after', SCAN_EXAMPLES)
-    .action((flags: ListFlags) => listKeys(flags, shell));
+    .action((match: string | undefined, flags: ListFlags) => listKeys(match, flags, shell));
   addListFlags(strong.command('locks'))
     .summary('list held locks')
     .description('Lists the held locks, with their holders and their waiters in order.')
     .addHelpText('after', LOCKS_EXAMPLES)
-    .action((flags: ListFlags) => listLocks(flags, shell));
+    .action((match: string | undefined, flags: ListFlags) => listLocks(match, flags, shell));
 }

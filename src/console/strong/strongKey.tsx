@@ -2,7 +2,7 @@
 import { useCallback, useId } from 'react';
 import { useDenial } from '../api/permissions.js';
 import { useResource } from '../api/resource.js';
-import { formatBytes, formatDuration, printable } from '../format.js';
+import { formatDuration, printable } from '../format.js';
 import { hexDump, indentJson } from '../keys/encoding.js';
 import { Action } from '../ui/action.tsx';
 import { Button } from '../ui/button.tsx';
@@ -142,10 +142,9 @@ export function StrongKey({ listed, onChanged, onDeleted }: StrongKeyProps) {
   const show = (item: StrongItem | null) => {
     if (item === null)
       return <Placeholder title="No such key">It may have expired or been deleted.</Placeholder>;
-    const facts = { Size: formatBytes(item.value.length), Expires: formatExpiry(item.ttlMs) };
     return (
       <>
-        <Facts facts={{ ...facts, Version: item.version }} />
+        <Facts facts={{ Expires: formatExpiry(item.ttlMs), Version: item.version }} />
         <Value item={item} />
       </>
     );

@@ -85,13 +85,15 @@ const LOCK_COLUMNS: readonly Column<ListedLock>[] = [
   },
   { title: 'Fencing token', cell: ({ holder, token }) => (holder ? token : '–') },
   { title: 'Lease left', kind: 'number', cell: ({ ttl_ms }) => formatDuration(ttl_ms) },
-  { title: 'Waiters', kind: 'wide', cell: (lock) => <Waiters lock={lock} /> },
+  { title: 'Waiters', cell: (lock) => <Waiters lock={lock} /> },
 ];
 
 function Locks() {
   const search = useSearch<LockPage>(LOCKS_PATH, LOCKS_POLL_MS);
   return (
-    <Listing noun="locks" search={search} rowsOf={({ locks }) => locks} columns={LOCK_COLUMNS} />
+    <div className="locks">
+      <Listing noun="locks" search={search} rowsOf={({ locks }) => locks} columns={LOCK_COLUMNS} />
+    </div>
   );
 }
 

@@ -15,7 +15,10 @@ interface Body {
   readonly siblings?: readonly unknown[];
 }
 
-export const KEY_ROUTES = HTTP_ROUTES.filter(({ id, access }) => access === 'keys' || id === 'scanKeys');
+/** The Redis commands of `runCommands` are counted as such: see `test/e2e/prompt.test.ts`. */
+export const KEY_ROUTES = HTTP_ROUTES.filter(
+  ({ id, access }) => id !== 'runCommands' && (access === 'keys' || id === 'scanKeys'),
+);
 
 const onEach = (keys: Keys, rest: Case = {}): Case[] =>
   keys.ofEachKind().map((key) => ({ key, ...rest }));
@@ -34,7 +37,8 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   scanKeys: () => [{ query: 'prefix=none' }],
   increment: (keys) => onEach(keys, { body: {} }),
   batchGet: (keys) => batchOf(keys.ofEachKind()),
-  batchSet: (keys) => batchOf([keys.value(), keys.absent()], { value: { encoding: 'text', data: '2' } }),
+  batchSet: (keys) =>
+    batchOf([keys.value(), keys.absent()], { value: { encoding: 'text', data: '2' } }),
   batchDelete: (keys) => batchOf([keys.value(), keys.absent()]),
   clear: () => [{ body: {} }],
   getSiblings: onEach,
@@ -43,6 +47,8 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   getStrongKey: (keys) => [{ key: keys.absent() }],
   setStrongKey: (keys) => [{ key: keys.absent(), body: '1' }],
   deleteStrongKey: (keys) => [{ key: keys.absent() }],
+  scanStrongKeys: () => [{ query: 'prefix=none' }],
+  listLocks: () => [{}],
   transact: (keys) => [{ body: { on_success: [{ op: 'get', key: keys.absent() }] } }],
 };
 
@@ -61,7 +67,11 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
       ...(body !== undefined && { body: isJson ? JSON.stringify(body) : body }),
     },
   );
-  const { code = 'OK', results, siblings }: Body = reply.text[0] === '{' ? JSON.parse(reply.text) : {};
+  const {
+    code = 'OK',
+    results,
+    siblings,
+  }: Body = reply.text[0] === '{' ? JSON.parse(reply.text) : {};
   const command = isStrong && route.name !== 'txn' ? `strong_${route.name}` : route.name;
   // Each operation of a batch that runs is a request.
   const batch = route.path.startsWith('/v1/batch/') ? results : undefined;
