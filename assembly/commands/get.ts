@@ -60,8 +60,8 @@ function acceptsOther(type: u32): bool {
 
 /** Refusing a tagged entry is not counted as an error: it tells a client to read the tags too. */
 function refuse(type: u32): u32 {
-  if (type != TYPE_TAGGED && !has(FLAG_INSPECT)) return rejectWrongType(COUNTER_GET_ERROR);
-  respond(STATUS_WRONG_TYPE, 0, type == TYPE_TAGGED ? TYPE_TAGGED : 0, 0);
+  if (type != TYPE_TAGGED) return rejectWrongType(COUNTER_GET_ERROR);
+  respond(STATUS_WRONG_TYPE, 0, TYPE_TAGGED, 0);
   return DONE;
 }
 

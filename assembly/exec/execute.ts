@@ -19,8 +19,8 @@ import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
-  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_RETURN_OLD, OP_ELEMENTS, OP_GET, OP_SET,
-  STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
+  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_ELEMENTS,
+  OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -243,6 +243,7 @@ function summarizeSlot(op: u32, size: u32): void {
   // A client creates the token of a tag with both flags.
   const mayCreateTag = (~flags & (FLAG_IF_ABSENT | FLAG_RETURN_OLD)) == 0;
   if (status > STATUS_VERSION_MISMATCH || kind() > KIND_MAX || mayCreateTag) return;
+  if (op == OP_GET && (flags & FLAG_INSPECT) != 0) return;
   summarize(currentMessage(), op, size, keyAt, keyLength);
   if (op == OP_GET && status == STATUS_NOT_FOUND) summarizeMiss(currentMessage());
 }

@@ -148,7 +148,9 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'PATCH /v1/keys/{key}': 'write',
   'GET /v1/meta/{key}': 'read',
   'GET /v1/collections/{key}': 'read',
+  'POST /v1/collections/{key}': 'write',
   'GET /v1/keys': 'read',
+  'GET /v1/prefixes': 'read',
   'POST /v1/counters/{key}': 'read write',
   'POST /v1/batch/get': 'read',
   'POST /v1/batch/set': 'write',
@@ -195,6 +197,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
 const jsonBodies = (key: string): Record<string, object> => ({
   '/v1/strong/txn': { on_success: [{ op: 'del', key }] },
   '/v1/counters/{key}': {},
+  '/v1/collections/{key}': { type: 'set', put: { value: 'member' } },
   '/v1/clear': { all: true },
   '/v1/batch/get': { items: [{ key }] },
   '/v1/batch/set': { items: [{ key, value: { encoding: 'text', data: '1' } }] },
@@ -304,7 +307,8 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
 
   it.each(HTTP_ROUTES)('is decided on $method $path', async ({ method, path, access }) => {
     const needs = ROUTE_NEEDS[`${method} ${path}`] ?? 'node';
-    const isKeyed = access === 'keys' || path === '/v1/keys';
+    const isScan = path === '/v1/keys' || path === '/v1/prefixes';
+    const isKeyed = access === 'keys' || isScan;
     // The writes of all roles together leave too many siblings.
     const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
     const query = method === 'DELETE' ? '?context=' : '';
@@ -312,9 +316,9 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
     for (const server of servers) {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
         for (const level of isKeyed && !isStrong ? HTTP_LEVELS : ['one']) {
-          const name = path.includes('siblings') ? `${key}-http${query}` : key;
-          const search =
-            method === 'PATCH' ? '?ttl=never' : path === '/v1/keys' ? `?prefix=${key}` : '';
+          const plainName = path.includes('collections') ? `${key}-set` : key;
+          const name = path.includes('siblings') ? `${key}-http${query}` : plainName;
+          const search = method === 'PATCH' ? '?ttl=never' : isScan ? `?prefix=${key}` : '';
           const target = path.replace('{key}', name).replace('{id}', 'absent') + search;
           const json = jsonBodies(key)[path];
           // No other POST is valid, so an allowed one changes nothing.

@@ -162,11 +162,13 @@ describe('touch and ttl', () => {
 });
 
 describe('scan', () => {
-  it('lists keys by prefix and count', SLOW, async () => {
+  it('lists keys by prefix, pattern and count', SLOW, async () => {
     const names = Array.from({ length: 30 }, (_, i) => `scan:${i}`);
     await Promise.all(names.slice(0, 3).map((name) => run(['set', name, 'x'])));
     const lines = (await run(['scan', '--prefix', 'scan:'])).stdout.trim().split('\n');
     expect(new Set(lines)).toEqual(new Set(['scan:0', 'scan:1', 'scan:2']));
+    const matching = (await run(['scan', 's?an:[02]'])).stdout.trim().split('\n');
+    expect(matching.sort()).toEqual(['scan:0', 'scan:2']);
     const two = (await run(['scan', '--prefix', 'scan:', '--count', '2'])).stdout.trim();
     expect(two.split('\n')).toHaveLength(2);
     const rows = (await run(['scan', '--prefix', 'scan:', '--json'])).stdout.trim().split('\n');

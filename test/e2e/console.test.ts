@@ -6,7 +6,6 @@ import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
-import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { freePorts } from './support/ports.js';
@@ -92,18 +91,6 @@ afterAll(async () => {
   await load;
 });
 
-/** Chromium logs every failed request as an error, even if the page handles it. */
-async function expectFailedRequest(status: number): Promise<void> {
-  await expect.poll(() => tab.problems, WAIT).toEqual([expect.stringContaining(`of ${status}`)]);
-  tab.problems.length = 0;
-}
-
-async function openKey(key: string): Promise<void> {
-  await tab.page.getByLabel('Key prefix').fill(key);
-  await tab.button('Open exactly this key').click();
-  await tab.page.getByRole('heading', { name: key, exact: true }).waitFor();
-}
-
 it('rejects a wrong password, and logs in with the keyboard', async () => {
   await tab.see('Log in to Orlop');
   await tab.inspect('login');
@@ -114,7 +101,7 @@ it('rejects a wrong password, and logs in with the keyboard', async () => {
   };
   await logIn('guess');
   await tab.see('Wrong user name or password.');
-  await expectFailedRequest(401);
+  await tab.expectFailedRequest(401);
   await logIn(PASSWORD);
   await tab.see('The cluster is healthy');
   expect(await tab.page.context().cookies()).toEqual([]);
@@ -130,26 +117,21 @@ it('draws charts that move, and asks only for new samples', async () => {
   await expect.poll(async () => (await picture()) === before, WAIT).toBe(false);
 });
 
-it('pages through keys', async () => {
+it('lists each key of the cluster once', async () => {
   await tab.goTo('keys');
-  await tab.page.getByLabel('Key prefix').fill('product:12');
-  await tab.button('Search').click();
-  const listed = new Set<string>();
-  for (let page = 1; ; page++) {
-    await tab.see(new RegExp(`^Page ${page}, `));
-    for (const key of await tab.region('Search').getByRole('listitem').allTextContents())
-      listed.add(key);
-    if (await tab.button('Next').isDisabled()) break;
-    await tab.button('Next').click();
-  }
-  expect([...listed].filter((key) => key.startsWith('product:12'))).toHaveLength(111);
-  expect(listed.size).toBe(111);
+  await tab.search('product:12');
+  const results = tab.region('Search');
+  const listed = async (): Promise<string[]> => {
+    if (await tab.button('Load more').isVisible()) await tab.button('Load more').click();
+    return results.locator('li .key').allTextContents();
+  };
+  const keys = Array.from({ length: KEY_COUNT }, (_, n) => `product:${n}`);
+  await expect.poll(listed, WAIT).toEqual(keys.filter((key) => /:12/.test(key)).sort());
 });
 
 it('edits a key, keeps its TTL, and does not overwrite a concurrent write', async () => {
-  await openKey('user:7');
+  await tab.openKey('user:7');
   await tab.see('"name": "Ada Lovelace"');
-  await tab.inspect('keys');
   await tab.act('Edit', { Value: '{"name":"Grace"}' });
   await tab.see('"name": "Grace"');
   await expect.poll(() => client.get('user:7'), WAIT).toEqual({ name: 'Grace' });
@@ -159,74 +141,10 @@ it('edits a key, keeps its TTL, and does not overwrite a concurrent write', asyn
   await tab.button('Edit').click();
   await tab.submit({ Value: '1' });
   await tab.see('The key has changed');
-  await expectFailedRequest(412);
+  await tab.expectFailedRequest(412);
   await tab.inspect('dialog');
   await tab.page.keyboard.press('Escape');
   expect(await client.get('user:7')).toBe('concurrent');
-});
-
-it('creates, expires and deletes a key that looks like markup and a path', async () => {
-  const key = '<img src=x onerror=alert(1)>/../?a#%2e';
-  const value = '</pre><script>alert(2)</script><img src=y>';
-  await tab.act('New key', { Key: key, Value: value });
-  await tab.see(value, tab.region('Stored value'));
-  await tab.see(key, tab.region('Selected key'));
-  expect(await tab.page.locator('main img, main script').count()).toBe(0);
-  await expect.poll(() => client.get(key), WAIT).toBe(value);
-  await tab.act('Expire', { 'Time to live': '30h' });
-  await tab.see(/^in 1d [56]h/);
-  await tab.act('Delete');
-  await expect.poll(() => client.get(key), WAIT).toBeUndefined();
-});
-
-it('keeps the keys of another database apart', async () => {
-  const select = tab.page.getByLabel('Database', { exact: true });
-  await select.selectOption('3');
-  await tab.see(/^No keys/, tab.region('Search'));
-  await tab.act('New key', { Key: 'user:7', Value: 'third' });
-  await tab.see('third', tab.region('Stored value'));
-  expect(await client.get('user:7')).toBe('concurrent');
-  await tab.act('Delete');
-  await select.selectOption('0');
-  await tab.see(/^Page 1, /);
-});
-
-it.each([
-  ['hash', ['HSET', 'name', '<b>Ada</b>'], ['name', '<b>Ada</b>']],
-  ['list', ['RPUSH', 'first', Uint8Array.of(0xff)], ['0', 'first', '1', 'base64:/w==']],
-  ['set', ['SADD', 'red', 'blue'], ['red', 'blue']],
-  ['zset', ['ZADD', 'inf', 'last', '1.5', 'first'], ['first', '1.5', 'last', 'inf']],
-] as const)(
-  'shows and deletes a %s, and does not edit it',
-  async (type, [name, ...args], cells) => {
-    const key = `collection:${type}`;
-    await client.call(name, key, ...args);
-    await openKey(key);
-    await tab.see(new RegExp(`^${type}$`), tab.region('Selected key'));
-    const shown = tab.region('Selected key').getByRole('cell');
-    await expect.poll(() => shown.allTextContents(), WAIT).toEqual(cells);
-    expect(await tab.button('Edit').isDisabled()).toBe(true);
-    if (type === 'zset') await tab.inspect('collection');
-    await tab.act('Delete');
-    await expect.poll(() => client.call('EXISTS', key), WAIT).toBe(0);
-  },
-);
-
-it('does not open a key that no URL can name', async () => {
-  await client.set('..', 'dots');
-  await tab.page.getByLabel('Key prefix').fill('..');
-  await tab.button('Open exactly this key').click();
-  await tab.see('The console cannot open this key');
-});
-
-it('shows only the start of a 16 MiB value, and does not edit it', async () => {
-  await client.set('large', new Uint8Array(16 * MIB).fill(65));
-  await openKey('large');
-  await tab.see('Only the first 64 KiB are shown.');
-  await tab.see('16 MiB');
-  expect((await tab.region('Stored value').textContent())?.length).toBeLessThan(MIB);
-  expect(await tab.button('Edit').isDisabled()).toBe(true);
-  await tab.act('Delete');
 });
 
 it.each([
@@ -340,9 +258,9 @@ async function logInWithKey(server: TestServer, user: string): Promise<ConsoleTa
 it('lets a reader read, and nothing else', async () => {
   await tab.page.close();
   tab = await logInWithKey(first(), 'reader');
-  await openKey('product:1');
+  await tab.openKey('product:1');
   await tab.region('Stored value').waitFor();
-  for (const name of ['New key', 'Edit', 'Expire', 'Delete'])
+  for (const name of ['New key', 'Edit', 'Expire', 'Delete', 'Delete matching'])
     expect(await tab.button(name).isDisabled(), name).toBe(true);
   await tab.button('Delete').press('Enter');
   await tab.see('This needs the write permission');
@@ -365,24 +283,4 @@ it('needs no login on a node without authentication', async () => {
   await tab.goTo('cluster');
   await tab.see('(start)', tab.region('Ranges'));
   await tab.inspect('standalone');
-});
-
-const MANY_KEYS = byTier({ ci: 100_000, nightly: 1_000_000 });
-
-it(`searches among ${MANY_KEYS} keys`, async () => {
-  const server = await startServer({ flags: ['--memory', '256mb'] });
-  standalones.push(server);
-  const writer = connect(server.url, { timeoutMs: 30_000 });
-  for (let from = 0; from < MANY_KEYS; from += 5000)
-    await writer.setMany(Array.from({ length: 5000 }, (_, n) => [`key:${from + n}`, 'x'] as const));
-  await writer.close();
-  await tab.page.close();
-  tab = await ConsoleTab.open(browser, server.httpUrl);
-  await tab.goTo('keys');
-  await tab.see(/^Page 1, /);
-  expect(await tab.region('Search').getByRole('listitem').count()).toBeLessThan(1000);
-  const key = `key:${MANY_KEYS - 4568}`;
-  await tab.page.getByLabel('Key prefix').fill(key);
-  await tab.button('Search').click();
-  await tab.see(key, tab.region('Search'));
 });

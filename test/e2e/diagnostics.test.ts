@@ -1,7 +1,7 @@
 /** The diagnostic routes and commands, on three nodes with two copies of each key. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import type { ByNode, Diagnostics, KeyPage } from '../../src/protocol/diagnostics.js';
+import type { ByNode, Diagnostics, KeyPage, PrefixPage } from '../../src/protocol/diagnostics.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
@@ -98,6 +98,24 @@ describe('the key list', () => {
     expect((await call('/v1/keys?prefix=sales', 'shop')).status).toBe(403);
   });
 
+  it('matches a pattern on each node, among the readable keys', async () => {
+    const listed = (pattern: RegExp) => LISTED.filter((key) => pattern.test(key));
+    await expect.poll(() => listKeys('match=s*:*[67]&limit=7')).toEqual(listed(/[67]$/));
+    await expect.poll(() => listKeys('match=*:?[67]&limit=7', 'shop')).toEqual(listed(/^shop:.7$/));
+    expect((await call('/v1/keys?match=sales*', 'shop')).status).toBe(403);
+  });
+
+  it.each(['sample=true', 'cursor='])('counts each readable key once with %s', async (query) => {
+    const counts = async (user: string): Promise<unknown> => {
+      const page: PrefixPage = await json(`/v1/prefixes?match=s*&${query}`, user);
+      const prefixes = page.prefixes.map(({ prefix, count }) => `${prefix}${count}`);
+      return [page.cursor, page.counted, ...prefixes.sort()];
+    };
+    await expect.poll(() => counts('admin')).toEqual([null, 300, 'sales:150', 'shop:150']);
+    await expect.poll(() => counts('shop')).toEqual([null, 150, 'shop:150']);
+    expect((await call('/v1/prefixes?prefix=sales:', 'shop')).status).toBe(403);
+  });
+
   it('carries the longest keys between nodes', async () => {
     const keys = Array.from({ length: 12 }, (_, n) => `long${n}:`.padEnd(65_535, 'x')).sort();
     for (const key of keys) await client.set(key, '');
@@ -131,7 +149,13 @@ it.each([
   '/v1/keys?limit=0',
   '/v1/keys?limit=1001',
   '/v1/keys?cursor=x',
-  '/v1/keys?match=a',
+  '/v1/keys?pattern=a',
+  '/v1/keys?type=text',
+  '/v1/keys?details=1',
+  `/v1/keys?match=${'a'.repeat(1025)}`,
+  '/v1/keys/a?inspect=1',
+  '/v1/prefixes?separator=::',
+  '/v1/prefixes?sample=true&cursor=x',
   '/v1/diagnostics/history?since=-1',
   '/v1/diagnostics/hotkeys?since=1',
   '/v1/diagnostics/logs?scope=all',
@@ -152,6 +176,59 @@ it('meta describes each type of item on any node', async () => {
     expect(await meta('text')).toMatchObject({ bytes: 4, ttl_ms: null });
     expect(await meta('absent')).toMatchObject({ code: 'NOT_FOUND' });
   }
+});
+
+it('meta checks the tags that the user may read', async () => {
+  await client.set('shop:tagged', 'inner', { tags: ['kept', 'dropped'] });
+  await client.invalidateTags(['dropped']);
+  for (const server of servers) {
+    const meta = (user: string) => json('/v1/meta/shop:tagged', user, {}, server);
+    expect(await meta('admin')).toMatchObject({
+      invalidated_tags: ['dropped'],
+      unchecked_tags: [],
+    });
+    expect(await meta('shop')).toMatchObject({
+      invalidated_tags: [],
+      unchecked_tags: { length: 2 },
+    });
+    expect((await call('/v1/keys/shop:tagged?inspect=true', 'shop', {}, server)).text).toBe(
+      'inner',
+    );
+  }
+});
+
+it('edits a collection through any node, on a condition', async () => {
+  let requests = 0;
+  const edit = async (key: string, body: object, condition = {}): Promise<number> => {
+    const headers = { 'content-type': 'application/json', 'orlop-level': 'all', ...condition };
+    const init = { method: 'POST', headers, body: JSON.stringify(body) };
+    return (await call(`/v1/collections/${key}`, 'admin', init, servers[requests++ % 3])).status;
+  };
+  const list = (change: object, condition = {}) =>
+    edit('c:list', { type: 'list', ...change }, condition);
+  const create = () => list({ put: { value: 'a' }, ttl_ms: 3_600_000 }, { 'if-none-match': '*' });
+  const statuses = [
+    [await create(), 204],
+    [await create(), 412],
+    [await list({ put: { value: { base64: '/w==' } } }), 204],
+    [await list({ put: { value: 'a' } }), 204],
+    [await list({ put: { value: 'first', index: 'head' } }), 204],
+    [await list({ remove: 3 }), 204],
+    [await list({ remove: 0 }, { 'if-match': '"1"' }), 412],
+    [await list({ remove: 9 }), 400],
+    [await list({ put: { value: '' }, ttl_ms: 1 }), 400],
+    [await edit('c:list', { type: 'set', put: { value: 'a' } }), 409],
+    [await edit('c:zset', { type: 'zset', put: { value: 'a', score: '-inf' } }), 204],
+    [await edit('c:zset', { type: 'zset', put: { value: 'b', score: 'x' }, remove: 'a' }), 400],
+  ];
+  expect(statuses.map(([actual]) => actual)).toEqual(statuses.map(([, expected]) => expected));
+  const values = [{ value: 'first' }, { value: 'a' }, { value: { base64: '/w==' } }];
+  expect((await json('/v1/collections/c:list')).elements).toEqual(values);
+  expect(await json('/v1/meta/c:list')).toMatchObject({ length: 3, ttl_ms: expect.any(Number) });
+  expect((await json('/v1/collections/c:zset?member=a')).elements).toEqual([
+    { value: 'a', score: '-inf' },
+  ]);
+  expect((await call('/v1/collections/c:list?member=a')).status).toBe(400);
 });
 
 it('PATCH changes only the TTL, on a condition', async () => {

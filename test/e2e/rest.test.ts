@@ -11,7 +11,6 @@ import { json as readJson } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
 import type { OpenApiDocument } from '../../src/protocol/openApi.js';
 import {
@@ -440,8 +439,8 @@ it('every route responds as the document says', async () => {
   for (const space of ['keys', 'strong/keys', 'siblings'])
     await succeed(`PUT /v1/${space}/${space}`, [1]);
   await succeed('PATCH /v1/keys/keys?ttl=1h');
-  const client = connect(a.url, { token: keyOf('ada') });
-  await client.call('SADD', 'collections', 'member').finally(() => client.close());
+  await succeed('POST /v1/collections/collections', { type: 'set', put: { value: 'member' } });
+  await succeed('GET /v1/keys?details=true');
   await succeed('POST /v1/strong/txn', {
     on_success: [
       { op: 'set', key: 'k', base64: '', encoding: 'custom', type_name: 'csv', ttl: '1h' },

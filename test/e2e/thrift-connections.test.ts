@@ -103,7 +103,7 @@ describe('pipelined Thrift calls', () => {
     const get = cache.get(key).then(() => order.push('get'));
     await expect.poll(() => finishedCalls).toBe(1);
     expect(server.isIdle).toBe(false);
-    scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null });
+    scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null, progress: 1 });
     await Promise.all([scan, get]);
     expect(order).toEqual(['scan', 'get']);
     await expect.poll(() => server.isIdle).toBe(true);
@@ -115,7 +115,7 @@ describe('pipelined Thrift calls', () => {
     await expect.poll(() => socket.isPaused()).toBe(true);
     timers.advance(3 * TIMEOUT_MS);
     expect(scans).toHaveLength(MAX_CALLS_IN_FLIGHT);
-    scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null });
+    scans[0]?.({ keys: [{ key: '?', key_base64: '/w==' }], cursor: null, progress: 1 });
     expect((await calls[0])?.keys).toEqual([Buffer.of(255)]);
     await expect.poll(() => scans.length).toBe(MAX_CALLS_IN_FLIGHT + 1);
   });
@@ -254,7 +254,7 @@ describe('a Thrift server that closes', () => {
     await expect.poll(() => scans.length).toBe(1);
     const closed = once(client, 'close');
     server.close();
-    scans[0]?.({ keys: [], cursor: 'next' });
+    scans[0]?.({ keys: [], cursor: 'next', progress: 1 });
     expect((await scan).cursor).toBe('next');
     await closed;
   });

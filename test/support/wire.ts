@@ -75,6 +75,7 @@ export const FLAG = {
   WITH_META: 1 << 12,
   TOMBSTONE: 1 << 13,
   NO_SIBLINGS: 1 << 13,
+  INSPECT: 1 << 13,
   NO_VALUE: 1 << 14,
   PEEK: 1 << 15,
 } as const;

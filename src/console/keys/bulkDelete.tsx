@@ -5,6 +5,7 @@
 
 import { useEffect, useState } from 'react';
 import { messageOf } from '../../base/errors.js';
+import type { PrefixPage } from '../../protocol/diagnostics.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, formatCount, plural, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
@@ -12,7 +13,7 @@ import { Button } from '../ui/button.tsx';
 import { textOf } from '../ui/form.tsx';
 import { deleteKeys, identityOf } from './keyApi.js';
 import { byName } from './keyRow.tsx';
-import { addPage, EMPTY_LEVEL } from './prefixLevel.js';
+import { addPage, EMPTY_LEVEL, type Level } from './prefixLevel.js';
 import { countKeys, listKeys, type Search, useScan } from './scan.js';
 import { formatProgress, ScanStatus } from './scanStatus.tsx';
 
@@ -20,7 +21,7 @@ const BATCH_KEYS = 1000;
 const EXAMPLES = 8;
 
 function Preview({ search }: { search: Search }) {
-  const scan = useScan({
+  const scan = useScan<PrefixPage, Level>({
     initial: EMPTY_LEVEL,
     fetch: (cursor, signal) =>
       countKeys(search, { separator: '', limit: `${EXAMPLES}`, cursor }, signal),

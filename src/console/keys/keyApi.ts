@@ -66,7 +66,11 @@ const versionOf = ({ headers }: Response, { version }: KeyMeta): string =>
 const NO_VALUE = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
 
 function readOptions(session: string | undefined, signal: AbortSignal): RequestOptions {
-  return { signal, headers: session ? { 'orlop-session': session } : {} };
+  // At a higher level, which may be the cluster's default, a read is always an access.
+  return {
+    signal,
+    headers: { 'orlop-level': 'one', ...(session && { 'orlop-session': session }) },
+  };
 }
 
 /** Where a page of elements starts, or the one field or member to find. */

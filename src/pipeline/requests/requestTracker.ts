@@ -72,6 +72,11 @@ class CopiedRequest {
     return this.isStrong ? { key, strong: true } : { key };
   }
 
+  /** Such a read is neither a hit nor a miss, and makes no key hot. */
+  get isInspection(): boolean {
+    return IS_LOOKUP[this.opcode] === 1 && (this.flags & wire.FLAG_INSPECT) !== 0;
+  }
+
   get hasTagKey(): boolean {
     const nameAt = this.keyAt + (this.database === 0 ? 0 : PREFIX_BYTES);
     if (this.isStrong || this.keyEnd - nameAt < TAG_KEY_PREFIX.length) return false;
@@ -211,7 +216,7 @@ export class RequestTracker {
   /** Counts the current request. Returns whether it is to be timed. */
   #count(series: Series): boolean {
     const { opcode, database } = request;
-    let outcome = outcomeOf(response.status, IS_LOOKUP[opcode] === 1);
+    let outcome = outcomeOf(response.status, IS_LOOKUP[opcode] === 1 && !request.isInspection);
     if (opcode <= OP_SET && this.#checksTags && this.#isTagStep(series, outcome)) return false;
     if (opcode === OP_CALL && response.status === STATUS.OK) {
       series.countLookups(database, hitsOf(response), missesOf(response));
@@ -239,8 +244,9 @@ export class RequestTracker {
 
   #sample(series: Series, weight: number): void {
     const { key, opcode } = request;
-    const isKey = commandOf(opcode)?.key === 'required';
-    if (key !== undefined && isKey) this.#recorder.hotKeys.add(key, series.access === 'write', weight);
+    const isKey = commandOf(opcode)?.key === 'required' && !request.isInspection;
+    if (key !== undefined && isKey)
+      this.#recorder.hotKeys.add(key, series.access === 'write', weight);
   }
 
   /** Keeps the request that has waited longest, and of those the one that moved the most data. */

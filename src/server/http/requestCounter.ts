@@ -15,6 +15,7 @@ import { OP_GET } from '../../protocol/wire.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
 import type { HttpExchange, Reply } from './exchange.js';
+import { flagOf } from './flagParameter.js';
 import { percentDecode } from './percentEncoding.js';
 
 interface CountedRoute {
@@ -50,6 +51,12 @@ function statusOf({ status, code }: Reply): number {
 function databaseOf({ query }: HttpExchange, { isStrong }: CountedRoute): number {
   const database = isStrong ? NO_DATABASE : parseDatabaseParameter(query);
   return isDatabase(database) ? database : NO_DATABASE;
+}
+
+/** See `FLAG_INSPECT`. */
+function isInspection({ query }: HttpExchange, { id }: HttpRoute): boolean {
+  if (id === 'getKeyMeta') return true;
+  return query !== '' && flagOf(new URLSearchParams(query), 'inspect') === true;
 }
 
 function keyOf(exchange: HttpExchange, counted: CountedRoute): SampledKey | undefined {
@@ -96,7 +103,8 @@ export class RequestCounter {
     if (counted.isBatch && reply.status === 200) return;
     const { clock, slowLog, hotKeys } = this.#recorder;
     const series = this.#seriesOf(counted);
-    const outcome = outcomeOf(statusOf(reply), counted.opcode === OP_GET);
+    const isAccess = !isInspection(exchange, counted.route);
+    const outcome = outcomeOf(statusOf(reply), counted.opcode === OP_GET && isAccess);
     const durationMs = clock.monotonicMs() - arrivalMs;
     series.count(databaseOf(exchange, counted), outcome);
     series.time(durationMs);
@@ -106,7 +114,7 @@ export class RequestCounter {
       const details = { client: labelOf(principal), batch: 1, ...keyOf(exchange, counted) };
       slowLog.add(series, durationMs, details);
     }
-    const weight = hotKeys.weigh();
+    const weight = isAccess ? hotKeys.weigh() : 0;
     const key = weight > 0 ? keyOf(exchange, counted) : undefined;
     if (key !== undefined) hotKeys.add(key, series.access === 'write', weight);
   }

@@ -1,13 +1,16 @@
 /** Hashes, lists, sets and sorted sets are items like any other. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import type { KeyPage } from '../../../src/protocol/diagnostics.js';
 import { encodeOperations } from '../../../src/protocol/elements.js';
+import { kindOfKeyType } from '../../../src/protocol/keyTypes.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_EDIT, TYPE_LIST } from '../../../src/protocol/wire.js';
+import { FLAG_WITH_META, OP_EDIT, TYPE_LIST } from '../../../src/protocol/wire.js';
+import { collectionPage } from '../../../src/redis/datatypes/collectionJson.js';
 import { RespClient, type RespValue } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
-import { RawSocket } from '../support/rawSocket.js';
+import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -184,7 +187,11 @@ it('reads, backs up, recovers and edits them on the disk tier', async () => {
   const file = join(temp.root, 'tier.orlop');
   expect(await orlop(['backup', file, '--url', stopped.url])).toMatchObject({ code: 0 });
   await stopped.stop('SIGTERM');
-  const [, redis] = await start(...SMALL, ...tier);
+  const [server, redis] = await start(...SMALL, ...tier);
+  const { keys } = (await getJson(server, '/v1/keys?details=true&type=hash&limit=1000')) as KeyPage;
+  const onDisk = keys.find((key) => key.on_disk);
+  expect(onDisk?.memory_bytes).toBeLessThan(onDisk?.bytes ?? 0);
+  expect(await getJson(server, `/v1/collections/${onDisk?.key}`)).toMatchObject({ length: 1 });
   const [large, restored] = await start('--memory', '128mb');
   expect(await orlop(['restore', file, '--url', large.url])).toMatchObject({ code: 0 });
   for (const type of NAMES) {
@@ -201,12 +208,17 @@ it('reads, backs up, recovers and edits them on the disk tier', async () => {
 
 /** At level `one`, an owner reads its own copy. */
 async function expectOwnCopies(server: TestServer): Promise<void> {
+  const socket = await RawSocket.connect(server.url);
   for (const type of NAMES) {
-    const elements = async () => (await getJson(server, `/v1/collections/${type}`)).elements;
-    await expect.poll(elements).toEqual(ELEMENTS[type]);
-    const ttl = async () => (await getJson(server, `/v1/meta/${type}`)).ttl_ms;
-    await expect.poll(ttl).toBeGreaterThan(0);
+    const encoding = kindOfKeyType(type);
+    const copy = async (): Promise<unknown> => {
+      const request = { ...get(1, type), encoding, flags: FLAG_WITH_META };
+      const { status, body, ttlMs = 0 } = await socket.request(request);
+      return status === STATUS.OK && [collectionPage(type, body).elements, ttlMs > 0];
+    };
+    await expect.poll(copy).toEqual([ELEMENTS[type], true]);
   }
+  await socket.close();
 }
 
 it('replicates, restores, streams and repairs them in a cluster', async () => {

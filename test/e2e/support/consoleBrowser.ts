@@ -58,6 +58,34 @@ export class ConsoleTab {
     await within.getByText(text).first().waitFor();
   }
 
+  /** Chromium logs every failed request as an error, even if the page handles it. */
+  async expectFailedRequest(status: number): Promise<void> {
+    await expect.poll(() => this.problems, WAIT).toEqual([expect.stringContaining(`of ${status}`)]);
+    this.problems.length = 0;
+  }
+
+  async search(pattern: string): Promise<void> {
+    await this.page.getByLabel('Key pattern').fill(pattern);
+    await this.button('Search').click();
+  }
+
+  async openKey(key: string): Promise<void> {
+    await this.page.getByLabel('Key pattern').fill(key);
+    await this.button('Open exactly this key').click();
+    await this.page.getByRole('heading', { name: key, exact: true }).waitFor();
+  }
+
+  /** Saves the page in both themes if screenshots are wanted. It may still be loading. */
+  async photograph(name: string): Promise<void> {
+    if (SCREENSHOTS === undefined) return;
+    for (const colorScheme of ['dark', 'light'] as const) {
+      await this.page.emulateMedia({ colorScheme });
+      await this.page.locator(`html[data-theme=${colorScheme}]`).waitFor();
+      const path = join(SCREENSHOTS, `${name}-${colorScheme}-${DESKTOP.width}.png`);
+      await this.page.screenshot({ path, fullPage: true });
+    }
+  }
+
   /** Fills in the open dialog's fields, by label, and submits it. */
   async submit(fields: Readonly<Record<string, string>> = {}): Promise<void> {
     const dialog = this.page.getByRole('dialog');

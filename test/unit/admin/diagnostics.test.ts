@@ -4,10 +4,11 @@ import {
   NodeDiagnostics,
 } from '../../../src/admin/diagnostics/diagnostics.js';
 import { History, sampleOf } from '../../../src/admin/diagnostics/history.js';
-import type { DiagnosticRequest } from '../../../src/admin/diagnostics/messages.js';
+import type { DiagnosticRequest, KeyFilter } from '../../../src/admin/diagnostics/messages.js';
+import { DEFAULT_MAX_WORK, MIN_MAX_WORK } from '../../../src/base/workBudget.js';
 import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
 import { HISTOGRAMS_AT, recordLatency, SharedState } from '../../../src/pipeline/counters.js';
-import { OP_DELETE } from '../../../src/protocol/wire.js';
+import { FLAG_TTL, OP_DELETE } from '../../../src/protocol/wire.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
@@ -35,6 +36,8 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
       timers.runUntilIdle();
     },
     runId: store.runId,
+    arenas: store.arenas.length,
+    maxWork: () => DEFAULT_MAX_WORK,
     history: { rows: () => [] },
     inspectThreads: async () => [],
     slowlogThresholdMs: 10,
@@ -124,7 +127,96 @@ test('a key list starts again after a restart, and is refused if keys may be mis
     });
   const { keys, cursor } = await page(diagnostics);
   expect((await page(diagnostics, cursor)).keys).not.toEqual(keys);
-  expect((await page(new NodeDiagnostics({ ...deps, runId: 'next' }), cursor)).keys).toEqual(keys);
+  const restarted = new NodeDiagnostics({ ...deps, runId: 'next' });
+  expect(await page(restarted, cursor)).toMatchObject({ keys, restarted: true });
   const recovering = new NodeDiagnostics({ ...deps, incompleteReason: () => 'it is recovering' });
   await expect(page(recovering)).rejects.toThrow(/cannot be complete: it is recovering/);
+});
+
+const SCAN = { database: 0, prefix: '', limit: 1000, cursor: undefined };
+const COUNT = { ...SCAN, hasDetails: true, separator: ':', isSample: false };
+
+/** Follows the cursor, and returns all pages. */
+async function pagesOf<Page extends { cursor: string | null }>(
+  fetch: (cursor: string | undefined) => Promise<Page>,
+): Promise<Page[]> {
+  const pages = [await fetch(undefined)];
+  for (let page = pages[0]; page?.cursor; page = pages.at(-1)) pages.push(await fetch(page.cursor));
+  return pages;
+}
+
+function fill(run: (frame: Uint8Array) => void, count: number, keyOf: (n: number) => string): void {
+  for (let from = 0; from < count; from += 500)
+    run(frameOf(...Array.from({ length: 500 }, (_, n) => set(n, keyOf(from + n), 'x'))));
+}
+
+test('a key list filters and describes the keys of its database, and reads none', async () => {
+  const { run, diagnostics, store } = createNode();
+  fill(run, 3000, (n) => `user:${n}`);
+  const expiring = { ...set(0, 'large', 'x'.repeat(500_000)), flags: FLAG_TTL, ttlMs: 9000 };
+  run(frameOf(expiring, { ...set(1, 'user:other', ''), database: 2 }));
+  const list = async (filter: Partial<KeyFilter>) => {
+    const request = { ...SCAN, limit: 40, hasDetails: true, ...filter };
+    const pages = await pagesOf((cursor) => diagnostics.keyList.page({ ...request, cursor }));
+    const progress = pages.map((page) => page.progress);
+    expect(progress).toEqual([...progress.slice(0, -1).sort((a, b) => a - b), 1]);
+    return pages.flatMap(({ keys }) => keys);
+  };
+  const names = async (filter: Partial<KeyFilter>) => (await list(filter)).map(({ key }) => key);
+  expect(await names({ match: 'user:*7' })).toHaveLength(300);
+  expect(await names({ match: '*:[1-2]?', prefix: 'user:2' })).toHaveLength(10);
+  expect(await names({ match: 'user:1*', prefix: 'x' })).toEqual([]);
+  expect(await names({ database: 2 })).toEqual(['user:other']);
+  const [large, ...others] = await list({ exclude: 'user:' });
+  expect([large, others]).toMatchObject([{ type: 'string', bytes: 500_000, ttl_ms: 9000 }, []]);
+  expect(large?.memory_bytes).toBeGreaterThan(500_000);
+  expect(store.stats()).toMatchObject({ hits: 0, misses: 0 });
+});
+
+test('the pages of a search do not depend on whether hidden keys match', async () => {
+  const { run, diagnostics } = createNode();
+  fill(run, 500, (n) => `secret:${n}`);
+  const search = (match: string) =>
+    diagnostics.keyList.page({ ...SCAN, limit: 1, match, readable: ['shop:'] });
+  expect(await search('*secret*')).toEqual(await search('*absent*'));
+});
+
+test('a pattern is matched within the budget of work', async () => {
+  const { run, diagnostics } = createNode();
+  fill(run, 2000, (n) => `${n}`.padStart(100, 'a'));
+  const search = (match: string, cursor?: string) =>
+    diagnostics.keyList.page({ ...SCAN, match, cursor, maxWork: MIN_MAX_WORK });
+  const pages = await pagesOf((cursor) => search('*99', cursor));
+  expect(pages.flatMap(({ keys }) => keys)).toHaveLength(20);
+  await expect(search(`*${'a'.repeat(20)}b`)).rejects.toThrow(/exceeds the budget of work/);
+});
+
+test('prefixes are counted, or estimated from a sample, and fit an RPC response', async () => {
+  const { run, diagnostics } = createNode();
+  fill(run, 2000, (n) => (n % 4 ? `é:${`${n}`.padStart(120, '\u0001')}:x` : `b:${n}`));
+  run(frameOf(set(0, 'leaf', ''), set(1, Uint8Array.of(0xfe, 0x3a, 0x61), '')));
+  const { keyList } = diagnostics;
+  const [root] = await pagesOf((cursor) => keyList.prefixes({ ...COUNT, cursor }));
+  expect(root).toMatchObject({
+    prefixes: [
+      { prefix: 'é:', count: 1500 },
+      { prefix: 'b:', count: 500 },
+    ],
+    leaves: { count: 2 },
+    examples: { length: 2 },
+    cursor: null,
+  });
+  const level = await keyList.prefixes({ ...COUNT, prefix: 'é:' });
+  expect([level.prefixes.length, level.other.count]).toEqual([200, 1300]);
+  const start = { version: 0, skipped: [], node: '', run: '', position: '0' };
+  const page = await keyList.nodePage({ ...COUNT, ...start, prefix: 'é:' });
+  expect(JSON.stringify(page).length).toBeLessThan(RPC_BODY_MAX / 4);
+
+  // With steps of ten keys, a page has only some of them.
+  const sample = await keyList.prefixes({ ...COUNT, isSample: true, maxWork: 100 });
+  const estimate = sample.prefixes.reduce((sum, { count }) => sum + count, sample.other.count);
+  expect([sample.cursor, sample.counted < 1000]).toEqual([null, true]);
+  expect(Math.abs(estimate + sample.leaves.count - sample.counted / sample.progress)).toBeLessThan(
+    3,
+  );
 });

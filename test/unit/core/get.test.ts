@@ -39,6 +39,29 @@ describeBuilds('get', (open) => {
     expect(rig.meta('key').ttlMs).toBeUndefined();
   });
 
+  test('with INSPECT is neither a hit nor a miss', () => {
+    const rig = open();
+    rig.permissions = CLIENT_PERMISSIONS;
+    rig.set('key', 'value');
+    const inspect = (key: string) => rig.call({ op: OP.GET, key, flags: FLAG.INSPECT });
+    expect(textOf(inspect('key').value)).toBe('value');
+    expect(inspect('absent')).toMatchObject({ status: STATUS.NOT_FOUND, cursor: undefined });
+    expect(rig.store.stats()).toMatchObject({ hits: 0, misses: 0 });
+  });
+
+  test('with INSPECT does not keep a key from being evicted', SLOW, () => {
+    const rig = open({ policy: 'sieve', memoryBytes: 6 * MIB, maxValueBytes: 65_536 });
+    const value = 'x'.repeat(2000);
+    for (const key of ['read', 'inspected']) rig.set(key, value);
+    for (let n = 0; n < 10_000; n++) {
+      rig.set(`other ${n}`, value);
+      if (n % 50 !== 0) continue;
+      rig.get('read');
+      rig.call({ op: OP.GET, key: 'inspected', flags: FLAG.INSPECT });
+    }
+    expect([rig.get('read'), rig.get('inspected')]).toEqual([value, undefined]);
+  });
+
   test('omits the body with NO_VALUE', () => {
     const rig = open();
     rig.set('key', 'value');

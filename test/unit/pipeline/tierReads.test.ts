@@ -104,6 +104,16 @@ test('a value on disk is returned with its absolute expiry on request', async ()
   expect(session.responses).toMatchObject([{ status: STATUS.OK, expiryMs: disk.expiryMs }]);
 });
 
+test('an inspected value stays on disk', async () => {
+  const disk = new TierHarness();
+  disk.addStubs('a');
+  const session = disk.harness.session();
+  disk.send(session, { ...get(1, 'a'), flags: FLAG.INSPECT });
+  await disk.serve();
+  expect(seen(session)).toEqual([[1, 0, valueFor('a').toString()]]);
+  expect(disk.harness.store.stats().tier).toMatchObject({ items: 1, promoted: 0 });
+});
+
 test.each([1, 3])('a value on disk is read, returned and promoted (%i arenas)', async (arenas) => {
   const disk = new TierHarness(arenas);
   const { harness } = disk;

@@ -76,6 +76,7 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
       // These share their bits with other flags.
       const otherNames = [
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
+        command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
         ...(command.name === 'touch'
           ? ['IF_ABSENT', 'IF_PRESENT', 'TOMBSTONE']

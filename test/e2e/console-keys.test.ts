@@ -1,0 +1,317 @@
+/** The key browser in Chromium, on one node with a million keys. The tests run in order. */
+import type { Browser, Locator, Route } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { connect } from '../../src/client/index.js';
+import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
+import { startServer, type TestServer } from './support/server.js';
+
+const MIB = 1024 * 1024;
+const BATCH = 10_000;
+const ELEMENTS = 100_000;
+/** A million keys in all. */
+const FAMILIES: readonly (readonly [count: number, keyOf: (n: number) => string])[] = [
+  [600_000, (n) => `user:${n}`],
+  [250_000, (n) => `shop:product:${n}`],
+  [100_000, (n) => `shop:cart:${n}:items`],
+  [50_000, (n) => `session:${n}`],
+];
+
+let server: TestServer;
+let client: ReturnType<typeof connect>;
+let browser: Browser;
+let tab: ConsoleTab;
+
+async function fill(): Promise<void> {
+  for (const [count, keyOf] of FAMILIES) {
+    for (let from = 0; from < count; from += BATCH)
+      await client.setMany(
+        Array.from({ length: BATCH }, (_, n) => [keyOf(from + n), 'x'] as const),
+      );
+  }
+  for (let from = 0; from < ELEMENTS; from += BATCH) {
+    const numbers = Array.from({ length: BATCH }, (_, n) => from + n);
+    await client.call('RPUSH', 'demo:queue', ...numbers.map((n) => `job ${n}`));
+    await client.call('HSET', 'demo:stock', ...numbers.flatMap((n) => [`sku-${n}`, n % 97]));
+  }
+  await client.call('SET', 'demo:text', 'Grüße from a Redis client', 'EX', 7200);
+  await client.call('SET', 'demo:json', '{"name":"Ada","roles":["author"]}');
+  await client.set('demo:binary', Uint8Array.of(0x89, 0x50, 0x4e, 0x47, 0, 1));
+  await client.set('demo:tagged', { price: 12 }, { tags: ['catalog', 'prices'] });
+}
+
+beforeAll(async () => {
+  const flags = ['--memory', '256mb', '--max-value', '16mb', '--item-size', '100'];
+  [server, browser] = await Promise.all([startServer({ flags }), launchChromium()]);
+  client = connect(server.url, { timeoutMs: 60_000 });
+  await fill();
+  tab = await ConsoleTab.open(browser, server.httpUrl);
+  await tab.goTo('keys');
+});
+
+afterEach(() => expect(tab.problems.splice(0)).toEqual([]));
+
+afterAll(async () => {
+  await Promise.all([browser?.close(), client?.close()]);
+  await server?.stop('SIGKILL');
+});
+
+const results = (): Locator => tab.region('Search');
+const selected = (): Locator => tab.region('Selected key');
+const dialog = (): Locator => tab.page.getByRole('dialog');
+const choose = (name: string): Promise<void> =>
+  tab.page.getByRole('radio', { name, exact: true }).first().check();
+const row = (text: string): Locator => results().getByRole('button').filter({ hasText: text });
+
+async function expectListed(keys: readonly string[]): Promise<void> {
+  await expect.poll(() => results().locator('li .key').allTextContents(), WAIT).toEqual(keys);
+}
+
+async function expectCells(cells: readonly string[]): Promise<void> {
+  const shown = selected().locator('td:not(.actions)');
+  await expect
+    .poll(async () => (await shown.allTextContents()).slice(0, cells.length), WAIT)
+    .toEqual(cells);
+}
+
+async function actOnElement(index: number, action: string, fields = {}): Promise<void> {
+  await tab.button(`${action} the element`).nth(index).click();
+  await tab.submit(fields);
+  await dialog().waitFor({ state: 'detached' });
+}
+
+async function find(text: string): Promise<void> {
+  await selected().getByRole('searchbox').fill(text);
+  await tab.button('Find').click();
+}
+
+/** Holds every request of a scan but its first, so that the scan is seen in progress. */
+async function holdScans(): Promise<() => Promise<void>> {
+  const held: Route[] = [];
+  await tab.page.route(/cursor=\w/, (route) => void held.push(route));
+  return async () => {
+    await tab.page.unrouteAll();
+    // The page has aborted some of them, and removing the route may have resumed the others.
+    await Promise.allSettled(held.map((route) => route.continue()));
+  };
+}
+
+async function reads(): Promise<unknown> {
+  return ((await (await fetch(`${server.httpUrl}/v1/stats`)).json()) as { reads: unknown }).reads;
+}
+
+it('lists keys with their type, TTL and size, and shows text as text without a hit', async () => {
+  const before = await reads();
+  await tab.button('Load more').waitFor();
+  expect(await results().getByRole('listitem').count()).toBeLessThan(1000);
+  await tab.search('demo:*');
+  await tab.see(/^6 keys$/, results());
+  expect(await row('demo:text').textContent()).toMatch(/^demo:textstring[12]h \d+m27 B$/);
+  for (const [key, shown] of [
+    ['demo:text', 'Grüße from a Redis client'],
+    ['demo:binary', '89 50 4e 47 00 01'],
+    ['demo:json', '"name": "Ada"'],
+  ] as const) {
+    await row(key).click();
+    await tab.see(shown, tab.region('Stored value'));
+  }
+  await tab.inspect('keys');
+  await tab.page.getByLabel('Key type').selectOption('hash');
+  await expectListed(['demo:stock']);
+  await tab.page.getByLabel('Key type').selectOption('');
+  expect(await reads()).toEqual(before);
+});
+
+it('keeps bytes as bytes when they are edited as text', async () => {
+  await tab.act('Edit', { Value: '[1]' });
+  expect(await client.get('demo:json')).toEqual(Buffer.from('[1]'));
+  await tab.see('3 B', row('demo:json'));
+});
+
+it('shows the progress of a search for a rare pattern, which can be stopped', async () => {
+  const release = await holdScans();
+  await tab.search('*:59999[78]');
+  await tab.see(/, [1-9]\d?% scanned$/, results());
+  await tab.photograph('keys-searching');
+  await tab.button('Stop').click();
+  await release();
+  await tab.button('Load more').click();
+  await tab.see(/^2 keys$/, results());
+  await expectListed(['user:599997', 'user:599998']);
+});
+
+it('estimates a tree of prefixes from a sample, and counts it on request', async () => {
+  await tab.search('');
+  await choose('Tree');
+  await tab.see(/^Estimated from a sample of/, results());
+  await tab.see(/^≈ \d+K keys$/, row('user:'));
+  await tab.photograph('keys-tree-sample');
+  await tab.button('Count all').click();
+  await tab.see(/^1,000,006 keys with [\d.]+ MiB of memory for one copy$/, results());
+  await tab.see('600,000 keys', row('user:'));
+  await row('shop:').click();
+  await tab.see('100,000 keys', row('cart:'));
+  await row('demo:').click();
+  await row('stock').click();
+  await tab.see('1–25 of 100,000', selected());
+  await tab.inspect('keys-tree');
+  await tab.button('List the keys of shop:cart:').click();
+  await tab.see(/^shop:cart:\d+:items$/, results());
+  await tab.photograph('keys-branch');
+});
+
+it('finds and edits an element among 100,000', async () => {
+  await find('sku-99999');
+  await expectCells(['sku-99999', '89']);
+  await actOnElement(0, 'Edit', { Value: '0' });
+  await expectCells(['sku-99999', '0']);
+  await tab.openKey('demo:queue');
+  await find('70000');
+  await expectCells(['70000', 'job 70000']);
+  await tab.button('Next').click();
+  await tab.see('70,026–70,050 of 100,000');
+  await actOnElement(0, 'Remove');
+  await expectCells(['70025', 'job 70026']);
+  await tab.photograph('keys-list');
+  await client.call('LPOP', 'demo:queue');
+  await tab.button('Remove the element').first().click();
+  await tab.submit();
+  await tab.see('The key has changed');
+  await tab.expectFailedRequest(412);
+  await tab.photograph('keys-conflict');
+  await tab.page.keyboard.press('Escape');
+  expect(await client.call('LLEN', 'demo:queue')).toBe(ELEMENTS - 2);
+});
+
+it.each([
+  ['hash', (text: string) => ({ Field: text, Value: '<b>' }), ['b', '<b>', 'c', '<b>']],
+  ['list', (text: string) => ({ Value: text }), ['0', 'c', '1', 'b']],
+  ['set', (text: string) => ({ Member: text }), ['b', 'c']],
+  ['zset', (text: string) => ({ Member: text, Score: 'inf' }), ['b', 'inf', 'c', 'inf']],
+] as const)('creates a %s, and adds, changes and removes elements', async (type, fields, cells) => {
+  const key = `new:${type}`;
+  await tab.button('New key').click();
+  await choose(type);
+  if (type === 'hash') await tab.photograph('keys-create');
+  await tab.submit({ Key: key, 'Time to live': '3h', ...fields('a') });
+  await tab.see(/^in [23]h/, selected());
+  await tab.act('Add', fields('b'));
+  await tab.button('Edit the element').nth(1).waitFor();
+  await actOnElement(0, 'Edit', fields('c'));
+  await expectCells(cells);
+  if (type === 'zset') await tab.photograph('keys-zset');
+  await actOnElement(1, 'Remove');
+  await tab.button('Edit the element').nth(1).waitFor({ state: 'detached' });
+  await actOnElement(0, 'Remove');
+  await tab.see('Select a key');
+  expect(await client.call('EXISTS', key)).toBe(0);
+});
+
+it('shows and edits a binary element in hex', async () => {
+  await client.call('RPUSH', 'binary', Uint8Array.of(0xff, 0));
+  await tab.openKey('binary');
+  await expectCells(['0', 'hex ff 00']);
+  await actOnElement(0, 'Edit', { Value: 'fe' });
+  expect(await client.call('LINDEX', 'binary', 0, { bytes: true })).toEqual(Buffer.of(0xfe));
+  await tab.act('Delete');
+});
+
+it('shows the value and the tags of an entry, and invalidates tags', async () => {
+  await tab.search('*a*log');
+  await tab.see('No keys found', results());
+  await tab.openKey('demo:tagged');
+  await tab.see('"price": 12', tab.region('Stored value'));
+  await tab.act('Invalidate prices');
+  await tab.see('clients get a miss');
+  expect(await client.get('demo:tagged')).toBeUndefined();
+  await choose('Tags');
+  await expectListed(['catalog']);
+  await tab.inspect('keys-tags');
+  await results().getByRole('button', { name: 'Invalidate catalog' }).click();
+  await tab.submit();
+  await tab.see('No tags found', results());
+  await choose('List');
+});
+
+it('creates, expires and deletes a key that looks like markup and a path', async () => {
+  const key = '<img src=x onerror=alert(1)>/../?a#%2e';
+  const value = '</pre><script>alert(2)</script><img src=y>';
+  await tab.act('New key', { Key: key, Value: value });
+  await tab.see(value, tab.region('Stored value'));
+  await tab.see(key, tab.region('Selected key'));
+  expect(await tab.page.locator('main img, main script').count()).toBe(0);
+  await expect.poll(() => client.get(key), WAIT).toBe(value);
+  await tab.act('Expire', { 'Time to live': '30h' });
+  await tab.see(/^in 1d [56]h/);
+  await tab.act('Delete');
+  await expect.poll(() => client.get(key), WAIT).toBeUndefined();
+});
+
+it('keeps the keys of another database apart', async () => {
+  const select = tab.page.getByLabel('Database', { exact: true });
+  await select.selectOption('3');
+  await tab.see(/^No keys/, tab.region('Search'));
+  await tab.act('New key', { Key: 'user:7', Value: 'third' });
+  await tab.see('third', tab.region('Stored value'));
+  expect(await client.get('user:7')).toBe('x');
+  await tab.act('Delete');
+  await select.selectOption('0');
+  await tab.button('Load more').waitFor();
+});
+
+it('does not open a key that no URL can name', async () => {
+  await client.set('..', 'dots');
+  await tab.page.getByLabel('Key pattern').fill('..');
+  await tab.button('Open exactly this key').click();
+  await tab.see('The console cannot open this key');
+});
+
+it('shows only the start of a 16 MiB value, and does not edit it', async () => {
+  await client.set('large', new Uint8Array(16 * MIB).fill(65));
+  await tab.openKey('large');
+  await tab.see('Only the first 64 KiB are shown.');
+  await tab.see('16 MiB');
+  expect((await tab.region('Stored value').textContent())?.length).toBeLessThan(MIB);
+  expect(await tab.button('Edit').isDisabled()).toBe(true);
+  await tab.act('Delete');
+});
+
+it('opens every page of the navigation', async () => {
+  const visit = async (link: Locator): Promise<void> => {
+    await link.click();
+    await link.and(tab.page.locator('[aria-current]')).waitFor();
+    await tab.page.locator('[aria-busy]').first().waitFor({ state: 'detached' });
+    await tab.photograph(
+      `million-${(await link.getAttribute('href'))?.slice(2).replace('/', '-')}`,
+    );
+  };
+  for (const page of await tab.page
+    .getByRole('navigation', { name: 'Pages' })
+    .getByRole('link')
+    .all()) {
+    await visit(page);
+    for (const subpage of await tab.page.locator('.tabs a').all()) await visit(subpage);
+  }
+});
+
+it('deletes the keys of a pattern after a preview, and can be stopped', async () => {
+  await tab.goTo('keys');
+  await tab.search('session:*7');
+  await tab.button('Delete matching').click();
+  await tab.see(/^5,000 keys$/, dialog());
+  await tab.see(/^session:\d*7$/, dialog().getByRole('list'));
+  await tab.inspect('keys-bulk-preview');
+  const release = await holdScans();
+  await tab.submit();
+  await tab.see(/^[1-9][\d,]* keys deleted, /, dialog());
+  await tab.photograph('keys-bulk-progress');
+  await dialog().getByRole('button', { name: 'Stop' }).click();
+  await release();
+  const stopped = await tab.page.getByText(/^Stopped: /).textContent();
+  const left = (5000 - Number(stopped?.replace(/\D/g, ''))).toLocaleString('en-US');
+  await tab.button('Delete matching').click();
+  await tab.see(new RegExp(`^${left} keys$`), dialog());
+  await tab.submit();
+  await tab.see(`${left} keys deleted.`);
+  await tab.see('No keys found', results());
+  expect(await client.getMany(['session:17', 'session:18'])).toEqual([undefined, 'x']);
+});
