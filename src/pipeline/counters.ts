@@ -13,6 +13,7 @@
  * counters from different moments, but never a torn value (they are aligned 8-byte words).
  */
 import { HISTOGRAM_WORDS, recordLatency } from '../base/latencyHistogram.js';
+import { ERROR_CODES } from '../protocol/resp/errorCodes.js';
 import { RULES } from '../security/audit.js';
 import { REQUEST_TABLE_BYTES, RequestTable } from './requests/requestTable.js';
 
@@ -62,11 +63,15 @@ export const COUNTER_NAMES = [
   'tierFailed',
   'tierReads',
   'topologyVersion',
+  'trackingClients',
+  'trackedKeys',
+  'trackedItems',
   // The supervisor keeps these three, in the main thread's block.
   'threadFailures',
   'stuckThreads',
   'unavailableThreads',
   ...RULES.map((rule) => `refused_${rule}` as const),
+  ...ERROR_CODES.map((code) => `respErrors_${code}` as const),
 ] as const;
 
 export type CounterName = (typeof COUNTER_NAMES)[number];

@@ -2,6 +2,7 @@
  * Per-connection and per-node resource limits, derived from the configuration and the process's
  * open file limit.
  */
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { WorkLimits } from '../base/workBudget.js';
@@ -15,6 +16,10 @@ export interface ThreadBudget extends SessionMemoryLimits {
   readonly forwardingBytes: number;
 }
 
+/**
+ * Each thread has one such object, which changes in place when a dynamic setting does. A component
+ * follows such a setting by keeping the object, or its `work`, and reading the field at each use.
+ */
 export interface Limits {
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
@@ -36,10 +41,18 @@ export interface Limits {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without it, `split`. */
   readonly respCrossSlot?: Config['respCrossSlot'];
+  /** The level of the requests that name none. Without it, `one`. */
+  readonly consistency?: ConsistencyLevel;
   /** For reports; the store enforces them. */
   readonly quotas?: readonly Quota[] | undefined;
   /** Without it, only the limits per connection and per peer apply. */
   readonly budget?: ThreadBudget;
+}
+
+/** Changes `limits` in place, and keeps the identity of its `work`. */
+export function updateLimits(limits: Limits, next: Limits): void {
+  const work = Object.assign(limits.work ?? {}, next.work);
+  Object.assign(limits, next, limits.work && { work });
 }
 
 /** Unread response bytes allowed before the handshake, when all responses are short. */
@@ -105,6 +118,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     slowlogThresholdMs: config.slowlogThresholdMs,
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
+    consistency: config.cluster.consistency,
     quotas: config.quotas,
     budget: threadBudget(config, threads),
   };

@@ -14,7 +14,7 @@ export interface SampledKey {
   readonly strong?: true | undefined;
 }
 
-/** The key `bytes[at, end)`. A long one keeps one byte more than is shown, to mark it as cut. */
+/** The key `bytes[at, end)`. */
 export function sampledKey(bytes: Uint8Array, at: number, end: number): string {
   const length = Math.min(end - at, prefixLength(bytes, at, end) + MAX_SHOWN_BYTES + 1);
   return Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString('latin1');

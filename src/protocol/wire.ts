@@ -152,12 +152,14 @@ export const OP_UNLOCK = 0x53;
 /** The linearizable keyspace, which is replicated with Raft. */
 export const NAMESPACE_STRONG = 1;
 
+/** The request names no level, and gets the default of its node. Between nodes, it means `one`. */
+export const LEVEL_DEFAULT = 0;
 /** One owner of the key must respond. */
-export const LEVEL_ONE = 0;
+export const LEVEL_ONE = 1;
 /** A majority of the key's owners in the topology must respond. */
-export const LEVEL_QUORUM = 1;
+export const LEVEL_QUORUM = 2;
 /** All owners must respond. */
-export const LEVEL_ALL = 2;
+export const LEVEL_ALL = 3;
 
 /** Optional field: relative time to live in milliseconds, u64. */
 export const FLAG_TTL = 1 << 0;
@@ -189,6 +191,8 @@ export const FLAG_PATTERN = FLAG_IF_ABSENT;
 export const FLAG_SHARDED = FLAG_IF_PRESENT;
 /** The bit of `FLAG_IF_ABSENT` in WATCH and UNWATCH: the key is a whole key, not a prefix. */
 export const FLAG_EXACT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_ABSENT` in a SCAN of the strong keyspace: list locks, and not keys. */
+export const FLAG_LOCKS = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in TOUCH: only if the item has no expiry. */

@@ -17,10 +17,14 @@ import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { TokenState } from '../../pipeline/tokenState.js';
-import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../protocol/consistencyLevel.js';
+import {
+  CONSISTENCY_LEVELS,
+  encodeLevel,
+  isConsistencyLevel,
+} from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import { type HttpRoute, RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
 import { encodeRequest, maxNameBytes, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
@@ -36,7 +40,7 @@ import {
   FLAG_NO_VALUE,
   FLAG_TTL,
   FLAG_WITH_META,
-  LEVEL_ONE,
+  LEVEL_DEFAULT,
   MAX_TTL_MS,
   NAMESPACE_STRONG,
   OP_DELETE,
@@ -53,10 +57,11 @@ import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
+import { addressOf, commandsReply } from './commands.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
-import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
+import type { HttpExchange, Reply, RouteHandler, RouteHandlers, RunCommands } from './exchange.js';
 import { flagOf } from './flagParameter.js';
 import type { JsonRouteId } from './jsonRoutes.js';
 import { MetaRead, withoutTags } from './keyMeta.js';
@@ -71,6 +76,7 @@ import {
   statusReply,
 } from './replies.js';
 import { parseContextParameter, siblingsReply } from './siblings.js';
+import { STRONG_LIST_PARAMETERS, StrongList } from './strongLists.js';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
@@ -97,6 +103,7 @@ export interface KeyRoutesDeps {
   readonly limits: Limits;
   readonly cluster: ClusterView;
   readonly timers: Timers;
+  readonly runCommands: RunCommands;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   readonly access: AccessControl | undefined;
@@ -117,7 +124,7 @@ interface Call extends RoutedRequest {
 type Steps = Pick<AnyTypeRead, 'request' | 'accept'>;
 
 /** Strong keys are linearizable, so no level or session could add to their guarantee. */
-const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_ONE, tokenState: undefined };
+const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_DEFAULT, tokenState: undefined };
 
 let jsonRoutes: Promise<typeof import('./jsonRoutes.js')> | undefined;
 
@@ -145,6 +152,9 @@ export class KeyRoutes {
     getStrongKey: this.#inStrong((call) => this.#get(call)),
     setStrongKey: this.#inStrong((call) => this.#put(call)),
     deleteStrongKey: this.#inStrong((call) => this.#delete(call)),
+    scanStrongKeys: this.#inStrong((call) => this.#listStrong(call, 'keys')),
+    listLocks: this.#inStrong((call) => this.#listStrong(call, 'locks')),
+    runCommands: this.#inCache((call) => this.#runCommands(call)),
     transact: this.#inStrong((call) => this.#post(call, 'transact', transactionLimitBytes)),
   } satisfies Partial<RouteHandlers>;
 
@@ -265,6 +275,31 @@ export class KeyRoutes {
     const query = parsePageQuery(call.exchange.query);
     if ('status' in query) this.#reject(call.exchange, query);
     else this.#readInSteps(call, new AnyTypeRead(storedKeyOf(call), flags, query), collectionReply);
+  }
+
+  #listStrong(call: Call, kind: 'keys' | 'locks'): void {
+    if (!this.#checkQuery(call, STRONG_LIST_PARAMETERS)) return;
+    const list = StrongList.parse(kind, call.exchange.query);
+    if ('status' in list) this.#reject(call.exchange, list);
+    else this.#readInSteps(call, list, (response) => list.reply(response));
+  }
+
+  #runCommands(call: Call): void {
+    const { exchange, database = 0 } = call;
+    const { limits, runCommands, reply } = this.#deps;
+    // A browser cannot send this content type cross-origin without a CORS preflight.
+    if (exchange.headers.contentType !== RESP_MEDIA_TYPE) {
+      this.#reject(exchange, badRequest(`content-type must be ${RESP_MEDIA_TYPE}`));
+      return;
+    }
+    if (!this.#checkQuery(call, [])) return;
+    const address = addressOf(call);
+    const onAborted = exchange.onAborted.bind(exchange);
+    this.#collect(call, limits.maxFrameBytes, (body, principal) =>
+      commandsReply(runCommands, { principal, address, database, body, onAborted }).then((result) =>
+        reply(exchange, result),
+      ),
+    );
   }
 
   #readInSteps(call: Call, read: Steps, translate: (response: ResponseReader) => Reply): void {
@@ -423,7 +458,8 @@ export class KeyRoutes {
     const user = poolUserOf(call.principal);
     // Clients that may only read must not be able to block writes with bodies that they never send.
     const maxReadBytes = (BODY_BUDGET_FRAMES / 2) * limits.maxFrameBytes;
-    const isCapped = route.id === 'batchGet' && this.#bodies.totalBytes + reserved > maxReadBytes;
+    const mayOnlyRead = route.id === 'batchGet' || route.id === 'runCommands';
+    const isCapped = mayOnlyRead && this.#bodies.totalBytes + reserved > maxReadBytes;
     if (!isSmall && (isCapped || !this.#bodies.hasRoom(user, reserved))) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;
@@ -546,9 +582,8 @@ const BAD_LEVEL = badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.j
 
 /** Returns the requested consistency level, or undefined if the header is invalid. */
 function parseLevel({ headers }: HttpExchange): number | undefined {
-  if (headers.level === '') return LEVEL_ONE;
-  const level = CONSISTENCY_LEVELS.indexOf(headers.level as ConsistencyLevel);
-  return level < 0 ? undefined : level;
+  if (headers.level === '') return LEVEL_DEFAULT;
+  return isConsistencyLevel(headers.level) ? encodeLevel(headers.level) : undefined;
 }
 
 const BAD_TOKEN = badRequest('orlop-session must be "new" or a token from an earlier reply');

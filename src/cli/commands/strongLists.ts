@@ -1,0 +1,88 @@
+/** `orlop strong scan` and `orlop strong locks`. */
+import type { Command } from 'commander';
+import { formatDuration } from '../../base/durations.js';
+import type { HeldLock } from '../../protocol/strongScan.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
+import { print, type Shell, waitForDrain } from '../context.js';
+import { EXIT } from '../exitCodes.js';
+import { escapeControls, jsonText, printable } from '../formatValue.js';
+import { parseCountFlag } from '../numbers.js';
+import { formatTable } from '../table.js';
+import { withClient } from '../withClient.js';
+
+interface ListFlags extends ConnectionFlags {
+  readonly prefix?: string;
+  readonly count?: string;
+}
+
+const SCAN_EXAMPLES = `
+Examples:
+  orlop strong scan --prefix config:
+  orlop strong scan '*:balance' --count 20`;
+
+const LOCKS_EXAMPLES = `
+Examples:
+  orlop strong locks
+  orlop strong locks 'job:*' --json | jq .waiters`;
+
+const PAGE_KEYS = 1_000;
+
+function rowOf({ name, holder, token, ttlMs, waiters, waiterCount }: HeldLock): string[] {
+  const unlisted = waiterCount > waiters.length ? [`${waiterCount - waiters.length} more`] : [];
+  const left = ttlMs === undefined ? '-' : formatDuration(1000 * Math.ceil(ttlMs / 1000));
+  const queue = [...waiters, ...unlisted].join(', ');
+  return [name, holder || '-', `${token}`, left, queue || '-'].map(printable);
+}
+
+function listLocks(match: string | undefined, flags: ListFlags, shell: Shell): Promise<void> {
+  const limit = parseCountFlag(flags.count);
+  return withClient(flags, shell, async (client) => {
+    const locks: HeldLock[] = [];
+    for await (const lock of client.strong.locks({ prefix: flags.prefix, match }))
+      if (locks.push(lock) >= limit) break;
+    locks.sort((a, b) => (a.name < b.name ? -1 : 1));
+    if (flags.json) {
+      for (const { ttlMs, waiterCount, ...lock } of locks)
+        print(shell, jsonText({ ...lock, ttl_ms: ttlMs, waiter_count: waiterCount }));
+    } else
+      print(
+        shell,
+        formatTable([['LOCK', 'HOLDER', 'TOKEN', 'LEFT', 'WAITERS'], ...locks.map(rowOf)]),
+      );
+    return EXIT.ok;
+  });
+}
+
+function listKeys(match: string | undefined, flags: ListFlags, shell: Shell): Promise<void> {
+  const limit = parseCountFlag(flags.count);
+  const options = { prefix: flags.prefix, match, pageSize: Math.min(limit, PAGE_KEYS) };
+  return withClient(flags, shell, async (client) => {
+    let printed = 0;
+    for await (const key of client.strong.scan(options)) {
+      print(shell, flags.json ? jsonText({ key }) : shell.stdout.isTTY ? escapeControls(key) : key);
+      await waitForDrain(shell);
+      if (++printed >= limit) break;
+    }
+    return EXIT.ok;
+  });
+}
+
+function addListFlags(command: Command): Command {
+  return addConnectionFlags(command)
+    .argument('[pattern]', 'only names that match it: *, ?, [a-c] and \\, as in Redis')
+    .option('--prefix <text>', 'only names with this prefix')
+    .option('--count <number>', 'stop after this many');
+}
+
+export function defineLists(strong: Command, shell: Shell): void {
+  addListFlags(strong.command('scan'))
+    .summary('list keys')
+    .description('Lists the strong keys in no particular order. Locks are left out.')
+    .addHelpText('after', SCAN_EXAMPLES)
+    .action((match: string | undefined, flags: ListFlags) => listKeys(match, flags, shell));
+  addListFlags(strong.command('locks'))
+    .summary('list held locks')
+    .description('Lists the held locks, with their holders and their waiters in order.')
+    .addHelpText('after', LOCKS_EXAMPLES)
+    .action((match: string | undefined, flags: ListFlags) => listLocks(match, flags, shell));
+}
