@@ -33,7 +33,7 @@ interface Transaction {
 }
 
 const MULTI: Words = ['MULTI'];
-const TEXT_COMMANDS = /^(HELP|INFO|CLIENT (LIST|INFO)|CLUSTER (NODES|INFO))( |$)/;
+const TEXT_COMMANDS = /^(HELP|INFO|CLIENT (LIST|INFO))( |$)/;
 const EXEC_ABORT = 'EXECABORT Transaction discarded because of previous errors.';
 
 const errorOf = (text: string): Reply => ({ type: 'error', text });
@@ -123,7 +123,7 @@ export class Prompt {
       if (name === 'DISCARD') return { type: 'status', text: 'OK' };
       return hasErrors ? errorOf(EXEC_ABORT) : this.#send(MULTI, ...queued, words);
     }
-    // The node checks the command, and discards it with the request. Until then it counts as failed.
+    // The node only checks the command. If the request fails, so does the transaction.
     transaction.hasErrors = true;
     const reply = await this.#send(MULTI, words);
     const isQueued = textOf(reply, 'status') === 'QUEUED';

@@ -470,7 +470,7 @@ describe('the server commands of the Redis port', () => {
         }
         expect((await client.raw(...words)).startsWith('-NOPERM'), row.name).toBe(!isAllowed);
         await client.close();
-        const outcome = isAllowed ? /^(?!-NOPERM)/ : /^-NOPERM|needs a lasting connection/;
+        const outcome = isAllowed ? /^(?!-NOPERM)/ : /^-NOPERM|needs a connection/;
         expect(await overHttp(role, words.join(' ')), row.name).toMatch(outcome);
       }
     },

@@ -46,9 +46,16 @@ describe('POST /v1/commands', () => {
     expect((await post('EVAL "for i = 1, 1e7 do end" 0\n')).text).toMatch(/^-.*budget/);
   });
 
-  it.each(['SUBSCRIBE news', 'AUTH x', 'HELLO 3', 'WATCH k', 'WAIT 1 1', 'CLIENT TRACKING on'])(
-    'explains that %s cannot work',
-    async (line) => expect((await post(`${line}\n`)).text).toContain('needs a lasting connection'),
+  it.each([
+    'SUBSCRIBE news',
+    'AUTH x',
+    'HELLO 3',
+    'WATCH k',
+    'WAIT 1 1',
+    'CLUSTER INFO',
+    'CLIENT TRACKING on',
+  ])('explains that %s cannot work', async (line) =>
+    expect((await post(`${line}\n`)).text).toContain('needs a connection'),
   );
 
   it('refuses what a page of another site can send, and a body that is cut off', async () => {

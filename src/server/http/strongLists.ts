@@ -81,7 +81,7 @@ export class StrongList {
     return cursor === 0n || isFull || ++this.#requests === MAX_REQUESTS;
   }
 
-  /** A failure after the first request ends the page, so that a client under a rate limit advances. */
+  /** A later failure only ends the page, so that a client under a rate limit advances. */
   reply({ status }: ResponseReader): Reply {
     if (status !== STATUS.OK && this.#requests === 0) return codeReply(status);
     chargeWork(this.#entries.length * COST.object + this.#bytes * COST.textByte);

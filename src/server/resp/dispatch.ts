@@ -56,7 +56,7 @@ function findCommand(name: string, args: Arguments): Command {
 function check(client: ConnectionState, command: Command, args: Arguments): void {
   if (client.refusedCommands?.has(command.name)) {
     const name = command.name.replace('|', ' ').toUpperCase();
-    throw new ReplyError(`ERR ${name} needs a lasting connection; use the Redis port`);
+    throw new ReplyError(`ERR ${name} needs a connection to the Redis port`);
   }
   if (!hasValidArity(command, args)) throw new ReplyError(arityError(command));
   const local = 'keys' in command ? undefined : command;

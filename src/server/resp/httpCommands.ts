@@ -16,11 +16,12 @@ import { ThreadProtocolHost } from '../ports/threadProtocolHost.js';
 import type { ServerThread } from '../serverThread.js';
 import { RespServer } from './respServer.js';
 
-/** They wait without a bound, or change the connection for the sake of later requests. */
+/** They wait without a bound, change the connection for later requests, or describe its port. */
 const NEED_A_CONNECTION: ReadonlySet<string> = new Set([
   ...['auth', 'hello', 'reset', 'watch', 'wait'],
   ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],
   ...['client|setname', 'client|setinfo', 'client|reply', 'client|tracking', 'client|caching'],
+  ...['cluster|slots', 'cluster|shards', 'cluster|nodes', 'cluster|info', 'cluster|myid'],
 ]);
 
 /** Only CLIENT TRACKING sends messages to other threads. */
