@@ -1,7 +1,7 @@
 /** The console in Chromium, against one three-node cluster under load. The tests run in order. */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/httpRoutes.js';
@@ -147,41 +147,6 @@ it('edits a key, keeps its TTL, and does not overwrite a concurrent write', asyn
   expect(await client.get('user:7')).toBe('concurrent');
 });
 
-it('lists, edits and deletes strong keys', async () => {
-  await waitFor(() => client.strong.set('config:flags', { checkout: true }, { ttl: '2h' }));
-  await waitFor(() => client.strong.set('invoice:next', '1041'));
-  await tab.goTo('strong');
-  await tab.act('New key', { Key: 'config:<b>', Value: '<img src=y>' });
-  await tab.button('config:<b>').click();
-  await tab.see('<img src=y>', tab.region('Stored value'));
-  await tab.act('Delete');
-  await tab.button('config:<b>').waitFor({ state: 'detached' });
-  await tab.button('config:flags').click();
-  await tab.see('"checkout": true');
-  await tab.inspect('strong');
-  await tab.act('Edit', { Value: '{"checkout":false}' });
-  const edited = { value: { checkout: false }, ttlMs: expect.any(Number) };
-  await expect.poll(() => client.strong.getWithMeta('config:flags'), WAIT).toMatchObject(edited);
-  await tab.page.getByLabel('Prefix or pattern').fill('*:next');
-  await tab.button('Search').click();
-  await expect
-    .poll(() => tab.page.locator('td button').allTextContents(), WAIT)
-    .toEqual(['invoice:next']);
-});
-
-it('shows a lock with its holder and its waiter', async () => {
-  const lock = await client.lock('nightly-report', { ttl: '1h' });
-  const waiter = shop.lock('nightly-report', { ttl: '1h' });
-  await tab.goTo('strong/locks');
-  const row = tab.page.getByRole('row', { name: /nightly-report test\// });
-  await tab.see(`${lock.token}`, row);
-  await tab.see(/^shop\//, row.getByRole('listitem'));
-  await tab.inspect('locks');
-  await lock.release();
-  await (await waiter).release();
-  await tab.see('No locks found');
-});
-
 it('runs commands at the prompt, and asks before a flush', async () => {
   await tab.goTo('prompt');
   const input = tab.page.getByLabel('Command', { exact: true });
@@ -201,6 +166,7 @@ it('runs commands at the prompt, and asks before a flush', async () => {
   await input.press('ArrowUp');
   expect(await input.inputValue()).toBe('help hset');
   await input.fill('hgeta');
+  await tab.see('HGETALL');
   await input.press('Tab');
   expect(await input.inputValue()).toBe('hgetall ');
   await tab.inspect('prompt');
@@ -350,4 +316,48 @@ it('needs no login on a node without authentication', async () => {
   await tab.goTo('cluster');
   await tab.see('(start)', tab.region('Ranges'));
   await tab.inspect('standalone');
+});
+
+/** In the cluster, an election on a busy machine could fail a strong request of the page. */
+function connectToStandalone(name: string): ReturnType<typeof connect> {
+  const connected = connect(standalones[0]?.url ?? '', { name, timeoutMs: 30_000 });
+  onTestFinished(() => connected.close());
+  return connected;
+}
+
+it('lists, edits and deletes strong keys', async () => {
+  const client = connectToStandalone('test');
+  await client.strong.set('config:flags', { checkout: true }, { ttl: '2h' });
+  await client.strong.set('invoice:next', '1041');
+  await tab.goTo('strong');
+  await tab.act('New key', { Key: 'config:<b>', Value: '<img src=y>' });
+  await tab.button('config:<b>').click();
+  await tab.see('<img src=y>', tab.region('Stored value'));
+  await tab.act('Delete');
+  await tab.button('config:<b>').waitFor({ state: 'detached' });
+  await tab.button('config:flags').click();
+  await tab.see('"checkout": true');
+  await tab.inspect('strong');
+  await tab.act('Edit', { Value: '{"checkout":false}' });
+  const edited = { value: { checkout: false }, ttlMs: expect.any(Number) };
+  await expect.poll(() => client.strong.getWithMeta('config:flags'), WAIT).toMatchObject(edited);
+  await tab.page.getByLabel('Prefix or pattern').fill('*:next');
+  await tab.button('Search').click();
+  await expect
+    .poll(() => tab.page.locator('td button').allTextContents(), WAIT)
+    .toEqual(['invoice:next']);
+});
+
+it('shows a lock with its holder and its waiter', async () => {
+  const [client, shop] = [connectToStandalone('test'), connectToStandalone('shop')];
+  const lock = await client.lock('nightly-report', { ttl: '1h' });
+  const waiter = shop.lock('nightly-report', { ttl: '1h' });
+  await tab.goTo('strong/locks');
+  const row = tab.page.getByRole('row', { name: /nightly-report test\// });
+  await tab.see(`${lock.token}`, row);
+  await tab.see(/^shop\//, row.getByRole('listitem'));
+  await tab.inspect('locks');
+  await lock.release();
+  await (await waiter).release();
+  await tab.see('No locks found');
 });
