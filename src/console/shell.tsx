@@ -8,10 +8,12 @@ import { ClusterPage } from './cluster/clusterPage.tsx';
 import { DiagnosticsPage } from './diagnostics/diagnosticsPage.tsx';
 import { KeysPage } from './keys/keysPage.tsx';
 import { OverviewPage } from './overview/overviewPage.tsx';
+import { PromptPage } from './prompt/promptPage.tsx';
 import { ReferencePage } from './reference/referencePage.tsx';
 import { route } from './route.js';
 import { SettingsPage } from './settings/settingsPage.tsx';
 import { useStore } from './store.js';
+import { StrongPage } from './strong/strongPage.tsx';
 import { theme, toggleTheme } from './theme.js';
 import { Button } from './ui/button.tsx';
 import { Icon } from './ui/icon.tsx';
@@ -24,6 +26,8 @@ const PAGES = [
   OVERVIEW,
   { id: 'cluster', title: 'Cluster', Page: ClusterPage },
   KEYS,
+  { id: 'strong', title: 'Strong', Page: StrongPage },
+  { id: 'prompt', title: 'Prompt', Page: PromptPage },
   { id: 'diagnostics', title: 'Diagnostics', Page: DiagnosticsPage },
   { id: 'settings', title: 'Settings', Page: SettingsPage },
   { id: 'api', title: 'API', Page: ReferencePage },

@@ -109,6 +109,7 @@ export class AdminService {
     },
     changeSettings: ({ request, origin }) => this.#settings.change(request, origin),
     scanKeys: async (request) => (await this.#diagnostics.load()).keyList.page(request),
+    countKeys: async (request) => (await this.#diagnostics.load()).keyList.prefixes(request),
     diagnostics: async (request) => (await this.#diagnostics.load()).collect(request),
     scripts: (request) => this.#scripts.handle(request),
     respScan: async (request) => (await this.#diagnostics.loadResp()).scan.page(request),

@@ -69,6 +69,8 @@ export class DiagnosticsService {
       timers: systemTimers,
       history: this.history,
       runId: store.runId,
+      arenas: store.arenas.length,
+      maxWork: () => settings().config.maxWork,
       settings: () => settings().describe(),
       slowlogThresholdMs: () => settings().config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),

@@ -1,6 +1,9 @@
 /** The table of HTTP routes. A request that matches no row is never handled. */
 import type { Category } from './commands.js';
 
+/** The bodies of `POST /v1/commands`, in the Redis protocol. */
+export const RESP_MEDIA_TYPE = 'application/vnd.orlop.resp';
+
 type Method = 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
 
 /**
@@ -33,7 +36,9 @@ const ROWS = {
   touchKey: ['PATCH', '/v1/keys/{key}', 'touch', 'write', 'keys'],
   getKeyMeta: ['GET', '/v1/meta/{key}', 'get', 'read', 'keys'],
   getCollection: ['GET', '/v1/collections/{key}', 'get', 'read', 'keys'],
+  editCollection: ['POST', '/v1/collections/{key}', 'edit', 'write', 'keys'],
   scanKeys: ['GET', '/v1/keys', 'scan', 'read', 'route'],
+  countKeys: ['GET', '/v1/prefixes', 'scan', 'read', 'route'],
   increment: ['POST', '/v1/counters/{key}', 'incr', 'write', 'keys'],
   batchGet: ['POST', '/v1/batch/get', 'get', 'read', 'keys'],
   batchSet: ['POST', '/v1/batch/set', 'set', 'write', 'keys'],
@@ -45,7 +50,10 @@ const ROWS = {
   getStrongKey: ['GET', '/v1/strong/keys/{key}', 'get', 'read', 'keys'],
   setStrongKey: ['PUT', '/v1/strong/keys/{key}', 'set', 'write', 'keys'],
   deleteStrongKey: ['DELETE', '/v1/strong/keys/{key}', 'delete', 'write', 'keys'],
+  scanStrongKeys: ['GET', '/v1/strong/keys', 'scan', 'read', 'keys'],
+  listLocks: ['GET', '/v1/strong/locks', 'scan', 'read', 'keys'],
   transact: ['POST', '/v1/strong/txn', 'txn', 'write', 'keys'],
+  runCommands: ['POST', '/v1/commands', 'commands', undefined, 'keys'],
   getLiveness: ['GET', '/livez', 'livez', undefined, 'public'],
   getReadiness: ['GET', '/readyz', 'readyz', undefined, 'public'],
   getMetrics: ['GET', '/metrics', 'metrics', 'monitor', 'route'],

@@ -191,6 +191,8 @@ export const FLAG_PATTERN = FLAG_IF_ABSENT;
 export const FLAG_SHARDED = FLAG_IF_PRESENT;
 /** The bit of `FLAG_IF_ABSENT` in WATCH and UNWATCH: the key is a whole key, not a prefix. */
 export const FLAG_EXACT = FLAG_IF_ABSENT;
+/** The bit of `FLAG_IF_ABSENT` in a SCAN of the strong keyspace: list locks, and not keys. */
+export const FLAG_LOCKS = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in TOUCH: only if the item has no expiry. */
@@ -211,6 +213,8 @@ export const FLAG_WITH_META = 1 << 12;
 export const FLAG_TOMBSTONE = 1 << 13;
 /** The same bit in a TOUCH: a register of siblings has the wrong type. */
 export const FLAG_NO_SIBLINGS = FLAG_TOMBSTONE;
+/** The same bit in GET and ELEMENTS: neither a hit nor a miss, and no access for eviction. */
+export const FLAG_INSPECT = FLAG_TOMBSTONE;
 /** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */

@@ -19,7 +19,12 @@ import type { AccessControl } from '../../security/accessControl.js';
 import { originOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { readAuthorizedBody } from './authorizedBody.js';
-import { parseDiagnosticRequest, parseKeyList, parseScope } from './diagnosticRoutes.js';
+import {
+  parseDiagnosticRequest,
+  parseKeyList,
+  parsePrefixRequest,
+  parseScope,
+} from './diagnosticRoutes.js';
 import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
 import { percentDecode } from './percentEncoding.js';
 import { errorReply, jsonReply, statusReply } from './replies.js';
@@ -77,6 +82,7 @@ export class AdminRoutes {
     getMetrics: (exchange) => this.#metrics(exchange),
     getStats: this.#get('getStats', (query) => ({ scope: parseScope(query) })),
     scanKeys: this.#get('scanKeys', parseKeyList),
+    countKeys: this.#get('countKeys', parsePrefixRequest),
     getHistory: this.#diagnostic('history'),
     getHotKeys: this.#diagnostic('hotkeys'),
     getBigKeys: this.#diagnostic('bigkeys'),

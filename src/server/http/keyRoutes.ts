@@ -24,7 +24,7 @@ import {
 } from '../../protocol/consistencyLevel.js';
 import { StatusError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import type { HttpRoute } from '../../protocol/httpRoutes.js';
+import { type HttpRoute, RESP_MEDIA_TYPE } from '../../protocol/httpRoutes.js';
 import { encodeRequest, maxNameBytes, type Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
@@ -35,6 +35,7 @@ import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
 import {
   ENCODING_MASK,
   ENCODING_MSGPACK,
+  FLAG_INSPECT,
   FLAG_KEEP_TTL,
   FLAG_NO_VALUE,
   FLAG_TTL,
@@ -48,6 +49,7 @@ import {
   OP_SET,
   OP_TOUCH,
   TYPE_SIBLINGS,
+  TYPE_TAGGED,
 } from '../../protocol/wire.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
@@ -55,12 +57,14 @@ import type { Principal } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { collectionReply, parsePageQuery } from './collections.js';
+import { addressOf, commandsReply } from './commands.js';
 import { representationOf, type StoredValue, storedValueOf } from './contentTypes.js';
 import { parseDatabaseParameter } from './databaseParameter.js';
 import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
-import type { HttpExchange, Reply, RouteHandler, RouteHandlers } from './exchange.js';
+import type { HttpExchange, Reply, RouteHandler, RouteHandlers, RunCommands } from './exchange.js';
+import { flagOf } from './flagParameter.js';
 import type { JsonRouteId } from './jsonRoutes.js';
-import { metaReply } from './keyMeta.js';
+import { MetaRead, withoutTags } from './keyMeta.js';
 import { percentDecode } from './percentEncoding.js';
 import { badRequest, parseCondition, type Rejection } from './preconditions.js';
 import {
@@ -72,6 +76,7 @@ import {
   statusReply,
 } from './replies.js';
 import { parseContextParameter, siblingsReply } from './siblings.js';
+import { STRONG_LIST_PARAMETERS, StrongList } from './strongLists.js';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
@@ -98,6 +103,7 @@ export interface KeyRoutesDeps {
   readonly limits: Limits;
   readonly cluster: ClusterView;
   readonly timers: Timers;
+  readonly runCommands: RunCommands;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
   readonly access: AccessControl | undefined;
@@ -113,6 +119,9 @@ interface Call extends RoutedRequest {
   readonly level: number;
   readonly tokenState: TokenState | undefined;
 }
+
+/** A read that takes several requests. */
+type Steps = Pick<AnyTypeRead, 'request' | 'accept'>;
 
 /** Strong keys are linearizable, so no level or session could add to their guarantee. */
 const STRONG = { namespace: NAMESPACE_STRONG, level: LEVEL_DEFAULT, tokenState: undefined };
@@ -131,6 +140,7 @@ export class KeyRoutes {
     touchKey: this.#inCache((call) => this.#touch(call)),
     getKeyMeta: this.#inCache((call) => this.#meta(call)),
     getCollection: this.#inCache((call) => this.#collection(call)),
+    editCollection: this.#inCache((call) => this.#post(call, 'editCollection', batchLimitBytes)),
     increment: this.#inCache((call) => this.#post(call, 'increment', optionsLimitBytes)),
     batchGet: this.#inCache((call) => this.#post(call, 'batchGet', batchLimitBytes)),
     batchSet: this.#inCache((call) => this.#post(call, 'batchSet', batchLimitBytes)),
@@ -142,6 +152,9 @@ export class KeyRoutes {
     getStrongKey: this.#inStrong((call) => this.#get(call)),
     setStrongKey: this.#inStrong((call) => this.#put(call)),
     deleteStrongKey: this.#inStrong((call) => this.#delete(call)),
+    scanStrongKeys: this.#inStrong((call) => this.#listStrong(call, 'keys')),
+    listLocks: this.#inStrong((call) => this.#listStrong(call, 'locks')),
+    runCommands: this.#inCache((call) => this.#runCommands(call)),
     transact: this.#inStrong((call) => this.#post(call, 'transact', transactionLimitBytes)),
   } satisfies Partial<RouteHandlers>;
 
@@ -187,8 +200,10 @@ export class KeyRoutes {
         return;
       }
     }
-    if (!this.#checkQuery(call, [])) return;
-    const request = { id: 0, opcode: OP_GET, flags: FLAG_WITH_META, key };
+    const flags = this.#readFlags(call);
+    if (flags === undefined) return;
+    const encoding = flags & FLAG_INSPECT ? TYPE_TAGGED : 0;
+    const request = { id: 0, opcode: OP_GET, flags, encoding, key };
     this.#execute(call, request, (response) => readReply(exchange, response));
   }
 
@@ -248,30 +263,64 @@ export class KeyRoutes {
     this.#execute(call, request, (response) => writeReply(response, condition.flags));
   }
 
-  /** Only a GET with the value tells its size. */
   #meta(call: Call): void {
     if (!this.#checkQuery(call, [])) return;
-    this.#getAnyType(call, (response) =>
-      metaReply(storedKeyOf(call), response, this.#deps.cluster),
-    );
+    const read = new MetaRead(storedKeyOf(call), this.#deps.cluster);
+    this.#readInSteps(call, read, (response) => read.reply(response));
   }
 
   #collection(call: Call): void {
-    const { exchange } = call;
-    if (!this.#checkQuery(call, ['offset', 'limit'])) return;
-    const page = parsePageQuery(exchange.query);
-    if ('status' in page) this.#reject(exchange, page);
-    else this.#getAnyType(call, (response) => collectionReply(response, page));
+    const flags = this.#readFlags(call, ['offset', 'limit', 'member']);
+    if (flags === undefined) return;
+    const query = parsePageQuery(call.exchange.query);
+    if ('status' in query) this.#reject(call.exchange, query);
+    else this.#readInSteps(call, new AnyTypeRead(storedKeyOf(call), flags, query), collectionReply);
   }
 
-  #getAnyType(call: Call, translate: (response: ResponseReader) => Reply): void {
-    const read = new AnyTypeRead(storedKeyOf(call), FLAG_WITH_META);
+  #listStrong(call: Call, kind: 'keys' | 'locks'): void {
+    if (!this.#checkQuery(call, STRONG_LIST_PARAMETERS)) return;
+    const list = StrongList.parse(kind, call.exchange.query);
+    if ('status' in list) this.#reject(call.exchange, list);
+    else this.#readInSteps(call, list, (response) => list.reply(response));
+  }
+
+  #runCommands(call: Call): void {
+    const { exchange, database = 0 } = call;
+    const { limits, runCommands, reply } = this.#deps;
+    // A browser cannot send this content type cross-origin without a CORS preflight.
+    if (exchange.headers.contentType !== RESP_MEDIA_TYPE) {
+      this.#reject(exchange, badRequest(`content-type must be ${RESP_MEDIA_TYPE}`));
+      return;
+    }
+    if (!this.#checkQuery(call, [])) return;
+    const address = addressOf(call);
+    const onAborted = exchange.onAborted.bind(exchange);
+    this.#collect(call, limits.maxFrameBytes, (body, principal) =>
+      commandsReply(runCommands, { principal, address, database, body, onAborted }).then((result) =>
+        reply(exchange, result),
+      ),
+    );
+  }
+
+  #readInSteps(call: Call, read: Steps, translate: (response: ResponseReader) => Reply): void {
     const send = (): void =>
       this.#submit(call, read.request, (response) => {
         if (read.accept(response)) this.#translate(call, response, translate);
         else this.#deps.timers.soon(send);
       });
     send();
+  }
+
+  /** Checks the query of a read, and returns the flags of its request unless it was rejected. */
+  #readFlags(call: Call, own: readonly string[] = []): number | undefined {
+    const { exchange, database } = call;
+    if (exchange.query === '') return FLAG_WITH_META;
+    if (!this.#checkQuery(call, database === undefined ? own : [...own, 'inspect']))
+      return undefined;
+    const isInspection = flagOf(new URLSearchParams(exchange.query), 'inspect');
+    if (isInspection !== undefined) return FLAG_WITH_META | (isInspection ? FLAG_INSPECT : 0);
+    this.#reject(exchange, BAD_INSPECT);
+    return undefined;
   }
 
   #checkNoCondition(exchange: HttpExchange): boolean {
@@ -283,8 +332,10 @@ export class KeyRoutes {
 
   #getSiblings(call: Call): void {
     const { exchange, key } = call;
-    if (!this.#checkNoCondition(exchange) || !this.#checkQuery(call, [])) return;
-    this.#execute(call, { id: 0, opcode: OP_GET, encoding: TYPE_SIBLINGS, key }, siblingsReply);
+    const flags = this.#checkNoCondition(exchange) ? this.#readFlags(call) : undefined;
+    if (flags === undefined) return;
+    const request = { id: 0, opcode: OP_GET, flags, encoding: TYPE_SIBLINGS, key };
+    this.#execute(call, request, siblingsReply);
   }
 
   #writeSibling(call: Call, action: 'put' | 'delete'): void {
@@ -407,7 +458,8 @@ export class KeyRoutes {
     const user = poolUserOf(call.principal);
     // Clients that may only read must not be able to block writes with bodies that they never send.
     const maxReadBytes = (BODY_BUDGET_FRAMES / 2) * limits.maxFrameBytes;
-    const isCapped = route.id === 'batchGet' && this.#bodies.totalBytes + reserved > maxReadBytes;
+    const mayOnlyRead = route.id === 'batchGet' || route.id === 'runCommands';
+    const isCapped = mayOnlyRead && this.#bodies.totalBytes + reserved > maxReadBytes;
     if (!isSmall && (isCapped || !this.#bodies.hasRoom(user, reserved))) {
       this.#reject(exchange, { status: 'BUSY', message: 'too many request bodies in progress' });
       return;
@@ -506,6 +558,7 @@ function optionsLimitBytes({ maxFrameBytes }: Limits): number {
   return Math.min(MAX_OPTIONS_BODY_BYTES, maxFrameBytes);
 }
 
+const BAD_INSPECT = badRequest('inspect must be true or false');
 const BAD_DATABASE = badRequest(`database must be ${DATABASE_RULE}`);
 
 function storedKeyOf({ database = 0, key }: Call): Uint8Array {
@@ -579,15 +632,14 @@ function readReply(exchange: HttpExchange, response: ResponseReader): Reply {
   if (required !== undefined && !matchesStrongly(required, version)) {
     return statusReply('VERSION_MISMATCH');
   }
-  const { encoding } = response;
+  const stored = withoutTags(response);
   const headers = metaHeaders(response);
-  if ((encoding & ENCODING_MASK) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
+  if ((stored.encoding & ENCODING_MASK) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
   const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
   if (known !== undefined && matchesWeakly(known, version)) {
     return { status: 304, headers, body: '' };
   }
-  const value = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const representation = representationOf({ value, encoding }, exchange.headers.accept);
+  const representation = representationOf(stored, exchange.headers.accept);
   if (representation === undefined) return errorReply(406, 'NOT_ACCEPTABLE', NOT_CONVERTIBLE);
   const { type, body } = representation;
   return { status: 200, headers: [['content-type', type], NO_SNIFFING, ...headers], body };

@@ -35,7 +35,7 @@ import { BackupRoutes } from './backupRoutes.js';
 import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import { whoAmIReply } from './diagnosticRoutes.js';
-import type { HttpExchange, Reply, RequestHead, RouteHandlers } from './exchange.js';
+import type { HttpExchange, Reply, RequestHead, RouteHandlers, RunCommands } from './exchange.js';
 import { KeyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
 import {
@@ -69,6 +69,7 @@ export interface HttpRouterDeps {
   readonly counters: ThreadCounters;
   readonly recorder: RequestRecorder;
   readonly handleAdmin: AdminHandler;
+  readonly runCommands: RunCommands;
   /** Runs a callback. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
   /** The data log, if persistence is on. */

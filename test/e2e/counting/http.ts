@@ -15,8 +15,9 @@ interface Body {
   readonly siblings?: readonly unknown[];
 }
 
+/** The Redis commands of `runCommands` are counted as such: see `test/e2e/prompt.test.ts`. */
 export const KEY_ROUTES = HTTP_ROUTES.filter(
-  ({ id, access }) => access === 'keys' || id === 'scanKeys',
+  ({ id, access }) => id !== 'runCommands' && (access === 'keys' || id === 'scanKeys'),
 );
 
 const onEach = (keys: Keys, rest: Case = {}): Case[] =>
@@ -46,6 +47,8 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   getStrongKey: (keys) => [{ key: keys.absent() }],
   setStrongKey: (keys) => [{ key: keys.absent(), body: '1' }],
   deleteStrongKey: (keys) => [{ key: keys.absent() }],
+  scanStrongKeys: () => [{ query: 'prefix=none' }],
+  listLocks: () => [{}],
   transact: (keys) => [{ body: { on_success: [{ op: 'get', key: keys.absent() }] } }],
 };
 

@@ -63,9 +63,9 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
   });
 
   test('opcodes and their allowed flags', () => {
-    // Pub/sub and watch are services, and give two bits another meaning.
+    // Pub/sub, watch and the strong keyspace give two bits another meaning.
     const flags = named('FLAG_').filter(
-      ([name]) => !['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT'].includes(name),
+      ([name]) => !['PATTERN', 'SHARDED', 'EXACT', 'BEST_EFFORT', 'LOCKS'].includes(name),
     );
     for (const command of COMMANDS.filter(({ handler }) => handler !== 'service')) {
       const code = `0x${command.opcode.toString(16).padStart(2, '0')}`;
@@ -76,6 +76,7 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
       // These share their bits with other flags.
       const otherNames = [
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
+        command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
         ...(command.name === 'touch'
           ? ['IF_ABSENT', 'IF_PRESENT', 'TOMBSTONE']
