@@ -1,5 +1,9 @@
 /** Access control of requests that wait for their body or for their login. */
 import { describe, expect, it, vi } from 'vitest';
+import { systemClock } from '../../../../src/base/clock.js';
+import { seededRandom } from '../../../../src/base/random.js';
+import { RequestRecorder } from '../../../../src/pipeline/requests/recorder.js';
+import { RequestTable } from '../../../../src/pipeline/requests/requestTable.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../../../src/protocol/httpRoutes.js';
 import { parseUsersFile } from '../../../../src/security/usersFile.js';
 import type { HttpExchange } from '../../../../src/server/http/exchange.js';
@@ -35,6 +39,11 @@ function createRouter() {
     reserve: { isInUse: false, onRequest() {} },
     sharedState: {},
     counters: [],
+    recorder: new RequestRecorder({
+      table: new RequestTable(),
+      clock: systemClock,
+      random: seededRandom(1),
+    }),
   } as unknown as HttpRouterDeps);
 
   /** Delivers the head of a request. `finish` delivers its body. */
