@@ -6,7 +6,7 @@ import type { KeyTotals, PrefixPage } from '../../protocol/diagnostics.js';
 const MAX_PREFIXES = 200;
 /** The longest part of a name up to its next separator. With a longer one, the key is a leaf. */
 const MAX_PART_BYTES = 128;
-/** A prefix with fewer keys in a sample has no useful estimate. */
+/** Fewer keys in a sample give no useful estimate. */
 const MIN_SAMPLED_KEYS = 10;
 
 type Totals = { -readonly [Name in keyof KeyTotals]: number };
@@ -98,13 +98,16 @@ function merge(pages: readonly CountedPage[], weightOf: (page: CountedPage) => n
     const { totals } = page;
     if (totals === undefined) continue;
     const weight = weightOf(page);
-    addTo(other, totals.other, weight);
-    addTo(leaves, totals.leaves, weight);
+    // One large value among a few keys must not be multiplied.
+    const weightFor = ({ count }: KeyTotals): number => (count < MIN_SAMPLED_KEYS ? 1 : weight);
+    const rest = { ...totals.other };
     for (const [part, counted] of totals.parts) {
       const prefix = totals.parent + Buffer.from(part, 'base64').toString();
-      const isUseful = weight === 1 || counted.count >= MIN_SAMPLED_KEYS;
-      addTo(isUseful ? totalsIn(byPrefix, prefix) : other, counted, weight);
+      if (weightFor(counted) === weight) addTo(totalsIn(byPrefix, prefix), counted, weight);
+      else addTo(rest, counted);
     }
+    addTo(other, rest, weightFor(rest));
+    addTo(leaves, totals.leaves, weightFor(totals.leaves));
   }
   const prefixes = largest(byPrefix, other).map(([prefix, totals]) => ({ prefix, ...totals }));
   return { prefixes, other, leaves };

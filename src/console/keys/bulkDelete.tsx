@@ -11,6 +11,7 @@ import { formatBytes, formatCount, plural, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Button } from '../ui/button.tsx';
 import { textOf } from '../ui/form.tsx';
+import { Notice } from '../ui/states.tsx';
 import { deleteKeys, identityOf } from './keyApi.js';
 import { byName } from './keyRow.tsx';
 import { addPage, EMPTY_LEVEL, type Level } from './prefixLevel.js';
@@ -140,6 +141,9 @@ export function BulkDelete({ search, onDone }: { search: Search; onDone: () => v
         {prefix && ' and start with '}
         {prefix && <code>{printable(prefix)}</code>} are deleted. This cannot be undone.
       </p>
+      {pattern === '*' && !type && !prefix && (
+        <Notice tone="warn">The search has no filter, so this empties the database.</Notice>
+      )}
       {run === undefined ? <Preview search={search} /> : <Progress {...run} />}
     </Action>
   );

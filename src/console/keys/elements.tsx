@@ -118,7 +118,7 @@ export function Elements(props: ElementsProps) {
       <Loaded resource={{ ...resource, data: last.current }}>
         {(page) => (
           <>
-            <Rows {...props} page={page} />
+            <Rows key={JSON.stringify(page.position)} {...props} page={page} />
             <ElementPager page={page} onMove={setPosition} />
           </>
         )}

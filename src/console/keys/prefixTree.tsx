@@ -89,7 +89,7 @@ function Rows({ level, isEstimate, ...tree }: TreeProps & { level: Level; isEsti
       ))}
       {other.count > 0 && (
         <li className="key-row muted" title="They may include some keys of the prefixes above.">
-          <span className="key">Smaller prefixes</span>
+          <span className="key">Other prefixes</span>
           <Figures totals={other} isEstimate={isEstimate} />
         </li>
       )}

@@ -62,7 +62,7 @@ export function EntryTags(props: { item: Item; onChanged: (session: string) => v
       {invalidated_tags.length > 0 && (
         <Notice tone="warn">A tag was invalidated, so clients get a miss for this entry.</Notice>
       )}
-      <section aria-label="Tags">
+      <section className="entry-tags" aria-label="Tags">
         <small>Tags</small>
         <ul>
           {tags.map((tag) => (

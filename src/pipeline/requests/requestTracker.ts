@@ -8,7 +8,7 @@
  */
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { commandOf, usesDatabase } from '../../protocol/commands.js';
-import { isWaitingLock } from '../../protocol/lock.js';
+import { isLockWait } from '../../protocol/lock.js';
 import { hitsOf, missesOf } from '../../protocol/resp/call.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -224,7 +224,7 @@ export class RequestTracker {
       if (hasReply && response.bytes[response.bodyAt] === RESP_ERROR) outcome = OUTCOME.error;
     }
     series.count(database, outcome);
-    return opcode !== OP_LOCK || !isWaitingLock(request);
+    return opcode !== OP_LOCK || !isLockWait(opcode, request.flags);
   }
 
   /**

@@ -214,9 +214,7 @@ test('prefixes are counted, or estimated from a sample, and fit an RPC response'
 
   // With steps of ten keys, a page has only some of them.
   const sample = await keyList.prefixes({ ...COUNT, isSample: true, maxWork: 100 });
-  const estimate = sample.prefixes.reduce((sum, { count }) => sum + count, sample.other.count);
   expect([sample.cursor, sample.counted < 1000]).toEqual([null, true]);
-  expect(Math.abs(estimate + sample.leaves.count - sample.counted / sample.progress)).toBeLessThan(
-    3,
-  );
+  const estimate = sample.prefixes.reduce((sum, { count }) => sum + count, 0);
+  expect(estimate / (sample.counted / sample.progress)).toBeCloseTo(1, 1);
 });
