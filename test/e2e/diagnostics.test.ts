@@ -195,6 +195,7 @@ it('meta checks the tags that the user may read', async () => {
       'inner',
     );
   }
+  await client.del('shop:tagged');
 });
 
 it('edits a collection through any node, on a condition', async () => {

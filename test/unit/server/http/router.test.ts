@@ -17,6 +17,7 @@ const policyOf = (users: Record<string, string[]>) => ({
 
 const BODIES: Readonly<Record<string, object>> = {
   '/v1/strong/txn': { on_success: [{ op: 'del', key: 'k' }] },
+  '/v1/collections/{key}': { type: 'set', put: { value: 'member' } },
   '/v1/batch/get': { items: [{ key: 'k' }] },
   '/v1/batch/set': { items: [{ key: 'k', value: { encoding: 'text', data: '' } }] },
   '/v1/batch/delete': { items: [{ key: 'k' }] },
