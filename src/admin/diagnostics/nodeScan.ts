@@ -22,6 +22,9 @@ import { PrefixCounter, type PrefixTotals } from './prefixTotals.js';
 
 /** SCAN requests for one page. The core bounds the work of each. */
 const MAX_STEPS = 32;
+/** On a busy node, a search ends its page early, so that the caller's RPC does not time out. */
+const MAX_SEARCH_MS = 500;
+const MIN_STEPS = 4;
 /** The keys of a step, unless most of them will be listed. */
 const SEARCH_STEP_KEYS = 2000;
 /** The keys of a page. The longest key fits, and in base64 they fit an RPC response. */
@@ -210,6 +213,7 @@ export async function scanNode(deps: NodeScanDeps, request: NodePageRequest): Pr
   const scan = { database: request.database, key: commonPrefixOf(request), flags: FLAGS };
   const isSearch = (request.match ?? request.separator) !== undefined || request.hasDetails;
   const start = request.run === runId ? BigInt(request.position) : 0n;
+  const deadlineMs = deps.clock.monotonicMs() + MAX_SEARCH_MS;
   let cursor = start;
   let limit = isSearch
     ? Math.min(SEARCH_STEP_KEYS, Math.ceil(maxWork / WORK_PER_KEY))
@@ -233,6 +237,7 @@ export async function scanNode(deps: NodeScanDeps, request: NodePageRequest): Pr
     cursor = step.cursor;
     if (cursor === 0n) break;
     if (!isSearch) limit = Math.min(limit, page.room);
+    else if (steps >= MIN_STEPS && deps.clock.monotonicMs() >= deadlineMs) break;
   }
   const progress = cursor === 0n ? 1 : fromStoreCursor(cursor) / (deps.arenas * ARENA_CURSORS);
   return { ...page.build(), run: runId, position: String(cursor), progress };
