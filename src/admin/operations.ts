@@ -15,7 +15,13 @@ import type {
   ReplicationDocument,
   StatusDocument,
 } from '../protocol/clusterDocuments.js';
-import type { ByNode, Diagnostics, KeyPage, PrefixPage, SettingsOutcome } from '../protocol/diagnostics.js';
+import type {
+  ByNode,
+  Diagnostics,
+  KeyPage,
+  PrefixPage,
+  SettingsOutcome,
+} from '../protocol/diagnostics.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ScriptRequest } from '../redis/scripting/scriptCache.js';

@@ -10,7 +10,7 @@ import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
 import { takeSnapshot } from '../../../src/metrics/snapshot.js';
 import { OUTCOME } from '../../../src/pipeline/requests/requestTable.js';
 import { FLAG_TTL, OP_DELETE } from '../../../src/protocol/wire.js';
-import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
+import { frameOf, set } from '../../e2e/support/rawSocket.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';

@@ -66,7 +66,7 @@ function basicSections(client: RespClient): Sections {
 }
 
 function statsSections(client: RespClient, stats: StatsDocument): Sections {
-  const { server, settings, items, memory, connections, log, cpu } = stats;
+  const { server, settings, memory, connections, log, cpu } = stats;
   const selected = stats.databases.find(({ database }) => database === client.database);
   const parts = Object.entries(memory.bytes).map(([use, bytes]) => [`orlop_memory_${use}`, bytes]);
   return {
