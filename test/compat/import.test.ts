@@ -160,6 +160,7 @@ describe('orlop import', () => {
     expect(fine.stdout).toContain('found 0 problems');
     expect(fine.code).toBe(0);
     await source.pipeline([
+      ['CONFIG', 'REWRITE'],
       ['XADD', 'events', '*', 'a', 1],
       ['XADD', 'events', '*', 'a', 2],
       ['HSET', 'hash', 'a', 1],
@@ -179,7 +180,7 @@ describe('orlop import', () => {
       'an import would skip 1 key with hash fields that expire',
     ]);
     expect(warnings).toEqual([
-      'the administrative command CONFIG RESETSTAT is not supported (1 call)',
+      'the administrative command CONFIG REWRITE is not supported (1 call)',
     ]);
     expect(result.code).toBe(1);
     expect(await source.call('INFO', 'commandstats')).not.toMatch(/cmdstat_(get|smembers):/);

@@ -95,7 +95,12 @@ it('shows statistics only to a user who may monitor', async () => {
 it('selects the sections of INFO in any case, with the fields that clients check', async () => {
   const sectionsOf = async (...names: string[]) =>
     String(await root.call('INFO', ...names)).match(/(?<=^# )\w+(?=\r\n)/gm);
-  expect(await sectionsOf('ALL')).toEqual(await sectionsOf());
+  // As in Redis, the default leaves out the two long ones.
+  expect(await sectionsOf('ALL')).toEqual(
+    await sectionsOf('default', 'commandstats', 'latencystats'),
+  );
+  expect(await sectionsOf('default')).toEqual(await sectionsOf());
+  expect(await sectionsOf()).not.toContain('Commandstats');
   expect(await sectionsOf('cpu', 'SeRvEr')).toEqual(['Server', 'CPU']);
   expect(await root.call('INFO', 'nosuch')).toBe('');
   expect(await root.call('INFO', 'REPLICATION')).toBe('# Replication\r\nrole:master\r\n');
