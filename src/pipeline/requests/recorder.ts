@@ -110,7 +110,7 @@ export class RequestRecorder {
     this.native(protocol).of(opcode, isStrong).count(known, outcomeOf(status, false));
   }
 
-  /** A login counts as `hello`. It is not timed, because a password is slow to verify on purpose. */
+  /** A login counts as `hello`. It is not timed: a password is slow to verify on purpose. */
   countLogin(protocol: Protocol, status: number): void {
     this.native(protocol).of(OP_HELLO).count(NO_DATABASE, outcomeOf(status, false));
   }

@@ -276,7 +276,7 @@ export class CommandRecorder {
     slowLog.add(command, nowMs - this.#arrivalAt(at), details);
   }
 
-  /** The commands whose replies have not been sent count as canceled, although they may still run. */
+  /** Commands whose replies are unsent count as canceled, although they may still run. */
   onClosed(): void {
     const running = [...(this.#running?.values() ?? [])].flat();
     this.#running = undefined;

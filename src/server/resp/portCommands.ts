@@ -1,4 +1,4 @@
-/** Finds a command by the bytes of its names, once, for the record of requests and the fast path. */
+/** Finds a command by the bytes of its names, for the record of requests and the fast paths. */
 import { NO_DATABASE } from '../../pipeline/requests/requestTable.js';
 import { endOf, startOf } from '../../protocol/resp/argumentRanges.js';
 import type { CommandBytes } from '../../protocol/resp/call.js';

@@ -62,7 +62,7 @@ it('tells refusals from errors, and counts error replies by their code', async (
   ]);
 });
 
-it('counts and times every command of a long pipeline, also those whose replies are off', async () => {
+it('counts and times a long pipeline, and commands whose replies are off', async () => {
   const node = newNode();
   let connection: RespConnection | undefined;
   const send = await connect(node, { onConnection: (it) => (connection = it) });
