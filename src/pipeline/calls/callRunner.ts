@@ -139,7 +139,6 @@ export class CallRunner {
   #isPausing = false;
   /** The end of the current `run`. */
   #endMs = 0;
-  /** The start of the current call's turn. */
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;

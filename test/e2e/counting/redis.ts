@@ -5,7 +5,7 @@ import { RespClient, type RespFrame } from '../../support/respClient.js';
 import { respClusterPortOf } from '../support/respPorts.js';
 import type { Database, Outcome, Turn, Workload } from './tally.js';
 
-const REFUSAL = /^-(NOPERM|WRONGPASS|MOVED|TRYAGAIN the node is temporarily|ERR too many) /;
+const REFUSAL = /^-(NOPERM|WRONGPASS|MOVED|TRYAGAIN the node is temp|ERR too many requests)/;
 /** The errors of commands that have looked up their keys. */
 const AFTER_LOOKUP = /^-(WRONGTYPE|ERR Key should be of string type)/;
 const PARTIAL = /the batch may have run in part/;
