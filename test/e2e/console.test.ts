@@ -209,7 +209,7 @@ it('changes a setting on one node, shows that the nodes differ, and resets it', 
   await tab.button('Change max-work').click();
   await tab.submit({ Value: '5' });
   await tab.see('max-work: must be from 1000');
-  await expectFailedRequest(400);
+  await tab.expectFailedRequest(400);
   await tab.page.getByRole('dialog').getByRole('combobox').selectOption('node-1');
   await tab.inspect('setting');
   await tab.submit({ Value: '2000000' });
