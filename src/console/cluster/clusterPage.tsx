@@ -42,12 +42,13 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   {
     title: 'Node',
     kind: 'wide',
-    cell: ({ id, host, port, color }) => (
+    cell: ({ id, host, port, zone, color }) => (
       <div className="node">
         <Swatch index={color} />
         <div>
           <strong>{id}</strong>
           <small>{`${host.includes(':') ? `[${host}]` : host}:${port}`}</small>
+          {zone && <small>zone {zone}</small>}
         </div>
       </div>
     ),
@@ -57,7 +58,6 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
     title: 'Role',
     cell: ({ role, weight }) => twoLines(role === 'none' ? 'removed' : role, `weight ${weight}`),
   },
-  { title: 'Zone', cell: ({ zone }) => zone || '–' },
   {
     title: 'Load',
     kind: 'number',
