@@ -215,10 +215,11 @@ groups:
           runbook_url: docs/guides/runbook.md#orlopevictionsurge
 
       # A few failures among a few requests are noise, so it takes more than one per second.
+      # The keepalives of idle clients and near caches would hide the failures of the others.
       - alert: OrlopRequestsFailing
         expr: |
           (sum by (cluster) (rate(orlop_requests_total{outcome=~"error|refused"}[5m])) > 1)
-            / sum by (cluster) (rate(orlop_requests_total[5m]))
+            / sum by (cluster) (rate(orlop_requests_total{command!~"ping|sync_changes"}[5m]))
           > 0.05
         for: 5m
         labels: {severity: warning}
