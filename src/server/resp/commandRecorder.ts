@@ -103,6 +103,11 @@ export class CommandRecorder {
     this.#tag = command.tag | (command.hasDatabase ? selected << DATABASE_SHIFT : 0);
   }
 
+  /** Only counts the command that has just begun. */
+  skipTiming(): void {
+    this.#tag &= ~TO_TIME;
+  }
+
   /** Lets the slow log and the hot keys see the keys of the command that has just begun. */
   offerKeys(command: RecordedCommand, args: CommandBytes, selected: number): void {
     if (this.#costliest.offer(command, args, selected)) this.#costliestAt = UNRESERVED;

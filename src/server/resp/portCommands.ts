@@ -15,6 +15,9 @@ const NO_KEYS = [] as const;
 /** The native commands that make a command without key positions a read or a write. */
 const ON_KEYSPACE = ['get', 'scan', 'clear'];
 
+/** They wait on purpose: for replicas, or for the check of a password. */
+const UNTIMED = ['wait', 'auth', 'hello'];
+
 function accessOf({ keys, category, countsAs = [] }: DescribedCommand): RecordedCommand['access'] {
   if (keys === undefined && !countsAs.some((name) => ON_KEYSPACE.includes(name))) return 'none';
   return category === 'read' ? 'read' : 'write';
@@ -23,7 +26,7 @@ function accessOf({ keys, category, countsAs = [] }: DescribedCommand): Recorded
 function flagsOf({ name, group, keys }: DescribedCommand): number {
   const runsOthers = name === 'exec' || (group === 'scripting' && keys !== undefined);
   const lookups = countsLookups(name) ? TAG.OWN_LOOKUPS : runsOthers ? TAG.NESTED_LOOKUPS : 0;
-  return TAG.TO_COUNT | (name === 'wait' ? 0 : TAG.TO_TIME) | lookups;
+  return TAG.TO_COUNT | (UNTIMED.includes(name) ? 0 : TAG.TO_TIME) | lookups;
 }
 
 export class PortCommand implements RecordedCommand {

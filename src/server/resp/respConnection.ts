@@ -309,8 +309,9 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   #begin(command: PortCommand): void {
     this.#commands++;
     this.#recorder.begin(command, this.database);
-    // A client without a login must not fill the diagnostics with keys of its choice.
-    if (this.#token !== undefined) this.#recorder.offerKeys(command, this.#parser, this.database);
+    // A client without a login must not fill the slow log or the hot keys.
+    if (this.#token === undefined) this.#recorder.skipTiming();
+    else this.#recorder.offerKeys(command, this.#parser, this.database);
   }
 
   /**

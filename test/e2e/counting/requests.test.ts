@@ -57,7 +57,7 @@ const scrape = async (server: TestServer, query = ''): Promise<string> =>
   (await request(server, ADMIN, `/metrics${query}`)).text;
 
 const SERIES = ['protocol', 'command', 'database', 'outcome'];
-const UNTIMED = ['resp wait', 'websocket hello', 'thrift hello'];
+const UNTIMED = ['resp wait', 'resp auth', 'resp hello', 'websocket hello', 'thrift hello'];
 
 function expectCounted(tally: Tally, before: string, after: string): void {
   const growthOf = (metric: string, labels?: string[]): Counts => {

@@ -125,7 +125,16 @@ it('logs no argument but a key', async () => {
   ];
   for (const line of [...lines, 'expire k 9']) await send(line);
   const logged = node.slowLog.entries.map(({ command, key = '' }) => `${command} ${key}`.trim());
-  expect(logged).toEqual(['auth', 'echo', 'eval', 'unknown', 'hset', 'expire k']);
+  expect(logged).toEqual(['echo', 'eval', 'unknown', 'hset', 'expire k']);
+});
+
+it('counts the commands of a client without a login, and logs none as slow', async () => {
+  const node = newNode();
+  const send = await connect(node, { needsLogin: true });
+  node.slowLog.thresholdMs = 0;
+  await send('get k', 'unheard-of');
+  expect(countsOf(node, 'get')).toMatchObject({ outcomes: { refused: 1 } });
+  expect(node.slowLog.entries).toEqual([]);
 });
 
 it('samples hot keys, as reads or writes by the command table', async () => {

@@ -9,6 +9,7 @@ import { RequestReader } from '../../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../../src/protocol/response.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
 import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/scripting/scriptCache.js';
+import { Refusal } from '../../../../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
 import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
 import { NativeRequest } from '../../../../../src/server/resp/nativeCommands.js';
@@ -20,6 +21,7 @@ import { RespClient } from '../../../../support/respClient.js';
 
 export interface Options {
   readonly principal?: Principal;
+  readonly needsLogin?: boolean;
   readonly hasPeers?: boolean;
   readonly limits?: Partial<Limits>;
   readonly onConnection?: (connection: RespConnection) => void;
@@ -64,11 +66,12 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const nativeRequest = new NativeRequest(limits, () => timers.nowMs());
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
   const host = { thread, hasPeers, nativeRequest, commandSeries };
-  const login = () => principal;
+  const currentLogin = () => principal;
+  const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
   let connection: RespConnection | undefined;
   const server = createServer((socket) => {
     socket.on('error', () => {});
-    connection = new RespConnection(host, { socket, label: '', login, currentLogin: login }, 1);
+    connection = new RespConnection(host, { socket, label: '', login, currentLogin }, 1);
     options.onConnection?.(connection);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
