@@ -190,13 +190,13 @@ export class BufferedKeyspace implements Keyspace, Lookups {
     if (refusal !== undefined) this.#fail(refusal);
   }
 
-  get(key: Buffer, access: Access = 'read'): Item | undefined {
+  get(key: Buffer, access: Access = 'read', countsMiss = true): Item | undefined {
     this.#authorize(key, access);
     const { item } = this.#read(key);
     if (access === 'read' && this.#countsLookups && key !== this.#lastLookup) {
       this.#lastLookup = key;
-      if (item === undefined) this.misses++;
-      else this.hits++;
+      if (item !== undefined) this.hits++;
+      else if (countsMiss) this.misses++;
     }
     return item;
   }

@@ -59,8 +59,9 @@ export interface Keyspace {
   /**
    * Needs the permission to read the key. A write may pass `write` instead if its outcome reveals
    * only the item's type and size, and whether the key, its expiry or a named element exists.
+   * If `countsMiss` is false, an absent key is left out of the statistics.
    */
-  get(key: Buffer, access?: Access): Item | undefined;
+  get(key: Buffer, access?: Access, countsMiss?: boolean): Item | undefined;
   /** An expiry that is not after `nowMs` deletes the key. One above the longest TTL is lowered. */
   set(key: Buffer, item: Item): void;
   /** Returns whether the key existed. */

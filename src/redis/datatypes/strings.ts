@@ -136,7 +136,8 @@ function set(keyspace: Keyspace, args: Arguments): Reply {
   const expiryMs = expiry && parseExpiry(keyspace, expiry, 'set');
   const previous = returnsPrevious ? get(keyspace, args) : null;
   if (!hasPresence(keyspace, key, options)) return previous;
-  if (comparison !== undefined && !satisfies(keyspace.get(key), comparison)) return previous;
+  // Redis reads the key for the comparison only if it exists, so an absent one is no miss.
+  if (comparison && !satisfies(keyspace.get(key, 'read', false), comparison)) return previous;
   writeString(keyspace, key, argument(args, 2), expiryMs ?? keptExpiry(keyspace, key, options));
   return returnsPrevious ? previous : OK;
 }
