@@ -42,6 +42,10 @@ export interface ClusterCurves {
 /** A smaller change of the hit ratio is within the error of the estimate. */
 const MIN_CHANGE = 0.01;
 
+const OFF_SUMMARY =
+  'Unknown. The estimate is off, as it is by default in a very small container. ' +
+  'Start the nodes with --hit-ratio-curve true to get it.';
+
 const percent = (ratio: number): string => `${(100 * ratio).toFixed(1)}%`;
 
 function describeMore(state: CurveState, [, now = 0, twice = 0, fourTimes = 0]: number[]): string {
@@ -54,7 +58,7 @@ function describeMore(state: CurveState, [, now = 0, twice = 0, fourTimes = 0]: 
 }
 
 function summarize(state: CurveState, points: readonly CurvePoint[]): string {
-  if (state === 'off') return 'Unknown. The estimate is turned off.';
+  if (state === 'off') return OFF_SUMMARY;
   if (state === 'collecting') return 'Not known yet. There are too few samples of recent reads.';
   const ratios = points.map(({ hit_ratio }) => hit_ratio);
   const [half = 0, now = 0] = ratios;

@@ -25,6 +25,7 @@ interface StatsFlags extends ConnectionFlags {
 const COMMAND_COLUMNS = [
   'protocol',
   'command',
+  'access',
   'calls',
   'hit',
   'miss',
@@ -51,7 +52,10 @@ function flatten(value: unknown, path: readonly string[]): Row[] {
 }
 
 function commandTable(commands: StatsDocument['commands']): string {
-  const rows = commands.map((row) => COMMAND_COLUMNS.map((name) => String(row[name])));
+  // A command that is not timed, such as a wait for a lock, has percentiles of 0.
+  const rows = commands.map((row) =>
+    COMMAND_COLUMNS.map((name) => (name.endsWith('_us') && row[name] === 0 ? '-' : `${row[name]}`)),
+  );
   return formatTable([COMMAND_COLUMNS.map((name) => name.toUpperCase()), ...rows]);
 }
 

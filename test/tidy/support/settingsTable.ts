@@ -10,10 +10,10 @@ const BUFFER_DEFAULT = '`32mb`, or less if memory is short; at least twice `max-
 /** Defaults that depend on the machine or on `max-value`, and so have no single value to print. */
 const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
   threads: 'CPUs − 1, as far as memory allows; at least 1',
-  'max-value': '`16mb`, or less below 2gb of memory',
+  'max-value': '`16mb`, or less on a machine or container below 2gb',
   memory: 'depends on the machine',
-  'hit-ratio-curve': '`true`, or `false` below 300mb of memory',
-  'strong-memory': '`64mb`, or less below 2gb of memory',
+  'hit-ratio-curve': '`true`, or `false` on a machine or container below 300mb',
+  'strong-memory': '`64mb`, or less on a machine or container below 2gb',
   'max-pipelined': BUFFER_DEFAULT,
   'max-backpressure': BUFFER_DEFAULT,
 };

@@ -11,6 +11,7 @@ it.each<[CurveState, number[], RegExp]>([
   ['ready', [0.4, 0.5, 0.5, 0.505], /^No\. /],
   ['warming', [0.4, 0.5, 0.5, 0.5], /^Not so far\. .* still be filling up\.$/],
   ['collecting', [], /too few samples/],
+  ['off', [], /--hit-ratio-curve true/],
 ])('summarizes a %s curve of %j', (state, ratios, summary) => {
   expect(node(state, 1, ratios).summary).toMatch(summary);
 });

@@ -156,6 +156,19 @@ describe('HitRatioEstimator', () => {
     expect(app.estimator.curve().points[0]?.hit_ratio).toBeCloseTo(5 / 6);
   });
 
+  it('gives an estimate again after a quota has changed', SLOW, () => {
+    const app = new Application();
+    const run = (): number[] => {
+      for (let second = 0; second < 300; second++) app.read(app.randomKeys(1.5 * CAPACITY));
+      return app.gains();
+    };
+    const before = run();
+    expect(before).toHaveLength(4);
+    app.rig.store.setQuotas([{ database: 1, bytes: MIB, mode: 'evict' }]);
+    expect(run()).toEqual(before.map(near));
+    expect(app.log.warn).not.toHaveBeenCalled();
+  });
+
   it('counts a read from the disk tier as a miss', SLOW, () => {
     const tier = { minValueBytes: 256, stubs: 4000 };
     const app = new Application({ tier, feedBytes: 4 * MIB });
