@@ -345,7 +345,7 @@ function logOutputFamilies({ logOutputs }: MetricSources): Family[] {
 /** All metric families of a node. */
 export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family[] {
   return [
-    ...requestFamilies(snapshot.requests, sources.shared),
+    ...requestFamilies(snapshot.requests),
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
     ...curveFamilies(sources),

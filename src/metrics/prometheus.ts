@@ -2,7 +2,7 @@
 import type { Metric } from 'prom-client';
 import type { Family } from './family.js';
 import { nodeFamilies } from './nodeFamilies.js';
-import { type MetricSources, takeSnapshot } from './snapshot.js';
+import { type MetricSources, takeMonotonicSnapshot } from './snapshot.js';
 
 /** The response to a scrape. */
 export interface MetricsPage {
@@ -23,7 +23,7 @@ function metricOf(family: Family): Metric {
 
 /** Collects this node's metrics for one scrape. */
 export function collectNodeMetrics(sources: MetricSources): Family[] {
-  return nodeFamilies(sources, takeSnapshot(sources));
+  return nodeFamilies(sources, takeMonotonicSnapshot(sources));
 }
 
 /** Renders the body of `/metrics`. */

@@ -1,8 +1,7 @@
 /** The requests of clients, for `/v1/stats` and `/metrics`. */
 import { type LatencyHistogram, quantileUs } from '../base/latencyHistogram.js';
-import type { SharedState } from '../pipeline/counters.js';
 import { outcomesOf, requestsOf, totalsOf } from '../pipeline/requests/requestStats.js';
-import { NO_DATABASE, type SeriesStats, seriesKey } from '../pipeline/requests/requestTable.js';
+import { NO_DATABASE, type SeriesStats } from '../pipeline/requests/requestTable.js';
 import { type Family, latencySamples, type Sample, scalar } from './family.js';
 
 const DURATION = 'orlop_request_duration_seconds';
@@ -42,29 +41,8 @@ function countSamples({ protocol, command, access, databases }: SeriesStats): Sa
   });
 }
 
-const highestHits = new WeakMap<SharedState, Map<string, number>>();
-
-/**
- * A hit of a tagged entry may become a miss a moment later. Prometheus would take a counter that
- * falls for a restart, so each count of hits stays at its highest value until it has caught up.
- */
-function withMonotonicHits(all: readonly SeriesStats[], node: SharedState): SeriesStats[] {
-  const highest = highestHits.get(node) ?? new Map<string, number>();
-  highestHits.set(node, highest);
-  return all.map((series) => ({
-    ...series,
-    databases: series.databases.map(({ outcomes, hits, ...rest }) => {
-      const key = `${seriesKey(series)} ${rest.database}`;
-      const hit = Math.max(outcomes.hit, highest.get(key) ?? 0);
-      highest.set(key, hit);
-      return { ...rest, outcomes: { ...outcomes, hit }, hits: hits + hit - outcomes.hit };
-    }),
-  }));
-}
-
 /** A series appears with its first request. No label takes its value from a client. */
-export function requestFamilies(current: readonly SeriesStats[], node: SharedState): Family[] {
-  const series = withMonotonicHits(current, node);
+export function requestFamilies(series: readonly SeriesStats[]): Family[] {
   const { hits, misses } = totalsOf(series);
   return [
     {

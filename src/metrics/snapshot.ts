@@ -20,7 +20,7 @@ import {
   type CounterName,
   type SharedState,
 } from '../pipeline/counters.js';
-import { readRequests } from '../pipeline/requests/requestStats.js';
+import { readRequests, withMonotonicHits } from '../pipeline/requests/requestStats.js';
 import type { SeriesStats } from '../pipeline/requests/requestTable.js';
 import type { HitRatioCurve } from '../protocol/hitRatioCurve.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
@@ -175,4 +175,13 @@ export function takeSnapshot(sources: MetricSources): Snapshot {
     log: log && snapshotOf(log),
     tiered: log?.tier !== undefined,
   };
+}
+
+/**
+ * For a response that shows the counters. A timer must use `takeSnapshot`: it would catch reads
+ * that are about to become misses, and leave the hits too high on a node that then falls idle.
+ */
+export function takeMonotonicSnapshot(sources: MetricSources): Snapshot {
+  const snapshot = takeSnapshot(sources);
+  return { ...snapshot, requests: withMonotonicHits(snapshot.requests, sources.shared) };
 }

@@ -8,7 +8,7 @@ import { databaseSections } from './databases.js';
 import { curveOfNode } from './hitRatioCurve.js';
 import { memorySection } from './memory.js';
 import { requestSections } from './requests.js';
-import { type LogSnapshot, type MetricSources, takeSnapshot } from './snapshot.js';
+import { type LogSnapshot, type MetricSources, takeMonotonicSnapshot } from './snapshot.js';
 
 function arenaSection(arena: { items: number; itemBytes: number; memory: MemoryUse }) {
   return { items: arena.items, bytes: arena.itemBytes, used_bytes: arena.memory.usedBytes };
@@ -63,7 +63,7 @@ export type StatsDocument = ReturnType<typeof statsDocument> & {
 
 /** Reads all sources once and builds the document. */
 export function statsDocument(sources: MetricSources) {
-  const snapshot = takeSnapshot(sources);
+  const snapshot = takeMonotonicSnapshot(sources);
   const { store, arenas, connections, uptimeMs, sums, log, tiered, cpu, disk } = snapshot;
   const { info } = sources;
   return {

@@ -19,7 +19,12 @@ import { packFamilies } from '../metrics/aggregation.js';
 import { curveOfNode } from '../metrics/hitRatioCurve.js';
 import { collectNodeMetrics, renderMetrics } from '../metrics/prometheus.js';
 import { respActivity } from '../metrics/resp.js';
-import { type MetricSources, type Snapshot, takeSnapshot } from '../metrics/snapshot.js';
+import {
+  type MetricSources,
+  type Snapshot,
+  takeMonotonicSnapshot,
+  takeSnapshot,
+} from '../metrics/snapshot.js';
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
@@ -115,9 +120,9 @@ export class AdminService {
     respScan: async (request) => (await this.#diagnostics.loadResp()).scan.page(request),
     actOnThreads: (action) => this.#diagnostics.actOnThreads(action),
     respAcks: async () => (await this.#diagnostics.loadResp()).acks(),
-    respActivity: () => respActivity(takeSnapshot(this.#sources), this.#atRespReset),
+    respActivity: () => respActivity(takeMonotonicSnapshot(this.#sources), this.#atRespReset),
     resetRespActivity: () => {
-      this.#atRespReset = takeSnapshot(this.#sources);
+      this.#atRespReset = takeMonotonicSnapshot(this.#sources);
       return null;
     },
   };

@@ -171,6 +171,8 @@ export class History {
     const [oldest, previous] = [this.#totals[0], this.#totals.at(-1)];
     if (this.#totals.push(now) > LATENCY_INTERVALS) this.#totals.shift();
     if (oldest === undefined || previous === undefined) return;
+    // The hits of tagged entries may have become misses since then, and a rate is never negative.
+    now.counters.hits = Math.max(now.counters.hits, previous.counters.hits);
     const sample: Record<keyof HistorySample, number> = {
       time_ms: this.#alignedNowMs(),
       ...ratesOf(previous, now),

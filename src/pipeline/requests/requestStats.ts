@@ -65,6 +65,26 @@ export function readRequests(shared: SharedState): SeriesStats[] {
     .filter(({ databases }) => databases.length > 0);
 }
 
+const highestHits = new WeakMap<SharedState, Map<string, number>>();
+
+/**
+ * A hit of a tagged entry may become a miss a moment later. Prometheus would take a counter that
+ * falls for a restart, so each count of hits stays at its highest value until it has caught up.
+ */
+export function withMonotonicHits(all: readonly SeriesStats[], node: SharedState): SeriesStats[] {
+  const highest = highestHits.get(node) ?? new Map<string, number>();
+  highestHits.set(node, highest);
+  return all.map((series) => ({
+    ...series,
+    databases: series.databases.map(({ outcomes, hits, ...rest }) => {
+      const key = `${seriesKey(series)} ${rest.database}`;
+      const hit = Math.max(outcomes.hit, highest.get(key) ?? 0);
+      highest.set(key, hit);
+      return { ...rest, outcomes: { ...outcomes, hit }, hits: hits + hit - outcomes.hit };
+    }),
+  }));
+}
+
 export function totalsOf(series: readonly SeriesStats[]): RequestTotals {
   const countsOf = (list: readonly SeriesStats[]) => list.flatMap(({ databases }) => databases);
   const reads = series.filter(({ access }) => access === 'read');

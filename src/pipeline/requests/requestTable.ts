@@ -94,7 +94,6 @@ export class Series implements SeriesName {
 
   /** For a read of a tagged entry, which only the client can find to be invalid. */
   turnHitIntoMiss(database: number): void {
-    if (this.#words[COUNTS_AT + database * DATABASE_WORDS + OUTCOME.hit] === 0) return;
     this.count(database, OUTCOME.hit, -1);
     this.count(database, OUTCOME.miss);
   }

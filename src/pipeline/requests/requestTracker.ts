@@ -18,13 +18,13 @@ import type { InboxClient, InboxRequests } from './inboxRequests.js';
 import type { NativeSeries } from './nativeSeries.js';
 import { type CopiedFrame, type CopyBuffer, PendingRequests } from './pendingRequests.js';
 import { outcomeOf, type RequestRecorder } from './recorder.js';
-import { NO_DATABASE, OUTCOME, type Protocol, type Series } from './requestTable.js';
+import { NO_DATABASE, OUTCOME, type Outcome, type Protocol, type Series } from './requestTable.js';
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { OP_GET, OP_SET, OP_CALL, OP_CLEAR, OP_FILL, OP_LEASE, OP_LOCK, TYPE_TAGGED } = wire;
 const { REQUEST_OPCODE_AT, REQUEST_NAMESPACE_AT, REQUEST_FLAGS_AT, REQUEST_ENCODING_AT } = wire;
 const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS, NAMESPACE_STRONG } = wire;
-const { miss: MISS, ok: OK } = OUTCOME;
+const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 const RESP_ERROR = '-'.charCodeAt(0);
 
 const byOpcode = (compute: (opcode: number) => number): Uint8Array =>
@@ -78,7 +78,7 @@ class CopiedRequest {
 
   get hasTagKey(): boolean {
     const nameAt = this.keyAt + (this.database === 0 ? 0 : PREFIX_BYTES);
-    if (this.isStrong || this.keyEnd - nameAt < TAG_KEY_PREFIX.length) return false;
+    if (this.keyEnd - nameAt < TAG_KEY_PREFIX.length) return false;
     for (let n = 0; n < TAG_KEY_PREFIX.length; n++)
       if (this.view.getUint8(nameAt + n) !== TAG_KEY_PREFIX.charCodeAt(n)) return false;
     return true;
@@ -114,6 +114,8 @@ export class RequestTracker {
   readonly #client: TrackedClient;
   /** Only the native client takes several steps to read a tagged entry. */
   readonly #checksTags: boolean;
+  /** By database: the hits that this client may turn into misses. Those of others stay hits. */
+  #revocableHits: Float64Array | undefined;
   #slowest: SlowCandidate | undefined;
   #slowCount = 0;
 
@@ -216,14 +218,25 @@ export class RequestTracker {
    * Whether the current request only prepares or checks a request for a tagged entry, which is
    * counted for all of them. See "Tagged entries" in `docs/internals/protocol.md`.
    */
-  #isTagStep(series: Series, outcome: number): boolean {
-    const { opcode, flags, encoding } = request;
+  #isTagStep(series: Series, outcome: Outcome): boolean {
+    const { opcode, flags, encoding, isStrong } = request;
+    if (isStrong) return false;
     if (opcode === OP_SET)
       return outcome === OK && (flags & wire.FLAG_IF_ABSENT) !== 0 && request.hasTagKey;
     if (opcode !== OP_GET) return false;
     if (encoding !== TYPE_TAGGED) return response.encoding === TYPE_TAGGED;
-    if ((flags & wire.FLAG_NO_VALUE) === 0) return outcome <= MISS && request.hasTagKey;
-    series.turnHitIntoMiss(request.database);
+    if (outcome !== HIT && outcome !== MISS) return false;
+    if (request.hasTagKey) return true;
+    const { database } = request;
+    this.#revocableHits ??= new Float64Array(NO_DATABASE + 1);
+    const hits = this.#revocableHits;
+    if ((flags & wire.FLAG_NO_VALUE) === 0) {
+      if (outcome === HIT) (hits[database] as number)++;
+      return false;
+    }
+    if (hits[database] === 0) return false;
+    (hits[database] as number)--;
+    series.turnHitIntoMiss(database);
     return true;
   }
 

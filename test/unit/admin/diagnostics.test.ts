@@ -90,6 +90,18 @@ test('the history has rates for 15 minutes, at aligned times, and fits an RPC re
   expect(JSON.stringify(longest).length).toBeLessThan(RPC_BODY_MAX);
 });
 
+test('the rate of hits is never negative, although a hit can become a miss', () => {
+  const { timers, history, reads } = startHistory();
+  reads.count(0, OUTCOME.hit, 2);
+  timers.advance(2000);
+  reads.turnHitIntoMiss(0);
+  timers.advance(2000);
+  expect(history.latest).toMatchObject({ hits: 0, misses: 0.5 });
+  reads.count(0, OUTCOME.hit, 3);
+  timers.advance(2000);
+  expect(history.latest).toMatchObject({ hits: 1 });
+});
+
 test('the percentiles of the history cover a minute', () => {
   const { timers, history, reads, writes } = startHistory();
   reads.count(0, OUTCOME.hit, 90);

@@ -82,7 +82,7 @@ describe('the metrics page', () => {
     series.count(0, OUTCOME.hit, 2);
     expect(await scrape()).toBe('2');
     series.turnHitIntoMiss(0);
-    expect([await scrape(), statsDocument(from).reads.hits]).toEqual(['2', 1]);
+    expect([await scrape(), statsDocument(from).reads.hits]).toEqual(['2', 2]);
     series.count(0, OUTCOME.hit, 2);
     expect(await scrape()).toBe('3');
   });

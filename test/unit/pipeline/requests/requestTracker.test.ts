@@ -170,3 +170,31 @@ test('a call counts as a read or a write, with its hits, misses and errors', asy
     errors: before.errors + 1,
   });
 });
+
+test('a client can turn only its own hits into misses', () => {
+  const harness = new PipelineHarness();
+  const [reader, other] = [harness.session(), harness.session()];
+  const read = { ...get(0, 'a'), encoding: wire.TYPE_TAGGED };
+  const revoke = { ...read, flags: wire.FLAG_NO_VALUE };
+  run(harness, [set(0, 'a', '1'), get(1, 'a'), { ...read, id: 2 }], reader);
+  run(harness, [revoke], harness.session(UNAUTHENTICATED));
+  run(harness, [{ ...revoke, key: 'absent' }], other);
+  const others = { 'set 0 ok': 1, 'get 0 refused': 1 };
+  expect(countsOf(harness)).toEqual({ ...others, 'get 0 hit': 2, 'get 0 miss': 1 });
+  run(harness, [revoke], reader);
+  expect(countsOf(harness)).toEqual({ ...others, 'get 0 hit': 1, 'get 0 miss': 2 });
+  run(harness, [revoke], reader);
+  expect(countsOf(harness)).toEqual({ ...others, 'get 0 hit': 2, 'get 0 miss': 2 });
+});
+
+test.each([
+  ['set absent 2 ifeq 1', 0, 0],
+  ['set absent 2 ifne 1', 0, 0],
+  ['set absent 2 ifeq 1 get', 0, 1],
+  ['set present 2 ifeq 1', 1, 0],
+  ['delex absent ifeq 1', 0, 1],
+])('%s has the hits and misses that it has in Redis 8.8', async (command, hits, misses) => {
+  const f = await CallFixture.start();
+  f.run(call('set present 1'), call(command));
+  expect(totalsOf(readRequests(f.shared))).toMatchObject({ hits, misses });
+});
