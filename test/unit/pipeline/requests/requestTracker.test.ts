@@ -195,6 +195,8 @@ test.each([
   ['delex absent ifeq 1', 0, 1],
 ])('%s has the hits and misses that it has in Redis 8.8', async (command, hits, misses) => {
   const f = await CallFixture.start();
+  const before = totalsOf(readRequests(f.shared));
   f.run(call('set present 1'), call(command));
-  expect(totalsOf(readRequests(f.shared))).toMatchObject({ hits, misses });
+  const after = totalsOf(readRequests(f.shared));
+  expect([after.hits - before.hits, after.misses - before.misses]).toEqual([hits, misses]);
 });
