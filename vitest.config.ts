@@ -38,7 +38,6 @@ const ISOLATED = filesIn(
   'persistence/disk/encryption',
   'persistence/tier/recordReader',
   'protocol/text',
-  'server/listeners/uwsExchange',
   'sockets/frameFastPath',
   'store/hugePages',
 );

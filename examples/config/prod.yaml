@@ -199,8 +199,8 @@ max-work: 1000000
 # How long a partially received frame may take to complete.
 frame-timeout: 30s
 
-# Behind an HTTP load balancer: longer than its idle timeout. Selects the portable listener.
-# http-idle-timeout: 620s
+# How long an idle HTTP connection stays open. Keep it above a load balancer's idle timeout.
+http-idle-timeout: 620s
 
 # An I/O thread that does not respond for this long fails /livez and /readyz.
 thread-timeout: 15s

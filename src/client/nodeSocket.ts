@@ -3,7 +3,7 @@ import type { TcpNetConnectOpts, Socket as TcpSocket } from 'node:net';
 import { WebSocket } from 'ws';
 import { messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
-import { SUBPROTOCOL } from '../protocol/wire.js';
+import { ALPN_PROTOCOLS, SUBPROTOCOL } from '../protocol/wire.js';
 import {
   connectDirectly,
   descriptorOf,
@@ -78,6 +78,7 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
   const socket = new WebSocket(url, [SUBPROTOCOL], {
     ...tls,
     ...(IS_NODE && url.startsWith('ws:') && { createConnection }),
+    ...(IS_NODE && { ALPNProtocols: ALPN_PROTOCOLS }),
     perMessageDeflate: false,
     maxPayload: MAX_MESSAGE_BYTES,
   });

@@ -25,7 +25,7 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
 export const LOG_FORMATS = ['auto', 'json', 'text'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
-/** `native` is uWebSockets.js, `portable` uses Node's sockets; `auto` prefers native. */
+/** `native` serves WebSockets with uWebSockets.js, `portable` with `ws`; `auto` prefers native. */
 export const CROSS_SLOT_POLICIES = ['split', 'refuse'] as const;
 export const LISTENERS = ['auto', 'native', 'portable'] as const;
 export type ListenerKind = (typeof LISTENERS)[number];
@@ -320,8 +320,8 @@ export interface Config {
   readonly maxBackpressureBytes: number;
   /** How long a partially received frame may take to complete. */
   readonly frameTimeoutMs: number;
-  /** Without it, the listener's own default applies. */
-  readonly httpIdleTimeoutMs?: number;
+  /** How long an HTTP connection stays open between requests. */
+  readonly httpIdleTimeoutMs: number;
   /** How long an I/O thread may be unresponsive before it counts as stuck. */
   readonly threadTimeoutMs: number;
   /** How long shutdown waits for in-flight requests. */

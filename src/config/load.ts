@@ -230,7 +230,7 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     maxPipelinedBytes: values['max-pipelined'],
     maxBackpressureBytes: values['max-backpressure'],
     frameTimeoutMs: values['frame-timeout'],
-    ...optional('httpIdleTimeoutMs', values['http-idle-timeout']),
+    httpIdleTimeoutMs: values['http-idle-timeout'],
     threadTimeoutMs: values['thread-timeout'],
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],

@@ -98,7 +98,7 @@ const network = {
     defaultValue: () => 'auto',
     format: String,
     placeholder: 'kind',
-    help: 'socket implementation: native (uWebSockets.js), portable (Node) or auto',
+    help: 'WebSocket implementation: native (uWebSockets.js), portable (Node) or auto',
   } satisfies Setting<(typeof LISTENERS)[number]>,
 };
 
@@ -267,11 +267,13 @@ const limits = {
   } satisfies Setting<number>,
   'http-idle-timeout': {
     schema: durationField(100, 24 * HOUR_MS),
-    defaultValue: () => undefined,
-    format: (ms) => (ms === undefined ? '' : formatDurationExactly(ms)),
+    // A load balancer must close an idle connection first, or it may send a request on one that is
+    // closing, and reply 502. Those of AWS keep it for 60 s by default, and those of Google 600 s.
+    defaultValue: () => 620_000,
+    format: formatDurationExactly,
     placeholder: 'time',
-    help: 'how long an idle HTTP connection stays open: 620s, or 10s on the native listener',
-  } satisfies Setting<number | undefined>,
+    help: "how long an idle HTTP connection stays open; keep it above a load balancer's",
+  } satisfies Setting<number>,
   'thread-timeout': {
     schema: durationField(1000, HOUR_MS),
     defaultValue: () => 15_000,

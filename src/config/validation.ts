@@ -147,14 +147,6 @@ function checkPorts(values: Values): void {
   }
 }
 
-function checkListener(values: Values): void {
-  if (values.listener !== 'native' || values['http-idle-timeout'] === undefined) return;
-  throw new InputError(
-    'the native listener closes idle HTTP connections after 10s, and cannot follow ' +
-      'http-idle-timeout. Set listener to auto or portable.',
-  );
-}
-
 function checkKeys(values: Values): void {
   if (values['data-key-file'] === undefined || values['data-dir'] !== undefined) return;
   throw new InputError('data-key-file requires a data log to encrypt. Set data-dir.');
@@ -198,7 +190,6 @@ export function validateSettings(values: Values): void {
   checkFitsFrame(values, 'max-pipelined');
   checkFitsFrame(values, 'max-backpressure');
   checkPorts(values);
-  checkListener(values);
   checkKeys(values);
   checkFsync(values);
 }

@@ -98,10 +98,7 @@ export class IoThread {
     const { target } = this.#listener;
     const portTargets = this.#ports?.receive() ?? new Map();
     const ready: FromIoThread = { kind: 'ready', target, portTargets };
-    port.postMessage(ready, [
-      ...(typeof target === 'number' ? [] : [target]),
-      ...portTargets.values(),
-    ]);
+    port.postMessage(ready, [target, ...portTargets.values()]);
   }
 
   /** Throws if the listener cannot be loaded. */
@@ -161,8 +158,7 @@ export class IoThread {
 
   #replaceTls(tls: TlsCredentials): void {
     this.#ports?.replaceTls(tls);
-    const target = this.#listener.replaceTls(tls);
-    if (target !== undefined) this.#post({ kind: 'retarget', target });
+    this.#listener.replaceTls(tls);
   }
 
   #takePending(id: number): PendingRequest | undefined {

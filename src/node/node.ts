@@ -665,7 +665,7 @@ class RunningNode implements Node {
     this.#ports?.close();
     await this.#cluster?.close();
     const haveThreadsStopped = (await this.#supervisor?.close()) ?? true;
-    await this.#listener?.close();
+    this.#listener?.close();
     this.#thread.stop();
     await this.#dataLog?.close(() => {
       if (haveThreadsStopped) this.#replicator?.repairs.recoveryGate.onCleanShutdown();

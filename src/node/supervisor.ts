@@ -11,7 +11,7 @@
  * failed thread that is also stuck can never be replaced, so the node exits. See ADR 9.
  */
 
-import { Worker } from 'node:worker_threads';
+import { type MessagePort, Worker } from 'node:worker_threads';
 import type { ThreadAction, ThreadReports, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type { AdminFailure, AdminHandler, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
@@ -27,7 +27,7 @@ import { COUNTER, increment, type SharedState } from '../pipeline/counters.js';
 import type { LogLink } from '../pipeline/executor.js';
 import type { Limits } from '../pipeline/limits.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
-import type { HandOffTarget, Listener, ListenerName } from '../server/listeners/listener.js';
+import type { Listener, ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { Broker, BrokerLink } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
@@ -89,7 +89,7 @@ interface Thread {
   readonly submitStrong: SubmitStrong;
   readonly broker: BrokerLink;
   /** Set once the thread is ready. */
-  targets: { readonly main: HandOffTarget; readonly ports: PortTargets } | undefined;
+  targets: { readonly main: MessagePort; readonly ports: PortTargets } | undefined;
   /** Whether the listeners hand it sockets. */
   isAttached: boolean;
   /** Why it has failed, if it has. */
@@ -222,7 +222,6 @@ export class Supervisor {
     if (message.kind === 'strong') thread.submitStrong(message.bytes);
     else if (message.kind === 'pubsub') thread.broker.send(message.message);
     else if (message.kind === 'ready') this.#onReady(thread, message.target, message.portTargets);
-    else if (message.kind === 'retarget') this.#retarget(thread, message.target);
     else if (message.kind === 'adminRequest')
       this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
@@ -235,7 +234,7 @@ export class Supervisor {
     this.#notify();
   }
 
-  #onReady(thread: Thread, target: HandOffTarget, portTargets: PortTargets): void {
+  #onReady(thread: Thread, target: MessagePort, portTargets: PortTargets): void {
     thread.targets = { main: target, ports: portTargets };
     this.#post(thread, { kind: 'cluster', update: createViewUpdate(this.#deps.cluster, true) });
     this.#failedStarts = 0;
@@ -288,15 +287,6 @@ export class Supervisor {
   /** Makes all threads use `tls` for new connections. */
   replaceTls(tls: TlsCredentials): void {
     this.#broadcast({ kind: 'tls', tls });
-  }
-
-  #retarget(thread: Thread, target: HandOffTarget): void {
-    if (thread.targets === undefined || this.#stopping) return;
-    const previous = thread.targets.main;
-    thread.targets = { ...thread.targets, main: target };
-    if (!thread.isAttached) return;
-    this.#deps.listener.detach(previous);
-    this.#deps.listener.attach(target);
   }
 
   #handleAdmin(thread: Thread, id: number, { name, args }: AdminRequest): void {

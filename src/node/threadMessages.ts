@@ -1,5 +1,6 @@
 /** Messages between the main thread and the I/O threads. */
 
+import type { MessagePort } from 'node:worker_threads';
 import type { ThreadAction, ThreadTopic } from '../admin/diagnostics/messages.js';
 import type {
   AdminFailure,
@@ -15,7 +16,7 @@ import type { SecurityState } from '../security/accessControl.js';
 import type { AuditEvent } from '../security/audit.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
-import type { HandOffTarget, ListenerName } from '../server/listeners/listener.js';
+import type { ListenerName } from '../server/listeners/listener.js';
 import type { DrainScope } from '../server/serverThread.js';
 import type { BrokerMessage } from '../services/pubsub/broker.js';
 import type { StoreHandle } from '../store/store.js';
@@ -67,9 +68,7 @@ export interface ViewUpdate {
 /** From an I/O thread to the main thread. */
 export type FromIoThread =
   /** Sockets can now be handed to this thread. */
-  | { readonly kind: 'ready'; readonly target: HandOffTarget; readonly portTargets: PortTargets }
-  /** After a `tls` message: new sockets must be handed to this target instead. */
-  | { readonly kind: 'retarget'; readonly target: HandOffTarget }
+  | { readonly kind: 'ready'; readonly target: MessagePort; readonly portTargets: PortTargets }
   | { readonly kind: 'adminRequest'; readonly id: number; readonly request: AdminRequest }
   /** A frame of requests for the strong keyspace. */
   | { readonly kind: 'strong'; readonly bytes: Uint8Array<ArrayBuffer> }

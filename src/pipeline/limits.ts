@@ -33,7 +33,7 @@ export interface Limits {
   readonly maxBackpressureBytes: number;
   /** The time allowed for a partial frame to complete, and for a new connection's HELLO. */
   readonly frameTimeoutMs: number;
-  /** Without it, the listener's own default applies. */
+  /** Without it, the default of node:http applies. */
   readonly httpIdleTimeoutMs?: number | undefined;
   /** Without it, the defaults apply. */
   readonly work?: WorkLimits;

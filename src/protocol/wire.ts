@@ -22,6 +22,8 @@
 export const PROTOCOL_VERSION = 1;
 /** The WebSocket subprotocol, required by both sides. */
 export const SUBPROTOCOL = 'orlop.v1';
+/** Offered in the TLS handshake by a client that will open a WebSocket (ADR 40). */
+export const ALPN_PROTOCOLS: readonly string[] = ['http/1.1', SUBPROTOCOL];
 /** The URL path of the WebSocket endpoint. */
 export const SOCKET_PATH = '/v1';
 /** The default port of a node. */

@@ -17,9 +17,7 @@ const HOST = '127.0.0.1';
 let node: TestServer;
 
 beforeAll(async () => {
-  node = await startServer({
-    flags: ['--resp-port', '0', '--threads', '0', '--http-idle-timeout', '620s'],
-  });
+  node = await startServer({ flags: ['--resp-port', '0', '--threads', '0'] });
 });
 
 afterAll(() => node.stop('SIGKILL'));

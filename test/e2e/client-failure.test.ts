@@ -125,7 +125,6 @@ describe('without a reachable node', () => {
 
 describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => {
   test('SIGKILL: calls fail immediately and succeed after a restart', async () => {
-    // Use a fixed port: uWebSockets.js frees a port immediately only if it was requested.
     const onPort = [...flags, '--port', String(await freePort())];
     const server = await startServer({ flags: onPort });
     const client = open(server.url, { timeoutMs: 20_000 });

@@ -279,7 +279,7 @@ describe.concurrent('an HTTP connection', () => {
       stalled.destroy();
       await server.stop();
     },
-    40_000,
+    90_000,
   );
 
   it.each(SLOW_SUITE_LISTENERS)(
@@ -296,6 +296,6 @@ describe.concurrent('an HTTP connection', () => {
       clearInterval(drip);
       await server.stop();
     },
-    40_000,
+    90_000,
   );
 });

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { ENCODING_MSGPACK, OP_SET } from '../../src/protocol/wire.js';
-import { LISTENERS } from './support/listeners.js';
+import { LISTENERS, SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 import { startTemporaryServer } from './support/temporaryServer.js';
@@ -61,7 +61,7 @@ function sendRaw(server: TestServer, text: string): Promise<string> {
 
 const errorCode = (reply: HttpResponse): string => JSON.parse(reply.body.toString()).code;
 
-describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('HTTP ($name)', ({ flags }) => {
   let server: TestServer;
   beforeAll(async () => {
     server = await startServer({ flags: [...flags, '--memory', '64mb', '--max-value', '1mb'] });
@@ -250,7 +250,7 @@ describe.each(LISTENERS)('HTTP ($name)', ({ flags }) => {
       'GET /v1/keys/\xff\xfe HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n',
     );
     expect(raw).toMatch(/^HTTP\/1\.1 400 /);
-    expect(await sendRaw(server, 'what is this?\r\n\r\n')).toMatch(/^HTTP\/1\.1 (400|505) /);
+    expect(await sendRaw(server, 'what is this?\r\n\r\n')).toMatch(/^HTTP\/1\.1 400 /);
   });
 
   it('rejects an invalid Content-Length', async () => {
@@ -411,7 +411,7 @@ describe('a node on a non-loopback address', () => {
   });
 });
 
-describe.each(LISTENERS)('mixed responses ($name)', ({ flags }) => {
+describe.each(SLOW_SUITE_LISTENERS)('mixed responses ($name)', ({ flags }) => {
   it('cause no warnings from the HTTP library', async () => {
     const server = await startServer({ flags: [...flags, '--log-level', 'warn'] });
     const before = server.output();
@@ -433,16 +433,25 @@ describe.each(LISTENERS)('mixed responses ($name)', ({ flags }) => {
   });
 });
 
-it('http-idle-timeout selects a listener that follows it and serves HTTP/1.0', async () => {
-  const server = await startTemporaryServer({ flags: ['--http-idle-timeout', '1s'] });
-  expect(await sendRaw(server, 'OPTIONS / HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1\.1 200 /);
+it.each(LISTENERS)('serves HTTP/1.0, and has the idle timeout ($name)', async ({ flags }) => {
+  const server = await startTemporaryServer({ flags: [...flags, '--http-idle-timeout', '1s'] });
+  // The first is the request of HAProxy's bare `option httpchk`.
+  for (const line of ['OPTIONS / HTTP/1.0', 'GET /readyz HTTP/1.0'])
+    expect(await sendRaw(server, `${line}\r\n\r\n`)).toMatch(/^HTTP\/1\.1 200 /);
   // It resolves only when the node has closed the connection.
   const reply = await sendRaw(server, 'GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n');
   expect(reply).toMatch(/^keep-alive: timeout=1\r$/im);
+
+  // uWebSockets.js names itself in a header. Node serves a client that is too slow.
+  const isUpgradedByUws = async (): Promise<boolean> => {
+    const [response] = await once(new RawSocket(server.url).socket, 'upgrade');
+    return 'uwebsockets' in response.headers;
+  };
+  await expect.poll(isUpgradedByUws).toBe(flags.includes('native'));
 });
 
 it('shutdown is not delayed by a pipelining client that left without reading', async () => {
-  const flags = ['--listener', 'portable', '--max-value', '8mb', '--drain-timeout', '20s'];
+  const flags = ['--max-value', '8mb', '--drain-timeout', '20s'];
   const server = await startServer({ flags });
   const body = Buffer.alloc(8_000_000, 'x');
   const { headers } = await fetch(`${server.httpUrl}/v1/keys/large`, { method: 'PUT', body });

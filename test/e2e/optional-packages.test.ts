@@ -38,6 +38,13 @@ describe('uWebSockets.js', () => {
     expect(output).toMatch(/"info".*"neither uWebSockets.js nor uws-pack is installed"/);
   });
 
+  it('is not used if it cannot adopt sockets', async () => {
+    const tooOld = 'export const App = () => ({ close() {} })';
+    const { output, settings } = await serveWith({ ...NO_UWS, 'uWebSockets.js': tooOld });
+    expect(settings).toMatchObject({ listener: 'portable' });
+    expect(output).toContain('uWebSockets.js has no App with adoptSocket');
+  });
+
   it('is named with a short reason if it is required and does not load', async () => {
     const environment = withPackages({ ...NO_UWS, 'uWebSockets.js': NEEDS_NEWER_GLIBC });
     await expect(start({ flags: ['--listener', 'native'], environment })).rejects.toThrow(
@@ -63,8 +70,9 @@ describe('uWebSockets.js', () => {
 });
 
 it('without koffi, the portable listener serves on the main thread and says so', async () => {
-  const { output, settings } = await serveWith({ ...NO_UWS, koffi: null });
+  const { output, settings } = await serveWith({ koffi: null });
   expect(settings).toMatchObject({ listener: 'portable', threads: 0 });
+  expect(output).toMatch(/"info".*"the native listener needs the koffi/);
   expect(output).toMatch(/"warn".*"serving on the main thread: I\/O threads need the koffi/);
 });
 

@@ -17,7 +17,7 @@ import { remoteEndpointOf } from '../../src/server/listeners/node/nodeExchange.j
 import { TlsAcceptor } from '../../src/server/listeners/tlsAcceptor.js';
 import { isBinding, loadBinding } from '../../src/server/listeners/uws/binding.js';
 import { createSslApp } from '../../src/server/listeners/uws/sslApp.js';
-import { remoteEndpointOf as uwsEndpointOf } from '../../src/server/listeners/uws/uwsExchange.js';
+import { remoteEndpointOf as uwsEndpointOf } from '../../src/server/listeners/uws/uwsApp.js';
 import { fetchTls, makeAuthority, makeCertificate } from './support/certificates.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 

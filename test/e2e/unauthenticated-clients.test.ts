@@ -56,7 +56,6 @@ describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags
     expect(readdirSync(`/proc/${pid}/fd`).length).toBeLessThan(290);
     expect((await authenticated.request(get(1, 'k'))).status).toBe(1);
     for (const socket of sockets) socket.destroy();
-    await pause(100);
-    expect((await RawSocket.connect(url, TOKEN)).responses).toEqual([]);
+    await expect.poll(async () => (await RawSocket.connect(url, TOKEN)).responses).toEqual([]);
   });
 });

@@ -230,9 +230,6 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
 
   it('refuses a PUT whose key is revoked before its body is complete', async () => {
     const put = await startPut(server, keyOf('slow'));
-    // The native listener drops a request whose body is slow.
-    const feed = setInterval(() => put.write(Buffer.alloc(8192)), 100);
-    onTestFinished(() => clearInterval(feed));
     const sockets = [
       await RawSocket.connect(server.url, keyOf('slow')),
       await RawSocket.connect(server.url, keyOf('slow')),
@@ -241,7 +238,6 @@ describe.each(LISTENER_NAMES)('the %s listener', (listener) => {
     folder.write(`${listener}.yaml`, readFileSync(file, 'utf8').replace(revoked, next));
     // One on each thread.
     await Promise.all(sockets.map(({ closed }) => closed));
-    clearInterval(feed);
     const [reply] = await once(put.end(), 'response');
     expect(reply.resume().statusCode).toBe(401);
   });

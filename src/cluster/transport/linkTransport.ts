@@ -7,6 +7,7 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { codeOf } from '../../base/errors.js';
+import { ALPN_PROTOCOLS } from '../../protocol/wire.js';
 import type { PeerCredentials } from './peerCredentials.js';
 
 /** How an attempt fails if only one side speaks TLS. A refusal or a timeout says nothing of it. */
@@ -25,7 +26,8 @@ export class LinkTransport {
     const socket = connect({ host, port });
     this.#tcp = socket;
     const useTls = (this.#credentials.hasTls === true) !== this.#isFallback;
-    return useTls ? connectTls({ socket, rejectUnauthorized: false }) : socket;
+    if (!useTls) return socket;
+    return connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [...ALPN_PROTOCOLS] });
   }
 
   /** Aborts the connection with a TCP reset, which a TLS socket cannot send. */

@@ -42,8 +42,6 @@ import { ShardCopier, type ShardSelection } from './strongShards.js';
 const PAGE_KEYS = 256;
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
 const MAX_PAUSE_MS = 600_000;
-/** While paused, the connection's idle timeout is extended at this interval. */
-const EXTEND_TIMEOUT_MS = 4_000;
 const KEY_FIELDS = { kind: 'put', encoding: ENCODING_RAW, version: 0n, expiryMs: 0 } as const;
 const NO_VALUE = new Uint8Array(0);
 
@@ -101,12 +99,9 @@ export class Backup extends Session {
   #onBackpressure(): void {
     if (this.#backpressured) return;
     this.#backpressured = true;
-    let pausedMs = 0;
-    this.#pauseTimer = this.#deps.timers.every(EXTEND_TIMEOUT_MS, () => {
-      pausedMs += EXTEND_TIMEOUT_MS;
-      if (pausedMs < MAX_PAUSE_MS) this.#deps.stream.extendTimeout();
-      else this.#end(new Error('the client stopped reading'));
-    });
+    this.#pauseTimer = this.#deps.timers.after(MAX_PAUSE_MS, () =>
+      this.#end(new Error('the client stopped reading')),
+    );
   }
 
   /** Resumes the backup once the client's output buffer has drained. */
@@ -230,8 +225,6 @@ export class Backup extends Session {
       return;
     }
     this.#pendingResponses = 1;
-    // Empty shards send the client nothing.
-    this.#deps.stream.extendTimeout();
     this.#deps.pipeline.submit(this, request);
   }
 }

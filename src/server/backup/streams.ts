@@ -7,8 +7,6 @@ export interface ReplyStream {
    * case `onDrain` is called when the client can take more.
    */
   write(bytes: Uint8Array): boolean;
-  /** Gives a client that is not reading another ten seconds. */
-  extendTimeout(): void;
   end(): void;
   /** Closes the connection, so that the client can tell the body is incomplete. */
   abort(): void;

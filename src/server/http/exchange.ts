@@ -3,6 +3,9 @@ import type { Principal } from '../../security/principal.js';
 import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
 import type { FlowControl, ReplyStream } from '../backup/streams.js';
 
+/** The limit on the request line plus headers. */
+export const MAX_HEADER_BYTES = 16 * 1024;
+
 /** The request headers that the server uses. An absent header is the empty string. */
 export interface RequestHeaders {
   readonly accept: string;
@@ -20,6 +23,24 @@ export interface RequestHeaders {
   /** `sec-fetch-site`. Browsers send it even on requests without an `origin`. */
   readonly fetchSite: string;
   readonly host: string;
+}
+
+/** `read` returns a header by its name in lower case, or the empty string. */
+export function readHeaders(read: (name: string) => string): RequestHeaders {
+  return {
+    accept: read('accept'),
+    acceptEncoding: read('accept-encoding'),
+    authorization: read('authorization'),
+    contentType: read('content-type'),
+    contentLength: read('content-length'),
+    ifMatch: read('if-match'),
+    ifNoneMatch: read('if-none-match'),
+    level: read('orlop-level'),
+    session: read('orlop-session'),
+    origin: read('origin'),
+    fetchSite: read('sec-fetch-site'),
+    host: read('host'),
+  };
 }
 
 export interface Reply {

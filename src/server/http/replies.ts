@@ -95,7 +95,7 @@ export function statusLine(status: number): string {
 
 /** Copies the body, for a reply that is sent after the caller's buffer may have changed. */
 export function copyReply(reply: Reply): Reply {
-  return typeof reply.body === 'string' ? reply : { ...reply, body: reply.body.slice() };
+  return typeof reply.body === 'string' ? reply : { ...reply, body: Buffer.from(reply.body) };
 }
 
 /** For a client whose socket has stayed on the main thread of a node with I/O threads. */

@@ -38,11 +38,6 @@ export class RequestBody {
     this.#pending = expected;
   }
 
-  /** Whether the reply can be sent without reading any further. */
-  get isRead(): boolean {
-    return !this.#pending;
-  }
-
   /** Calls `done` with the complete body, or with undefined as soon as it exceeds `limitBytes`. */
   collect(limitBytes: number, done: (body: Uint8Array | undefined) => void): void {
     this.#collector = done;

@@ -1,14 +1,15 @@
-/** Selects the listener implementation, and loads only the one that is used. */
+/** Selects the listener implementation, and loads uWebSockets.js only if it is used. */
 import { InputError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Config } from '../../config/config.js';
 import type { TlsCredentials } from '../../security/tlsFiles.js';
 import type { ServerThread } from '../serverThread.js';
-import type { Listener, ListenerName, ThreadListener } from './listener.js';
+import { Listener, type ListenerName, type SocketServer, ThreadListener } from './listener.js';
+import { NodeServer } from './node/nodeServer.js';
 import { canHandOffSockets } from './socketHandOff.js';
-import { isBinding, loadBinding, type UwsBinding } from './uws/binding.js';
-import { ThreadApps } from './uws/uwsApp.js';
-import { UwsListener } from './uws/uwsListener.js';
+import { isBinding, type LoadFailure, loadBinding } from './uws/binding.js';
+import { NativeServer } from './uws/nativeServer.js';
+import { loadSocketCalls } from './uws/socketCalls.js';
 
 /** Creates both sides of one kind of listener. */
 export interface ListenerFactory {
@@ -24,31 +25,36 @@ export interface ListenerChoice {
   readonly threads: number;
 }
 
-function nativeFactory(binding: UwsBinding): ListenerFactory {
+const NEEDS_KOFFI = 'the koffi package, on Linux or macOS';
+
+const PORTABLE: ListenerFactory = {
+  name: 'portable',
+  forMainThread: (thread, tls) => new Listener(new NodeServer(thread, tls)),
+  forIoThread: (thread, tls) => new ThreadListener(new NodeServer(thread, tls)),
+};
+
+async function loadNative(): Promise<ListenerFactory | LoadFailure> {
+  const calls = canHandOffSockets() ? loadSocketCalls() : undefined;
+  if (calls === undefined) return { reason: `the native listener needs ${NEEDS_KOFFI}` };
+  const binding = await loadBinding();
+  if (!isBinding(binding)) return binding;
+  const createServer = (thread: ServerThread, tls?: TlsCredentials): SocketServer =>
+    new NativeServer({ binding, calls, thread }, tls);
   return {
     name: 'native',
-    forMainThread: (thread, tls) => new UwsListener(binding, thread, tls),
-    forIoThread(thread, tls) {
-      const apps = new ThreadApps(binding, thread);
-      return {
-        target: apps.create(tls).getDescriptor(),
-        replaceTls: (next) => apps.create(next).getDescriptor(),
-        close: () => apps.close(),
-      };
+    forMainThread(thread, tls) {
+      const listener = new Listener(createServer(thread, tls));
+      if (!thread.refusesClients) listener.attachSelf();
+      return listener;
     },
+    forIoThread: (thread, tls) => new ThreadListener(createServer(thread, tls)),
   };
 }
 
-/** Throws `InputError` if the listener is `native` and uWebSockets.js does not load. */
+/** Throws `InputError` if the listener is `native` and cannot be used. */
 export async function loadListener(name: ListenerName): Promise<ListenerFactory> {
-  if (name === 'portable') {
-    const { NodeListener, serveHandedSockets } = await import('./node/nodeListener.js');
-    const forMainThread = (thread: ServerThread, tls?: TlsCredentials): Listener =>
-      new NodeListener(thread, tls);
-    return { name, forMainThread, forIoThread: serveHandedSockets };
-  }
-  const loaded = await loadBinding();
-  if (isBinding(loaded)) return nativeFactory(loaded);
+  const loaded = name === 'portable' ? PORTABLE : await loadNative();
+  if ('name' in loaded) return loaded;
   throw new InputError(
     `cannot use --listener native: ${loaded.reason}; use auto, or see docs/guides/node-versions.md`,
   );
@@ -57,20 +63,15 @@ export async function loadListener(name: ListenerName): Promise<ListenerFactory>
 /** Applies the `listener` and `threads` settings to this platform. Throws `InputError`. */
 export async function chooseListener(config: Config, log: Logger): Promise<ListenerChoice> {
   const { listener, threads } = config;
-  const factory = await loadListener(
-    listener === 'auto' ? await detectListener(config, log) : listener,
-  );
-  if (factory.name === 'native' || threads === 0 || canHandOffSockets())
-    return { factory, threads };
-  log.warn({}, 'serving on the main thread: I/O threads need the koffi package, on Linux or macOS');
+  const factory = await (listener === 'auto' ? detectListener(log) : loadListener(listener));
+  if (threads === 0 || canHandOffSockets()) return { factory, threads };
+  log.warn({}, `serving on the main thread: I/O threads need ${NEEDS_KOFFI}`);
   return { factory, threads: 0 };
 }
 
-async function detectListener({ httpIdleTimeoutMs }: Config, log: Logger): Promise<ListenerName> {
-  // The idle timeout of uWebSockets.js is a constant of its binary.
-  const loaded =
-    httpIdleTimeoutMs === undefined ? await loadBinding() : { reason: 'http-idle-timeout is set' };
-  if (isBinding(loaded)) return 'native';
+async function detectListener(log: Logger): Promise<ListenerFactory> {
+  const loaded = await loadNative();
+  if ('name' in loaded) return loaded;
   log.info({ reason: loaded.reason }, 'using the portable listener');
-  return 'portable';
+  return PORTABLE;
 }

@@ -162,6 +162,11 @@ export interface SocketReceiver {
 
 /** Calls `serve` with each socket that is handed to this thread. */
 export function receiveSockets(serve: (socket: DirectSocket) => void): SocketReceiver {
+  return receiveDescriptors((descriptor) => serve(new DirectSocket(descriptor)));
+}
+
+/** Like `receiveSockets`, but `adopt` gets the bare descriptor, and has to close it. */
+export function receiveDescriptors(adopt: (descriptor: number) => void): SocketReceiver {
   const { port1: port, port2: target } = new MessageChannel();
   let isClosed = false;
   port.once('message', (taken: Int32Array) =>
@@ -170,7 +175,7 @@ export function receiveSockets(serve: (socket: DirectSocket) => void): SocketRec
       if (isClosed) return;
       // Count it first: if both threads closed the descriptor, one might close another file.
       Atomics.add(taken, 0, 1);
-      serve(new DirectSocket(descriptor));
+      adopt(descriptor);
     }),
   );
   const close = (): void => {

@@ -13,8 +13,6 @@ import { TestCluster } from '../support/testCluster.js';
 import { withClient } from '../support/withClient.js';
 
 const SOURCE_PATH = '/cache/backup/source';
-/** The port of a killed native listener stays unavailable for a while; see `intercept`. */
-const PORTABLE = ['--listener', 'portable'];
 const ITEMS = Array.from({ length: 1_000 }, (_, n) => [`key-${n}`, `value-${n}`] as const);
 
 const temp = useTempDir();
@@ -102,7 +100,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
   expect(expiriesInBackup()).toEqual([expiresAt]);
 
   await cluster.stop();
-  const empty = await startCluster([...PORTABLE, '--replicas', '2']);
+  const empty = await startCluster(['--replicas', '2']);
   expect(await orlop(['restore', backupFile(), '--url', empty.at(0).url])).toMatchObject({
     code: 0,
   });
@@ -117,7 +115,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
 });
 
 it('tolerates the loss of a minority of owners, and otherwise fails without a file', async () => {
-  const cluster = await startCluster(PORTABLE, 4);
+  const cluster = await startCluster([], 4);
   await fill(cluster.at(0));
   let onListed = async (): Promise<unknown> => undefined;
   await intercept(cluster.at(3), () => onListed());
@@ -138,7 +136,7 @@ it('tolerates the loss of a minority of owners, and otherwise fails without a fi
 });
 
 it('backs up ranges through a standby, and fails if the topology changes meanwhile', async () => {
-  const flags = [...PORTABLE, '--partitioner', 'range', '--strategy', 'primary-replica'];
+  const flags = ['--partitioner', 'range', '--strategy', 'primary-replica'];
   const weight = (name: string): string[] => ['--weight', name === 'd' ? '0' : '1'];
   const cluster = await startCluster((name) => [...flags, ...weight(name)], 4);
   const split = (key: string) => orlop(['cluster', 'split', key, '--url', cluster.at(1).url]);

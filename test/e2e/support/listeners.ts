@@ -34,7 +34,7 @@ const ALL = [...MOST, ...(HAS_NATIVE ? [configuration('portable', 0)] : [])];
 /** `npm test` uses only the first configuration. */
 export const CONFIGURATIONS = byTier({ quick: ALL.slice(0, 1), ci: MOST, nightly: ALL });
 
-/** For suites about sockets and HTTP: CI uses one configuration of each. */
+/** For suites about sockets: CI uses one configuration of each. */
 export const LISTENERS = byTier({
   quick: ALL.slice(0, 1),
   ci: LISTENER_NAMES.map((listener) => configuration(listener, 2)),

@@ -480,11 +480,6 @@ describe('cluster settings', () => {
     );
   });
 
-  it('refuse an idle timeout that the listener cannot follow', () => {
-    const flags = { listener: 'native', 'http-idle-timeout': '620s' };
-    expect(() => loadConfig({ flags })).toThrow('Set listener to auto or portable');
-  });
-
   it('require a valid gossip port', () => {
     expect(() => configured({ port: '65535' })).toThrow(/set gossip-port/);
     expect(configured({ port: '65535', 'gossip-port': '7701' }).gossipPort).toBe(7701);

@@ -2,27 +2,19 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type { FlowControl, ReplyStream } from '../../backup/streams.js';
-import type { ExchangeHost, HttpExchange, Reply, RequestHeaders } from '../../http/exchange.js';
+import {
+  type ExchangeHost,
+  type HttpExchange,
+  type Reply,
+  type RequestHeaders,
+  readHeaders,
+} from '../../http/exchange.js';
 import { copyReply } from '../../http/replies.js';
 import { RequestBody } from '../../http/requestBody.js';
 import { clientCertificateOf } from '../tlsAcceptor.js';
 
-export function headersOf(request: IncomingMessage): RequestHeaders {
-  const { headers } = request;
-  return {
-    accept: headers.accept ?? '',
-    acceptEncoding: String(headers['accept-encoding'] ?? ''),
-    authorization: headers.authorization ?? '',
-    contentType: headers['content-type'] ?? '',
-    contentLength: headers['content-length'] ?? '',
-    ifMatch: headers['if-match'] ?? '',
-    ifNoneMatch: headers['if-none-match'] ?? '',
-    level: String(headers['orlop-level'] ?? ''),
-    session: String(headers['orlop-session'] ?? ''),
-    origin: headers.origin ?? '',
-    fetchSite: String(headers['sec-fetch-site'] ?? ''),
-    host: headers.host ?? '',
-  };
+export function headersOf({ headers }: IncomingMessage): RequestHeaders {
+  return readHeaders((name) => String(headers[name] ?? ''));
 }
 
 export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEndpoint {
@@ -33,7 +25,7 @@ export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEn
   };
 }
 
-/** How long a client may stop reading its reply. Matches uWebSockets.js. */
+/** How long a client may stop reading its reply. */
 const WRITE_TIMEOUT_MS = 10_000;
 
 const EMPTY = new Uint8Array(0);
@@ -67,9 +59,10 @@ export class NodeExchange implements HttpExchange {
     this.#request = request;
     this.#response = response;
     this.#host = host;
+    response.on('close', () => host.guard(() => this.#onClose()));
+    if (!this.hasBody) return;
     request.on('data', (chunk: Buffer) => host.guard(() => this.#body.push(chunk, false)));
     request.on('end', () => host.guard(() => this.#body.push(EMPTY, true)));
-    response.on('close', () => host.guard(() => this.#onClose()));
   }
 
   remoteEndpoint(): RemoteEndpoint {
@@ -111,10 +104,11 @@ export class NodeExchange implements HttpExchange {
       if (this.#ended) return;
       const response = this.#response;
       response.on('drain', () => this.#host.guard(onDrain));
-      this.#writeHead(head.status, head.headers);
+      // The writer decides how long the client may stop reading, until it ends the stream.
+      response.setTimeout(0);
+      this.#writeHead(head.status, head.headers.flat());
       open({
         write: (bytes) => this.#ended || response.write(bytes.slice()),
-        extendTimeout: () => response.setTimeout(WRITE_TIMEOUT_MS),
         end: () => this.#finish(() => this.#endWhenSent()),
         abort: () => this.#finish(() => response.destroy()),
       });
@@ -130,7 +124,7 @@ export class NodeExchange implements HttpExchange {
   respond(reply: Reply): void {
     if (this.#ended) return;
     this.#abortCallbacks = [];
-    this.#request.resume();
+    if (this.hasBody) this.#request.resume();
     // node:http sends asynchronously, and the caller may reuse its buffer before then.
     const copy = copyReply(reply);
     if (reply.closesConnection) this.#send(copy);
@@ -141,19 +135,20 @@ export class NodeExchange implements HttpExchange {
     if (this.#ended) return;
     this.#ended = true;
     const { body } = reply;
-    const headers = new Map(reply.headers);
-    if (reply.closesConnection) headers.set('connection', 'close');
+    const headers: string[] = [];
+    for (const [name, value] of reply.headers) headers.push(name, value);
+    if (reply.closesConnection) headers.push('connection', 'close');
     const bodyless = reply.status === 204 || reply.status === 304;
-    if (!bodyless) headers.set('content-length', String(Buffer.byteLength(body)));
-    this.#writeHead(reply.status, [...headers]);
+    if (!bodyless) headers.push('content-length', String(Buffer.byteLength(body)));
+    this.#writeHead(reply.status, headers);
     if (!bodyless && this.method !== 'HEAD' && body.length > 0) this.#response.write(body);
     this.#endWhenSent();
   }
 
-  #writeHead(status: number, headers: Reply['headers']): void {
+  /** `headers` has names and values in turn. */
+  #writeHead(status: number, headers: string[]): void {
     this.#host.pendingReplies.add(this);
-    this.#response.setTimeout(WRITE_TIMEOUT_MS, () => this.#response.destroy());
-    this.#response.writeHead(status, headers.flat());
+    this.#response.writeHead(status, headers);
   }
 
   /**
@@ -164,5 +159,6 @@ export class NodeExchange implements HttpExchange {
     const response = this.#response;
     if (response.writableNeedDrain) response.once('drain', () => response.end());
     else response.end();
+    if (!response.writableFinished) response.setTimeout(WRITE_TIMEOUT_MS, () => response.destroy());
   }
 }

@@ -1,7 +1,7 @@
 /**
  * One thread's HTTP and WebSocket server on node:http and `ws`. It does not listen, but serves the
- * sockets that it is given. It behaves like a uWebSockets.js app, down to the close codes: both
- * drive the same `ServerThread`, and the same tests run against both.
+ * sockets that it is given. Its WebSockets behave like those of uWebSockets.js, down to the close
+ * codes: both drive the same `ServerThread`, and the same tests run against both.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -15,24 +15,20 @@ import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import { DirectSocket } from '../../../sockets/directSocket.js';
 import { FrameFastPath } from '../../../sockets/frameFastPath.js';
+import { MAX_HEADER_BYTES } from '../../http/exchange.js';
 import { errorReply } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
+import type { SocketServer } from '../listener.js';
 import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
 import { hasBody, headersOf, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
 
-const MAX_HEADER_BYTES = 16 * 1024;
 /** Matches uWebSockets.js. */
 const HEADERS_TIMEOUT_MS = 10_000;
-/**
- * A load balancer must close an idle connection first, or it may send a request on one that is
- * closing, and reply 502. Those of AWS keep it for 60 s by default, and those of Google for 600 s.
- */
-const DEFAULT_IDLE_TIMEOUT_MS = 620_000;
 const TIMEOUT_CHECK_INTERVAL_MS = 2000;
 /** A connection with more outstanding HTTP requests than this is closed. */
 const MAX_PIPELINED_REQUESTS = 1000;
@@ -43,7 +39,7 @@ const MAX_PIPELINED_REQUESTS = 1000;
  */
 const UPGRADE_CONSUMES_BODY = Number.parseInt(process.versions.node, 10) > 24;
 
-export class NodeServer {
+export class NodeServer implements SocketServer {
   readonly #thread: ServerThread;
   readonly #server: Server;
   readonly #sockets: WebSocketServer;
@@ -73,7 +69,7 @@ export class NodeServer {
     const options = {
       maxHeaderSize: MAX_HEADER_BYTES,
       headersTimeout: HEADERS_TIMEOUT_MS,
-      keepAliveTimeout: thread.limits.httpIdleTimeoutMs ?? DEFAULT_IDLE_TIMEOUT_MS,
+      keepAliveTimeout: thread.limits.httpIdleTimeoutMs,
       connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
       shouldUpgradeCallback: (request: IncomingMessage) =>
         !UPGRADE_CONSUMES_BODY || !hasBody(request) || isWebSocketUpgrade(request),
@@ -104,7 +100,10 @@ export class NodeServer {
     else this.#tls.accept(socket);
   }
 
-  /** Uses `tls` for new connections. */
+  adopt(descriptor: number): void {
+    this.serve(new DirectSocket(descriptor));
+  }
+
   replaceTls(tls: TlsCredentials): void {
     const serve = (socket: Socket): void => void this.#server.emit('connection', socket);
     this.#tls = new TlsAcceptor(tls, HEADERS_TIMEOUT_MS, serve);
@@ -217,7 +216,6 @@ export class NodeServer {
     };
   }
 
-  /** Closes all connections. */
   close(): void {
     this.#server.close();
     for (const socket of this.#open) socket.destroy();

@@ -3,6 +3,7 @@
  * is loaded lazily, so that a platform without a binary can fall back to the node listener.
  */
 import { codeOf, messageOf } from '../../../base/errors.js';
+import { MAX_HEADER_BYTES } from '../../http/exchange.js';
 import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
 import type { Socket } from '../../websocket/socket.js';
@@ -20,9 +21,6 @@ export interface UwsRequest {
   getHeader(name: string): string;
   /** Visits all headers in order. Names are in lower case. */
   forEach(visit: (name: string, value: string) => void): void;
-  getCaseSensitiveMethod(): string;
-  getUrl(): string;
-  getQuery(): string | undefined;
 }
 
 /** Valid until the response has ended or the request is aborted. */
@@ -33,23 +31,6 @@ export interface UwsResponse {
   writeStatus(status: string): UwsResponse;
   writeHeader(name: string, value: string): UwsResponse;
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
-  /**
-   * Sends as much of a body of `totalBytes` as the socket takes without buffering. `hasResponded`
-   * is true once the whole body is sent.
-   */
-  tryEnd(chunk: Uint8Array, totalBytes: number): [ok: boolean, hasResponded: boolean];
-  /** Body bytes sent so far. */
-  getWriteOffset(): number;
-  endWithoutBody(reportedLength?: number, closeConnection?: boolean): UwsResponse;
-  onAborted(handler: () => void): UwsResponse;
-  onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): UwsResponse;
-  cork(work: () => void): UwsResponse;
-  /** Returns false under backpressure. */
-  write(chunk: Uint8Array): boolean;
-  /** The handler returns true if it has nothing more to send for now. */
-  onWritable(handler: (offset: number) => boolean): UwsResponse;
-  pause(): void;
-  resume(): void;
   close(): UwsResponse;
   upgrade(
     userData: { connection: undefined; initiator: Initiator; claimsToBePeer: boolean },
@@ -76,24 +57,24 @@ export interface UwsBehavior {
   readonly close: (socket: UwsSocket) => void;
 }
 
-/** Identifies another thread's app, so that accepted sockets can be handed to it. */
-export type Descriptor = number;
-
 /** The sockets and routes of one thread. */
 export interface UwsApp {
   ws(pattern: string, behavior: Partial<UwsBehavior>): UwsApp;
   any(pattern: string, handler: (response: UwsResponse, request: UwsRequest) => void): UwsApp;
   /** Calls back with 1 when a socket opens, and with -1 when one closes without an upgrade. */
   filter(handler: (response: UwsResponse, change: number) => void): UwsApp;
+  /** Only for tests and benchmarks. */
   listen(
     host: string,
     port: number,
     options: number,
     callback: (listenSocket: object | false) => void,
   ): UwsApp;
-  getDescriptor(): Descriptor;
-  addChildAppDescriptor(descriptor: Descriptor): UwsApp;
-  removeChildAppDescriptor(descriptor: Descriptor): UwsApp;
+  /**
+   * Takes over an accepted socket. Since v20.66.0 it reports `address`, which is 4 or 16 bytes, as
+   * the remote one. Earlier releases ignore that, and ask the kernel.
+   */
+  adoptSocket(descriptor: number, address: Uint8Array): UwsApp;
   close(): UwsApp;
 }
 
@@ -109,24 +90,20 @@ export interface SslOptions {
 export interface UwsBinding {
   App(): UwsApp;
   SSLApp(options: SslOptions): UwsApp;
-  us_listen_socket_close(listenSocket: object): void;
   us_socket_local_port(listenSocket: object): number;
   readonly DISABLED: number;
-  readonly LIBUS_LISTEN_EXCLUSIVE_PORT: number;
 }
 
 export interface LoadFailure {
   readonly reason: string;
 }
 
-/** Limit on the request line plus headers. The module reads it once, when first loaded. */
-export const MAX_HEADER_BYTES = 16 * 1024;
-
 /** The official release, which users install themselves, and then the repackaging on npm. */
 const PACKAGES = ['uWebSockets.js', 'uws-pack'];
 
 /** Loads the first package that has a usable binary, or returns the reason in one short line. */
 export async function loadBinding(): Promise<UwsBinding | LoadFailure> {
+  // The module reads this once, when it is first loaded.
   process.env.UWS_HTTP_MAX_HEADERS_SIZE ??= String(MAX_HEADER_BYTES);
   let reason: string | undefined;
   for (const name of PACKAGES) {
@@ -134,13 +111,19 @@ export async function loadBinding(): Promise<UwsBinding | LoadFailure> {
       const loaded = (await import(name)) as UwsBinding & { readonly default?: UwsBinding };
       // The official release is CommonJS, so its exports are on the default export.
       const binding = typeof loaded.App === 'function' ? loaded : loaded.default;
-      if (typeof binding?.App === 'function') return binding;
-      reason ??= `${name} does not export App`;
+      if (typeof binding?.App === 'function' && canAdoptSockets(binding)) return binding;
+      reason ??= `${name} has no App with adoptSocket`;
     } catch (error) {
       if (codeOf(error) !== 'ERR_MODULE_NOT_FOUND') reason ??= summarize(name, messageOf(error));
     }
   }
   return { reason: reason ?? 'neither uWebSockets.js nor uws-pack is installed' };
+}
+
+function canAdoptSockets(binding: UwsBinding): boolean {
+  const app = binding.App();
+  app.close();
+  return typeof app.adoptSocket === 'function';
 }
 
 /** The packages throw several paragraphs, which end with the error of the dynamic loader. */

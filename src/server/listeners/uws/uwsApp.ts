@@ -1,14 +1,10 @@
-/**
- * One thread's uWebSockets.js app and its routes. Only the main thread's app listens; it hands
- * accepted sockets to the apps of the I/O threads. An HTTP request is handled by the thread that
- * has its socket, so every app serves every route.
- */
-
+/** A uWebSockets.js app that serves WebSockets, and no other HTTP request. */
 import { type Limits, maxUnreadBytes } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
-import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
+import { PEER_LINK_HEADER, type RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
-import type { Reply } from '../../http/exchange.js';
+import { type Reply, readHeaders } from '../../http/exchange.js';
+import { errorReply, statusLine } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import type {
@@ -20,7 +16,6 @@ import type {
   UwsSocket,
 } from './binding.js';
 import { createSslApp } from './sslApp.js';
-import { addressOf, headersOf, remoteEndpointOf, UwsExchange } from './uwsExchange.js';
 
 /**
  * uWebSockets.js drops a connection without a close code if a message exceeds its limit. Its limit
@@ -32,6 +27,40 @@ const PAYLOAD_FACTOR = 2;
 const MIN_IDLE_S = 8;
 const MAX_IDLE_S = 960;
 
+const NOT_AN_UPGRADE = errorReply(
+  400,
+  'BAD_REQUEST',
+  `this connection was opened for a WebSocket; upgrade it at ${SOCKET_PATH}`,
+);
+
+/** `getHeader` returns only the first of several headers, which is the one that a client chose. */
+function forwardedForOf(request: UwsRequest): string {
+  const values: string[] = [];
+  request.forEach((name, value) => {
+    if (name === 'x-forwarded-for') values.push(value);
+  });
+  return values.join(',');
+}
+
+function addressOf(response: UwsResponse): string {
+  return Buffer.from(response.getRemoteAddressAsText()).toString();
+}
+
+export function remoteEndpointOf(response: UwsResponse, request: UwsRequest): RemoteEndpoint {
+  return {
+    address: addressOf(response),
+    certificate: response.getX509Certificate?.() ?? '',
+    forwardedFor: () => forwardedForOf(request),
+  };
+}
+
+/** Replies, and closes the connection. */
+function reject(response: UwsResponse, { status, headers, body }: Reply): void {
+  response.writeStatus(statusLine(status));
+  for (const [name, value] of headers) response.writeHeader(name, value);
+  response.end(body, true);
+}
+
 function upgrade(
   thread: ServerThread,
   response: UwsResponse,
@@ -39,19 +68,17 @@ function upgrade(
   context: unknown,
 ): void {
   const head = {
-    headers: headersOf(request),
+    headers: readHeaders((name) => request.getHeader(name)),
     remoteEndpoint: () => remoteEndpointOf(response, request),
   };
   const claimsToBePeer = request.getHeader(PEER_LINK_HEADER) !== '';
   const admission = thread.admit(head, claimsToBePeer);
-  const reject = (reply: Reply): void =>
-    new UwsExchange(response, request, thread).respond({ ...reply, closesConnection: true });
   if ('reply' in admission) {
-    reject(admission.reply);
+    reject(response, admission.reply);
     return;
   }
   if (!offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
-    reject(NO_SUBPROTOCOL);
+    reject(response, NO_SUBPROTOCOL);
     return;
   }
   const key = request.getHeader('sec-websocket-key');
@@ -126,41 +153,18 @@ function onSocketClose(thread: ServerThread, socket: UwsSocket): void {
   thread.close(connection);
 }
 
-/**
- * The apps of one thread. An app cannot change its certificate, so each reload adds one, and the
- * earlier ones keep serving their open sockets.
- */
-export class ThreadApps {
-  readonly #binding: UwsBinding;
-  readonly #thread: ServerThread;
-  /** uWebSockets.js frees an app only with its thread, so there is no gain in closing one early. */
-  readonly #apps: UwsApp[] = [];
-
-  constructor(binding: UwsBinding, thread: ServerThread) {
-    this.#binding = binding;
-    this.#thread = thread;
-  }
-
-  /** Throws `InputError` if `tls` cannot be used. */
-  create(tls: TlsCredentials | undefined): UwsApp {
-    const [binding, thread] = [this.#binding, this.#thread];
-    const app = tls === undefined ? binding.App() : createSslApp(binding, tls);
-    this.#apps.push(app);
-    const behavior = createBehavior(binding, thread);
-    const count = (response: UwsResponse, change: number): void => {
-      if (change < 0) thread.reserve.removeSocket();
-      else if (!thread.reserve.addSocket(() => addressOf(response))) response.close();
-    };
-    return app
-      .filter(count)
-      .ws(SOCKET_PATH, behavior)
-      .any('/*', (response, request) => {
-        thread.guard(() => thread.router.handle(new UwsExchange(response, request, thread)));
-      });
-  }
-
-  /** Closes all their sockets. */
-  close(): void {
-    for (const app of this.#apps) app.close();
-  }
+/** Throws `InputError` if `tls` cannot be used. */
+export function createApp(binding: UwsBinding, thread: ServerThread, tls?: TlsCredentials): UwsApp {
+  const count = (response: UwsResponse, change: number): void => {
+    if (change < 0) thread.reserve.removeSocket();
+    else {
+      const address = addressOf(response);
+      // Without an address, no firewall rule could match the client.
+      if (!thread.reserve.addSocket(() => address) || address === '') response.close();
+    }
+  };
+  return (tls === undefined ? binding.App() : createSslApp(binding, tls))
+    .filter(count)
+    .ws(SOCKET_PATH, createBehavior(binding, thread))
+    .any('/*', (response) => reject(response, NOT_AN_UPGRADE));
 }

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { systemTimers } from '../../../../../src/base/timers.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../../../src/protocol/wire.js';
-import { NodeListener } from '../../../../../src/server/listeners/node/nodeListener.js';
+import { loadListener } from '../../../../../src/server/listeners/chooseListener.js';
 import type { ServerThread } from '../../../../../src/server/serverThread.js';
 
 test('a message that the pipeline keeps with `slice` does not retain the whole read', async () => {
@@ -12,7 +12,7 @@ test('a message that the pipeline keeps with `slice` does not retain the whole r
   const kept = new Promise<Uint8Array>((resolve) => {
     receive = (bytes) => resolve(bytes.slice());
   });
-  const listener = new NodeListener({
+  const listener = (await loadListener('portable')).forMainThread({
     limits: { maxFrameBytes: 1024, maxBackpressureBytes: 1024 },
     reserve: { addSocket: () => true, removeSocket() {} },
     timers: systemTimers,
