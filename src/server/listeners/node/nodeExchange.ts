@@ -1,5 +1,6 @@
 /** `HttpExchange` on top of node:http. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { MessageChannel } from 'node:worker_threads';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type { FlowControl, ReplyStream } from '../../backup/streams.js';
 import {
@@ -29,6 +30,18 @@ export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEn
 const WRITE_TIMEOUT_MS = 10_000;
 
 const EMPTY = new Uint8Array(0);
+
+const { port1: closedPort } = new MessageChannel();
+closedPort.close();
+
+/**
+ * Frees a chunk that has a buffer of its own, by transferring that to a closed port. V8 would let
+ * tens of megabytes of chunks accumulate during a backup or restore before it collects them.
+ */
+function free({ buffer, length }: Uint8Array): void {
+  if (length > 0 && length === buffer.byteLength)
+    closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
+}
 
 export function hasBody({ headers }: IncomingMessage): boolean {
   return (headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined;
@@ -95,7 +108,10 @@ export class NodeExchange implements HttpExchange {
   }
 
   receive(onChunk: (chunk: Uint8Array, isLast: boolean) => void): FlowControl {
-    this.#body.receive(onChunk);
+    this.#body.receive((chunk, isLast) => {
+      onChunk(chunk, isLast);
+      free(chunk);
+    });
     return { pause: () => this.#request.pause(), resume: () => this.#request.resume() };
   }
 
@@ -108,10 +124,17 @@ export class NodeExchange implements HttpExchange {
       response.setTimeout(0);
       this.#writeHead(head.status, head.headers.flat());
       open({
-        write: (bytes) => this.#ended || response.write(bytes.slice()),
+        write: (bytes) => this.#ended || this.#writeCopy(bytes),
         end: () => this.#finish(() => this.#endWhenSent()),
         abort: () => this.#finish(() => response.destroy()),
       });
+    });
+  }
+
+  #writeCopy(bytes: Uint8Array): boolean {
+    const copy = new Uint8Array(bytes);
+    return this.#response.write(copy, (error) => {
+      if (!error) free(copy);
     });
   }
 
