@@ -146,15 +146,20 @@ function parseYaml(text: string, path: string): Readonly<Record<string, unknown>
   throw new InputError(`the configuration file ${path} must be a mapping of "name: value" lines`);
 }
 
+/** Without a space after its colon, a secret becomes part of a key, and a reload logs the error. */
+function describeKey(key: string, index: number): string {
+  return /^[\w-]{1,30}$/.test(key) ? `"${key}"` : `number ${index + 1}`;
+}
+
 /** Throws `InputError` for an unknown key or an unreadable file. */
 export function fileLayer(path: string): Layer {
   const layer = new Map<string, RawSetting>();
   const origin = { kind: 'file', label: `file ${path}` } as const;
-  for (const [key, value] of Object.entries(
-    parseYaml(readFile(path, 'configuration file'), path),
-  )) {
+  const entries = Object.entries(parseYaml(readFile(path, 'configuration file'), path));
+  for (const [index, [key, value]] of entries.entries()) {
     if (!SETTING_NAMES.some((name) => name === key)) {
-      throw new InputError(`unknown key "${key}" in ${path}${didYouMean(key, SETTING_NAMES)}`);
+      const hint = didYouMean(key, SETTING_NAMES);
+      throw new InputError(`unknown key ${describeKey(key, index)} in ${path}${hint}`);
     }
     if (value !== null) layer.set(key, { value, origin });
   }

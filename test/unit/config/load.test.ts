@@ -155,6 +155,14 @@ describe('validation errors', () => {
     expect(loadError({ flags: { 'frame-timeout': '2 hours' } })).toMatch(/not a duration/);
   });
 
+  it.each([
+    '{port: 1, auth-token:hunter2}',
+    `{cluster-key: ${'ab'.repeat(32)},${'cd'.repeat(32)}}`,
+  ])('do not quote a key that may hold a secret: %s', (text) => {
+    const file = write('secret.yaml', text);
+    expect(loadError({ file })).toBe(`unknown key number 2 in ${file}`);
+  });
+
   it('suggest corrections for unknown names', () => {
     expect(loadError({ file: write('typo.yaml', 'memroy: 1gb\n') })).toMatch(
       /unknown key "memroy" in .*typo.yaml \(did you mean "memory"\?\)/,
