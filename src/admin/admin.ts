@@ -53,11 +53,10 @@ import { statusDocument } from './status.js';
 export interface AdminDeps {
   readonly node: ClusterNode;
   readonly stats: () => NodeStats;
-  readonly defaultLevel: () => ConsistencyLevel;
   readonly peers: ReplicaSource;
   readonly timers: Timers;
   readonly clock: Clock;
-  readonly settings: Pick<SettingsAdmin, 'change'>;
+  readonly settings: Pick<SettingsAdmin, 'change' | 'current'>;
 }
 
 const noCluster = (): StatusError =>
@@ -107,8 +106,17 @@ export class ClusterAdmin {
   }
 
   #ownStats(): NodeStats {
-    const { node, stats, defaultLevel } = this.#deps;
-    return { ...stats(), mayForgetCluster: node.mayForgetCluster(), consistency: defaultLevel() };
+    const { node, stats, settings } = this.#deps;
+    return {
+      ...stats(),
+      mayForgetCluster: node.mayForgetCluster(),
+      consistency: this.#defaultLevel,
+      unsavedSettings: Object.keys(settings.current.unsaved),
+    };
+  }
+
+  get #defaultLevel(): ConsistencyLevel {
+    return this.#deps.settings.current.config.cluster.consistency;
   }
 
   get #rebalanceSettings(): RebalanceDocument {
@@ -137,7 +145,7 @@ export class ClusterAdmin {
     const { node, clock, peers } = this.#deps;
     const { topology, placement } = node.view;
     if (topology === undefined || placement === undefined) throw noCluster();
-    const own = { nowMs: clock.monotonicMs(), consistency: this.#deps.defaultLevel() };
+    const own = { nowMs: clock.monotonicMs(), consistency: this.#defaultLevel };
     return replicationDocument({ topology, placement, peers, ...own });
   }
 
@@ -161,7 +169,7 @@ export class ClusterAdmin {
     const { stats, unresponsive } = await this.#collectStats();
     const reports = await node.splitter.reports();
     return statusDocument({
-      consistency: this.#deps.defaultLevel(),
+      consistency: this.#defaultLevel,
       cluster: node.cluster,
       waitReason: node.waitReason(),
       members: members.map((member) => ({ ...member, stateAgeMs: nowMs - member.sinceMs })),

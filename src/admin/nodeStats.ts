@@ -44,6 +44,8 @@ export interface NodeStats {
   readonly mayForgetCluster?: boolean | undefined;
   /** The node's default level. */
   readonly consistency?: ConsistencyLevel | undefined;
+  /** The safety settings whose values a restart would change. */
+  readonly unsavedSettings?: readonly string[] | undefined;
   readonly instanceId?: string | undefined;
   readonly shards?: readonly ShardReport[] | undefined;
   readonly remotes?: readonly RemoteReport[] | undefined;
@@ -51,6 +53,10 @@ export interface NodeStats {
 
 function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isFinite(value) && value >= 0;
+}
+
+function areNames(names: unknown): boolean {
+  return Array.isArray(names) && names.every((name) => typeof name === 'string');
 }
 
 function isLag(value: unknown): value is Lag {
@@ -61,8 +67,6 @@ function isLag(value: unknown): value is Lag {
 function isShardReport(value: unknown): value is ShardReport {
   const report = (value ?? {}) as Partial<ShardReport>;
   const { shard, generation, term, commitIndex, leaderlessMs, keys, bytes, quotaBytes } = report;
-  const areNames = (names: unknown): boolean =>
-    Array.isArray(names) && names.every((name) => typeof name === 'string');
   return (
     [shard, generation, term, commitIndex, leaderlessMs, keys, bytes, quotaBytes].every(isCount) &&
     [report.voterIds, report.learners, [report.leader ?? '']].every(areNames) &&
@@ -92,6 +96,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     ...(Array.isArray(lags) && { lags: lags.filter(isLag) }),
     ...(stats.mayForgetCluster === true && { mayForgetCluster: true }),
     ...(isConsistencyLevel(stats.consistency) && { consistency: stats.consistency }),
+    ...(areNames(stats.unsavedSettings) && { unsavedSettings: stats.unsavedSettings }),
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),

@@ -20,6 +20,8 @@ interface PeerMethods {
     args: { readonly change: SettingsChange; readonly origin: Origin };
     result: { readonly refusal: string };
   };
+  /** See `RunningSettings.unsaved`. */
+  unsavedSettings: { args: null; result: Readonly<Record<string, string>> };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };
   /** Its argument names the members whose writes so far the node must have. */

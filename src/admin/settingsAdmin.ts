@@ -49,6 +49,8 @@ export class SettingsAdmin {
   readonly #deps: SettingsAdminDeps;
   #current: RunningSettings;
   #rpc: SettingsRpc | undefined;
+  /** The peers whose settings have been compared with this node's, or are being. */
+  readonly #compared = new Set<string>();
   #onStart: () => void = ignore;
   /** Updates run one at a time, and only after `start`. */
   #queue: Promise<unknown> = new Promise<void>((resolve) => {
@@ -68,7 +70,39 @@ export class SettingsAdmin {
   start(rpc: SettingsRpc | undefined): void {
     this.#rpc = rpc;
     rpc?.serve('changeSettings', ({ change, origin }) => this.#changeHere(change, origin));
+    rpc?.serve('unsavedSettings', () => this.#current.unsaved);
     this.#onStart();
+    const compare = (): void => this.#compareWithPeers();
+    this.#deps.view.onTopology(compare);
+    this.#deps.view.onLiveness(compare);
+    compare();
+  }
+
+  /** A node that has restarted or joined lacks the changes that were made for all nodes. */
+  #compareWithPeers(): void {
+    const { view } = this.#deps;
+    for (const { id } of membersOf(view.topology)) {
+      if (id !== view.self && view.isAlive(id) && !this.#compared.has(id))
+        void this.#compareWith(id);
+    }
+  }
+
+  async #compareWith(peer: string): Promise<void> {
+    this.#compared.add(peer);
+    const unsaved = await this.#rpc?.call(peer, 'unsavedSettings', null);
+    if (unsaved === undefined) {
+      this.#compared.delete(peer);
+      return;
+    }
+    const lacking = this.#current
+      .describe()
+      .filter(({ name, value }) => (unsaved[name] ?? value) !== value)
+      .map(({ name }) => [name, unsaved[name]]);
+    if (lacking.length === 0) return;
+    this.#deps.log.warn(
+      { peer, settings: Object.fromEntries(lacking) },
+      'a peer has settings from run time that this node lacks; repeat orlop config set',
+    );
   }
 
   /** Rejects with `StatusError` if the request is invalid, or if every node refuses it. */
@@ -113,27 +147,31 @@ export class SettingsAdmin {
   /** Applies the dynamic settings of a new configuration, and logs the outcome. Never rejects. */
   async reload(load: () => Config): Promise<void> {
     const { log } = this.#deps;
+    let settings: Record<string, string>;
     try {
-      await this.#update('reload_config', UNKNOWN_ORIGIN, (it) => it.withReloaded(load()));
+      settings = await this.#update('reload_config', UNKNOWN_ORIGIN, (it) =>
+        it.withReloaded(load()),
+      );
     } catch (error) {
       log.error({ reason: messageOf(error) }, 'configuration not reloaded; nothing has changed');
       return;
     }
     const pending = this.#current.describe().filter((it) => it.after_restart !== undefined);
     const warn = (dynamic: boolean, message: string): void => {
-      const settings = pending.filter((it) => it.dynamic === dynamic).map(({ name }) => name);
-      if (settings.length > 0) log.warn({ settings }, message);
+      const names = pending.filter((it) => it.dynamic === dynamic).map(({ name }) => name);
+      if (names.length > 0) log.warn({ settings: names }, message);
     };
     warn(false, 'changed settings need a restart');
     warn(true, 'settings that were set at run time keep their values');
-    log.info({}, 'configuration reloaded');
+    log.info({ settings }, 'configuration reloaded');
   }
 
+  /** Resolves to the settings that have changed. */
   #update(
     action: string,
     { user, address }: Origin,
     compute: (current: RunningSettings) => RunningSettings,
-  ): Promise<void> {
+  ): Promise<Record<string, string>> {
     const { apply, writeAudit } = this.#deps;
     const event = { event: 'admin', action, user, address } as const;
     const done = this.#queue.then(async () => {
@@ -142,7 +180,9 @@ export class SettingsAdmin {
         const next = compute(previous);
         await apply(next.config, previous.config);
         this.#current = next;
-        writeAudit({ ...event, outcome: 'succeeded', settings: next.changesSince(previous) });
+        const settings = next.changesSince(previous);
+        writeAudit({ ...event, outcome: 'succeeded', settings });
+        return settings;
       } catch (error) {
         writeAudit({ ...event, outcome: 'failed' });
         throw error;

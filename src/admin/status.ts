@@ -3,6 +3,7 @@
  * issues. A pure function of its inputs.
  */
 
+import { SAFETY_SETTINGS } from '../config/runningSettings.js';
 import type {
   SplittingDocument,
   StatusDocument,
@@ -234,6 +235,14 @@ function consistencyWarnings({ stats }: StatusSources): string[] {
   return groups.length > 1 ? [`the default consistency level differs: ${groups.join('; ')}`] : [];
 }
 
+function unsavedWarnings({ stats }: StatusSources): string[] {
+  return SAFETY_SETTINGS.flatMap((name) => {
+    const ids = [...stats.keys()].filter((id) => stats.get(id)?.unsavedSettings?.includes(name));
+    if (ids.length === 0) return [];
+    return `a restart of ${ids.sort().join(', ')} undoes the change of ${name}: configure it too`;
+  });
+}
+
 function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
   if (topology?.lostCopies === undefined || placement === undefined) return [];
   const copies = `${placement.copies} of ${topology.target.replicas} copies`;
@@ -299,7 +308,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
   const issues = issuesOf(sources, availability);
-  const warnings = [...warningsOf(sources), ...consistencyWarnings(sources)];
+  const warnings = [warningsOf, consistencyWarnings, unsavedWarnings].flatMap((of) => of(sources));
   const isMigrating = sources.migrated !== undefined;
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';

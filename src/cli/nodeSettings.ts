@@ -63,6 +63,9 @@ async function change(settings: SettingsChange, flags: Flags, shell: Shell): Pro
   const { nodes } = result as SettingsOutcome;
   const rows = nodes.map(({ node, outcome, reason = '' }) => [node, outcome, reason]);
   print(shell, flags.json ? jsonText(result) : formatTable(rows));
+  const isReset = Object.values(settings).includes(null);
+  if (!isReset && !flags.json)
+    warn(shell, 'a restart undoes this; to keep it, put it in the configuration too');
   if (nodes.some(({ outcome }) => outcome !== 'changed')) shell.exitCode = EXIT.server;
 }
 

@@ -32,6 +32,9 @@ const RUN_TIME: Origin = { kind: 'runtime', label: 'run time' };
 /** Secrets that the node itself reads again from their files. */
 const WATCHED_SECRETS: readonly SettingName[] = ['cluster-key', 'remote-key', 'consul-token'];
 
+/** The dynamic settings that keep data from being lost. None may return to its default unnoticed. */
+export const SAFETY_SETTINGS: readonly SettingName[] = ['consistency', 'fsync', 'quota'];
+
 const isDynamic = (name: SettingName): boolean => getSetting(name).isDynamic === true;
 
 export const DYNAMIC_SETTINGS = SETTING_NAMES.filter(isDynamic);
@@ -74,8 +77,19 @@ export class RunningSettings {
     );
   }
 
-  /** Throws `InputError` if the new dynamic settings do not fit those that need a restart. */
+  /**
+   * Throws `InputError` if the new dynamic settings do not fit those that need a restart, or if a
+   * safety setting has gone from the file, as it has from one that is still being written.
+   */
   withReloaded(loaded: Config): RunningSettings {
+    for (const name of SAFETY_SETTINGS) {
+      const { origin, value } = find(loaded, name);
+      if (origin.kind !== 'default' || value === find(this.#loaded, name).value) continue;
+      throw new InputError(
+        `${name} is no longer in the file, which may be incomplete. To return to the default, ` +
+          `write ${name}: "${formatValue(find(loaded, name))}".`,
+      );
+    }
     return this.#with(loaded, (current) =>
       isDynamic(current.name) && current.origin.kind !== 'runtime' ? undefined : current,
     );
@@ -103,6 +117,14 @@ export class RunningSettings {
       ({ name, value }) => value !== find(before.config, name).value,
     );
     return Object.fromEntries(changed.map((setting) => [setting.name, formatValue(setting)]));
+  }
+
+  /** The values of the safety settings that a restart would change. */
+  get unsaved(): Record<string, string> {
+    const all = this.changesSince(new RunningSettings(this.#loaded));
+    return Object.fromEntries(
+      Object.entries(all).filter(([name]) => SAFETY_SETTINGS.includes(name as SettingName)),
+    );
   }
 
   describe(): SettingDescription[] {

@@ -186,16 +186,17 @@ function loopDelays(shared: SharedState): Family {
   return { name: 'orlop_event_loop_delay_seconds', help, type: 'gauge', samples };
 }
 
-function processFamilies(snapshot: Snapshot, { info }: MetricSources): Family[] {
+function processFamilies(snapshot: Snapshot, { info, defaultLevel }: MetricSources): Family[] {
   const { cpu } = snapshot;
   const { version, policy, listener } = info;
-  const infoSample = { value: 1, labels: { version, policy, listener, node: process.version } };
+  const consistency = defaultLevel?.() ?? 'one';
+  const labels = { version, policy, listener, node: process.version, consistency };
   return [
     {
       name: 'orlop_info',
       help: 'Version and settings of the node',
       type: 'gauge',
-      samples: [infoSample],
+      samples: [{ value: 1, labels }],
     },
     scalar(
       'gauge',

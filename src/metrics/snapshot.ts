@@ -1,6 +1,7 @@
 /** The sources of a node's metrics and statistics, and a snapshot that reads each of them once. */
 
 import type { Clock } from '../base/clock.js';
+import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import type { Quota } from '../base/databases.js';
 import type { Gossip } from '../cluster/membership/gossip.js';
 import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
@@ -49,6 +50,7 @@ export interface MetricSources {
   /** Undefined without persistence. */
   readonly log: LogSource | undefined;
   readonly logOutputs?: { droppedLines(): [output: string, lines: number][] };
+  readonly defaultLevel?: () => ConsistencyLevel;
   /** Set once gossip has started. */
   readonly cluster?: ClusterSource | undefined;
   /** Clock skew and recovery state. Undefined on a standalone node. */

@@ -391,6 +391,7 @@ class RunningNode implements Node {
       clock: this.#clock,
       log: this.#dataLog,
       logOutputs: this.#logging,
+      defaultLevel: () => this.#settings.current.config.cluster.consistency,
       info: {
         version: VERSION,
         listener: this.#listenerFactory.name,
@@ -483,7 +484,6 @@ class RunningNode implements Node {
       peers: replicator,
       settings: this.#settings,
       stats: this.#adminService.nodeStats,
-      defaultLevel: () => this.#thread.limits.consistency ?? 'one',
     });
     this.#adminService.attachCluster(cluster, admin);
     void cluster.decommission.done.then(() => this.#onDecommissioned());

@@ -54,6 +54,8 @@ const shardUse = (node: string, bytes: string): Series[] => [
 ];
 const rejected = (values: string): Series =>
   of('a', 'orlop_replication_future_writes_rejected_total', values);
+const level = (node: string, name: string): Series =>
+  of(node, 'orlop_info', '1x6', `consistency="${name}"`);
 const evictions = (values: string): Series =>
   of('a', 'orlop_evictions_total', values, 'cause="policy"');
 const started = (values: string): Series => of('a', 'process_start_time_seconds', values);
@@ -215,6 +217,10 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
   OrlopShardFull: [
     firing('on two replicas', 2, CLUSTER, ...shardUse('a', '95x2'), ...shardUse('b', '95x2')),
     silent('below the limit', 5, ...shardUse('a', '89x5')),
+  ],
+  OrlopDefaultLevelDiffers: [
+    firing('one node has restarted', 6, CLUSTER, level('a', 'quorum'), level('b', 'one')),
+    silent('all agree', 6, level('a', 'quorum'), level('b', 'quorum')),
   ],
   OrlopDiskSpaceLow: [
     firing('little space beyond the reserve', 6, A, ...diskSpace('24x6', '10x6')),

@@ -96,15 +96,47 @@ test.each<[string, Flags]>([
   expect(log.error).toHaveBeenCalledOnce();
 });
 
-test('a change for all nodes gives each outcome, and does not ask one that is down', async () => {
+test.each<[Flags, Flags]>([
+  [{ consistency: 'quorum' }, { consistency: 'one' }],
+  [{ fsync: 'never' }, { fsync: 'everysec' }],
+  [{ quota: '1=1mb:noeviction' }, { quota: '' }],
+])('a reload drops %j only if the default is written out', async (flags, explicit) => {
+  const { admin, reload, log, apply } = start(flags);
+  await reload({});
+  expect([apply.mock.calls.length, log.error.mock.calls.length]).toEqual([0, 1]);
+  await reload(explicit);
+  expect(log.info).toHaveBeenCalledWith({ settings: explicit }, 'configuration reloaded');
+  await reload({});
+  expect([log.error.mock.calls.length, admin.current.unsaved]).toEqual([1, {}]);
+});
+
+/** That of `a` in a cluster of five, of which `e` is down. */
+function clusterView(): ClusterView {
   const members = [...'abcde'].map((id) => member(id));
   const view = new ClusterView();
   view.identify('a', members[0]?.instanceId);
   view.setTopology(firstTopology(members));
   view.setDown(['e']);
+  return view;
+}
+
+test('a node warns once of each peer that has a safety setting which it lacks', async () => {
+  const peer = start();
+  await peer.set({ consistency: 'quorum', fsync: 'never', 'max-work': 7000 });
+  const call = async (id: string) => ('be'.includes(id) ? peer.admin.current.unsaved : {});
+  const view = clusterView();
+  const { log } = start({ fsync: 'never' }, view, { serve: vi.fn(), call });
+  view.setDown([]);
+  await expect
+    .poll(() => log.warn.mock.calls.map(([fields]) => fields))
+    .toEqual([...'be'].map((peer) => ({ peer, settings: { consistency: 'quorum' } })));
+});
+
+test('a change for all nodes gives each outcome, and does not ask one that is down', async () => {
   const responses: Record<string, object> = { b: { refusal: '' }, c: { refusal: 'no room' } };
   const call = vi.fn(async (id: string) => responses[id]);
-  const { admin, set } = start({}, view, { serve: vi.fn(), call });
+  const { admin, set } = start({}, clusterView(), { serve: vi.fn(), call });
+  call.mockClear();
   const { nodes } = await set({ 'max-work': 7000 });
   const outcomes = nodes.map(({ node, outcome }) => `${node} ${outcome}`);
   expect(outcomes).toEqual(['a changed', 'b changed', 'c refused', 'd unknown', 'e down']);

@@ -103,6 +103,14 @@ describe('cluster status', () => {
     ]);
   });
 
+  test('warns of a change that protects data and that a restart would undo', () => {
+    const report = { keys: 0, memoryBytes: 0, uptimeMs: 0, unsavedSettings: ['quota'] };
+    const stats = new Map([...'ca'].map((id) => [id, parseNodeStats(report) as NodeStats]));
+    expect(statusDocument(sourcesOf(three, all, { stats })).health.warnings).toEqual([
+      'a restart of a, c undoes the change of quota: configure it too',
+    ]);
+  });
+
   test('shows a remote cluster as the worst placed node sees it, and stays healthy', () => {
     const totals = {
       sentWrites: 0,

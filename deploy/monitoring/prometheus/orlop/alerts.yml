@@ -145,6 +145,14 @@ groups:
           summary: "{{ $value }} shards of {{ $labels.cluster }} use over 90 % of their quota."
           runbook_url: docs/guides/runbook.md#orlopshardfull
 
+      - alert: OrlopDefaultLevelDiffers
+        expr: count by (cluster) (count by (cluster, consistency) (orlop_info)) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.cluster }} have different default consistency levels."
+          runbook_url: docs/guides/runbook.md#orlopdefaultleveldiffers
+
   - name: orlop-node
     rules:
       - alert: OrlopDiskSpaceLow
