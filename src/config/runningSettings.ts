@@ -32,7 +32,7 @@ const RUN_TIME: Origin = { kind: 'runtime', label: 'run time' };
 /** Secrets that the node itself reads again from their files. */
 const WATCHED_SECRETS: readonly SettingName[] = ['cluster-key', 'remote-key', 'consul-token'];
 
-/** The dynamic settings that keep data from being lost. None may return to its default unnoticed. */
+/** The dynamic settings that protect data. None may return to its default unnoticed. */
 export const SAFETY_SETTINGS: readonly SettingName[] = ['consistency', 'fsync', 'quota'];
 
 const isDynamic = (name: SettingName): boolean => getSetting(name).isDynamic === true;

@@ -265,7 +265,11 @@ it('gives a restarted I/O thread the current settings', async () => {
 it('changes all nodes, names one that lacks the change, and forgets it in a restart', async () => {
   await expect
     .poll(() => cli('set', 'max-work', '7000'))
-    .toMatchObject({ code: 0, stdout: 'a  changed\nb  changed\n' });
+    .toMatchObject({
+      code: 0,
+      stdout: 'a  changed\nb  changed\n',
+      stderr: expect.stringContaining('a restart undoes this'),
+    });
   const audited = expect.objectContaining({ user: 'root', settings: { 'max-work': '7000' } });
   await expect.poll(() => auditLines(cluster.at(1))).toContainEqual(audited);
   await cluster.at(1).stop('SIGKILL');
