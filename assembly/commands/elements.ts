@@ -42,7 +42,7 @@ export function elements(hash: u64): u32 {
   let result = CONFLICT;
   while (result == CONFLICT) {
     lookUp(hash, keyAt, keyLength);
-    if (!has(FLAG_PEEK)) sampleRead(hash, keyAt, keyLength, current);
+    if (!has(FLAG_PEEK | FLAG_INSPECT)) sampleRead(hash, keyAt, keyLength, current);
     if (current == 0 || checkConditions(current) != STATUS_OK) {
       countRead(COUNTER_GET_MISS);
       if (current == 0) respondStatus(STATUS_NOT_FOUND);

@@ -43,6 +43,13 @@ describeBuilds('the sample of keys', (open) => {
     ['a quorum read', { op: OP.GET, flags: FLAG.PEEK, version: 1n }, HIT, MISS],
     ['a peek of repair', { op: OP.GET, flags: FLAG.PEEK }, undefined, undefined],
     ['a read of elements', { op: OP.ELEMENTS, encoding: TYPE_ANY, value: '\0' }, HIT, MISS],
+    ['an inspection', { op: OP.GET, flags: FLAG.INSPECT }, undefined, undefined],
+    [
+      'an inspection of elements',
+      { op: OP.ELEMENTS, flags: FLAG.INSPECT, encoding: TYPE_ANY, value: '\0' },
+      undefined,
+      undefined,
+    ],
     ['a SET', { op: OP.SET, value: 'w' }, WRITE, WRITE],
     ['a SET off the fast path', { op: OP.SET, value: 'w', level: 1 }, WRITE, WRITE],
     ['a merge', { op: OP.MERGE, value: 'w', version: newer }, WRITE, WRITE],
