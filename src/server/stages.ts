@@ -6,7 +6,7 @@ import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
-import { StrongStage } from '../cluster/strong/stage.js';
+import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
 import { Durability } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
@@ -62,7 +62,9 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (cluster) pipeline.use(() => new FeedWaker(lane, () => cluster.progress.wakeIfAsleep()));
   addServices(pipeline, deps);
   const { connectStrong: connect } = deps;
-  if (connect) pipeline.use(() => new StrongStage({ ...deps, connect }));
+  const onCostlyScan: StrongStageDeps['onCostlyScan'] = ({ principal }) =>
+    pipeline.recordOverBudget(principal, 'scan');
+  if (connect) pipeline.use(() => new StrongStage({ ...deps, connect, onCostlyScan }));
   const acks =
     cluster &&
     pipeline.use(

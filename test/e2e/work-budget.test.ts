@@ -4,7 +4,7 @@ import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
 import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
 import { argumentListsOf, fillCommand } from '../support/commandExamples.js';
 import { RespClient } from '../support/respClient.js';
-import { keyOf, SecretFolder, usersFile } from './support/security.js';
+import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const OVER_BUDGET = /^-ERR the request exceeds its budget of work \(max-work 1000\)/;
@@ -164,3 +164,23 @@ it('counts the refusals', async () => {
   const metrics = await fetch(`http://127.0.0.1:${server.port}/metrics`, { headers });
   expect(await metrics.text()).toMatch(/^orlop_refusals_total\{[^}]*rule="work"[^}]*\} [1-9]/m);
 });
+
+it.each(['/v1/keys', '/v1/prefixes', '/v1/strong/keys'])(
+  'counts a pattern that exceeds the budget of %s',
+  async (path) => {
+    const refusals = async (): Promise<number> => {
+      const { text } = await request(server, keyOf('root'), '/metrics');
+      return Number(/^orlop_refusals_total\{[^}]*rule="work"[^}]*\} (\d+)/m.exec(text)?.[1] ?? 0);
+    };
+    const key = 'x'.repeat(8000);
+    await request(server, keyOf('root'), `/v1/strong/keys/${key}`, { method: 'PUT', body: 'v' });
+    const before = await refusals();
+    const page = (cursor: string) =>
+      request(server, keyOf('ann'), `${path}?match=*${'x'.repeat(500)}y&cursor=${cursor}`);
+    let reply = await page('');
+    // A page ends before the costly key, unless it starts with it.
+    if (reply.status === 200) reply = await page(JSON.parse(reply.text).cursor);
+    expect(reply.status).toBe(413);
+    expect(await refusals()).toBeGreaterThan(before);
+  },
+);

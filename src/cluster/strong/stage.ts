@@ -26,6 +26,8 @@ import {
   REQUEST_HEADER_BYTES,
   REQUEST_LEVEL_AT,
   REQUEST_NAMESPACE_AT,
+  RESPONSE_OPCODE_AT,
+  RESPONSE_STATUS_AT,
   SIZE_AT,
 } from '../../protocol/wire.js';
 import { validateWithAuthor, withAuthor } from './authors.js';
@@ -37,6 +39,8 @@ export interface StrongStageDeps {
   readonly timers: Timers;
   readonly maxPipelinedBytes: number;
   readonly isDraining?: (() => boolean) | undefined;
+  /** Called for a client's scan whose pattern has exceeded the budget of work. */
+  readonly onCostlyScan: (session: Session) => void;
 }
 
 /** The strong requests of one frame. */
@@ -82,6 +86,12 @@ function validate(session: Session, frame: Uint8Array, request: RequestReader): 
 function withClient({ principal, isPeer }: Session, bytes: Uint8Array, request: RequestReader) {
   if (request.opcode !== OP_SCAN) return withAuthor(bytes, request, principal);
   return isPeer ? bytes : withScope(bytes, request, principal);
+}
+
+/** Whether the response at `at` refuses a scan for the work of its pattern. */
+function isCostlyScan(responses: DataView, at: number): boolean {
+  const isTooLarge = responses.getUint8(at + RESPONSE_STATUS_AT) === STATUS.TOO_LARGE;
+  return isTooLarge && responses.getUint8(at + RESPONSE_OPCODE_AT) === OP_SCAN;
 }
 
 export class StrongStage implements Stage {
@@ -210,6 +220,7 @@ export class StrongStage implements Stage {
       view.setUint32(at + ID_AT, request.id, true);
       const { frame } = request;
       if (this.#waits.size > 0) this.#removeWait(frame.session, ownId);
+      if (isCostlyScan(view, at) && !frame.session.isPeer) this.#deps.onCostlyScan(frame.session);
       if (--frame.remaining === 0) frame.reservation.close();
       const message = messages.get(frame.session) ?? { parts: [], bytes: 0 };
       if (message.bytes === 0) messages.set(frame.session, message);

@@ -13,8 +13,9 @@ import {
 } from '../../admin/operations.js';
 import { messageOf } from '../../base/errors.js';
 import { tryParseJson } from '../../base/json.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import { StatusError } from '../../protocol/errors.js';
-import { statusOf } from '../../protocol/status.js';
+import { STATUS, statusOf } from '../../protocol/status.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import { originOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
@@ -41,6 +42,7 @@ const JSON_TYPE = /^application\/json\b/i;
 export interface AdminRoutesDeps {
   readonly access: AccessControl | undefined;
   readonly handleAdmin: AdminHandler;
+  readonly pipeline: Pick<Pipeline, 'recordOverBudget'>;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
 }
@@ -104,10 +106,17 @@ export class AdminRoutes {
     name: Name,
     parse: (query: string, principal: Principal) => AdminArgs<Name>,
   ): RouteHandler {
-    return (exchange, _, principal) =>
+    return (exchange, route, principal) =>
       this.#replyWith(exchange, async () => {
         const args = parse(exchange.query, principal);
-        return jsonReply(200, await this.#deps.handleAdmin(name, args));
+        try {
+          return jsonReply(200, await this.#deps.handleAdmin(name, args));
+        } catch (error) {
+          // The pattern of a scan has exceeded the budget, on a node that does not know the user.
+          if (error instanceof StatusError && error.status === STATUS.TOO_LARGE)
+            this.#deps.pipeline.recordOverBudget(principal, route.name);
+          throw error;
+        }
       });
   }
 

@@ -22,6 +22,7 @@ it.each([
       submitted.push([reader.opcode, reader.field(FLAG_CURSOR)]);
   };
   const stage = new StrongStage({
+    onCostlyScan: () => undefined,
     connect: () => submit,
     timers: harness.timers,
     maxPipelinedBytes: 2 ** 20,
