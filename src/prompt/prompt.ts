@@ -27,15 +27,9 @@ export interface Result {
   readonly isText: boolean;
 }
 
-interface Transaction {
-  readonly queued: Words[];
-  hasErrors: boolean;
-}
-
-const MULTI: Words = ['MULTI'];
 const TEXT_COMMANDS = /^(HELP|INFO|CLIENT (LIST|INFO))( |$)/;
-const EXEC_ABORT = 'EXECABORT Transaction discarded because of previous errors.';
 
+const statusOf = (text: string): Reply => ({ type: 'status', text });
 const errorOf = (text: string): Reply => ({ type: 'error', text });
 
 /** Splits a line by redis-cli's rules for quotes. Throws `InputError`. */
@@ -48,6 +42,9 @@ export function parseLine(line: Uint8Array): Words {
 /** In upper case; empty for an empty line. */
 export const nameOf = (words: Words): string => words[0]?.toUpperCase() ?? '';
 
+const isBare = (words: Words, name: string): boolean =>
+  words.length === 1 && nameOf(words) === name;
+
 /** Printable ASCII only. Strings are cut after `maxBytes`. */
 export function linesOf({ reply, isText }: Result, maxBytes?: number): Iterable<string> {
   if (!isText || !(reply instanceof Uint8Array)) return formatReply(reply, maxBytes);
@@ -57,8 +54,8 @@ export function linesOf({ reply, isText }: Result, maxBytes?: number): Iterable<
 export class Prompt {
   readonly #post: Post;
   #database: number;
-  /** Set from MULTI until EXEC or DISCARD. */
-  #transaction: Transaction | undefined;
+  /** The commands from MULTI on, until EXEC or DISCARD. */
+  #transaction: Words[] | undefined;
   #docs: CommandDocs | undefined;
 
   constructor(post: Post, database = 0) {
@@ -108,37 +105,38 @@ export class Prompt {
   }
 
   async #runAlone(words: Words): Promise<Reply> {
-    const reply = await this.#send(words);
-    if (textOf(reply, 'status') !== 'OK') return reply;
-    if (nameOf(words) === 'SELECT') this.#database = Number(words[1]);
-    if (nameOf(words) === 'MULTI') this.#transaction = { queued: [], hasErrors: false };
-    return reply;
-  }
-
-  async #runInTransaction(transaction: Transaction, words: Words): Promise<Reply> {
-    const { queued, hasErrors } = transaction;
-    const name = nameOf(words);
-    if (name === 'EXEC' || (name === 'DISCARD' && words.length === 1)) {
-      this.#transaction = undefined;
-      if (name === 'DISCARD') return { type: 'status', text: 'OK' };
-      return hasErrors ? errorOf(EXEC_ABORT) : this.#send(MULTI, ...queued, words);
+    if (isBare(words, 'MULTI')) {
+      this.#transaction = [words];
+      return statusOf('OK');
     }
-    // The node only checks the command. If the request fails, so does the transaction.
-    transaction.hasErrors = true;
-    const reply = await this.#send(MULTI, words);
-    const isQueued = textOf(reply, 'status') === 'QUEUED';
-    if (isQueued) queued.push(words);
-    if (isQueued || name === 'MULTI') transaction.hasErrors = hasErrors;
+    const reply = await this.#send(words);
+    if (nameOf(words) === 'SELECT' && textOf(reply, 'status') === 'OK')
+      this.#database = Number(words[1]);
     return reply;
   }
 
-  /** Resolves to the last reply. */
+  /** The node sees a transaction only as a whole, so that it checks and counts a command once. */
+  async #runInTransaction(transaction: Words[], words: Words): Promise<Reply> {
+    const name = nameOf(words);
+    if (name === 'MULTI') return errorOf('ERR MULTI calls can not be nested');
+    if (name !== 'EXEC' && !isBare(words, 'DISCARD')) {
+      transaction.push(words);
+      return statusOf('QUEUED');
+    }
+    this.#transaction = undefined;
+    return name === 'EXEC' ? this.#send(...transaction, words) : statusOf('OK');
+  }
+
+  /** Resolves to the last reply, or to the error of an earlier command of a transaction. */
   async #send(...commands: Words[]): Promise<Reply> {
     const path = `/v1/commands?database=${this.#database}`;
     const replies = parseReplies(await this.#post(path, encodeCommands(commands)));
-    const last = replies.at(-1) ?? null;
-    // A protocol error, such as a command above the size limit, is the last reply.
-    if (replies.length === commands.length || textOf(last, 'error') !== undefined) return last;
-    throw new ProtocolError('the node did not reply to every command');
+    const errors = replies.map((reply) => textOf(reply, 'error'));
+    const at = errors.findIndex((text) => text !== undefined);
+    // After a protocol error, such as a command above the size limit, no reply follows.
+    if (at < 0 && replies.length !== commands.length)
+      throw new ProtocolError('the node did not reply to every command');
+    if (at < 0 || at === commands.length - 1) return replies.at(-1) ?? null;
+    return errorOf(`EXECABORT Transaction discarded because of command ${at}: ${errors[at]}`);
   }
 }

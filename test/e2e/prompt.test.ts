@@ -118,6 +118,10 @@ describe('orlop shell', () => {
     ['SELECT 99\nSET late 1\n', 4],
     ['SET "open\nSET late 1\n', 2],
     ['MULTI\nSET late 1\n', 2],
+    ...['SELECT 1', 'WATCH k', 'RESET', 'DISCARD x', 'EXEC x'].map((line): [string, number] => [
+      `MULTI\n${line}\nSET late 1\nEXEC\n`,
+      4,
+    ]),
     ['MULTI\nLLEN many\nEXEC\nSET late 1\n', 4],
   ])('stops %j with the code %i', async (script, code) => {
     expect(await shell([], `SET many 1\n${script}`)).toMatchObject({ code });
@@ -139,8 +143,8 @@ describe('orlop shell', () => {
     await type('\t', 'ze');
     await type('\r', '(integer) 1');
     await type('multi\r', '[3](TX)> ');
-    await type('get\r', '(error) ERR wrong number');
-    await type('exec\r', 'EXECABORT');
+    await type('get\r', 'QUEUED');
+    await type('exec\r', 'EXECABORT Transaction discarded because of command 1: ERR wrong number');
     stdin.write('quit\r');
     expect(await code).toBe(0);
   });

@@ -50,14 +50,22 @@ it('completes names in the case of the line, and subcommands after a space', () 
   expect(docs.summaryOf('client id')).toBe('CLIENT ID: Text.');
 });
 
-it('does not run a transaction of which a command was lost', async () => {
-  let requests = 0;
-  const prompt = new Prompt(async () => {
-    if (requests++ > 0) throw new Error('no response');
-    return Buffer.from('+OK\r\n');
+it('sends a transaction once, as a whole, and names the command that was refused', async () => {
+  const bodies: string[] = [];
+  const prompt = new Prompt(async (_, body) => {
+    bodies.push(
+      toLatin1(body)
+        .match(/[a-z]+/g)
+        ?.join(' ') ?? '',
+    );
+    return Buffer.from('+OK\r\n+QUEUED\r\n-ERR wrong\r\n-EXECABORT discarded\r\n');
   });
-  await prompt.run(['MULTI']);
-  await expect(prompt.run(['DEL', 'k'])).rejects.toThrow('no response');
-  expect([...linesOf(await prompt.run(['EXEC']))]).toEqual([expect.stringContaining('EXECABORT')]);
-  expect([requests, prompt.label]).toEqual([2, '> ']);
+  const shown: string[] = [];
+  for (const line of ['multi', 'del a', 'discard', 'multi', 'del b', 'multi', 'get', 'exec'])
+    shown.push(...linesOf(await prompt.run(line.split(' '))));
+  expect([bodies, prompt.label]).toEqual([['multi del b get exec'], '> ']);
+  expect(shown).toEqual([
+    ...['OK', 'QUEUED', 'OK', 'OK', 'QUEUED', '(error) ERR MULTI calls can not be nested'],
+    ...['QUEUED', '(error) EXECABORT Transaction discarded because of command 2: ERR wrong'],
+  ]);
 });
