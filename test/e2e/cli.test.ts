@@ -179,13 +179,21 @@ describe('scan', () => {
   it('can be piped into del as shown in the help', SLOW, async () => {
     const client = connect(server.url, { token: TOKEN });
     const gone = ['session:9 a', "session:it's", 'session:"'];
-    await client.setMany(['a', ...gone].map((name) => [name, 1] as const));
+    await client.setMany(['a', 'session:\na', ...gone].map((name) => [name, 1] as const));
     const example = /orlop scan .*/.exec((await run(['del', '--help'])).stdout)?.[0] ?? '';
     symlinkSync(packageFile('dist', 'src', 'main.js'), join(folder, 'orlop'));
     const PATH = `${folder}:${dirname(process.execPath)}:${process.env.PATH}`;
     const env = { PATH, ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: TOKEN };
     expect(String(spawnSync('sh', ['-c', example], { env }).stdout)).toBe('3\n');
     expect(await client.get('a')).toBe(1);
+    await client.close();
+  });
+
+  it('matches and names a key that is not text', SLOW, async () => {
+    const client = connect(server.url, { token: TOKEN });
+    await client.set(Buffer.from('bin:\xff', 'latin1'), 1);
+    const { stdout } = await run(['scan', 'bin:?', '--json']);
+    expect(JSON.parse(stdout)).toEqual({ key: 'bin:\ufffd', key_base64: 'YmluOv8=' });
     await client.close();
   });
 

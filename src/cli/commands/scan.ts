@@ -4,10 +4,10 @@ import { InputError } from '../../base/errors.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
 import { literalPrefixOf } from '../../redis/datatypes/keyScan.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, waitForDrain } from '../context.js';
+import type { Shell } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
-import { escapeControls, jsonText } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
+import { printKey } from '../printKey.js';
 import { withClient } from '../withClient.js';
 
 interface ScanFlags extends ConnectionFlags {
@@ -49,19 +49,17 @@ async function scan(glob: string | undefined, flags: ScanFlags, shell: Shell): P
     throw new InputError(`the pattern must be at most ${MAX_PATTERN_BYTES} bytes`);
   const prefix = flags.prefix ?? literalPrefixOf(pattern);
   const pageSize = pattern === undefined ? Math.min(limit, PAGE_KEYS) : PAGE_KEYS;
-  const isTerminal = shell.stdout.isTTY === true;
   const progress = progressLine(shell);
   await withClient(flags, shell, async (client): Promise<ExitCode> => {
     let [scanned, printed] = [0, 0];
-    for await (const key of client.scan({ prefix, pageSize })) {
+    for await (const key of client.scanBytes({ prefix, pageSize })) {
       scanned += 1;
-      if (pattern !== undefined && !matchesGlob(pattern, Buffer.from(key))) {
+      if (pattern !== undefined && !matchesGlob(pattern, key)) {
         if (scanned % PROGRESS_KEYS === 0) progress.show(`${scanned} keys scanned`);
         continue;
       }
       progress.clear();
-      print(shell, flags.json ? jsonText({ key }) : isTerminal ? escapeControls(key) : key);
-      await waitForDrain(shell);
+      await printKey(key, flags.json === true, shell);
       printed += 1;
       if (printed >= limit) break;
     }

@@ -3,10 +3,11 @@ import type { Command } from 'commander';
 import { formatDuration } from '../../base/durations.js';
 import type { HeldLock } from '../../protocol/strongScan.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { print, type Shell, waitForDrain } from '../context.js';
+import { print, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { escapeControls, jsonText, printable } from '../formatValue.js';
+import { jsonText, printable } from '../formatValue.js';
 import { parseCountFlag } from '../numbers.js';
+import { printKey } from '../printKey.js';
 import { formatTable } from '../table.js';
 import { withClient } from '../withClient.js';
 
@@ -58,9 +59,8 @@ function listKeys(match: string | undefined, flags: ListFlags, shell: Shell): Pr
   const options = { prefix: flags.prefix, match, pageSize: Math.min(limit, PAGE_KEYS) };
   return withClient(flags, shell, async (client) => {
     let printed = 0;
-    for await (const key of client.strong.scan(options)) {
-      print(shell, flags.json ? jsonText({ key }) : shell.stdout.isTTY ? escapeControls(key) : key);
-      await waitForDrain(shell);
+    for await (const key of client.strong.scanBytes(options)) {
+      await printKey(key, flags.json === true, shell);
       if (++printed >= limit) break;
     }
     return EXIT.ok;
