@@ -108,7 +108,9 @@ function ClusterView({ status }: { status: StatusDocument }) {
         title="Nodes"
         subtitle={`${copies} ${copies === 1 ? 'copy' : 'copies'} of each key, ${strategy}`}
       >
-        <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />
+        <div className="nodes">
+          <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />
+        </div>
       </Card>
       {status.remotes && <RemotesCard remotes={status.remotes} />}
       <div className="split">
