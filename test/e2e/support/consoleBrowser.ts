@@ -75,14 +75,17 @@ export class ConsoleTab {
     await this.page.getByRole('heading', { name: key, exact: true }).waitFor();
   }
 
-  /** Saves the page in both themes if screenshots are wanted. It may still be loading. */
+  /** Saves the page like `inspect`, without its checks. It may still be loading. */
   async photograph(name: string): Promise<void> {
     if (SCREENSHOTS === undefined) return;
     for (const colorScheme of ['dark', 'light'] as const) {
       await this.page.emulateMedia({ colorScheme });
       await this.page.locator(`html[data-theme=${colorScheme}]`).waitFor();
-      const path = join(SCREENSHOTS, `${name}-${colorScheme}-${DESKTOP.width}.png`);
-      await this.page.screenshot({ path, fullPage: true });
+      for (const viewport of [PHONE, DESKTOP]) {
+        await this.page.setViewportSize(viewport);
+        const path = join(SCREENSHOTS, `${name}-${colorScheme}-${viewport.width}.png`);
+        await this.page.screenshot({ path, fullPage: true });
+      }
     }
   }
 
