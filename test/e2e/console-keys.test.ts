@@ -79,6 +79,14 @@ async function actOnElement(index: number, action: string, fields = {}): Promise
   await dialog().waitFor({ state: 'detached' });
 }
 
+async function expectConflict(action: string): Promise<void> {
+  await tab.button(`${action} the element`).first().click();
+  await tab.submit();
+  await tab.see('The key has changed');
+  await tab.expectFailedRequest(412);
+  await tab.page.keyboard.press('Escape');
+}
+
 async function find(text: string): Promise<void> {
   await selected().getByRole('searchbox').fill(text);
   await tab.button('Find').click();
@@ -164,6 +172,9 @@ it('finds and edits an element among 100,000', async () => {
   await expectCells(['sku-99999', '89']);
   await actOnElement(0, 'Edit', { Value: '0' });
   await expectCells(['sku-99999', '0']);
+  await client.call('HINCRBY', 'demo:stock', 'sku-99999', 5);
+  await expectConflict('Edit');
+  expect(await client.call('HGET', 'demo:stock', 'sku-99999')).toBe('5');
   await tab.openKey('demo:queue');
   await find('70000');
   await expectCells(['70000', 'job 70000']);
@@ -173,12 +184,7 @@ it('finds and edits an element among 100,000', async () => {
   await expectCells(['70025', 'job 70026']);
   await tab.photograph('keys-list');
   await client.call('LPOP', 'demo:queue');
-  await tab.button('Remove the element').first().click();
-  await tab.submit();
-  await tab.see('The key has changed');
-  await tab.expectFailedRequest(412);
-  await tab.photograph('keys-conflict');
-  await tab.page.keyboard.press('Escape');
+  await expectConflict('Remove');
   expect(await client.call('LLEN', 'demo:queue')).toBe(ELEMENTS - 2);
 });
 
@@ -295,7 +301,10 @@ it('opens every page of the navigation', async () => {
 
 it('deletes the keys of a pattern after a preview, and can be stopped', async () => {
   await tab.goTo('keys');
-  await tab.search('session:*7');
+  await tab.page.getByLabel('Key pattern').fill('session:*7');
+  await tab.button('Delete matching').press('Enter');
+  await tab.see('Search for the new pattern first.');
+  await tab.button('Search').click();
   await tab.button('Delete matching').click();
   await tab.see(/^5,000 keys$/, dialog());
   await tab.see(/^session:\d*7$/, dialog().getByRole('list'));

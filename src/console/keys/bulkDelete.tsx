@@ -112,7 +112,15 @@ function Progress({ tally, controller }: Run) {
   );
 }
 
-export function BulkDelete({ search, onDone }: { search: Search; onDone: () => void }) {
+interface BulkDeleteProps {
+  readonly search: Search;
+  /** False while the search field shows another pattern than that of `search`. */
+  readonly isSearched: boolean;
+  readonly onDone: () => void;
+}
+
+export function BulkDelete({ search, isSearched, onDone }: BulkDeleteProps) {
+  const denial = useDenial()('POST', '/v1/batch/delete');
   const [run, setRun] = useState<Run>();
   const { database, pattern, type, prefix } = search;
   const start = async (form: FormData): Promise<string> => {
@@ -133,7 +141,7 @@ export function BulkDelete({ search, onDone }: { search: Search; onDone: () => v
       variant="danger"
       title="Delete the matching keys"
       confirm="Delete"
-      disabledReason={useDenial()('POST', '/v1/batch/delete')}
+      disabledReason={denial ?? (isSearched ? undefined : 'Search for the new pattern first.')}
       run={start}
     >
       <p>

@@ -1,12 +1,7 @@
 /** The dialogs that add, change and remove an element of a collection. */
 
 import { useId, useState } from 'react';
-import type {
-  CollectionEdit,
-  CollectionType,
-  JsonBytes,
-  JsonElement,
-} from '../../protocol/collections.js';
+import type { CollectionType, JsonBytes, JsonElement } from '../../protocol/collections.js';
 import { useDenial } from '../api/permissions.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
@@ -133,9 +128,6 @@ export function ElementActions(
 ) {
   const { type, item, row } = props;
   const denial = useDenial()('POST', PATH);
-  // After any other change of a list, an index may name another element.
-  const send = (edit: Omit<CollectionEdit, 'type'>): Promise<string> =>
-    editCollection(item, { type, ...edit }, type === 'list' ? ifUnchanged(row) : undefined);
   const save = async (form: FormData): Promise<string> => {
     const put = elementOf(type, form);
     const isRenamed = JSON.stringify(nameOf(put)) !== JSON.stringify(nameOf(row));
@@ -143,11 +135,17 @@ export function ElementActions(
       type === 'list'
         ? { put: { ...put, index: row.index } }
         : { put, remove: isRenamed ? nameOf(row) : undefined };
-    props.onChanged(await send(edit));
+    // Without the condition, it would undo a concurrent change, or create an expired key again.
+    props.onChanged(await editCollection(item, { type, ...edit }, ifUnchanged(row)));
     return 'Element saved.';
   };
   const remove = async (): Promise<string> => {
-    props.onRemoved(await send({ remove: type === 'list' ? row.index : nameOf(row) }));
+    // After any other change of a list, an index may name another element.
+    const removal =
+      type === 'list'
+        ? editCollection(item, { type, remove: row.index }, ifUnchanged(row))
+        : editCollection(item, { type, remove: nameOf(row) });
+    props.onRemoved(await removal);
     return 'Element removed.';
   };
   return (

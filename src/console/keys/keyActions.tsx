@@ -50,7 +50,7 @@ function draftOf(form: FormData): Draft {
   return { format: textOf(form, 'format') as Format, text: textOf(form, 'value') };
 }
 
-function TtlField() {
+export function TtlField() {
   return (
     <Field
       label="Time to live"

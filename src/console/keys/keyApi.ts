@@ -145,14 +145,24 @@ export async function readItem(
 
 const CHANGED = 'The key has changed since it was loaded. Reload it, and try again.';
 
-/** Resolves to a read-your-writes token. `conflict` is the message if a condition fails. */
-async function write(url: string, options: RequestOptions, conflict = CHANGED): Promise<string> {
+/** `conflict` is the message if a condition fails. */
+export async function requestWrite(
+  url: string,
+  options: RequestOptions,
+  conflict = CHANGED,
+): Promise<Response> {
   try {
-    const headers = { ...options.headers, 'orlop-session': 'new' };
-    return (await request(url, { ...options, headers })).headers.get('orlop-session') ?? '';
+    return await request(url, options);
   } catch (error) {
     throw error instanceof ApiError && error.status === 412 ? new Error(conflict) : error;
   }
+}
+
+/** Resolves to a read-your-writes token. */
+async function write(url: string, options: RequestOptions, conflict?: string): Promise<string> {
+  const headers = { ...options.headers, 'orlop-session': 'new' };
+  const response = await requestWrite(url, { ...options, headers }, conflict);
+  return response.headers.get('orlop-session') ?? '';
 }
 
 export interface Draft {
@@ -174,8 +184,8 @@ const withTtl = (at: Address, ttl: string): string => urlOf('keys', at, ttl === 
 export const ifUnchanged = ({ version }: { version: string }): Record<string, string> => ({
   'if-match': `"${version}"`,
 });
-const IF_ABSENT = { 'if-none-match': '*' };
-const EXISTS = 'This key exists already.';
+export const IF_ABSENT = { 'if-none-match': '*' };
+export const EXISTS = 'This key exists already.';
 
 export function createItem(at: Address, draft: Draft, ttl: string): Promise<string> {
   return write(withTtl(at, ttl), putOptions(draft, IF_ABSENT), EXISTS);
@@ -187,14 +197,9 @@ function keptContentType({ type, format }: Item, draft: Draft): string | undefin
   return type === 'bytes' ? CONTENT_TYPES.Hex : type === 'text' ? CONTENT_TYPES.Text : undefined;
 }
 
-/** Keeps the expiry time, which a PUT would remove. */
-export async function updateItem(item: Item, draft: Draft): Promise<string> {
-  const current = await requestJson<KeyMeta>(urlOf('meta', item));
-  // A replica that is behind would report the TTL of an earlier version.
-  const { ttl_ms: ttlMs } = current.version === item.version ? current : item;
-  const ttl = ttlMs === null ? '' : `${Math.max(1, ttlMs)}ms`;
+export function updateItem(item: Item, draft: Draft): Promise<string> {
   const type = item.fixedContentType ?? keptContentType(item, draft);
-  return write(withTtl(item, ttl), putOptions(draft, ifUnchanged(item), type));
+  return write(withTtl(item, 'keep'), putOptions(draft, ifUnchanged(item), type));
 }
 
 export function expireItem(item: Item, ttl: string): Promise<string> {

@@ -18,14 +18,20 @@ const VIEWS = ['List', 'Tree', 'Tags'] as const;
 type View = (typeof VIEWS)[number];
 const SEPARATORS = [':', '/', '.', '-', '_', '|'];
 
-function SearchForm(props: { onSearch: (text: string) => void; onOpen: (key: string) => void }) {
-  const [text, setText] = useState('');
+interface SearchFormProps {
+  readonly text: string;
+  readonly onType: (text: string) => void;
+  readonly onSearch: () => void;
+  readonly onOpen: (key: string) => void;
+}
+
+function SearchForm({ text, onType, onSearch, onOpen }: SearchFormProps) {
   return (
     <form
       className="row search"
       onSubmit={(event) => {
         event.preventDefault();
-        props.onSearch(text);
+        onSearch();
       }}
     >
       <input
@@ -35,7 +41,7 @@ function SearchForm(props: { onSearch: (text: string) => void; onOpen: (key: str
         autoCapitalize="off"
         spellCheck={false}
         value={text}
-        onChange={(event) => setText(event.target.value)}
+        onChange={(event) => onType(event.target.value)}
       />
       <button type="submit" className="button">
         Search
@@ -43,7 +49,7 @@ function SearchForm(props: { onSearch: (text: string) => void; onOpen: (key: str
       <Button
         label="Open exactly this key"
         disabledReason={text === '' ? 'Type a whole key to open it without a search.' : undefined}
-        onClick={() => props.onOpen(text)}
+        onClick={() => onOpen(text)}
       >
         Open
       </Button>
@@ -95,8 +101,10 @@ interface SearchPanelProps {
 export function SearchPanel(props: SearchPanelProps) {
   const { database, serial, onRefresh, onOpen, onDeleted } = props;
   const [filter, setFilter] = useState<Omit<Search, 'database'>>({ pattern: '*' });
+  const [text, setText] = useState('');
   const [view, setView] = useState<View>('List');
   const [separator, setSeparator] = useState(':');
+  const pattern = patternOf(text);
   const search = { ...filter, database };
   const show = (next: View, change: Partial<Search> = {}): void => {
     setView(next);
@@ -112,7 +120,12 @@ export function SearchPanel(props: SearchPanelProps) {
   const row = (listed: DescribedKey) => <KeyRow key={identityOf(listed)} listed={listed} />;
   return (
     <section className="card stack" aria-label="Search">
-      <SearchForm onSearch={(text) => show(view, { pattern: patternOf(text) })} onOpen={onOpen} />
+      <SearchForm
+        text={text}
+        onType={setText}
+        onSearch={() => show(view, { pattern })}
+        onOpen={onOpen}
+      />
       <div className="row toolbar">
         <Choice label="View" options={VIEWS} value={view} onChange={(next) => show(next)} />
         {view !== 'Tags' && (
@@ -122,7 +135,13 @@ export function SearchPanel(props: SearchPanelProps) {
           />
         )}
         {view === 'Tree' && <SeparatorSelect separator={separator} onChange={setSeparator} />}
-        {view === 'List' && <BulkDelete search={search} onDone={onBulkDeleted} />}
+        {view === 'List' && (
+          <BulkDelete
+            search={search}
+            isSearched={pattern === filter.pattern}
+            onDone={onBulkDeleted}
+          />
+        )}
       </div>
       {filter.prefix !== undefined && (
         <div className="scan-status">

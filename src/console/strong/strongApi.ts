@@ -1,12 +1,12 @@
 /** Lists, reads and writes strong keys over the HTTP API. */
 import type { StrongKeyPage } from '../../protocol/diagnostics.js';
-import { ApiError, type RequestOptions, request } from '../api/http.js';
+import { ApiError, request } from '../api/http.js';
 import { addressProblem, decodeText, parseHex, toHex } from '../keys/encoding.js';
+import { EXISTS, IF_ABSENT, ifUnchanged, requestWrite } from '../keys/keyApi.js';
 
 export const KEYS_PATH = '/v1/strong/keys';
 export const LOCKS_PATH = '/v1/strong/locks';
 const PAGE_ENTRIES = 500;
-const CHANGED = 'The key has changed since it was loaded. Reload it, and try again.';
 
 export type ListedKey = StrongKeyPage['keys'][number];
 
@@ -61,26 +61,18 @@ export async function readItem(listed: ListedKey, signal: AbortSignal): Promise<
   }
 }
 
-async function write(url: string, options: RequestOptions, conflict = CHANGED): Promise<void> {
-  try {
-    await request(url, options);
-  } catch (error) {
-    throw error instanceof ApiError && error.status === 412 ? new Error(conflict) : error;
-  }
-}
-
-export function createItem(key: string, text: string, ttl: string): Promise<void> {
+export function createItem(key: string, text: string, ttl: string): Promise<Response> {
   const url = urlOf({ key }) + (ttl === '' ? '' : `?${new URLSearchParams({ ttl })}`);
-  const headers = { 'if-none-match': '*', 'content-type': 'text/plain' };
-  return write(url, { method: 'PUT', headers, body: text }, 'This key exists already.');
+  const headers = { ...IF_ABSENT, 'content-type': 'text/plain' };
+  return requestWrite(url, { method: 'PUT', headers, body: text }, EXISTS);
 }
 
-export function updateItem(item: StrongItem, text: string): Promise<void> {
-  const headers = { 'if-match': `"${item.version}"`, 'content-type': item.contentType };
+export function updateItem(item: StrongItem, text: string): Promise<Response> {
+  const headers = { ...ifUnchanged(item), 'content-type': item.contentType };
   const body = item.isHex ? parseHex(text) : text;
-  return write(`${urlOf(item)}?ttl=keep`, { method: 'PUT', headers, body });
+  return requestWrite(`${urlOf(item)}?ttl=keep`, { method: 'PUT', headers, body });
 }
 
-export function deleteItem(item: StrongItem): Promise<void> {
-  return write(urlOf(item), { method: 'DELETE', headers: { 'if-match': `"${item.version}"` } });
+export function deleteItem(item: StrongItem): Promise<Response> {
+  return requestWrite(urlOf(item), { method: 'DELETE', headers: ifUnchanged(item) });
 }

@@ -4,6 +4,7 @@ import { useDenial } from '../api/permissions.js';
 import { useResource } from '../api/resource.js';
 import { formatDuration, printable } from '../format.js';
 import { hexDump, indentJson } from '../keys/encoding.js';
+import { TtlField } from '../keys/keyActions.tsx';
 import { Action } from '../ui/action.tsx';
 import { Button } from '../ui/button.tsx';
 import { Field, textOf } from '../ui/form.tsx';
@@ -54,12 +55,7 @@ export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
     >
       <Field label="Key" name="key" required />
       <ValueField text="" />
-      <Field
-        label="Time to live"
-        name="ttl"
-        pattern="[0-9.]+(ms|s|m|h|d)"
-        hint="With a unit, such as 30s, 10m, 2h or 7d. If empty, the key does not expire."
-      />
+      <TtlField />
     </Action>
   );
 }
