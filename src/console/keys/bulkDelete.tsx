@@ -52,7 +52,7 @@ function Preview({ search }: { search: Search }) {
   );
 }
 
-interface Tally {
+interface Totals {
   readonly deleted: number;
   readonly failed: number;
   /** The reason for the last failure. */
@@ -60,7 +60,7 @@ interface Tally {
   readonly progress: number;
 }
 
-function summaryOf({ deleted, failed, reason }: Tally): string {
+function summaryOf({ deleted, failed, reason }: Totals): string {
   const summary = `${plural(deleted, 'key')} deleted`;
   return failed === 0 ? summary : `${summary}, ${formatCount(failed)} failed (${reason})`;
 }
@@ -69,44 +69,44 @@ function summaryOf({ deleted, failed, reason }: Tally): string {
 async function deleteAll(
   search: Search,
   signal: AbortSignal,
-  onProgress: (tally: Tally) => void,
+  onProgress: (totals: Totals) => void,
 ): Promise<string> {
-  let tally: Tally = { deleted: 0, failed: 0, progress: 0 };
+  let totals: Totals = { deleted: 0, failed: 0, progress: 0 };
   try {
     for (let cursor: string | null = ''; cursor !== null; ) {
       const page = await listKeys(search, BATCH_KEYS, cursor);
-      if (signal.aborted) return `Stopped: ${summaryOf(tally)}.`;
+      if (signal.aborted) return `Stopped: ${summaryOf(totals)}.`;
       const batch = page.keys.length > 0 ? await deleteKeys(search.database, page.keys) : undefined;
-      tally = {
-        deleted: tally.deleted + (batch?.deleted ?? 0),
-        failed: tally.failed + (batch?.failures.length ?? 0),
-        reason: batch?.failures[0] ?? tally.reason,
+      totals = {
+        deleted: totals.deleted + (batch?.deleted ?? 0),
+        failed: totals.failed + (batch?.failures.length ?? 0),
+        reason: batch?.failures[0] ?? totals.reason,
         progress: page.progress,
       };
-      onProgress(tally);
+      onProgress(totals);
       cursor = page.cursor;
     }
   } catch (error) {
-    throw new Error(`Interrupted: ${summaryOf(tally)}. ${messageOf(error)}`);
+    throw new Error(`Interrupted: ${summaryOf(totals)}. ${messageOf(error)}`);
   }
-  if (tally.failed > 0) throw new Error(`${summaryOf(tally)}.`);
-  return `${summaryOf(tally)}.`;
+  if (totals.failed > 0) throw new Error(`${summaryOf(totals)}.`);
+  return `${summaryOf(totals)}.`;
 }
 
 interface Run {
-  readonly tally: Tally;
+  readonly totals: Totals;
   readonly controller: AbortController;
 }
 
-function Progress({ tally, controller }: Run) {
+function Progress({ totals, controller }: Run) {
   // Closing the dialog or leaving the page stops the deletion too.
   useEffect(() => () => controller.abort(), [controller]);
   return (
     <div className="scan-status">
       <span>
-        {summaryOf(tally)}, {formatProgress(tally.progress)} scanned
+        {summaryOf(totals)}, {formatProgress(totals.progress)} scanned
       </span>
-      <progress aria-label="Deletion" value={tally.progress} />
+      <progress aria-label="Deletion" value={totals.progress} />
       <Button onClick={() => controller.abort()}>Stop</Button>
     </div>
   );
@@ -126,7 +126,7 @@ export function BulkDelete({ search, isSearched, onDone }: BulkDeleteProps) {
   const start = async (form: FormData): Promise<string> => {
     if (textOf(form, 'found') === '0') throw new Error('No matching key has been found.');
     const controller = new AbortController();
-    const show = (tally: Tally): void => setRun({ tally, controller });
+    const show = (totals: Totals): void => setRun({ totals, controller });
     show({ deleted: 0, failed: 0, progress: 0 });
     try {
       return await deleteAll(search, controller.signal, show);

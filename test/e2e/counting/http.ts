@@ -1,7 +1,7 @@
 /** Each route for keys. */
 import { HTTP_ROUTES, type HttpRoute, type RouteId } from '../../../src/protocol/httpRoutes.js';
 import { request } from '../support/security.js';
-import { CLEARED_DATABASE, Keys, type Turn, type Workload } from './tally.js';
+import { CLEARED_DATABASE, Keys, type Turn, type Workload } from './expectedCounts.js';
 
 interface Case {
   readonly key?: string;
@@ -76,7 +76,7 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
   // Each operation of a batch that runs is a request.
   const batch = route.path.startsWith('/v1/batch/') ? results : undefined;
   for (const result of batch ?? [{ code: siblings?.length === 0 ? 'NOT_FOUND' : code }])
-    turn.tally.addStatus(command, database, result.code);
+    turn.counts.addStatus(command, database, result.code);
 }
 
 export const HTTP: Workload = {

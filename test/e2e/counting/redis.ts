@@ -3,7 +3,7 @@ import { SERVER_COMMANDS } from '../../../src/server/resp/serverCommandTable.js'
 import { REDIS_CASES, type RedisCase, withKeys } from '../../support/redisCases.js';
 import { RespClient, type RespFrame } from '../../support/respClient.js';
 import { respClusterPortOf } from '../support/respPorts.js';
-import type { Database, Outcome, Turn, Workload } from './tally.js';
+import type { Database, Outcome, Turn, Workload } from './expectedCounts.js';
 
 const REFUSAL = /^-(NOPERM|WRONGPASS|MOVED|TRYAGAIN the node is temp|ERR too many requests)/;
 /** The errors of commands that have looked up their keys. */
@@ -32,11 +32,11 @@ interface Path {
 
 const DIRECT: Path = {
   commandsOf: ({ words }) => [words],
-  expect({ tally, database }, { name, hits, misses }, replies) {
+  expect({ counts, database }, { name, hits, misses }, replies) {
     const reply = replies[0] as RespFrame;
     const isOneLookup = outcomeOf(reply) === 'ok' && hits + misses === 1;
-    tally.add(name, database, isOneLookup ? (hits ? 'hit' : 'miss') : outcomeOf(reply));
-    if (!isOneLookup && hasRun(reply)) tally.addLookups(hits, misses);
+    counts.add(name, database, isOneLookup ? (hits ? 'hit' : 'miss') : outcomeOf(reply));
+    if (!isOneLookup && hasRun(reply)) counts.addLookups(hits, misses);
   },
 };
 
@@ -46,17 +46,17 @@ const IN_MULTI: Path = {
     const other = `${words.find((word) => word.endsWith(':K'))}-absent`;
     return [['multi'], words, ['llen', other], ['exec']];
   },
-  expect({ tally, database }, one, [multi, first, second, exec]) {
+  expect({ counts, database }, one, [multi, first, second, exec]) {
     const results = [...(exec?.items ?? [])];
-    tally.add('multi', 'none', outcomeOf(multi as RespFrame));
-    tally.add('exec', database, outcomeOf(exec as RespFrame));
+    counts.add('multi', 'none', outcomeOf(multi as RespFrame));
+    counts.add('exec', database, outcomeOf(exec as RespFrame));
     const queued = [one, { name: 'llen', hits: 0, misses: 1 }];
     for (const [n, { name, hits, misses }] of queued.entries()) {
       const reply = (n === 0 ? first : second) as RespFrame;
       const result = reply.type === '-' ? reply : results.shift();
-      tally.add(name, database, result === undefined ? 'canceled' : outcomeOf(result));
-      if (result !== undefined && hasRun(result)) tally.addLookups(hits, misses);
-      if (PARTIAL.test(result?.raw ?? '')) tally.hasExactLookups = false;
+      counts.add(name, database, result === undefined ? 'canceled' : outcomeOf(result));
+      if (result !== undefined && hasRun(result)) counts.addLookups(hits, misses);
+      if (PARTIAL.test(result?.raw ?? '')) counts.hasExactLookups = false;
     }
   },
 };
@@ -66,10 +66,10 @@ const IN_SCRIPT: Path = {
     const keys = words.filter((word) => /:[KJD]$/.test(word));
     return [['eval', RELAY, `${keys.length}`, ...keys, ...words]];
   },
-  expect({ tally, database }, { hits, misses }, replies) {
+  expect({ counts, database }, { hits, misses }, replies) {
     const reply = replies[0] as RespFrame;
-    tally.add('eval', database, outcomeOf(reply));
-    if (hasRun(reply)) tally.addLookups(hits, misses);
+    counts.add('eval', database, outcomeOf(reply));
+    if (hasRun(reply)) counts.addLookups(hits, misses);
   },
 };
 
@@ -81,8 +81,8 @@ async function connect(turn: Turn, port = turn.server.respPort): Promise<RespCli
     ['auth', turn.token],
     ['select', turn.database],
   ]);
-  turn.tally.add('auth', 'none', outcomeOf(replies[0] as RespFrame));
-  turn.tally.add('select', 'none', outcomeOf(replies[1] as RespFrame));
+  turn.counts.add('auth', 'none', outcomeOf(replies[0] as RespFrame));
+  turn.counts.add('select', 'none', outcomeOf(replies[1] as RespFrame));
   return client;
 }
 
@@ -95,7 +95,7 @@ function workloadOf(path: Path, cases = REDIS_CASES): Workload {
     async send(turn) {
       const client = await connect(turn, path.portOf?.(turn));
       for (const reply of prelude ? await client.pipeline([prelude]) : [])
-        turn.tally.add(`${prelude?.[0]}|${prelude?.[1]}`, 'none', outcomeOf(reply));
+        turn.counts.add(`${prelude?.[0]}|${prelude?.[1]}`, 'none', outcomeOf(reply));
       const sent = casesOf(turn.prefix).map((one) => [one, path.commandsOf(one)] as const);
       const replies = await client.pipeline(sent.flatMap(([, commands]) => commands));
       for (const [one, { length }] of sent) path.expect(turn, one, replies.splice(0, length));
@@ -145,7 +145,7 @@ export const REDIS_SERVER: Workload = {
     for (const [name, hasDatabase, line] of [...serverCases(), ...INVALID]) {
       const database: Database = hasDatabase ? turn.database : 'none';
       const [reply] = await client.pipeline([line.split(' ')]);
-      turn.tally.add(name, database, outcomeOf(reply as RespFrame));
+      turn.counts.add(name, database, outcomeOf(reply as RespFrame));
       if (!CHANGES_CONNECTION.test(name)) continue;
       await client.close();
       client = await connect(turn);

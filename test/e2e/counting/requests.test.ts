@@ -18,10 +18,10 @@ import { RESP_PORT_FLAGS } from '../support/respPorts.js';
 import { keyOf, request, SecretFolder, usersFile } from '../support/security.js';
 import { RPC_PORT_FLAGS, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
+import { ExpectedCounts, type Turn, type Workload } from './expectedCounts.js';
 import { HTTP, CASES as HTTP_CASES, KEY_ROUTES } from './http.js';
 import { REDIS_KEYS, REDIS_PATHS, REDIS_SERVER } from './redis.js';
 import { GRPC, THRIFT } from './rpc.js';
-import { Tally, type Turn, type Workload } from './tally.js';
 import { WEBSOCKET, CASES as WEBSOCKET_CASES } from './webSocket.js';
 
 const ADMIN = keyOf('admin');
@@ -59,20 +59,20 @@ const scrape = async (server: TestServer, query = ''): Promise<string> =>
 const SERIES = ['protocol', 'command', 'database', 'outcome'];
 const UNTIMED = ['resp wait', 'resp auth', 'resp hello', 'websocket hello', 'thrift hello'];
 
-function expectCounted(tally: Tally, before: string, after: string): void {
+function expectCounted(counts: ExpectedCounts, before: string, after: string): void {
   const growthOf = (metric: string, labels?: string[]): Counts => {
     const earlier = sumsOf(before, metric, labels);
     const entries = Object.entries(sumsOf(after, metric, labels));
     const grown = entries.map(([name, sum]) => [name, sum - (earlier[name] ?? 0)] as const);
     return Object.fromEntries(grown.filter(([, growth]) => growth !== 0));
   };
-  expect(growthOf('orlop_requests_total', SERIES)).toEqual(tally.requests);
+  expect(growthOf('orlop_requests_total', SERIES)).toEqual(counts.requests);
   const lookups = ['hits', 'misses'].map((name) => growthOf(`orlop_${name}_total`)[''] ?? 0);
-  if (tally.hasExactLookups) expect(lookups).toEqual([tally.hits, tally.misses]);
+  if (counts.hasExactLookups) expect(lookups).toEqual([counts.hits, counts.misses]);
   // A request that fails before it runs need not be timed, and neither is a wait or a login.
   const timed = growthOf('orlop_request_duration_seconds_count', ['protocol', 'command']);
   const bounds = new Map<string, { least: number; most: number }>();
-  for (const [series, count] of Object.entries(tally.requests)) {
+  for (const [series, count] of Object.entries(counts.requests)) {
     const name = series.split(' ', 2).join(' ');
     const { least = 0, most = 0 } = bounds.get(name) ?? {};
     const mustBeTimed = /(hit|miss|ok)$/.test(series) && !UNTIMED.includes(name);
@@ -125,7 +125,7 @@ async function expectRoundCounted(round: Round, paths: readonly Workload[] = [])
   let turns = 0;
   const turnOf = (workload: Workload, server: TestServer): [Workload, Turn] => {
     const prefix = `${round.level}.${turns++}:`;
-    return [workload, { ...round, server, prefix, tally: new Tally(workload.protocol) }];
+    return [workload, { ...round, server, prefix, counts: new ExpectedCounts(workload.protocol) }];
   };
   const onAllNodes = (workload: Workload) => servers.map((server) => turnOf(workload, server));
   const phases = [
@@ -140,7 +140,11 @@ async function expectRoundCounted(round: Round, paths: readonly Workload[] = [])
   const after = await Promise.all(servers.map((server) => scrape(server)));
   for (const [n, server] of servers.entries()) {
     const own = phases.flat().filter(([, turn]) => turn.server === server);
-    expectCounted(Tally.sum(own.map(([, { tally }]) => tally)), `${before[n]}`, `${after[n]}`);
+    expectCounted(
+      ExpectedCounts.sum(own.map(([, { counts }]) => counts)),
+      `${before[n]}`,
+      `${after[n]}`,
+    );
   }
 }
 

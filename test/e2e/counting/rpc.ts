@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { type CacheClient, clientOn, thrift, types } from '../../support/thriftClient.js';
 import { GrpcClient, methodsOf, orlopStatusOf, type Response } from '../support/grpcClient.js';
-import { Keys, type Turn, type Workload } from './tally.js';
+import { Keys, type Turn, type Workload } from './expectedCounts.js';
 
 /** The command that each operation counts as, by its name in gRPC and in Thrift. */
 const COMMANDS: Readonly<Record<string, string>> = {
@@ -57,16 +57,16 @@ async function sendPipeline(client: GrpcClient, turn: Turn, keys: Keys): Promise
   stream.end();
   for await (const response of stream) {
     const name = operations[Number(response.id)] as string;
-    turn.tally.addStatus(commandOf(name), turn.database, statusOf(response[name]));
+    turn.counts.addStatus(commandOf(name), turn.database, statusOf(response[name]));
   }
 }
 
-async function sendScan(client: GrpcClient, { tally, database }: Turn): Promise<void> {
+async function sendScan(client: GrpcClient, { counts, database }: Turn): Promise<void> {
   try {
     for await (const _ of client.stream('Cache/Scan', { prefix: 'none', database }))
-      tally.addStatus('scan', database, 'OK');
+      counts.addStatus('scan', database, 'OK');
   } catch (error) {
-    tally.addStatus('scan', database, grpcFailure(error));
+    counts.addStatus('scan', database, grpcFailure(error));
   }
 }
 
@@ -81,7 +81,7 @@ async function sendCache(client: GrpcClient, turn: Turn, keys: Keys, method: str
     const statusesOf = (response: Response) => (response.responses ?? [response]).map(statusOf);
     const call = client.call(`Cache/${method}`, request);
     for (const status of await call.then(statusesOf, (error) => [grpcFailure(error)]))
-      turn.tally.addStatus(command, turn.database, status);
+      turn.counts.addStatus(command, turn.database, status);
   }
 }
 
@@ -90,7 +90,7 @@ async function sendStrong(client: GrpcClient, turn: Turn, key: string, method: s
   const request = grpcRequest(turn, key);
   const call = client.call(`Strong/${method}`, { ...request, on_success: [{ get: request }] });
   const status = await call.then(statusOf, grpcFailure);
-  turn.tally.addStatus(command === 'txn' ? command : `strong_${command}`, 'none', status);
+  turn.counts.addStatus(command === 'txn' ? command : `strong_${command}`, 'none', status);
 }
 
 export const GRPC: Workload = {
@@ -116,7 +116,7 @@ function thriftFailure(error: unknown): Result {
 }
 
 async function sendThrift(cache: CacheClient, turn: Turn, keys: Keys, method: string) {
-  const { database, tally } = turn;
+  const { database, counts } = turn;
   const command = commandOf(method.replace('_batch', ''));
   const level = types.Consistency[turn.level.toUpperCase() as keyof typeof types.Consistency];
   const requestOf = (name: string): unknown => {
@@ -132,7 +132,7 @@ async function sendThrift(cache: CacheClient, turn: Turn, keys: Keys, method: st
       : call?.(argument, level, database)
     )?.catch(thriftFailure);
     for (const result of [results].flat())
-      tally.addStatus(command, database, statusOf(result as Result));
+      counts.addStatus(command, database, statusOf(result as Result));
   }
 }
 
@@ -146,7 +146,7 @@ export const THRIFT: Workload = {
       .filter((name) => name.startsWith('send_'))
       .map((name) => name.replace('send_', ''));
     await cache.login({ token: turn.token });
-    turn.tally.add('hello', 'none', 'ok');
+    turn.counts.add('hello', 'none', 'ok');
     for (const method of methods)
       if (method !== 'login') await sendThrift(cache, turn, keys, method);
     socket.destroy();

@@ -8,7 +8,13 @@ import { transactionRequest } from '../../../src/protocol/transactionBuilder.js'
 import * as wire from '../../../src/protocol/wire.js';
 import { callRequest, outcomeOf } from '../../support/calls.js';
 import { type DecodedResponse, hello, RawSocket } from '../support/rawSocket.js';
-import { CLEARED_DATABASE, type Database, Keys, type Turn, type Workload } from './tally.js';
+import {
+  CLEARED_DATABASE,
+  type Database,
+  Keys,
+  type Turn,
+  type Workload,
+} from './expectedCounts.js';
 
 type Case = Partial<Request> & { readonly lookups?: readonly [hits: number, misses: number] };
 
@@ -85,8 +91,8 @@ function tallyResponse(turn: Turn, command: Command, request: Case, response: De
   const isErrorReply = name === 'call' && outcomeOf(response).startsWith('-');
   // A request without a key has no database either, and the node takes that for 0.
   const database = request.key === '' ? 0 : databaseOf(command, request, turn);
-  turn.tally.addStatus(counted, database, isErrorReply ? 'WRONG_TYPE' : status);
-  if (status === 'OK') turn.tally.addLookups(...(request.lookups ?? [0, 0]));
+  turn.counts.addStatus(counted, database, isErrorReply ? 'WRONG_TYPE' : status);
+  if (status === 'OK') turn.counts.addLookups(...(request.lookups ?? [0, 0]));
 }
 
 class Client {

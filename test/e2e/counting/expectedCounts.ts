@@ -16,7 +16,7 @@ export interface Turn {
   readonly database: number;
   /** Starts the names of its keys. */
   readonly prefix: string;
-  readonly tally: Tally;
+  readonly counts: ExpectedCounts;
 }
 
 export interface Workload {
@@ -32,7 +32,7 @@ export const CLEARED_DATABASE = 15;
 const RESULTS = /^(OK|NOT_FOUND|EXISTS|VERSION_MISMATCH)$/;
 const REFUSALS = /^(FORBIDDEN|RATE_LIMITED|TOO_LARGE|BUSY)$/;
 
-export class Tally {
+export class ExpectedCounts {
   /** By `protocol command database outcome`. */
   readonly requests: Record<string, number> = {};
   hits = 0;
@@ -45,9 +45,9 @@ export class Tally {
     this.#protocol = protocol;
   }
 
-  static sum(tallies: readonly Tally[]): Tally {
-    const sum = new Tally('');
-    for (const { requests, hits, misses, hasExactLookups } of tallies) {
+  static sum(expectedCounts: readonly ExpectedCounts[]): ExpectedCounts {
+    const sum = new ExpectedCounts('');
+    for (const { requests, hits, misses, hasExactLookups } of expectedCounts) {
       for (const [series, count] of Object.entries(requests))
         sum.requests[series] = (sum.requests[series] ?? 0) + count;
       sum.addLookups(hits, misses);
