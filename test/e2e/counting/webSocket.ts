@@ -84,7 +84,7 @@ function databaseOf({ opcode }: Command, request: Case, turn: Turn): Database {
   return usesDatabase(opcode) && !request.namespace ? turn.database : 'none';
 }
 
-function tallyResponse(turn: Turn, command: Command, request: Case, response: DecodedResponse) {
+function expectResponse(turn: Turn, command: Command, request: Case, response: DecodedResponse) {
   const { name, handler } = command;
   const counted = request.namespace && handler === 'core' ? `strong_${name}` : name;
   const status = statusName(response.status);
@@ -118,7 +118,7 @@ class Client {
       const [response] = (await this.#socket.take(1)) as [DecodedResponse];
       const entry = pending.get(response.id);
       pending.delete(response.id);
-      if (entry !== undefined) tallyResponse(turn, ...entry, response);
+      if (entry !== undefined) expectResponse(turn, ...entry, response);
     }
   }
 }
