@@ -381,7 +381,8 @@ it('a refused write changes nothing, and a scan lists only readable keys', async
   expect(values).toEqual(keys.map((key) => (isOwn(key) ? 'changed' : 'kept')));
   const listed = new Set<string>();
   for await (const key of shop.scan()) listed.add(key);
-  for (const key of [KEYS[0], SIBLING_KEYS[0], `${KEYS[0]}-http`]) listed.delete(key);
+  for (const key of [KEYS[0], SIBLING_KEYS[0], `${KEYS[0]}-http`, `${KEYS[0]}-set`])
+    listed.delete(key);
   expect(listed).toEqual(new Set(keys.filter(isOwn)));
   await Promise.all([admin.close(), shop.close()]);
 });
