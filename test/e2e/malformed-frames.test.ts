@@ -49,7 +49,7 @@ const REJECTED: readonly (readonly [string, number, number, number])[] = [
   ['a transaction in the cache', 8, 0x50, STATUS.UNSUPPORTED],
   ['an unknown consistency level', 9, 4, STATUS.UNSUPPORTED],
   ['an unknown namespace', 10, 2, STATUS.BAD_NAMESPACE],
-  ['a flag that is invalid for GET', 13, 0x20, STATUS.BAD_REQUEST],
+  ['a flag that is invalid for GET', 13, 0x08, STATUS.BAD_REQUEST],
   ['a reserved type', 18, 0xe0, STATUS.BAD_REQUEST],
   ['a non-zero reserved byte', 19, 1, STATUS.BAD_REQUEST],
 ];

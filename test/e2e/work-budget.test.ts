@@ -12,7 +12,8 @@ const GROUPS = ['string', 'hash', 'list', 'set', 'sorted-set'];
 /** Reading a value of this many elements exceeds the budget. */
 const ELEMENTS = 90_000;
 /** They need only the type or the expiry of a key that exists, and has no expiry. */
-const METADATA_ONLY = 'setnx msetnx touch type ttl pttl expiretime pexpiretime persist'.split(' ');
+const METADATA_ONLY =
+  'setnx msetnx touch type ttl pttl expiretime pexpiretime persist memory|usage'.split(' ');
 const LOOP = 'for i = 1, 1e6 do end';
 
 /** The server commands whose work depends on stored data, with arguments that exceed the budget. */
@@ -31,7 +32,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
     cluster|myid client|reply flushall flushdb wait`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
-    client|kill slowlog|reset config|set
+    client|kill slowlog|reset config|set config|resetstat
     cluster|nodes cluster|shards cluster|slots`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, each in a tick of its own': 'dbsize randomkey',
@@ -102,7 +103,7 @@ it('refuses every command that reads the data, and changes nothing', async () =>
 
 it('does not charge a command for a value that it does not use', async () => {
   for (const name of METADATA_ONLY) {
-    const words = name.endsWith('setnx') ? [name, 'list', 'v'] : [name, 'list'];
+    const words = name.endsWith('setnx') ? [name, 'list', 'v'] : [...name.split('|'), 'list'];
     const replies = await limited.pipeline([['MULTI'], words, ['EXEC']]);
     expect(replies.at(-1)?.raw, name).toMatch(/^\*1\r\n[+:]/);
   }
