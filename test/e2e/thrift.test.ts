@@ -114,7 +114,7 @@ describe.each(PROTOCOL_NAMES)('Thrift with the %s protocol', (protocol) => {
   it('refuses invalid arguments with the declared exception', async () => {
     const key = keyOf('invalid');
     const calls = [
-      cache.get(key, 3 as never),
+      cache.get(key, 4 as never),
       cache.put({ key, value: { ...value, encoding: 6 as never } }),
       cache.put({ key, value, ttl_ms: fromBigInt(-1n) }),
       cache.scan({ limit: 1001 }),

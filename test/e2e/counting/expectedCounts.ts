@@ -67,9 +67,9 @@ export class ExpectedCounts {
     this.misses += misses;
   }
 
-  /** For a response with the name of a native status. */
-  addStatus(command: string, database: Database, status: string): void {
-    const isLookup = /^(get|strong_get|elements)$/.test(command);
+  /** For a response with the name of a native status. An inspection is no hit or miss. */
+  addStatus(command: string, database: Database, status: string, isInspection = false): void {
+    const isLookup = !isInspection && /^(get|strong_get|elements)$/.test(command);
     if (isLookup && status === 'OK') this.add(command, database, 'hit');
     else if (isLookup && status === 'NOT_FOUND') this.add(command, database, 'miss');
     else if (RESULTS.test(status)) this.add(command, database, 'ok');

@@ -17,7 +17,7 @@ interface Body {
 
 /** The Redis commands of `runCommands` are counted as such: see `test/e2e/prompt.test.ts`. */
 export const KEY_ROUTES = HTTP_ROUTES.filter(
-  ({ id, access }) => id !== 'runCommands' && (access === 'keys' || id === 'scanKeys'),
+  ({ id, access }) => id !== 'runCommands' && (access === 'keys' || /^(scan|count)Keys$/.test(id)),
 );
 
 const onEach = (keys: Keys, rest: Case = {}): Case[] =>
@@ -34,6 +34,12 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   touchKey: (keys) => onEach(keys, { query: 'ttl=1m' }),
   getKeyMeta: onEach,
   getCollection: onEach,
+  editCollection: (keys) =>
+    [keys.absent(), keys.value()].map((key) => ({
+      key,
+      body: { type: 'set', put: { value: 'a' } },
+    })),
+  countKeys: () => [{ query: 'prefix=none' }],
   scanKeys: () => [{ query: 'prefix=none' }],
   increment: (keys) => onEach(keys, { body: {} }),
   batchGet: (keys) => batchOf(keys.ofEachKind()),
@@ -76,7 +82,7 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
   // Each operation of a batch that runs is a request.
   const batch = route.path.startsWith('/v1/batch/') ? results : undefined;
   for (const result of batch ?? [{ code: siblings?.length === 0 ? 'NOT_FOUND' : code }])
-    turn.counts.addStatus(command, database, result.code);
+    turn.counts.addStatus(command, database, result.code, route.id === 'getKeyMeta');
 }
 
 export const HTTP: Workload = {
