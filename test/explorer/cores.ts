@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
+import { byTier } from '../support/tier.js';
 import { instrument } from './instrument.js';
 
 const modules = new Map<CoreBuild, WebAssembly.Module>();
@@ -15,7 +16,9 @@ export function coreText(build: CoreBuild): string {
 export function instrumentedCore(build: CoreBuild): WebAssembly.Module {
   const known = modules.get(build);
   if (known !== undefined) return known;
-  const module = new WebAssembly.Module(instrument(coreText(build)));
+  // CI runs too few schedules on the debug build to repay the time that optimizing takes.
+  const optimized = byTier<CoreBuild[]>({ ci: ['release'], nightly: ['release', 'debug'] });
+  const module = new WebAssembly.Module(instrument(coreText(build), optimized.includes(build)));
   modules.set(build, module);
   return module;
 }

@@ -23,7 +23,8 @@ const TORN_SWAP = `(func $torn (param $at i32) (param $old i64) (param $new i64)
 
 function tornCore(): WebAssembly.Module {
   const text = coreText('release').replace(SWAP, (_, at = 0) => `i32.const ${at} call $torn`);
-  return new WebAssembly.Module(instrument(text.replace(/\)\s*$/, () => `${TORN_SWAP}\n)`)));
+  const mutated = text.replace(/\)\s*$/, () => `${TORN_SWAP}\n)`);
+  return new WebAssembly.Module(instrument(mutated, false));
 }
 
 function failureOf(search: () => void): Failure | undefined {
