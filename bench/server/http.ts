@@ -89,6 +89,8 @@ async function run(method: Method, target: Target, settings: Settings): Promise<
 
 /** Benchmarks a preloaded node, prints the table and returns the rows. */
 export async function benchHttp(target: Target, settings: Settings): Promise<Row[]> {
+  // The preload warms up only the WebSocket path.
+  for (const method of ['GET', 'PUT'] as const) await run(method, target, settings);
   const rows = [await run('GET', target, settings), await run('PUT', target, settings)];
   const head = ['scenario', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU', 'driver'];
   const lines = rows.map((row) => [
