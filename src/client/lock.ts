@@ -40,8 +40,7 @@ import {
 import type { Request } from '../protocol/request.js';
 import { checkKey, parseTtl } from '../protocol/requestBuilders.js';
 import { FIRST_ERROR, STATUS } from '../protocol/status.js';
-import { LEVEL_DEFAULT } from '../protocol/wire.js';
-import type { CallPolicy } from './call.js';
+import { IDEMPOTENT } from './call.js';
 import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
@@ -84,7 +83,6 @@ const ABORT_SHARE = 0.9;
 const RENEW_SHARE = 1 / 3;
 const BACKOFF_MS = { min: 10, max: 250 };
 const RETRY_MS = 50;
-const POLICY: CallPolicy = { level: LEVEL_DEFAULT, idempotent: true };
 
 const TRANSIENT_ERRORS = [
   UnavailableError,
@@ -131,7 +129,7 @@ class Lease {
   }
 
   #send(request: Request): Promise<LockResult> {
-    return this.deps.control.submit(request, readResult, POLICY, this.timeoutMs);
+    return this.deps.control.submit(request, readResult, IDEMPOTENT, this.timeoutMs);
   }
 
   request(options: LockRequestOptions): Promise<LockResult> {

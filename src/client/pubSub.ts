@@ -19,13 +19,8 @@ import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
 import type { Decode } from '../protocol/value.js';
 import { encodeValue, encodingOf } from '../protocol/value.js';
-import {
-  FLAG_PATTERN,
-  LEVEL_DEFAULT,
-  OP_PUBLISH,
-  OP_SUBSCRIBE,
-  OP_UNSUBSCRIBE,
-} from '../protocol/wire.js';
+import { FLAG_PATTERN, OP_PUBLISH, OP_SUBSCRIBE, OP_UNSUBSCRIBE } from '../protocol/wire.js';
+import { AT_MOST_ONCE, IDEMPOTENT } from './call.js';
 import { type ConnectionObserver, Dispatcher } from './dispatcher.js';
 import type { ClientEvent } from './events.js';
 import type { ExpectedIdentity } from './nodeIdentity.js';
@@ -132,7 +127,7 @@ export class PubSubConnection implements ConnectionObserver {
 
   /** A PUBLISH that may have run is never sent again. */
   submit<T>(request: Request, read: ReadResult<T>, timeoutMs: number): Promise<T> {
-    const policy = { level: LEVEL_DEFAULT, idempotent: request.opcode !== OP_PUBLISH };
+    const policy = request.opcode === OP_PUBLISH ? AT_MOST_ONCE : IDEMPOTENT;
     const nowMs = this.#runtime.clock.monotonicMs();
     return submitRequest(this.#dispatcher, request, read, policy, nowMs, timeoutMs);
   }

@@ -1,4 +1,5 @@
 /** The client API of the strong keyspace, whose operations are linearizable. */
+import { rejectOnThrow } from '../base/promises.js';
 import type {
   Absent,
   Counter,
@@ -191,7 +192,7 @@ export class StrongClient<V = unknown> {
     options: StrongCallOptions | undefined,
     isIdempotent = false,
   ): Promise<T> {
-    try {
+    return rejectOnThrow(() => {
       const request = build();
       const { level, retryWrites } = (options ?? {}) as CallOptions;
       if (level !== undefined || retryWrites !== undefined)
@@ -202,8 +203,6 @@ export class StrongClient<V = unknown> {
         );
       request.namespace = NAMESPACE_STRONG;
       return this.#submit(request, read, options, isIdempotent);
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    });
   }
 }
