@@ -15,7 +15,7 @@ import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
 import { has, opcode, requestId } from "./request";
-import { clearSummary } from "./summary";
+import { clearSummary } from "./messageSummary";
 
 export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;

@@ -44,7 +44,7 @@ import {
   closeMessage, currentMessage, openOutbox, outboxFull, requestClose, respondMalformed,
   setConnection, takeStatus,
 } from "../commands/response";
-import { isSummarized, summarize, summarizeMiss } from "../commands/summary";
+import { isSummarized, summarize, summarizeMiss } from "../commands/messageSummary";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
 } from "./batch";

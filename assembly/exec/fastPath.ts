@@ -44,7 +44,7 @@ import {
 import {
   currentMessage, outboxFull, respondTo, respondValue, respondWrite, setConnection,
 } from "../commands/response";
-import { summarize, summarizeMiss } from "../commands/summary";
+import { summarize, summarizeMiss } from "../commands/messageSummary";
 import { WRITTEN, abortWrite, checkFits, prepare, publish } from "../commands/write";
 import {
   BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH,

@@ -21,7 +21,7 @@ import type { WasmMemory } from './wasm.js';
 /** The core's NO_MEMORY, as a result of `checkQuotaAt`. */
 const QUOTA_WAIT = 2;
 
-/** The requests behind a message, as far as the core has counted them: see `summary.ts` there. */
+/** The requests behind a message, as far as the core has counted them (`messageSummary.ts`). */
 export class MessageSummary {
   requestBytes = 0;
   /** A bit for the database of each. */

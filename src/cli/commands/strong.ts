@@ -17,7 +17,7 @@ import { define as defineDel } from './del.js';
 import { define as defineGet } from './get.js';
 import { define as defineIncr } from './incr.js';
 import { define as defineSet } from './set.js';
-import { defineLists } from './strongLists.js';
+import { defineLists } from './strongScan.js';
 import { define as defineTouch } from './touch.js';
 
 interface TxnFlags extends ConnectionFlags {

@@ -12,7 +12,7 @@ import { Chart } from './chart.tsx';
 import { CHARTS } from './chartSpecs.js';
 import { type History, mergeHistory, pointsOf, WINDOW_MS } from './history.js';
 import { HitRatioCurvePanel } from './hitRatioCurve.tsx';
-import { Summary } from './summary.tsx';
+import { Summary } from './summaryTiles.tsx';
 
 const HISTORY_PATH = '/v1/diagnostics/history';
 const POLL_MS = 3000;

@@ -76,7 +76,7 @@ import {
   statusReply,
 } from './replies.js';
 import { parseContextParameter, siblingsReply } from './siblings.js';
-import { STRONG_LIST_PARAMETERS, StrongList } from './strongLists.js';
+import { STRONG_LIST_PARAMETERS, StrongList } from './strongScan.js';
 
 /** Leaves room for base64, escapes and white space. */
 const MAX_TXN_BODY_BYTES = 4 * MAX_STRONG_REQUEST_BYTES;
