@@ -9,7 +9,7 @@ import type { NodeStats } from './nodeStats.js';
 import type { CatchUpReport } from './resp/messages.js';
 import type { ScanSource } from './resp/numericScan.js';
 
-interface PeerMethods {
+export interface PeerMethods {
   stats: { args: null; result: NodeStats };
   curve: { args: null; result: HitRatioCurve };
   /** See `packFamilies`. */

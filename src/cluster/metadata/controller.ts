@@ -90,7 +90,7 @@ const POLL_EVERY_TICKS = 5;
 const WARN_AFTER_TICKS = 10;
 const WARN_EVERY_TICKS = 300;
 
-function encodeAnnouncement(topology: Topology): Uint8Array {
+export function encodeAnnouncement(topology: Topology): Uint8Array {
   const writer = new FieldWriter();
   writer.hex64(topology.cluster);
   writer.hex64(topologyDigest(topology));
@@ -112,7 +112,9 @@ function peersOf(gossip: Gossip): string[] {
 }
 
 /** Returns undefined for malformed input. */
-function decodeAnnouncement(bytes: Uint8Array): { cluster: string; digest: string } | undefined {
+export function decodeAnnouncement(
+  bytes: Uint8Array,
+): { cluster: string; digest: string } | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(bytes);
     const announcement = { cluster: reader.hex64(), digest: reader.hex64() };

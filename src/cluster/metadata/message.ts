@@ -48,7 +48,16 @@ export type Message =
       readonly dissolved: boolean;
     };
 
-const KINDS = ['prepare', 'accept', 'promised', 'accepted', 'refused', 'learned', 'fetch', 'join'];
+export const KINDS = [
+  'prepare',
+  'accept',
+  'promised',
+  'accepted',
+  'refused',
+  'learned',
+  'fetch',
+  'join',
+];
 
 function writeInstanceId(writer: FieldWriter, { group, version }: PaxosInstanceId): void {
   writer.hex64(group);

@@ -75,7 +75,12 @@ const RPC_TIMEOUT_MS = 500;
 const RETRY_DELAY_TICKS = 20;
 const NO_CLUSTER = '0'.repeat(16);
 
-function encode({ cluster, version, delivered, caughtUpEpoch }: SyncStatus): Uint8Array {
+export function encodeSyncStatus({
+  cluster,
+  version,
+  delivered,
+  caughtUpEpoch,
+}: SyncStatus): Uint8Array {
   const writer = new FieldWriter();
   writer.hex64(cluster);
   writer.count(version);
@@ -84,7 +89,7 @@ function encode({ cluster, version, delivered, caughtUpEpoch }: SyncStatus): Uin
   return writer.toBytes();
 }
 
-function decode(body: Uint8Array): SyncStatus | undefined {
+export function decodeSyncStatus(body: Uint8Array): SyncStatus | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(body);
     const [cluster, version] = [reader.hex64(), reader.count()];
@@ -131,8 +136,8 @@ export class Failover {
   constructor(deps: FailoverDeps) {
     this.#deps = deps;
     deps.rpc.serve(deps.topic, (from, body, reply) => {
-      const request = decode(body);
-      if (request !== undefined) reply(encode(this.#statusFor(from, request)));
+      const request = decodeSyncStatus(body);
+      if (request !== undefined) reply(encodeSyncStatus(this.#statusFor(from, request)));
     });
     const hasWork = (): boolean => this.#hasWork();
     this.#timer = new ConditionalTimer(deps.timers, TICK_MS, hasWork, () => this.#tick());
@@ -216,10 +221,10 @@ export class Failover {
     this.#polling.add(id);
     const { rpc, topic, view } = this.#deps;
     const cluster = view.topology?.cluster ?? NO_CLUSTER;
-    const request = encode({ cluster, version, delivered: false, caughtUpEpoch: 0 });
+    const request = encodeSyncStatus({ cluster, version, delivered: false, caughtUpEpoch: 0 });
     rpc.request(id, topic, request, RPC_TIMEOUT_MS, (response) => {
       this.#polling.delete(id);
-      const status = response && decode(response);
+      const status = response && decodeSyncStatus(response);
       if (status?.cluster !== cluster) return;
       this.#statuses.set(id, status);
       const { topology } = this.#deps.view;

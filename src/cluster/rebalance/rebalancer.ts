@@ -76,7 +76,7 @@ export interface MigrationReport extends MigrationProgress {
   readonly recovering: boolean;
 }
 
-function encodeReport(report: MigrationReport): Uint8Array {
+export function encodeReport(report: MigrationReport): Uint8Array {
   const writer = new FieldWriter();
   writer.hex64(report.bootId);
   writer.hex64(report.cluster);
@@ -87,7 +87,7 @@ function encodeReport(report: MigrationReport): Uint8Array {
   return writer.toBytes();
 }
 
-function decodeReport(body: Uint8Array): MigrationReport | undefined {
+export function decodeReport(body: Uint8Array): MigrationReport | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(body);
     const [bootId, cluster] = [reader.hex64(), reader.hex64()];

@@ -54,7 +54,7 @@ export interface RepairResponse {
 const PARENTS_MAX = 1024;
 export const LIST_LEAVES_MAX = 16_384;
 
-const KINDS = [
+export const KINDS = [
   'begin',
   'digests',
   'list',
@@ -64,7 +64,7 @@ const KINDS = [
   'clearVersion',
   'replicaState',
 ] as const;
-const RESPONSES = ['rejected', 'pending', 'ok', 'tooMany'] as const;
+export const RESPONSES = ['rejected', 'pending', 'ok', 'tooMany'] as const;
 const DEPTHS: readonly Depth[] = ['groups', 'slots', 'leaves'];
 const EMPTY = new Uint8Array(0);
 

@@ -34,7 +34,7 @@ export const HANDSHAKE = {
 const HANDSHAKE_VERSION = 1;
 
 const MAGIC = Uint8Array.of(0x4f, 0x52, 0x4c, 0xff);
-const KINDS = { init: 1, reply: 2, keySwitch: 3 } as const;
+export const KINDS = { init: 1, reply: 2, keySwitch: 3 } as const;
 const HEADER_BYTES = 8;
 const SIZES = {
   init: HANDSHAKE.nonce + NONCE_BYTES,

@@ -108,7 +108,7 @@ const LAYOUTS: { readonly [T in Message['type']]: Layout<Omit<MessageOf<T>, 'typ
   timeoutNow: {},
 };
 
-const TYPES = Object.keys(LAYOUTS) as Message['type'][];
+export const TYPES = Object.keys(LAYOUTS) as Message['type'][];
 const MESSAGES = TYPES.map((type) => struct({ term: count, ...LAYOUTS[type] } as Layout<Message>));
 
 export function writeMessage(writer: FieldWriter, message: Message): void {

@@ -10,7 +10,7 @@ import { logPath } from '../../../../src/persistence/disk/fileNames.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { BufferGrowth } from '../support/bufferGrowth.js';
 import { fileOf, newFolder, putRecord } from '../support/files.js';
-import { GOLDEN_ITEMS, GOLDEN_KEYS, makeGoldenBackup } from '../support/golden.js';
+import { GOLDEN_ITEMS, GOLDEN_KEYS, makeGoldenBackup } from '../support/goldenLogs.js';
 
 const FILE = 'test/unit/persistence/backup/backup.test.ts';
 

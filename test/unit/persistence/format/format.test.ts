@@ -1,6 +1,4 @@
-import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { BackupReader } from '../../../../src/persistence/backup/backupReader.js';
 import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
 import {
   type Device,
@@ -31,7 +29,6 @@ import {
 import {
   encodeRecord,
   KIND,
-  type LogRecord,
   RECORD_HEADER_BYTES,
   RecordCursor,
 } from '../../../../src/persistence/format/record.js';
@@ -40,15 +37,9 @@ import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
 import { type RecordLookup, RecordReader } from '../../../../src/persistence/tier/recordReader.js';
 import { instantiateCore } from '../../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../../src/store/wasm.js';
+import { goldenPath } from '../../formats/support/golden.js';
 import { fileOf, headerOf, newFolder, putRecord, START_MS, versionAt } from '../support/files.js';
-import {
-  GOLDEN_ITEMS,
-  GOLDEN_KEYS,
-  goldenPath,
-  makeGolden,
-  makeGoldenBackup,
-  makeGoldenCompacted,
-} from '../support/golden.js';
+import { GOLDEN_KEYS } from '../support/goldenLogs.js';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -258,17 +249,11 @@ const [ORDINARY, COMPACTED] = [
 ];
 
 test.each([
-  ['format-1', systemDevice, makeGolden, ORDINARY],
-  ['format-1-encrypted', encrypted, makeGolden, ORDINARY],
-  ['format-1-compacted', systemDevice, makeGoldenCompacted, COMPACTED],
-  ['format-1-compacted-encrypted', encrypted, makeGoldenCompacted, COMPACTED],
-] as const)('writes and reads the golden files of %s', async (...row) => {
-  const [golden, device, make, found] = row;
-  const folder = newFolder();
-  for (const name of make(folder, device)) {
-    const bytes = readFileSync(goldenPath(`${golden}/${name}`));
-    expect(hex(readFileSync(`${folder}/${name}`))).toBe(hex(bytes));
-  }
+  ['format-1', systemDevice, ORDINARY],
+  ['format-1-encrypted', encrypted, ORDINARY],
+  ['format-1-compacted', systemDevice, COMPACTED],
+  ['format-1-compacted-encrypted', encrypted, COMPACTED],
+] as const)('inspects the golden files of %s', (golden, device, found) => {
   const { files } = inspectFolder(device, goldenPath(golden));
   const seen = files.map(({ condition, footer }) => [condition, footer.puts, footer.clears]);
   expect(seen).toEqual(found);
@@ -303,27 +288,4 @@ test.each([
   const wanted = numbers.map((n, at) => textOf(putRecord(n, lengths[at]).value));
   expect(values).toEqual(wanted);
   reader.close();
-});
-
-test.each([
-  ['format-1-backup.orlop', NO_KEYS],
-  ['format-1-backup-encrypted.orlop', GOLDEN_KEYS],
-] as const)('writes and reads the golden backup %s', (golden, keys) => {
-  const bytes = readFileSync(goldenPath(golden));
-  expect(hex(makeGoldenBackup(keys))).toBe(hex(bytes));
-  const found: LogRecord[] = [];
-  const reader = new BackupReader(
-    1 << 20,
-    (cursor) => {
-      const { kind, encoding, expiryMs } = cursor;
-      const [key, value] = [cursor.key().slice(), cursor.value().slice()].map((part) => hex(part));
-      found.push({ kind, encoding, expiryMs, version: cursor.version(), key, value } as never);
-    },
-    keys,
-  );
-  reader.push(bytes);
-  reader.finish();
-  expect(found).toEqual(
-    GOLDEN_ITEMS.map((item) => ({ ...item, key: hex(item.key), value: hex(item.value) })),
-  );
 });

@@ -29,7 +29,7 @@ import { replayLine, seed } from '../../../support/seed.js';
 import { byTier, SLOW } from '../../../support/tier.js';
 import { encodeFrame, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { fileOf, headerOf, newFolder } from '../support/files.js';
-import { GOLDEN_KEYS } from '../support/golden.js';
+import { GOLDEN_KEYS } from '../support/goldenLogs.js';
 import { inlineCompactor, inlineJobs } from '../support/inlineCompactor.js';
 import { LogRig, type LogRigOptions } from '../support/logRig.js';
 import { type RecoverOptions, recoverUnlocked } from '../support/recoveryRig.js';

@@ -1,12 +1,7 @@
-/**
- * Deterministic logs and backups. The `golden` folder holds their bytes as written when format 1
- * was defined. Code that cannot read them, or writes different bytes, has changed the format.
- */
-import { fileURLToPath } from 'node:url';
+/** The deterministic logs and backups whose bytes are in `test/unit/formats/golden`. */
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
 import { type Device, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
-import { logFileName, MANIFEST } from '../../../../src/persistence/disk/fileNames.js';
 import { replaceManifest } from '../../../../src/persistence/format/manifest.js';
 import type { LogRecord } from '../../../../src/persistence/format/record.js';
 import { EDIT_PUT, TYPE_SET } from '../../../../src/protocol/wire.js';
@@ -40,19 +35,24 @@ const EDIT: LogRecord = {
 
 const BLOCKS = [[putRecord(1), putRecord(2, 100), putRecord(3)], [putRecord(4, 7)]];
 
+/** The blocks of each log file, by its number. */
+export const GOLDEN_BLOCKS = {
+  1: BLOCKS,
+  2: [SPECIAL, [putRecord(7000), EDIT]],
+  5: BLOCKS,
+  8: [[clearAt(START_MS + 4000), putRecord(5001, 300)], [putRecord(5002, 1000)]],
+  9: [SPECIAL],
+};
+
 export const GOLDEN_KEY = Uint8Array.from({ length: 32 }, (_, index) => index * 5 + 1);
 export const GOLDEN_KEYS = new DataKeys([GOLDEN_KEY]);
 
-export function goldenPath(name: string): string {
-  return fileURLToPath(new URL(`../golden/${name}`, import.meta.url));
-}
-
-/** Writes a log with one finished and one unfinished file. Returns the file names. */
-export function makeGolden(folder: string, device: Device = systemDevice): string[] {
-  const ended = fileOf(folder, 1, BLOCKS, device);
+/** Writes a log with one finished and one unfinished file. */
+export function makeGolden(folder: string, device: Device = systemDevice): void {
+  const ended = fileOf(folder, 1, GOLDEN_BLOCKS[1], device);
   ended.finish();
   ended.close();
-  const open = fileOf(folder, 2, [SPECIAL, [putRecord(7000), EDIT]], device);
+  const open = fileOf(folder, 2, GOLDEN_BLOCKS[2], device);
   open.sync();
   open.close();
   const { node } = headerOf(1);
@@ -62,29 +62,26 @@ export function makeGolden(folder: string, device: Device = systemDevice): strin
     floor: 0n,
     files: [{ number: 1 }, { number: 2 }],
   });
-  return [MANIFEST, logFileName(1), logFileName(2)];
 }
 
 /**
  * Writes a log as after a crash, a restart and a compaction: a file without a footer whose end is
  * in the manifest, a compacted file, and the active file.
  */
-export function makeGoldenCompacted(folder: string, device: Device = systemDevice): string[] {
-  const torn = fileOf(folder, 5, BLOCKS, device);
+export function makeGoldenCompacted(folder: string, device: Device = systemDevice): void {
+  const torn = fileOf(folder, 5, GOLDEN_BLOCKS[5], device);
   const [end, footer] = [torn.length, torn.footer];
   torn.close();
-  const kept = [[clearAt(START_MS + 4000), putRecord(5001, 300)], [putRecord(5002, 1000)]];
-  const compacted = fileOf(folder, 8, kept, device, 'compacted');
+  const compacted = fileOf(folder, 8, GOLDEN_BLOCKS[8], device, 'compacted');
   compacted.finish();
   compacted.close();
-  fileOf(folder, 9, [SPECIAL], device).close();
+  fileOf(folder, 9, GOLDEN_BLOCKS[9], device).close();
   replaceManifest(systemDevice, folder, {
     node: headerOf(1).node,
     next: 10,
     floor: versionAt(START_MS + 4500),
     files: [{ number: 5, end, footer }, { number: 8 }, { number: 9 }],
   });
-  return [MANIFEST, logFileName(5), logFileName(8), logFileName(9)];
 }
 
 export const GOLDEN_ITEMS: readonly LogRecord[] = [

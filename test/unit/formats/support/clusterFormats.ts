@@ -1,0 +1,181 @@
+/** The topology, and the binary bodies of the RPC between nodes. */
+import { slotOf } from '../../../../src/base/slot.js';
+import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
+import {
+  decodeAnnouncement,
+  encodeAnnouncement,
+} from '../../../../src/cluster/metadata/controller.js';
+import * as metadata from '../../../../src/cluster/metadata/message.js';
+import { decodeSyncStatus, encodeSyncStatus } from '../../../../src/cluster/rebalance/failover.js';
+import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/rebalancer.js';
+import { HashTree } from '../../../../src/cluster/repair/hashTree.js';
+import * as repair from '../../../../src/cluster/repair/repairMessage.js';
+import {
+  decodeTopology,
+  encodeTopology,
+  topologyDigest,
+} from '../../../../src/topology/topologyCodec.js';
+import {
+  BOOT_A,
+  BOOT_B,
+  bytesOf,
+  CLUSTER,
+  KEY,
+  MEMBER_A,
+  MEMBER_B,
+  TOPOLOGY,
+  VERSION,
+} from './fixtures.js';
+import { type Format, sample, samples } from './golden.js';
+
+const FIRST_RANGE = { id: 0, from: bytesOf('') };
+
+const instance = { group: CLUSTER, version: 8 };
+const ballot = { round: 3, id: 'a', instanceId: BOOT_A };
+const otherBallot = { round: 2, id: 'b', instanceId: BOOT_B };
+const value = encodeTopology({ ...TOPOLOGY, version: 8 });
+
+const STATUS = { id: 'a', bootId: BOOT_A, rank: 5, view: BOOT_B, settings: '--replicas 3' };
+const PROGRESS = {
+  bootId: BOOT_A,
+  cluster: CLUSTER,
+  version: 7,
+  total: 90,
+  done: 40,
+  stuck: 2,
+  bytes: 2 ** 33,
+  items: 1234,
+};
+
+/** Replicas compare digests, so the hash function is a part of the format. */
+function digestsOfSlot(): Uint32Array {
+  const [tree, slot] = [new HashTree(0x1234_5678), slotOf(KEY)];
+  tree.add(slot, KEY, 0, KEY.length, 5, 6, 7);
+  return tree.children('leaves', slot);
+}
+
+const NO_BODY = bytesOf('');
+const writeResponse = ({ kind, body }: repair.RepairResponse) =>
+  repair.encodeRepairResponse(kind, body);
+
+export const CLUSTER_FORMATS: readonly Format[] = [
+  {
+    name: 'topology',
+    samples: {
+      ...samples(encodeTopology, decodeTopology, {
+        'one member': TOPOLOGY,
+        'lost copies and shards': {
+          ...TOPOLOGY,
+          strategy: 'primary-replica',
+          lostCopies: 1,
+          shards: [BOOT_A, BOOT_B].map((founder, n) => ({ generation: 1000 + n, founder })),
+        },
+        'a migration of ranges': {
+          ...TOPOLOGY,
+          strategy: 'chain',
+          partitioner: 'range',
+          target: {
+            members: [MEMBER_A, MEMBER_B],
+            replicas: 2,
+            ranges: [FIRST_RANGE, { id: 4, from: KEY }],
+          },
+          previous: { members: [MEMBER_A], replicas: 1, ranges: [FIRST_RANGE] },
+        },
+      }),
+      'its announcement by gossip': {
+        write: () => encodeAnnouncement(TOPOLOGY),
+        read: decodeAnnouncement,
+        meaning: { cluster: CLUSTER, digest: topologyDigest(TOPOLOGY) },
+      },
+    },
+  },
+  {
+    name: 'metadata-messages',
+    kinds: metadata.KINDS,
+    samples: samples(metadata.encodeMessage, metadata.decodeMessage, {
+      prepare: { kind: 'request', instance, request: { kind: 'prepare', ballot } },
+      accept: { kind: 'request', instance, request: { kind: 'accept', ballot, value } },
+      promised: {
+        kind: 'response',
+        instance,
+        member: MEMBER_B,
+        response: { kind: 'promised', ballot },
+      },
+      'promised: with an accepted value': {
+        kind: 'response',
+        instance,
+        member: MEMBER_A,
+        response: { kind: 'promised', ballot, accepted: { ballot: otherBallot, value } },
+      },
+      accepted: { kind: 'response', instance, response: { kind: 'accepted', ballot } },
+      refused: {
+        kind: 'response',
+        instance,
+        response: { kind: 'refused', ballot: otherBallot, promised: ballot },
+      },
+      learned: { kind: 'learned', topology: TOPOLOGY },
+      fetch: { kind: 'fetch', cluster: CLUSTER, version: 7 },
+      join: { kind: 'join', member: MEMBER_B, cluster: CLUSTER, dissolved: true },
+    }),
+  },
+  {
+    name: 'bootstrap-status',
+    samples: samples(encodeStatus, decodeStatus, {
+      'a member': { ...STATUS, cluster: CLUSTER, hasSeeds: false, listsAllMembers: true },
+      'a new node': { ...STATUS, cluster: undefined, hasSeeds: true, listsAllMembers: false },
+    }),
+  },
+  {
+    name: 'rebalance-messages',
+    samples: {
+      ...samples(encodeReport, decodeReport, {
+        'a complete migration': { ...PROGRESS, complete: true, recovering: false },
+        'a recovering node': { ...PROGRESS, complete: false, recovering: true },
+      }),
+      'failover status': sample(encodeSyncStatus, decodeSyncStatus, {
+        cluster: CLUSTER,
+        version: 7,
+        delivered: true,
+        caughtUpEpoch: 6,
+      }),
+    },
+  },
+  {
+    name: 'repair-requests',
+    kinds: repair.KINDS,
+    samples: samples(repair.encodeRepairRequest, repair.decodeRepairRequest, {
+      begin: { kind: 'begin', cluster: CLUSTER, topologyVersion: 7, seed: 0x1234_5678 },
+      'digests: groups': { kind: 'digests', treeId: 3, depth: 'groups', parents: [0] },
+      'digests: slots': { kind: 'digests', treeId: 3, depth: 'slots', parents: [1, 127] },
+      'digests: leaves': { kind: 'digests', treeId: 3, depth: 'leaves', parents: [16_383] },
+      list: { kind: 'list', treeId: 3, leaves: [2, 200_000] },
+      page: { kind: 'page', treeId: 3, from: 500 },
+      repair: { kind: 'repair' },
+      deletionHorizon: { kind: 'deletionHorizon' },
+      clearVersion: { kind: 'clearVersion' },
+      replicaState: { kind: 'replicaState' },
+    }),
+  },
+  {
+    name: 'repair-responses',
+    kinds: repair.RESPONSES,
+    samples: {
+      ...samples(writeResponse, repair.decodeRepairResponse, {
+        rejected: { kind: 'rejected', body: NO_BODY },
+        pending: { kind: 'pending', body: NO_BODY },
+        ok: { kind: 'ok', body: bytesOf('body') },
+        tooMany: { kind: 'tooMany', body: NO_BODY },
+      }),
+      'a body of one number': sample(repair.encodeU64, repair.decodeU64, VERSION),
+      'a body of digests': {
+        write: () => repair.encodeWords([digestsOfSlot()]),
+        read: (bytes) =>
+          repair
+            .decodeWords(bytes)
+            .filter((_, at) => at % 3 === 0)
+            .reduce((sum, keys) => sum + keys),
+        meaning: 1,
+      },
+    },
+  },
+];

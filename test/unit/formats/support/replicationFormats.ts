@@ -1,0 +1,134 @@
+/** The writes and reads between replicas, which a real core produces and consumes. */
+import {
+  decodeReplicaResponse,
+  mergeRequest,
+  quorumPeekRequest,
+  type ReplicaResponse,
+} from '../../../../src/cluster/replication/replicaRequests.js';
+import { encodeReplicatedWrite } from '../../../../src/cluster/replication/replicatedWrite.js';
+import {
+  decodeElementsResult,
+  encodeOperations,
+  encodeQuery,
+} from '../../../../src/protocol/elements.js';
+import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
+import { type Request, requestFrame } from '../../../../src/protocol/request.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import * as wire from '../../../../src/protocol/wire.js';
+import { pack, TINY_TREES } from '../../../support/collections.js';
+import { MIB, Rig, START_MS } from '../../../support/rig.js';
+import { bytesOf, KEY, responseIn, VERSION } from './fixtures.js';
+import type { Format, Sample } from './golden.js';
+
+const EXPIRY_MS = START_MS + 60_000;
+const SET = { key: 'set', encoding: wire.TYPE_SET };
+const MEMBERS = Array.from({ length: 20 }, (_, n) => ({ member: bytesOf(`member ${n}`) }));
+
+const frameOf = (opcode: number, fields: Partial<Request> = {}): Uint8Array =>
+  requestFrame({ id: 1, opcode, ...fields });
+
+function respond(rig: Rig, frame: Uint8Array): Uint8Array {
+  return Buffer.concat(rig.send(frame).map(({ bytes }) => bytes));
+}
+
+/** A replica with a string, and a set that is large enough for edit records. */
+function replica(): Rig {
+  const rig = new Rig({ feedBytes: 4 * MIB, treeShape: TINY_TREES });
+  rig.nowMs = START_MS + 10;
+  const flags = wire.FLAG_VERSION | wire.FLAG_EXPIRY;
+  const item = { flags, version: VERSION, expiryMs: EXPIRY_MS };
+  rig.send(frameOf(wire.OP_MERGE, { ...item, key: KEY, value: 'old', encoding: 1 }));
+  rig.send(frameOf(wire.OP_MERGE, { ...item, ...SET, value: pack(wire.TYPE_SET, MEMBERS) }));
+  return rig;
+}
+
+/** The value of the string, and the size of the set. */
+function contentsOf(rig: Rig): unknown {
+  const value = encodeQuery({ kind: 'count' });
+  const response = responseIn(respond(rig, frameOf(wire.OP_ELEMENTS, { ...SET, value })));
+  return [
+    rig.get(KEY),
+    response.status === STATUS.OK ? decodeElementsResult(response.body()).count : 0,
+  ];
+}
+
+function applyToReplica(bytes: Uint8Array): unknown {
+  const rig = replica();
+  rig.send(bytes);
+  return contentsOf(rig);
+}
+
+/** The bytes that replicate a client's write. Their meaning is the other replica's contents. */
+function writeSample(request: Uint8Array, meaning: unknown): Sample {
+  const write = (): Uint8Array => {
+    const [rig, writer] = [replica(), new FrameWriter()];
+    rig.store.publish(true, 'log');
+    const feed = rig.arena.openFeed(0);
+    rig.send(request);
+    while (feed.next()) encodeReplicatedWrite(writer, 1, feed, START_MS);
+    return writer.frame();
+  };
+  return { write, read: applyToReplica, meaning };
+}
+
+const ITEM: ReplicaResponse = {
+  id: 'a',
+  version: VERSION,
+  tombstone: false,
+  evictionWatermark: 0n,
+  clearVersion: undefined,
+  encoding: 1,
+  ttlMs: 59_990,
+  expiryMs: EXPIRY_MS,
+  value: bytesOf('old'),
+};
+const PEEK = quorumPeekRequest(KEY, wire.LEVEL_QUORUM, 7);
+const readPeek = (bytes: Uint8Array): unknown => decodeReplicaResponse('a', responseIn(bytes));
+
+/** Repair compares the fingerprints that follow the key and the version. */
+function fingerprintSample(key: string): Sample {
+  return {
+    write: () =>
+      responseIn(respond(replica(), frameOf(wire.OP_SCAN, { flags: wire.FLAG_PEEK, key }))).body(),
+    read: (bytes) => [bytes.subarray(2, 5), Buffer.from(bytes).readBigUInt64LE(5), bytes.length],
+    meaning: [bytesOf(key), VERSION, 17],
+  };
+}
+
+const ADD_MEMBER = encodeOperations([{ kind: 'put', member: bytesOf('new') }]);
+
+export const REPLICATION_FORMATS: readonly Format[] = [
+  {
+    name: 'replication',
+    samples: {
+      put: writeSample(
+        frameOf(wire.OP_SET, { key: KEY, value: 'new', flags: wire.FLAG_TTL, ttlMs: 1000 }),
+        ['new', 20],
+      ),
+      remove: writeSample(frameOf(wire.OP_DELETE, { key: KEY }), [undefined, 20]),
+      clear: writeSample(frameOf(wire.OP_CLEAR), [undefined, 0]),
+      edit: writeSample(
+        frameOf(wire.OP_EDIT, { ...SET, flags: wire.FLAG_KEEP_TTL, value: ADD_MEMBER }),
+        ['old', 21],
+      ),
+      'read repair': {
+        write: () =>
+          mergeRequest(KEY, { ...ITEM, version: VERSION + 1n, value: bytesOf('new') }, START_MS),
+        read: applyToReplica,
+        meaning: ['new', 20],
+      },
+      'quorum read': {
+        write: () => PEEK,
+        read: (bytes) => readPeek(respond(replica(), bytes)),
+        meaning: ITEM,
+      },
+      'response to a quorum read': {
+        write: () => respond(replica(), PEEK),
+        read: readPeek,
+        meaning: ITEM,
+      },
+      'fingerprint of a string': fingerprintSample('key'),
+      'fingerprint of a large collection': fingerprintSample('set'),
+    },
+  },
+];

@@ -1,0 +1,346 @@
+/**
+ * The native protocol: its numbers, a request for each opcode, and the bodies that are not plain
+ * values. The vectors in `docs/internals/protocol.md` cover the framing and the common responses.
+ */
+import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
+import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
+import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
+import * as watermark from '../../../../src/cluster/replication/watermarkCheck.js';
+import { RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
+import { u32At } from '../../../../src/protocol/bytes.js';
+import * as changes from '../../../../src/protocol/changes.js';
+import { COMMANDS } from '../../../../src/protocol/commands.js';
+import {
+  encodeOperations,
+  encodeQuery,
+  type Operation,
+  type Query,
+} from '../../../../src/protocol/elements.js';
+import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
+import {
+  decodeHelloResponse,
+  encodeHello,
+  encodeHelloResponse,
+  type HelloResponse,
+  passwordToken,
+} from '../../../../src/protocol/hello.js';
+import { fillRequest, leaseRequest } from '../../../../src/protocol/leaseRequests.js';
+import { lockRequest, unlockRequest } from '../../../../src/protocol/lock.js';
+import * as pubsub from '../../../../src/protocol/pubsub.js';
+import { type Request, requestFrame } from '../../../../src/protocol/request.js';
+import { decodeCall, encodeCall, encodeLimits } from '../../../../src/protocol/resp/call.js';
+import { responseMessage } from '../../../../src/protocol/response.js';
+import { encodeSiblingWrite } from '../../../../src/protocol/siblings.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
+import * as wire from '../../../../src/protocol/wire.js';
+import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
+import {
+  bitOf,
+  FILTER_BYTES,
+  mayMatch,
+  setBit,
+} from '../../../../src/services/pubsub/channelFilter.js';
+import * as channels from '../../../../src/services/pubsub/requests.js';
+import { START_MS } from '../../persistence/support/files.js';
+import {
+  BOOT_A,
+  BOOT_B,
+  bytesOf,
+  CLUSTER,
+  KEY,
+  requestIn,
+  responseIn,
+  VERSION,
+} from './fixtures.js';
+import { type Format, mapValues, type Sample, type Samples, sample } from './golden.js';
+
+const writeNumber = (value: number): Uint8Array => new Uint8Array(Uint32Array.of(value).buffer);
+
+/** The numbers that a module exports under names that match. */
+function numbersOf(module: object, pattern: RegExp): Record<string, number> {
+  return Object.fromEntries(Object.entries(module).filter(([name]) => pattern.test(name)));
+}
+
+function numberSamples(numbers: Readonly<Record<string, number>>): Samples {
+  return mapValues(numbers, (value) => sample(writeNumber, (bytes) => u32At(bytes, 0), value));
+}
+
+function framed(write: (writer: FrameWriter) => void): Uint8Array {
+  const writer = new FrameWriter();
+  write(writer);
+  return writer.frame();
+}
+
+/** It must stay valid, if it is a command of clients. */
+function requestSample(opcode: number, fields: Partial<Request>): Sample {
+  const command = COMMANDS.find((it) => it.opcode === opcode);
+  const { key = '', value = '', flags = 0, namespace = 0 } = fields;
+  return {
+    write: () => requestFrame({ ...fields, id: 1, opcode }),
+    read(bytes) {
+      const request = requestIn(bytes);
+      const status = command && request.validate(command, namespace);
+      return [request.opcode, request.flags, request.key(), request.value(), status];
+    },
+    meaning: [opcode, flags, Buffer.from(key), Buffer.from(value), command && STATUS.OK],
+  };
+}
+
+const [key, value, member] = [KEY, bytesOf('value'), bytesOf('m')];
+const WITH_VERSION = { flags: wire.FLAG_VERSION, version: VERSION };
+const CALL = {
+  version: 3,
+  watched: [{ key, version: VERSION }],
+  commands: [['GET', 'key'].map(bytesOf)],
+} as const;
+
+const REQUESTS: Record<string, Partial<Request>> = {
+  OP_HELLO: { key: 'name', value: encodeHello(passwordToken('user', 'password')) },
+  OP_PING: { value },
+  OP_IDENTIFY: {},
+  OP_GET: { key, flags: wire.FLAG_WITH_META, level: wire.LEVEL_QUORUM, deadlineMs: 250 },
+  OP_SET: { key, value, flags: wire.FLAG_TTL, ttlMs: 1000, encoding: wire.ENCODING_UTF8 },
+  OP_DELETE: { key, ...WITH_VERSION },
+  OP_TOUCH: { key, flags: wire.FLAG_EXPIRY, expiryMs: START_MS },
+  OP_INCR: { key, flags: wire.FLAG_DELTA | wire.FLAG_INITIAL, delta: -1n, initial: 10n },
+  OP_MERGE: { key, value, ...WITH_VERSION },
+  OP_SCAN: { key, flags: wire.FLAG_CURSOR | wire.FLAG_LIMIT, cursor: 9n, limit: 100 },
+  OP_CLEAR: { encoding: 4 },
+  OP_CALL: { key, value: encodeCall(CALL) },
+  OP_PUT_SIBLING: { key, value: encodeSiblingWrite(bytesOf('context'), value) },
+  OP_JOIN_SIBLINGS: { key, value: bytesOf('register') },
+  OP_LEASE: leaseRequest(key, 1000, VERSION),
+  OP_FILL: fillRequest({ id: 0, opcode: wire.OP_SET, key, value }, VERSION),
+  OP_TOPOLOGY: { flags: wire.FLAG_VERSION, version: 7n },
+  OP_WATCH_TOPOLOGY: { flags: wire.FLAG_VERSION, version: 7n },
+  OP_SESSION: { value: Uint8Array.of(1, 0, 0, 0) },
+  OP_DUMP_SHARD: { namespace: wire.NAMESPACE_STRONG, flags: wire.FLAG_CURSOR, cursor: 3n },
+  OP_PUBLISH: { key, value, flags: wire.FLAG_SHARDED },
+  OP_SUBSCRIBE: { key, flags: wire.FLAG_PATTERN },
+  OP_UNSUBSCRIBE: { key },
+  OP_CHANNELS: { key, flags: wire.FLAG_SHARDED },
+  OP_WATCH: { key, flags: wire.FLAG_EXACT },
+  OP_UNWATCH: { key },
+  OP_CHANGES: { flags: wire.FLAG_VERSION | wire.FLAG_CURSOR, version: 5n, cursor: 9n },
+  OP_SYNC_CHANGES: {},
+  OP_TXN: transactionRequest({ onSuccess: [{ op: 'get', key }] }),
+  OP_COMPARE: { key, ...WITH_VERSION },
+  OP_LOCK: lockRequest(key, 'a/secret', 1000, { wait: { holdMs: 100, attempt: 2 } }),
+  OP_UNLOCK: unlockRequest(key, 'a/secret', 2n),
+};
+
+const OPCODES = numbersOf(wire, /^OP_/);
+
+const QUERIES: Record<Query['kind'], Query> = {
+  count: { kind: 'count' },
+  find: { kind: 'find', member },
+  rank: { kind: 'rank', member },
+  range: { kind: 'range', start: -2, limit: 10 },
+  below: { kind: 'below', score: 1.5, member },
+  upTo: { kind: 'upTo', score: 1.5 },
+  scan: { kind: 'scan', cursor: 9, limit: 10 },
+};
+
+const OPERATIONS: Record<Operation['kind'], Operation> = {
+  put: { kind: 'put', member, value },
+  remove: { kind: 'remove', member },
+  increment: { kind: 'increment', member, score: 1.5 },
+  pushLeft: { kind: 'pushLeft', member },
+  pushRight: { kind: 'pushRight', member },
+  dropLeft: { kind: 'dropLeft', count: 2 },
+  dropRight: { kind: 'dropRight', count: 2 },
+  set: { kind: 'set', index: -1, member },
+  limit: { kind: 'limit', bytes: 4096, work: 100 },
+};
+
+function variants(name: string, of: Samples): Samples {
+  return Object.fromEntries(Object.entries(of).map(([kind, it]) => [`${name}: ${kind}`, it]));
+}
+
+const collectionRequest = (opcode: number, bytes: Uint8Array): Sample =>
+  requestSample(opcode, { key, encoding: wire.TYPE_SORTED_SET, value: bytes });
+
+const LIMITS: CallLimitsData = {
+  user: 'app',
+  read: ['a:', ['b:', 2]],
+  write: [''],
+  denied: ['scan'],
+  maxKeyBytes: 100,
+  maxValueBytes: 200,
+  maxWork: 300,
+};
+
+function writeForwardedCall(): Uint8Array {
+  const limits = encodeLimits(
+    bytesOf(JSON.stringify(LIMITS)),
+    bytesOf('{"user":"app","address":"10.0.0.9"}'),
+  );
+  return requestFrame({
+    id: 1,
+    opcode: wire.OP_CALL,
+    key,
+    value: Buffer.concat([limits, encodeCall(CALL)]),
+  });
+}
+
+const WATERMARK = { id: 'a', run: BOOT_A, round: 7, timeMs: START_MS };
+
+const keyOf = (bytes: Uint8Array): unknown => [requestIn(bytes).opcode, requestIn(bytes).key()];
+
+const PEER_REQUESTS: Samples = {
+  OP_FENCE: {
+    write: () => encodeFence(1, 'a', 6),
+    read: decodeFence,
+    meaning: { id: 1, from: 'a', epoch: 6, end: 29 },
+  },
+  OP_CLOCK: { write: () => CLOCK_REQUEST, read: keyOf, meaning: [wire.OP_CLOCK, bytesOf('')] },
+  OP_RESYNC: {
+    write: () => resyncRequest('west', 'a'),
+    read: keyOf,
+    meaning: [wire.OP_RESYNC, bytesOf('west/a')],
+  },
+  'OP_RESYNC: check': {
+    write: () => resyncRequest('west', 'a', true),
+    read: keyOf,
+    meaning: [wire.OP_RESYNC, bytesOf('west/a')],
+  },
+  OP_CHECK_WATERMARK: sample(
+    (check: watermark.WatermarkCheck) => watermark.watermarkRequest(check, 250),
+    (bytes) => watermark.decodeWatermarkRequest(requestIn(bytes), bytes),
+    { id: 'b', runId: BOOT_B, watermark: WATERMARK, topologyVersion: 7 },
+  ),
+  'OP_CALL: forwarded with limits': {
+    write: writeForwardedCall,
+    read: (bytes) => [forwardedUserOf(bytes, 0), decodeCall(requestIn(bytes).value())],
+    meaning: ['app', CALL],
+  },
+};
+
+const MESSAGE = { channel: key, isSharded: false, payload: value, encoding: 1 };
+
+const messageSample = (message: pubsub.Message & { pattern?: Uint8Array }): Sample => ({
+  write: () => framed((writer) => pubsub.encodeMessage(writer, message, message.pattern)),
+  read: (bytes) => pubsub.readMessage(responseIn(bytes)),
+  meaning: message,
+});
+
+const writeChannels = (result: number | channels.Names): Uint8Array =>
+  responseMessage({
+    id: 1,
+    opcode: wire.OP_CHANNELS,
+    status: STATUS.OK,
+    body: channels.encodeResult(result),
+  });
+
+/** The number of the bit that a subscription sets in the filter that other nodes fetch. */
+function filterSample(flags: number, name: string): Sample {
+  const publish = requestFrame({
+    id: 1,
+    opcode: wire.OP_PUBLISH,
+    flags: flags & wire.FLAG_SHARDED,
+    key: 'news.de',
+  });
+  const read = (bytes: Uint8Array): boolean => {
+    const filter = new Uint8Array(FILTER_BYTES);
+    setBit(filter, u32At(bytes, 0), true);
+    return mayMatch(filter, publish, requestIn(publish));
+  };
+  return { write: () => writeNumber(bitOf(flags, name)), read, meaning: true };
+}
+
+function changeSample(kind: number): Sample {
+  const read = (bytes: Uint8Array): unknown => {
+    const reader = new changes.ChangeReader(bytes);
+    reader.next();
+    return [reader.kind, reader.version(), reader.key()];
+  };
+  const write = () => framed((writer) => changes.writeChange(writer, kind, VERSION, key));
+  return { write, read, meaning: [kind, VERSION, key] };
+}
+
+export const REQUEST_FORMATS: readonly Format[] = [
+  {
+    name: 'protocol-numbers',
+    samples: numberSamples({
+      ...numbersOf(wire, /^(FLAG|TYPE|ENCODING|LEVEL|NAMESPACE|FORM|CLOSE)_/),
+      ...numbersOf(wire, /^RESPONSE_(?!.*_(AT|BYTES)$)/),
+      ...numbersOf(channels, /^FLAG_/),
+    }),
+  },
+  { name: 'statuses', samples: numberSamples(STATUS) },
+  { name: 'rpc-topics', samples: numberSamples(RPC_TOPICS) },
+  {
+    name: 'requests',
+    // `raft-batches` has the requests of Raft.
+    kinds: Object.keys(OPCODES).filter((name) => name !== 'OP_RAFT'),
+    samples: {
+      ...mapValues(REQUESTS, (fields, name) => requestSample(OPCODES[name] ?? 0, fields)),
+      ...variants(
+        'OP_ELEMENTS',
+        mapValues(QUERIES, (query) => collectionRequest(wire.OP_ELEMENTS, encodeQuery(query))),
+      ),
+      ...variants(
+        'OP_EDIT',
+        mapValues(OPERATIONS, (it) => collectionRequest(wire.OP_EDIT, encodeOperations([it]))),
+      ),
+      ...PEER_REQUESTS,
+    },
+  },
+  {
+    name: 'responses',
+    samples: {
+      hello: sample(
+        (hello: HelloResponse) => bytesOf(encodeHelloResponse(hello)),
+        (bytes) => decodeHelloResponse(Buffer.from(bytes).toString()),
+        {
+          server: 'orlop/0.1.0',
+          protocol: 1,
+          maxKey: 100,
+          maxValue: 200,
+          maxFrame: 300,
+          node: 'a',
+          boot: BOOT_A,
+          run: BOOT_B,
+          session: true,
+          expiresInMs: 400,
+          cluster: { id: CLUSTER, number: 7, name: 'orlop' },
+        },
+      ),
+      watermark: sample(
+        (status: watermark.WatermarkStatus) =>
+          responseMessage(watermark.watermarkResponse(1, status)),
+        (bytes) => watermark.decodeWatermarkResponse(responseIn(bytes)),
+        { generation: 2, ackedRound: 6, current: WATERMARK },
+      ),
+    },
+  },
+  {
+    name: 'pub-sub',
+    samples: {
+      message: messageSample(MESSAGE),
+      'sharded message': messageSample({ ...MESSAGE, isSharded: true }),
+      'message for a pattern': messageSample({ ...MESSAGE, pattern: bytesOf('k*') }),
+      receivers: sample(
+        (count: number) => framed((writer) => pubsub.encodeReceivers(writer, 1, count)),
+        (bytes) => pubsub.readReceivers(responseIn(bytes)),
+        70_000,
+      ),
+      'count of subscriptions': sample(
+        writeChannels,
+        (bytes) => channels.decodeCount(responseIn(bytes)),
+        70_000,
+      ),
+      'list of channels': sample(
+        writeChannels,
+        (bytes) => channels.decodeListing(responseIn(bytes)),
+        ['a', 'bc'],
+      ),
+      'filter bit of a channel': filterSample(0, 'news.de'),
+      'filter bit of a sharded channel': filterSample(wire.FLAG_SHARDED, 'news.de'),
+      'filter bit of a prefix': filterSample(wire.FLAG_PATTERN, 'news.*'),
+      'filter bit of any other pattern': filterSample(wire.FLAG_PATTERN, '*.de'),
+    },
+  },
+  { name: 'changes', samples: mapValues(numbersOf(changes, /^CHANGE_[A-Z]+$/), changeSample) },
+];
