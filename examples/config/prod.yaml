@@ -159,6 +159,9 @@ fsync: everysec
 # strong-shards: 8
 # strong-memory: 64mb
 
+# The cluster version of a new cluster. Default: the highest that this release supports.
+# initial-cluster-version: 1
+
 # How long a node may be down before its data is reassigned, and the percentage above its fair
 # share at which a node makes the cluster unbalanced.
 # replace-after: 10m

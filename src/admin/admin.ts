@@ -29,6 +29,7 @@ import { STATUS } from '../protocol/status.js';
 import { UNKNOWN_ORIGIN } from '../security/audit.js';
 import { type Change, ChangeError } from '../topology/change.js';
 import { MAX_SPLIT_BYTES, type Member, memberOf } from '../topology/topology.js';
+import { versionsOf } from '../topology/versions.js';
 import type { NodeStats } from './nodeStats.js';
 import type { ChangeResult } from './operations.js';
 import { peerRpcOf } from './peerMethods.js';
@@ -49,6 +50,7 @@ import type { SettingsAdmin } from './settingsAdmin.js';
 import { parseResetRequest, resetChanges } from './shardReset.js';
 import { nameShards, type ShardView, shardViews } from './shardStatus.js';
 import { statusDocument } from './status.js';
+import { parseRaiseRequest, raiseDetails } from './versionRaise.js';
 
 export interface AdminDeps {
   readonly node: ClusterNode;
@@ -297,6 +299,18 @@ export class ClusterAdmin {
       if (outcome.kind === 'committed') outcome = await this.#proposals.submit(change);
     const shards = changes.map(({ shard }) => shard);
     return resultOf(outcome, { shards, message: `reset ${nameShards(shards)}` });
+  }
+
+  /** The default is that of the newest member, so that an unfinished upgrade is an error. */
+  async raiseVersion(body: unknown): Promise<ChangeResult> {
+    const requested = parseRaiseRequest(body);
+    const { view, metadata } = this.#deps.node;
+    if (view.topology === undefined) throw noCluster();
+    if (!metadata.isMember) throw new ChangeError('this node is not a member: use another node');
+    const members = [metadata.self, ...view.topology.target.members];
+    const clusterVersion = requested ?? Math.max(...members.map((it) => versionsOf(it).highest));
+    const outcome = await this.#proposals.submit({ kind: 'raiseVersion', clusterVersion });
+    return resultOf(outcome, raiseDetails(clusterVersion));
   }
 
   /** Splits the range that contains the given key, so that a new range starts at it. */

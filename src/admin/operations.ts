@@ -49,6 +49,7 @@ interface ClusterChanges {
     result: ChangeResult<RebalanceResponse>;
   };
   recover: { args: z.input<typeof requests.RecoverRequest>; result: ChangeResult };
+  raiseVersion: { args: z.input<typeof requests.RaiseVersionRequest>; result: ChangeResult };
   resetShard: { args: z.input<typeof requests.ResetShardRequest>; result: ChangeResult };
   splitRange: { args: z.input<typeof requests.SplitRequest>; result: ChangeResult };
 }

@@ -1,5 +1,7 @@
 /** The bodies of the admin API's POST requests. The export names appear in `/openapi.json`. */
+
 import { z } from 'zod';
+import { FIRST_CLUSTER_VERSION, MAX_CLUSTER_VERSION } from '../base/clusterVersion.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../config/clusterSettings.js';
 import { MAX_SETTING_NAME, MAX_SETTING_TEXT } from '../config/runningSettings.js';
 import { MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
@@ -46,6 +48,15 @@ export const SettingsRequest = z.strictObject({
 
 export const RecoverRequest = z.strictObject({
   lost: z.array(z.string()).optional().describe('The members to remove without a majority.'),
+});
+
+export const RaiseVersionRequest = z.strictObject({
+  version: z
+    .int()
+    .min(FIRST_CLUSTER_VERSION)
+    .max(MAX_CLUSTER_VERSION)
+    .optional()
+    .describe('By default, the highest that any member supports.'),
 });
 
 const shard = z.int().min(0);

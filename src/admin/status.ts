@@ -24,6 +24,7 @@ import {
   membersOf,
   type Topology,
 } from '../topology/topology.js';
+import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/versions.js';
 import type { NodeStats } from './nodeStats.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { removalWarning } from './removalWarning.js';
@@ -111,12 +112,13 @@ function nodesOf(sources: StatusSources, availability: Availability | undefined)
     [...membersOf(topology), ...members].map(({ id, host, port }) => [id, { host, port }]),
   );
   const states = new Map(members.map(({ id, state }) => [id, state]));
-  const clientAddresses = new Map(membersOf(topology).map((one) => [one.id, one.clientAddress]));
+  const entries = new Map(membersOf(topology).map((member) => [member.id, member]));
   const zones = new Map([...members, ...membersOf(topology)].map(({ id, zone }) => [id, zone]));
   return [...known].map(([id, { host, port }]) => {
     const warning = removal && removalWarning(id, removal);
     const status = states.get(id) ?? 'unknown';
-    const clientAddress = clientAddresses.get(id);
+    const entry = entries.get(id);
+    const clientAddress = entry?.clientAddress;
     return {
       id,
       host,
@@ -127,6 +129,7 @@ function nodesOf(sources: StatusSources, availability: Availability | undefined)
       zone: zones.get(id) ?? '',
       weight: (topology && memberOf(topology.target, id))?.weight ?? 0,
       version: versions.get(id) ?? null,
+      max_cluster_version: entry === undefined ? null : versionsOf(entry).highest,
       ...figuresOf(stats.get(id), lagsMs.get(id)),
       ...(warning !== undefined && { removal_warning: warning }),
     };
@@ -314,6 +317,8 @@ export function statusDocument(sources: StatusSources): StatusDocument {
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {
     cluster_name: cluster,
+    cluster_version: topology === undefined ? null : clusterVersionOf(topology),
+    max_cluster_version: topology === undefined ? null : highestCommonVersion(membersOf(topology)),
     nodes: nodesOf(sources, availability).sort((a, b) => (a.id < b.id ? -1 : 1)),
     distinct_keys: distinctKeysOf(sources),
     partitioning: {

@@ -1,4 +1,5 @@
 /** The cluster rows of the settings table. */
+import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../base/consistencyLevel.js';
 import { formatDurationExactly } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
@@ -166,6 +167,13 @@ export const clusterSettings = {
     format: String,
     placeholder: 'number',
     help: 'number of Raft groups for strong keys; fixed at bootstrap',
+  } satisfies Setting<number>,
+  'initial-cluster-version': {
+    schema: integerField(SUPPORTED_VERSIONS.lowest, SUPPORTED_VERSIONS.highest),
+    defaultValue: () => SUPPORTED_VERSIONS.highest,
+    format: String,
+    placeholder: 'number',
+    help: 'cluster version of a new cluster; a lower one lets earlier releases join',
   } satisfies Setting<number>,
   'replace-after': {
     schema: durationField(1_000, 30 * DAY_MS),

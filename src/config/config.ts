@@ -154,6 +154,8 @@ export interface ClusterConfig {
   readonly partitioner: Partitioner;
   /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
   readonly strongShards: number;
+  /** The cluster version. Applies only if this node bootstraps the cluster, without data. */
+  readonly initialVersion: number;
   /** The level of the requests that arrive at this node and name none. */
   readonly consistency: ConsistencyLevel;
   /** How long a node may be down before it is replaced. */

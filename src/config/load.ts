@@ -171,6 +171,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     strategy: values.strategy,
     partitioner: values.partitioner,
     strongShards: values['strong-shards'],
+    initialVersion: values['initial-cluster-version'],
     consistency: values.consistency,
     replaceAfterMs: values['replace-after'],
     maxSkewMs: values['max-skew'],

@@ -1,7 +1,9 @@
 /** Metrics for gossip, the topology and migrations. */
+import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
 import { countDegradedPartitions } from '../topology/degradedPartitions.js';
+import { clusterVersionOf } from '../topology/versions.js';
 import { type Family, histogram, labelled, scalar } from './family.js';
 import type { ClusterSource } from './snapshot.js';
 
@@ -25,6 +27,23 @@ function probeDurations({ gossip }: ClusterSource): Family {
     type: 'histogram',
     samples,
   };
+}
+
+function versionFamilies({ view: { topology } }: ClusterSource): Family[] {
+  return [
+    scalar(
+      'gauge',
+      'orlop_cluster_version',
+      'Cluster version known to this node; 0 if it has no cluster',
+      topology === undefined ? 0 : clusterVersionOf(topology),
+    ),
+    scalar(
+      'gauge',
+      'orlop_cluster_max_version',
+      'Highest cluster version that this node supports',
+      SUPPORTED_VERSIONS.highest,
+    ),
+  ];
 }
 
 function topologyFamilies(source: ClusterSource): Family[] {

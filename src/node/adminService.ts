@@ -11,6 +11,7 @@ import {
 import { peerRpcOf } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
+import type { StandaloneVersion } from '../admin/versionRaise.js';
 import { messageOf } from '../base/errors.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
@@ -49,6 +50,7 @@ export class AdminService {
   #sources: NodeSources;
   #admin: ClusterAdmin | undefined;
   #replicator: Replicator | undefined;
+  #standalone: StandaloneVersion | undefined;
   /** The counters at the latest CONFIG RESETSTAT. */
   #atRespReset: Snapshot | undefined;
 
@@ -62,6 +64,10 @@ export class AdminService {
     this.#sources = sources;
     this.#diagnostics = diagnostics;
     diagnostics.history.start(() => takeSnapshot(this.#sources));
+  }
+
+  attachStandalone(version: StandaloneVersion): void {
+    this.#standalone = version;
   }
 
   attachReplicator(peers: Replicator): void {
@@ -101,6 +107,8 @@ export class AdminService {
     rebalance: (request) => this.#clusterAdmin.rebalance(request),
     recover: (request) => this.#clusterAdmin.recover(request),
     resetShard: (request) => this.#clusterAdmin.resetShards(request),
+    raiseVersion: (request) =>
+      this.#standalone?.raise(request) ?? this.#clusterAdmin.raiseVersion(request),
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {
       const node = scope === 'cluster' ? this.#sources.cluster : undefined;

@@ -66,6 +66,7 @@ import { reconfigure } from './reconfigure.js';
 import { nodeStatusOf, type ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
+import { checkDirectoryVersion, openStandaloneVersion } from './versionChecks.js';
 
 export type { Config } from '../config/config.js';
 export { configFromFlags } from '../config/load.js';
@@ -127,6 +128,7 @@ export interface StartOptions {
 export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(config);
   checkPlaintext(config);
+  checkDirectoryVersion(config);
   const name = expectedNodeName(config, config.port);
   const logging = await NodeLogging.open(config, name, systemTimers);
   if (options.logCrashes) logging.logCrashes();
@@ -467,6 +469,7 @@ class RunningNode implements Node {
     const clusterState = this.#clusterState;
     if (clusterState === undefined) {
       this.#log.info({}, 'no cluster key; gossip is disabled and the node runs standalone');
+      this.#adminService.attachStandalone(openStandaloneVersion(this.#config));
       // A clear from now on is local, even if the node returns to its former cluster.
       clearBaselineStoreOf(this.#config)?.save(undefined);
       return;

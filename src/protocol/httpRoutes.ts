@@ -77,6 +77,7 @@ const ROWS = {
   rebalance: ['POST', '/cache/cluster/rebalance', 'rebalance', 'admin', 'route'],
   recover: ['POST', '/cache/cluster/recover', 'recover', 'admin', 'route'],
   resetShard: ['POST', '/cache/cluster/reset-shard', 'reset_shard', 'admin', 'route'],
+  raiseVersion: ['POST', '/cache/cluster/raise-version', 'raise_version', 'admin', 'route'],
   getPartitioning: ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'route'],
   splitRange: ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'route'],
   getReplication: ['GET', '/cache/replication', 'replication', 'monitor', 'route'],

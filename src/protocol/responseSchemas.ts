@@ -404,6 +404,8 @@ const REPLICATION = {
 
 export const ClusterStatus = z.object({
   cluster_name: string,
+  cluster_version: int.nullable().describe('Null until the node has joined a cluster.'),
+  max_cluster_version: int.nullable().describe('The highest that all members support.'),
   nodes: listOf({
     ...fields(string, 'id host'),
     port: int,
@@ -417,7 +419,8 @@ export const ClusterStatus = z.object({
     memory_limit: int.nullable(),
     keys: int.nullable(),
     uptime: int.nullable().describe('In seconds.'),
-    version: string.nullable(),
+    version: string.nullable().describe('The release.'),
+    max_cluster_version: int.nullable().describe('The highest that it supports, if a member.'),
     requests_per_second: number.nullable(),
     cpu_percent: number.nullable().describe('100 is one core.'),
     lag_seconds: number.nullable().describe('The age of the oldest write that the node lacks.'),
@@ -507,6 +510,7 @@ export const CommittedChange = z.object({
   topology_version: int,
   migrating: z.boolean(),
   message: string.optional(),
+  cluster_version: int.optional().describe('After a raise.'),
   lost_shards: z.array(int).optional().describe('After a recovery: the shards that need a reset.'),
   shards: z.array(int).optional().describe('The shards that were reset.'),
 });

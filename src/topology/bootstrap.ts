@@ -3,6 +3,7 @@
  * `metadata/bootstrapGate.ts` decides when a node may take part.
  */
 
+import { FIRST_CLUSTER_VERSION, supports } from '../base/clusterVersion.js';
 import { digestOf } from './murmur.js';
 import {
   type KeyRange,
@@ -13,6 +14,7 @@ import {
   type Topology,
   validateTopology,
 } from './topology.js';
+import { highestCommonVersion, versionsOf } from './versions.js';
 
 /** Settings that are chosen when the cluster is created. */
 export interface BootstrapSettings {
@@ -22,6 +24,8 @@ export interface BootstrapSettings {
   readonly replicas: number;
   /** The number of shards of the strong keyspace, and their first generation. */
   readonly shards?: { readonly count: number; readonly generation: number };
+  /** The cluster version to start with, unless a node is too old for it. Default: the first. */
+  readonly clusterVersion?: number;
 }
 
 /** How a node finds the others and they find it, apart from its seed list. */
@@ -95,7 +99,8 @@ const FULL_RANGE: KeyRange = { id: 0, from: new Uint8Array(0) };
 
 /**
  * Builds the first topology from the nodes that promised. Of nodes with the same name, only one is
- * included. Returns undefined if the result is invalid, for example if all weights are 0.
+ * included, and none that is too new for the others. Returns undefined if the result is invalid,
+ * for example if all weights are 0.
  */
 export function initialTopology(
   bootstrap: Bootstrap,
@@ -103,7 +108,10 @@ export function initialTopology(
 ): Topology | undefined {
   const { cluster, settings } = bootstrap;
   const { name, strategy, partitioner, replicas } = settings;
-  const byId = new Map(promisers.map((member) => [member.id, member]));
+  const { clusterVersion: wanted = FIRST_CLUSTER_VERSION } = settings;
+  const clusterVersion = Math.min(wanted, highestCommonVersion(promisers));
+  const compatible = promisers.filter((member) => supports(versionsOf(member), clusterVersion));
+  const byId = new Map(compatible.map((member) => [member.id, member]));
   const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const ranges = partitioner === 'range' ? [FULL_RANGE] : [];
   const start = { version: INITIAL_VERSION, previousDigest: NO_DIGEST, epoch: INITIAL_VERSION };
@@ -114,6 +122,10 @@ export function initialTopology(
     return { generation, founder: owners[shard % owners.length]?.instanceId ?? '' };
   });
   const head = { cluster, name, ...start, strategy, partitioner, target };
-  const first = count === 0 ? head : { ...head, shards };
+  const first = {
+    ...head,
+    ...(count > 0 && { shards }),
+    ...(clusterVersion > FIRST_CLUSTER_VERSION && { clusterVersion }),
+  };
   return validateTopology(first) === undefined ? first : undefined;
 }

@@ -2,6 +2,7 @@
  * Topology changes. A change is plain data, so it can be reapplied if a
  * concurrent change was committed first.
  */
+import { formatRange, supports } from '../base/clusterVersion.js';
 import { tryDecode } from '../base/fields.js';
 import { isValidHost } from '../base/hosts.js';
 import { rangeOf } from './partition.js';
@@ -12,18 +13,20 @@ import {
   type Layout,
   type Member,
   memberOf,
+  membersOf,
   type Shard,
   type Topology,
   validateTopology,
 } from './topology.js';
 import { encodeTopology, topologyDigest } from './topologyCodec.js';
+import { clusterVersionOf, haveSameVersions, versionsOf } from './versions.js';
 
 /** A proposed topology change. */
 export type Change =
   /**
-   * Adds a node, or updates its address, zone or instance id. An existing member keeps its weight.
-   * A new instance id means that the node lost its data, so under a strategy with primaries it is
-   * demoted.
+   * Adds a node, or updates its address, zone, versions or instance id. An existing member keeps
+   * its weight. A new instance id means that the node lost its data, so under a strategy with
+   * primaries it is demoted.
    */
   | { readonly kind: 'admit'; readonly member: Member }
   | { readonly kind: 'remove'; readonly id: string }
@@ -36,6 +39,8 @@ export type Change =
   | { readonly kind: 'split'; readonly from: Uint8Array }
   /** Starts a shard anew, without keys. Ignored unless the generation is higher than its own. */
   | ({ readonly kind: 'resetShard'; readonly shard: number } & Shard)
+  /** Invalid unless all members support the version, whether they are up or not. */
+  | { readonly kind: 'raiseVersion'; readonly clusterVersion: number }
   /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
   | { readonly kind: 'commit'; readonly version: number };
 
@@ -46,7 +51,7 @@ export class ChangeError extends Error {
 
 function sameMember(a: Member, b: Member): boolean {
   const keys = Object.keys({ ...a, ...b }) as (keyof Member)[];
-  return keys.every((key) => a[key] === b[key]);
+  return keys.every((key) => (key === 'versions' ? haveSameVersions(a, b) : a[key] === b[key]));
 }
 
 /** Inserts or replaces `member`, keeping the members sorted by id. */
@@ -101,7 +106,7 @@ function admitMember({ target: layout, previous, strategy }: Topology, member: M
 /** Returns the layout after a change, or the same object if the change is a no-op. */
 function changeLayout(
   before: Topology,
-  change: Exclude<Change, { kind: 'commit' | 'resetShard' }>,
+  change: Exclude<Change, { kind: 'commit' | 'resetShard' | 'raiseVersion' }>,
 ): Layout {
   const { target } = before;
   switch (change.kind) {
@@ -193,6 +198,29 @@ function resetShard(before: Topology, change: Change & { kind: 'resetShard' }): 
   return requireValid({ ...before, version: before.version + 1, previousDigest, shards });
 }
 
+export function requireNotLowered(current: number, clusterVersion: number): void {
+  if (clusterVersion >= current) return;
+  throw new ChangeError(`the cluster version is ${current}, and cannot be lowered`);
+}
+
+function requireSupport(members: readonly Member[], clusterVersion: number): void {
+  const reasons = members
+    .filter((member) => !supports(versionsOf(member), clusterVersion))
+    .map((member) => `${member.id} supports ${formatRange(versionsOf(member))}`);
+  if (reasons.length === 0) return;
+  throw new ChangeError(
+    `cluster version ${clusterVersion} needs another release on some nodes: ${reasons.join(', ')}`,
+  );
+}
+
+function raiseVersion(before: Topology, clusterVersion: number): Topology {
+  if (clusterVersion === clusterVersionOf(before)) return before;
+  requireNotLowered(clusterVersionOf(before), clusterVersion);
+  requireSupport(membersOf(before), clusterVersion);
+  const previousDigest = topologyDigest(before);
+  return { ...before, version: before.version + 1, previousDigest, clusterVersion };
+}
+
 /** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
 function requireRoomToMigrate(topology: Topology): void {
   if (tryDecode(() => encodeTopology({ ...topology, previous: topology.target }))) return;
@@ -221,6 +249,8 @@ function demoteInPrevious(
 export function applyChange(before: Topology, change: Change): Topology {
   if (change.kind === 'commit') return commitMigration(before, change.version);
   if (change.kind === 'resetShard') return resetShard(before, change);
+  if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
+  if ('member' in change) requireSupport([change.member], clusterVersionOf(before));
   const withDemotion = change.kind === 'setDemoted' ? demoteInPrevious(before, change) : undefined;
   if (withDemotion !== undefined) return withDemotion;
   const layout = changeLayout(before, change);

@@ -9,6 +9,11 @@
  * needs a majority in each. Committing the migration drops `previous`.
  */
 
+import {
+  FIRST_CLUSTER_VERSION,
+  MAX_CLUSTER_VERSION,
+  type VersionRange,
+} from '../base/clusterVersion.js';
 import { isAscii, isHex64 } from '../base/fields.js';
 import { endpointOf, parseHostPort } from '../base/hosts.js';
 import { isMemberId } from '../base/memberId.js';
@@ -38,6 +43,8 @@ export interface Member {
   readonly weight: number;
   /** A demoted member is ordered after all other owners of a partition. */
   readonly demoted: boolean;
+  /** The cluster versions that its release supports. Read it with `versionsOf`. */
+  readonly versions?: VersionRange;
 }
 
 /** A key range of the range partitioner, from `from` up to the start of the next range. */
@@ -90,6 +97,8 @@ export interface Topology {
   readonly lostCopies?: number;
   /** Their number is fixed at bootstrap. Absent in a cluster without a strong keyspace. */
   readonly shards?: readonly Shard[];
+  /** Absent while it is the first. Read it with `clusterVersionOf`. */
+  readonly clusterVersion?: number;
 }
 
 /** Maximum number of members. */
@@ -138,6 +147,13 @@ function isIntegerIn(value: number, min: number, max: number): boolean {
 const isPort = (port: number): boolean => isIntegerIn(port, 1, 65_535);
 const isName = (name: string): boolean => isAscii(name) && name.length <= MAX_NAME_CHARS;
 
+function isVersionRange({ lowest, highest }: VersionRange): boolean {
+  return (
+    isIntegerIn(lowest, FIRST_CLUSTER_VERSION, highest) &&
+    isIntegerIn(highest, lowest, MAX_CLUSTER_VERSION)
+  );
+}
+
 function validateMember(member: Member): string | undefined {
   const { id, instanceId, host, port, gossipPort, zone, weight } = member;
   if (!isMemberId(id)) return `invalid node name ${JSON.stringify(id)}`;
@@ -150,6 +166,8 @@ function validateMember(member: Member): string | undefined {
     return `client address of ${id} must be HOST:PORT`;
   }
   if (!isName(zone)) return `zone of ${id} must be at most ${MAX_NAME_CHARS} ASCII characters`;
+  if (member.versions !== undefined && !isVersionRange(member.versions))
+    return `invalid cluster versions of ${id}`;
   return isIntegerIn(weight, 0, MAX_WEIGHT)
     ? undefined
     : `weight of ${id} must be an integer from 0 to ${MAX_WEIGHT}`;
@@ -223,6 +241,12 @@ export function validateTopology(topology: Topology): string | undefined {
   if (!isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER)) return `invalid version ${version}`;
   if (!isIntegerIn(epoch, 1, version)) return `epoch must be 1 to ${version}`;
   if (!isIntegerIn(topology.lostCopies ?? 0, 0, MAX_REPLICAS - 1)) return 'too many lost copies';
+  const { clusterVersion } = topology;
+  if (
+    clusterVersion !== undefined &&
+    !isIntegerIn(clusterVersion, FIRST_CLUSTER_VERSION + 1, MAX_CLUSTER_VERSION)
+  )
+    return `invalid cluster version ${clusterVersion}`;
   const problem = validateShards(topology.shards) ?? validateLayout(target, partitioner);
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }

@@ -26,8 +26,13 @@
  *   +------+--------+--------+------+-------------+- - +- - - +- - - +   +----+- - - -+
  *
  * Bit 0 of a member's flags is set if it is demoted, and bit 1 if a string with its client address
- * follows the zone. The boot field is its instance id.
+ * follows the zone. With bit 2, it ends with the lowest and the highest cluster version that it
+ * supports, both u16. The boot field is its instance id.
+ *
+ * A cluster version above the first follows the shards, as a u16. Later versions may add fields
+ * only after it, because clients and remote clusters of earlier releases read topologies too.
  */
+import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { FieldReader, FieldWriter, FormatError } from '../base/fields.js';
 import { digestOf } from './murmur.js';
 import {
@@ -57,14 +62,17 @@ const STRATEGIES: readonly Strategy[] = ['multi-master', 'primary-replica', 'cha
 const PARTITIONERS: readonly Partitioner[] = ['hash', 'range'];
 const DEMOTED = 1 << 0;
 const HAS_CLIENT_ADDRESS = 1 << 1;
+const HAS_VERSIONS = 1 << 2;
 
 /** Writes a member in the encoding shared by topologies and metadata messages. */
 export function writeMember(writer: FieldWriter, member: Member): void {
   writer.hex64(member.instanceId);
   writer.u16(member.weight);
-  const { clientAddress } = member;
+  const { clientAddress, versions } = member;
   writer.u16(
-    (member.demoted ? DEMOTED : 0) | (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS),
+    (member.demoted ? DEMOTED : 0) |
+      (clientAddress === undefined ? 0 : HAS_CLIENT_ADDRESS) |
+      (versions === undefined ? 0 : HAS_VERSIONS),
   );
   writer.u16(member.port);
   writer.u16(member.gossipPort);
@@ -72,6 +80,9 @@ export function writeMember(writer: FieldWriter, member: Member): void {
   writer.text(member.host);
   writer.text(member.zone);
   if (clientAddress !== undefined) writer.text(clientAddress);
+  if (versions === undefined) return;
+  writer.u16(versions.lowest);
+  writer.u16(versions.highest);
 }
 
 /** Reads a member without validating its fields; `validateTopology` does that. */
@@ -79,13 +90,19 @@ export function readMember(reader: FieldReader): Member {
   const instanceId = reader.hex64();
   const weight = reader.u16();
   const flags = reader.u16();
-  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS)) !== 0)
+  if ((flags & ~(DEMOTED | HAS_CLIENT_ADDRESS | HAS_VERSIONS)) !== 0)
     throw new FormatError('member has unknown flags');
   const [port, gossipPort] = [reader.u16(), reader.u16()];
   const [id, host, zone] = [reader.text(), reader.text(), reader.text()];
   const demoted = (flags & DEMOTED) !== 0;
   const member = { id, instanceId, host, port, gossipPort, zone, weight, demoted };
-  return (flags & HAS_CLIENT_ADDRESS) === 0 ? member : { ...member, clientAddress: reader.text() };
+  return {
+    ...member,
+    ...((flags & HAS_CLIENT_ADDRESS) !== 0 && { clientAddress: reader.text() }),
+    ...((flags & HAS_VERSIONS) !== 0 && {
+      versions: { lowest: reader.u16(), highest: reader.u16() },
+    }),
+  };
 }
 
 function writeLayout(writer: FieldWriter, layout: Layout): void {
@@ -142,6 +159,7 @@ export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
     writer.count(generation);
     writer.hex64(founder);
   }
+  if (topology.clusterVersion !== undefined) writer.u16(topology.clusterVersion);
   const bytes = writer.toBytes();
   if (bytes.length > MAX_TOPOLOGY_BYTES) {
     throw new FormatError(`topology of ${bytes.length} bytes exceeds ${MAX_TOPOLOGY_BYTES}`);
@@ -170,7 +188,8 @@ function readTopology(reader: FieldReader): Topology {
   const previous = isJoint ? readLayout(reader) : undefined;
   const readShard = (): Shard => ({ generation: reader.count(), founder: reader.hex64() });
   const shards = Array.from({ length: shardCount }, readShard);
-  reader.end();
+  const clusterVersion = reader.remaining > 0 ? reader.u16() : undefined;
+  if ((clusterVersion ?? 0) <= SUPPORTED_VERSIONS.highest) reader.end();
   const head = {
     cluster,
     name,
@@ -182,6 +201,7 @@ function readTopology(reader: FieldReader): Topology {
     target,
     ...(lostCopies > 0 && { lostCopies }),
     ...(shardCount > 0 && { shards }),
+    ...(clusterVersion !== undefined && { clusterVersion }),
   };
   return previous === undefined ? head : { ...head, previous };
 }

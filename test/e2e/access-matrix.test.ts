@@ -190,6 +190,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'POST /cache/cluster/rebalance': 'admin',
   'POST /cache/cluster/recover': 'admin',
   'POST /cache/cluster/reset-shard': 'admin',
+  'POST /cache/cluster/raise-version': 'admin',
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',

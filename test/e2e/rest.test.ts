@@ -462,6 +462,7 @@ it('every route responds as the document says', async () => {
   for (const space of ['keys', 'strong/keys']) await api(`DELETE /v1/${space}/${space}`);
   await succeed('POST /cache/restore', (await succeed('POST /cache/backup?plain=true')).body);
   await succeed('POST /cache/partitioning', { split: 'm' });
+  await succeed('POST /cache/cluster/raise-version', {});
   await succeed('POST /cache/cluster/rebalance', {});
   await succeed('POST /cache/cluster/rebalance', { rate: 1024 * 1024 });
   await succeed('POST /v1/settings', { settings: { 'slowlog-threshold': '1s' } });

@@ -1,4 +1,5 @@
 /** The `orlop cluster` subcommands that change the cluster, each through one admin API request. */
+import { MAX_CLUSTER_VERSION } from '../../base/clusterVersion.js';
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
@@ -167,6 +168,17 @@ export async function resetShard(
   const shard = text === 'all' ? text : parseShard(text);
   const body = { shard, confirm: flags.confirm?.split(',').map(parseShard) };
   await applyChange('/cache/cluster/reset-shard', { method: 'POST', body }, flags, shell);
+}
+
+export async function raiseVersion(
+  text: string | undefined,
+  flags: ConnectionFlags,
+  shell: Shell,
+): Promise<void> {
+  const version =
+    text === undefined ? undefined : parseCount(text, 'the version', MAX_CLUSTER_VERSION);
+  const request = { method: 'POST', body: { version } };
+  await applyChange('/cache/cluster/raise-version', request, flags, shell);
 }
 
 /** Decommissions the node at `--url`. */

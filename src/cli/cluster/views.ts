@@ -103,9 +103,21 @@ function nodesText({ nodes, partitioning }: StatusDocument): string {
     formatOptional(node.requests_per_second, (rate) => `${Math.round(rate)}/s`),
     formatOptional(node.lag_seconds, (seconds) => `${seconds.toFixed(1)}s`),
     formatOptional(node.uptime, (seconds) => formatDuration(seconds * 1000)),
+    node.version ?? '-',
   ]);
-  const head = 'node address status role share keys memory requests lag uptime'.split(' ');
+  const head = 'node address status role share keys memory requests lag uptime version'.split(' ');
   return formatTable([head, ...rows]);
+}
+
+function versionText(status: StatusDocument): string[] {
+  const { cluster_version: version, max_cluster_version: highest, nodes } = status;
+  if (version === null) return [];
+  const line = `cluster version: ${version}`;
+  if (highest !== version)
+    return [`${line}; "orlop cluster raise-version" raises it to ${highest}`];
+  const isUpgrading = nodes.some((node) => (node.max_cluster_version ?? 0) > version);
+  const behind = nodes.filter((node) => node.max_cluster_version === version).map(({ id }) => id);
+  return [isUpgrading ? `${line}; not upgraded yet: ${behind.join(', ')}` : line];
 }
 
 function statusText(status: StatusDocument): string {
@@ -115,6 +127,7 @@ function statusText(status: StatusDocument): string {
     summaryText(status),
     ...(keys === null ? [] : [`distinct keys: ${keys}`]),
     ...rangesText(partitioning),
+    ...versionText(status),
     '',
     nodesText(status),
     ...shardsText(status),

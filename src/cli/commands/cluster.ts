@@ -6,6 +6,7 @@ import {
   addNode,
   forgetNode,
   leaveCluster,
+  raiseVersion,
   rebalance,
   recoverCluster,
   replaceNode,
@@ -155,6 +156,15 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     parameters: [['<shard>', 'a shard number, or "all" for every shard without a majority']],
     option: ['--confirm <shards>', 'the numbers of the shards to reset, separated by commas'],
     run: ([shard = ''], flags, shell) => resetShard(shard, flags, shell),
+  },
+  {
+    name: 'raise-version',
+    summary: 'finish an upgrade by raising the cluster version',
+    description:
+      'Turns on the formats and commands of a new release, once every member runs it. This ' +
+      'cannot be undone: nodes can no longer be rolled back to an earlier release.',
+    parameters: [['[version]', 'by default, the highest that any member supports']],
+    run: ([version], flags, shell) => raiseVersion(version, flags, shell),
   },
   {
     name: 'leave',

@@ -9,6 +9,7 @@ import { readKeyFile } from '../../config/keys.js';
 import { type Device, encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
 import { lockFolder } from '../../persistence/disk/lock.js';
+import { readSupportedVersion } from '../../persistence/disk/versionFile.js';
 import type { FileReport } from '../../persistence/format/verify.js';
 import {
   describeCondition,
@@ -180,7 +181,11 @@ export function define(command: Command, shell: Shell): void {
       .description(description)
       .option('--json', 'print JSON')
       .option('--data-key-file <file>', 'key file of an encrypted data log')
-      .action((folder: string, flags: LogFlags) => run(folder, flags, shell));
+      .action((folder: string, flags: LogFlags) => {
+        // The formats of another cluster version would look like damage.
+        readSupportedVersion(systemDevice, folder);
+        run(folder, flags, shell);
+      });
   subcommand('inspect', inspect, 'Lists the files of a data log and summarizes their contents.');
   subcommand('verify', verify, 'Verifies every block of a data log.');
   subcommand('salvage', salvage, 'Replaces damaged files with the records that can still be read.');

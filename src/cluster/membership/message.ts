@@ -1,6 +1,6 @@
 /**
  * Gossip messages. A datagram body is a sequence of messages, each with a kind and a length, so
- * unknown kinds can be skipped.
+ * unknown kinds can be skipped, and so can fields that a later release appends.
  *
  *   0      1        3
  *   +------+--------+---------+
@@ -254,9 +254,7 @@ export function readMessages(body: Uint8Array): Message[] {
     const kind = from.u8();
     const payload = new FieldReader(from.raw(from.u16()));
     const message = readPayload(kind, payload);
-    if (message === undefined) continue;
-    payload.end();
-    messages.push(message);
+    if (message !== undefined) messages.push(message);
   }
   return messages;
 }

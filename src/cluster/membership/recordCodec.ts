@@ -7,7 +7,8 @@
  *   +------+------------+-----+-----+------------+-------+-----------------------------------+
  *    u8     u32          8     u16   u16          u16      strings: u8 length, then ASCII
  *
- * A node with a Redis port appends it as a u16. A record always ends where its container does.
+ * A node with a Redis port appends it as a u16. A record always ends where its container does, so a
+ * later release may append more, after a port of 0 if it has none.
  */
 import { type FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
 import { ID_PATTERN } from '../../base/memberId.js';
@@ -57,6 +58,7 @@ export function readRecord(from: FieldReader): MemberRecord {
   const zone = from.text(ZONE_PATTERN);
   const version = from.text(VERSION_PATTERN);
   const suspectedBy = from.text(SUSPECTED_BY_PATTERN);
+  const respPort = from.remaining >= 2 ? from.u16() : 0;
   return {
     id,
     bootId,
@@ -69,6 +71,6 @@ export function readRecord(from: FieldReader): MemberRecord {
     incarnation,
     state,
     suspectedBy,
-    ...(from.remaining >= 2 && { respPort: from.u16() }),
+    ...(respPort > 0 && { respPort }),
   };
 }

@@ -4,7 +4,7 @@
  *
  *   id | boot id u64 | cluster u64 | rank u16 | flags u8 | view u64 | settings (u32 length)
  *
- * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`.
+ * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`. A later release may append fields.
  */
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
@@ -80,7 +80,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
     const reader = new FieldReader(bytes);
     const [id, bootId, cluster] = [reader.text(), reader.hex64(), reader.hex64()];
     const [rank, flags] = [reader.u16(), reader.u8()];
-    const status = {
+    return {
       id,
       bootId,
       cluster: cluster === NO_DIGEST ? undefined : cluster,
@@ -90,7 +90,5 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
     };
-    reader.end();
-    return status;
   });
 }

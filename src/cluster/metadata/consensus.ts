@@ -26,11 +26,13 @@
  * - If two dissolved nodes ask to join each other, the one with the lower cluster id resumes its
  *   cluster. It has kept its topology and its acceptor state, so to Paxos it was only unavailable.
  */
+
 import { FormatError } from '../../base/fields.js';
 import { initialTopology } from '../../topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
+import { canRun } from '../../topology/versions.js';
 import { higherBallot } from '../consensus/paxos/ballot.js';
 import {
   handleRequest,
@@ -74,6 +76,7 @@ class MetadataConsensus {
   /** Messages addressed to this node, handled within the same step. */
   readonly #loopback: Message[] = [];
   #rejected: Effects['rejected'];
+  #unsupported: Topology | undefined;
 
   constructor(state: ConsensusState) {
     this.state = state;
@@ -88,7 +91,8 @@ class MetadataConsensus {
     const { current } = state.hardState;
     const learned = current === this.#before.current ? undefined : current;
     const persist = state.hardState !== this.#before;
-    return { state, persist, sends: this.#sends, learned, rejected: this.#rejected };
+    const problems = { rejected: this.#rejected, unsupported: this.#unsupported };
+    return { state, persist, sends: this.#sends, learned, ...problems };
   }
 
   #send(to: string, message: Message): void {
@@ -108,8 +112,12 @@ class MetadataConsensus {
     const { current } = hardState;
     const isOwnCluster = current?.cluster === topology.cluster;
     if (isOwnCluster && topology.version <= current.version) return false;
-    if (!isOwnCluster && !isVoter(this.state, topology)) return false;
     if (!isOwnCluster && current !== undefined && !isDissolved(hardState)) return false;
+    if (!canRun(this.state.self, topology)) {
+      this.#unsupported = topology;
+      return false;
+    }
+    if (!isOwnCluster && !isVoter(this.state, topology)) return false;
     const proposals = proposalsAfter(this.state, topology);
     const instance = { group: topology.cluster, version: topology.version + 1 };
     this.#updateHardState({ current: topology, instance, acceptor: {}, joinTargets: [] });
@@ -294,7 +302,9 @@ class MetadataConsensus {
       if (!dissolved || !isJoinTarget(this.state, member) || current.cluster > cluster) return;
       this.#updateHardState({ joinTargets: [] });
     }
-    if (memberOf(current.target, member.id)?.instanceId === member.instanceId) {
+    const isAdmitted = memberOf(current.target, member.id)?.instanceId === member.instanceId;
+    // The topology tells a node that is too old or too new why it is rejected.
+    if (isAdmitted || !canRun(member, current)) {
       this.#send(from, { kind: 'learned', topology: current });
     }
     this.propose({ kind: 'admit', member });

@@ -70,6 +70,8 @@ export interface Effects {
   readonly learned?: Topology | undefined;
   /** A change that cannot be applied, with the reason. */
   readonly rejected?: { readonly change: Change; readonly reason: string } | undefined;
+  /** The topology of this node's cluster, if its release does not support the cluster version. */
+  readonly unsupported?: Topology | undefined;
 }
 
 /** Maximum number of queued proposals. */

@@ -12,12 +12,14 @@
  * neither strong keys nor quorums. Unless it is established (`bootstrapStatus.ts`), it dissolves
  * itself for any cluster that takes precedence. Two established clusters are left to the operator.
  */
+import { SUPPORTED_VERSIONS, type VersionRange } from '../../base/clusterVersion.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
 import { type Bootstrap, hasOtherSeeds } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
+import { haveSameVersions } from '../../topology/versions.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
@@ -40,6 +42,8 @@ export interface ControllerDeps extends Runtime {
   readonly gossip: Gossip;
   /** `HOST:PORT` for clients, if it differs from the address in gossip. */
   readonly clientAddress?: string | undefined;
+  /** The cluster versions that this node supports. Default: those of this release. */
+  readonly versions?: VersionRange | undefined;
   readonly bootstrap: Bootstrap;
   readonly store: HardStateStore;
   readonly policy: ReconcilePolicy;
@@ -97,10 +101,10 @@ function encodeAnnouncement(topology: Topology): Uint8Array {
   return writer.toBytes();
 }
 
-function selfOf({ gossip, clientAddress }: ControllerDeps): Member {
+function selfOf({ gossip, clientAddress, versions = SUPPORTED_VERSIONS }: ControllerDeps): Member {
   const { id, bootId, host, port, gossipPort, zone, weight } = gossip.self;
   const member = { id, instanceId: bootId, host, port, gossipPort, zone, weight, demoted: false };
-  return clientAddress === undefined ? member : { ...member, clientAddress };
+  return { ...member, versions, ...(clientAddress !== undefined && { clientAddress }) };
 }
 
 /** Ids of live peers, followed by the seed addresses. */
@@ -346,12 +350,13 @@ class GossipController implements Controller {
     if (peer !== undefined) this.metadata.fetchTopology(peer);
   }
 
-  /** Proposes an update if this node restarted with another address or zone. */
+  /** Proposes an update if this node restarted with another address, zone or release. */
   #updateOwnEntry({ target }: Topology): void {
     const { self } = this.metadata;
     const known = memberOf(target, self.id);
     const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
-    if (known === undefined || keys.every((key) => known[key] === self[key])) return;
+    if (known === undefined) return;
+    if (keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self)) return;
     this.metadata.propose({ kind: 'admit', member: self });
   }
 

@@ -2,6 +2,7 @@
  * Sets up the controller of a real node: bootstrap settings from the configuration, hard state from
  * the data directory, logging, and updates of the cluster view that the rest of the node reads.
  */
+
 import { InputError } from '../../base/errors.js';
 import { FormatError } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
@@ -12,6 +13,7 @@ import { encryptedDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import { membersOf, type Topology } from '../../topology/topology.js';
+import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { advertisedClientAddress } from '../discovery/advertisedAddress.js';
 import { isDynamic } from '../discovery/loadProvider.js';
@@ -21,6 +23,7 @@ import { bootstrapFor, ignoredSettings } from './bootstrap.js';
 import { type Controller, type ControllerDeps, startController } from './controller.js';
 import { decodeHardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
+import { startingVersion } from './startingVersion.js';
 import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
 
 export interface ControllerSetupDeps
@@ -61,7 +64,8 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const id = Buffer.from(runtime.random.bytes(8)).toString('hex');
   const count = deps.savedShards ?? config.cluster.strongShards;
   const shards = { count, generation: runtime.clock.nowMs() };
-  const settings = { name, strategy, partitioner, replicas, shards };
+  const clusterVersion = startingVersion(config);
+  const settings = { name, strategy, partitioner, replicas, shards, clusterVersion };
   const { bootstrapExpect, discovery } = config.cluster;
   // A single node with nowhere to look for others has nothing to wait for.
   const expect = isAlone && bootstrapExpect === 1 ? undefined : bootstrapExpect;
@@ -82,7 +86,8 @@ function storeFor({ dataDir, dataKeys = [] }: Config): HardStateStore {
 function logTopology(topology: Topology, self: string, log: Logger): void {
   const { cluster, version, target, previous } = topology;
   const members = target.members.map(({ id }) => id);
-  const fields = { clusterId: cluster, version, members, migrating: previous !== undefined };
+  const versions = { version, clusterVersion: clusterVersionOf(topology) };
+  const fields = { clusterId: cluster, ...versions, members, migrating: previous !== undefined };
   const isMember = members.includes(self);
   log.info(fields, isMember ? 'topology updated' : 'topology updated; this node is not a member');
 }

@@ -5,8 +5,14 @@
  * been admitted there without knowing it yet. One with strong keys must be told to discard them.
  */
 
+import {
+  SUPPORTED_VERSIONS,
+  supports,
+  unsupportedVersionError,
+} from '../../base/clusterVersion.js';
 import { endpointOf, parseHostPort } from '../../base/hosts.js';
 import { isMemberId } from '../../base/memberId.js';
+import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
@@ -60,7 +66,8 @@ export class JoinService {
       `@${endpointOf(host, gossipPort)}`,
     ]);
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
-    const request = { hosts, cluster: this.#cluster, discardStrongKeys };
+    const clusterVersion = view.topology && clusterVersionOf(view.topology);
+    const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys };
     const response = await rpc.call(`@${plain}`, 'join', request);
     const { refusal } = response ?? {};
     // Not before: once their gossip has met, two clusters merge or report each other.
@@ -75,10 +82,15 @@ export class JoinService {
   #onJoinRequest(request: unknown): string {
     const { controller, discovery, view, holdsStrongKeys } = this.#deps;
     const { metadata } = controller;
-    const { cluster, discardStrongKeys } = (request ?? {}) as Record<string, unknown>;
+    const { cluster, clusterVersion, discardStrongKeys } = (request ?? {}) as Record<
+      string,
+      unknown
+    >;
     const hosts = parseTargets(request);
     if (hosts.length === 0) return 'the request lists no members to join';
     if (cluster === this.#cluster && this.#cluster !== '') return '';
+    if (typeof clusterVersion === 'number' && !supports(SUPPORTED_VERSIONS, clusterVersion))
+      return unsupportedVersionError('this cluster', clusterVersion).message;
     if (view.topology !== undefined && !metadata.isAlone) {
       return 'the node is a member of another multi-node cluster and must leave it first';
     }

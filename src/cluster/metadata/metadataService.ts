@@ -5,6 +5,7 @@
  * which peers see as a lost message. Any other storage failure stops the service, because the node
  * can no longer keep its Paxos promises.
  */
+import { unsupportedVersionError } from '../../base/clusterVersion.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
@@ -12,6 +13,7 @@ import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
+import { canRun, clusterVersionOf, versionsOf } from '../../topology/versions.js';
 import type { Rpc } from '../transport/rpc.js';
 import { consensusStep } from './consensus.js';
 import {
@@ -34,8 +36,11 @@ export class StateStoreFullError extends Error {
 export interface HardStateStore {
   /** The last saved state, or undefined if there is none. Throws if it is corrupt. */
   load(): Uint8Array | undefined;
-  /** Replaces the saved state. `done` is called once it is durable, or with the error. */
-  save(bytes: Uint8Array, done: (error?: Error) => void): void;
+  /**
+   * Replaces the saved state, which has `clusterVersion` if it has a topology. `done` is called
+   * once it is durable, or with the error.
+   */
+  save(bytes: Uint8Array, done: (error?: Error) => void, clusterVersion?: number): void;
 }
 
 export interface MetadataServiceDeps {
@@ -50,7 +55,10 @@ export interface MetadataServiceDeps {
   readonly mayAdmit?: () => boolean;
   readonly onTopology: (topology: Topology) => void;
   readonly onRejected: (change: Change, reason: string) => void;
-  /** The service has stopped: storage failed, or a peer has a conflicting topology. */
+  /**
+   * The service has stopped: storage failed, a peer has a conflicting topology, or the cluster
+   * version is not supported.
+   */
   readonly onFailure: (error: Error) => void;
 }
 
@@ -81,15 +89,17 @@ export class MetadataService {
   #timer: Timer | undefined;
 
   /**
-   * A saved instance id takes precedence over the one in `self`. Throws the store's errors, and
-   * `FormatError` if the saved state is malformed.
+   * A saved instance id takes precedence over the one in `self`. Throws the store's errors,
+   * `FormatError` if the saved state is malformed, and `InputError` if its version is unsupported.
    */
   constructor(deps: MetadataServiceDeps, self: Member, bootstrap: Bootstrap) {
     this.#deps = deps;
     const saved = deps.store.load();
     const hardState =
       saved === undefined ? emptyHardState(self.instanceId) : decodeHardState(saved);
-    this.startedEmpty = hardState.current === undefined;
+    const { current } = hardState;
+    if (current !== undefined && !canRun(self, current)) throw versionError(self, current);
+    this.startedEmpty = current === undefined;
     this.#state = initialState(self, hardState, bootstrap);
   }
 
@@ -256,7 +266,7 @@ export class MetadataService {
 
   #save(effects: Effects, pending: QueuedEvent, before: ConsensusState): void {
     this.#saving = true;
-    this.#deps.store.save(encodeHardState(effects.state.hardState), (error) => {
+    const onSaved = (error?: Error): void => {
       this.#saving = false;
       if (this.#stopped) return;
       if (effects.learned !== undefined) this.#hasUnsavedTopology = error !== undefined;
@@ -264,7 +274,10 @@ export class MetadataService {
       else if (error !== undefined) return this.#fail(error);
       else this.#runEffects(effects, pending);
       this.#drain();
-    });
+    };
+    const { hardState } = effects.state;
+    const clusterVersion = hardState.current && clusterVersionOf(hardState.current);
+    this.#deps.store.save(encodeHardState(hardState), onSaved, clusterVersion);
   }
 
   #rollBack(pending: QueuedEvent, before: ConsensusState): void {
@@ -278,7 +291,10 @@ export class MetadataService {
   }
 
   /** Runs the effects of an event once its hard state is durable. */
-  #runEffects({ sends, learned, rejected }: Effects, { requester }: QueuedEvent): void {
+  #runEffects(
+    { sends, learned, rejected, unsupported }: Effects,
+    { requester }: QueuedEvent,
+  ): void {
     let reply = requester?.reply;
     for (const { to, message } of sends) {
       if (reply !== undefined && to === requester?.id) {
@@ -290,6 +306,7 @@ export class MetadataService {
     }
     if (learned !== undefined) this.#deps.onTopology(learned);
     if (rejected !== undefined) this.#deps.onRejected(rejected.change, rejected.reason);
+    if (unsupported !== undefined) this.#fail(versionError(this.self, unsupported));
   }
 
   #send(to: string, message: Message): void {
@@ -300,6 +317,11 @@ export class MetadataService {
         this.#enqueue({ event: { kind: 'message', from: to, message: decoded } });
     });
   }
+}
+
+function versionError(self: Member, topology: Topology): Error {
+  const subject = `the cluster ${topology.name}`;
+  return unsupportedVersionError(subject, clusterVersionOf(topology), versionsOf(self));
 }
 
 /** Returns undefined for malformed input. */

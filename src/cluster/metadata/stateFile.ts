@@ -7,12 +7,14 @@
  * points are derived from keys. A corrupt file is an error: a node that has lost its promises must
  * not vote as if it still had them. Deleting the file makes the node a new member.
  */
+
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { replaceFile } from '../../persistence/disk/atomicFile.js';
 import { type Device, isResourceExhausted, readWholeFile } from '../../persistence/disk/device.js';
 import { type DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
+import { recordVersion } from '../../persistence/disk/versionFile.js';
 import {
   BLOCK_FILE_HEADER_BYTES,
   encodeBlock,
@@ -54,8 +56,10 @@ function decodeFile(file: Uint8Array, keys: DataKeys, path: string): Uint8Array 
 export function stateFile(device: Device, folder: string, random: Random): HardStateStore {
   const { keys = NO_KEYS } = device;
   const path = join(folder, STATE_FILE_NAME);
-  const write = (hardState: Uint8Array): Error | undefined => {
+  const write = (hardState: Uint8Array, clusterVersion?: number): Error | undefined => {
     try {
+      // First, because the node uses the formats of a version once its topology is saved.
+      if (clusterVersion !== undefined) recordVersion(device, folder, clusterVersion);
       replaceFile(device, folder, STATE_FILE_NAME, encodeFile(hardState, keys, random));
       return undefined;
     } catch (error) {
@@ -76,8 +80,8 @@ export function stateFile(device: Device, folder: string, random: Random): HardS
       if (isStaleFile(file, keys)) write(hardState);
       return hardState;
     },
-    save(hardState, done) {
-      const error = failure ?? write(hardState);
+    save(hardState, done, clusterVersion) {
+      const error = failure ?? write(hardState, clusterVersion);
       if (error instanceof DiskFailedError) failure = error;
       done(error);
     },

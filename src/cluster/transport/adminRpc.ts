@@ -18,7 +18,12 @@ interface Consent {
  */
 export interface ClusterMethods {
   join: {
-    args: { hosts: readonly string[]; cluster: string; discardStrongKeys: boolean };
+    args: {
+      hosts: readonly string[];
+      cluster: string;
+      clusterVersion: number | undefined;
+      discardStrongKeys: boolean;
+    };
     result: Consent;
   };
   leave: { args: null; result: Consent };

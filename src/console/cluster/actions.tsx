@@ -14,6 +14,7 @@ import { Icon } from '../ui/icon.tsx';
 import { Notice } from '../ui/states.tsx';
 
 const REBALANCE_PATH = '/cache/cluster/rebalance';
+const RAISE_VERSION_PATH = '/cache/cluster/raise-version';
 const BACKUP_PATH = '/cache/backup';
 const RESTORE_PATH = '/cache/restore';
 const RESTORE_AGAIN = 'restore the same file again, here or with orlop restore.';
@@ -78,6 +79,28 @@ export function Rebalance() {
         Each owner gets back the weight that it was started with, and data migrates to match.
         Standbys stay as they are.
       </p>
+    </Action>
+  );
+}
+
+export function RaiseVersion({ version }: { version: number }) {
+  const raise = async (): Promise<string> => {
+    const outcome = await postJson<Outcome>(RAISE_VERSION_PATH, { version });
+    const isDone = 'cluster_version' in outcome;
+    return isDone ? `The cluster version is ${version}.` : `In progress: ${outcome.message}.`;
+  };
+  return (
+    <Action
+      button="Raise version"
+      title={`Raise the cluster version to ${version}`}
+      confirm="Raise"
+      disabledReason={useDenial()('POST', RAISE_VERSION_PATH)}
+      run={raise}
+    >
+      <p>All members support version {version}. Raising it turns on its formats and commands.</p>
+      <Notice tone="warn">
+        This cannot be undone: nodes can no longer be rolled back to an earlier release.
+      </Notice>
     </Action>
   );
 }

@@ -13,7 +13,7 @@ import { Health } from '../ui/health.tsx';
 import { Badge, Card, PageHeader, Swatch, type Tone } from '../ui/layout.tsx';
 import { Loaded, Permitted, Placeholder } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { AddNode, Backup, NodeActions, Rebalance, Restore } from './actions.tsx';
+import { AddNode, Backup, NodeActions, RaiseVersion, Rebalance, Restore } from './actions.tsx';
 import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
 import { RemotesCard } from './remotes.tsx';
 import { Ring } from './ring.tsx';
@@ -96,6 +96,9 @@ function ClusterView({ status }: { status: StatusDocument }) {
   const partitioning = usePartitioning();
   const { data } = partitioning;
   const { copies, strategy } = status.replication;
+  const version = status.cluster_version ?? 0;
+  const maxVersion = status.max_cluster_version ?? 0;
+  const placement = `${copies} ${copies === 1 ? 'copy' : 'copies'} of each key, ${strategy}`;
   const ids = status.nodes.map(({ id }) => id).sort();
   const nodes = status.nodes
     .map((node) => ({ ...node, color: ids.indexOf(node.id) }))
@@ -106,7 +109,8 @@ function ClusterView({ status }: { status: StatusDocument }) {
       {data?.migrating && <MigrationCard partitioning={data} />}
       <Card
         title="Nodes"
-        subtitle={`${copies} ${copies === 1 ? 'copy' : 'copies'} of each key, ${strategy}`}
+        subtitle={version === 0 ? placement : `${placement}, cluster version ${version}`}
+        actions={maxVersion > version && <RaiseVersion version={maxVersion} />}
       >
         <div className="nodes">
           <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />

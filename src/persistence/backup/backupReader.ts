@@ -15,6 +15,7 @@ import {
   decodeFileHeader,
   FILE_HEADER_BYTES,
   type FileHeader,
+  hasLaterFormat,
   seedOf,
 } from '../format/fileHeader.js';
 import { Footer } from '../format/footer.js';
@@ -138,6 +139,8 @@ export class BackupReader {
     const headerBytes = this.#bytes.subarray(0, FILE_HEADER_BYTES);
     if (headerBytes[0] === GZIP_FIRST_BYTE)
       throw new InputError('the backup is compressed; decompress it first');
+    if (hasLaterFormat(headerBytes))
+      throw new InputError('the backup has the format of a later release; upgrade to restore it');
     const header = decodeFileHeader(headerBytes);
     if (typeof header === 'string') this.#fail(0, header);
     else if (header.purpose !== 'backup') this.#fail(0, 'this is a log file, not a backup');

@@ -8,6 +8,8 @@ export const MANIFEST = 'MANIFEST';
 export const MANIFEST_TEMP = `${MANIFEST}${TEMP_SUFFIX}`;
 /** The manifest of a log that misses writes and must never be loaded (`wal/abandonedLog.ts`). */
 export const MANIFEST_ABANDONED = `${MANIFEST}.abandoned`;
+/** The cluster version of the folder's formats (`versionFile.ts`). */
+export const VERSION_FILE = 'VERSION';
 /** Empty file, locked by the process that uses the folder. */
 export const LOCK = 'LOCK';
 /** A file that exists while the folder may be missing acknowledged writes. */

@@ -80,6 +80,11 @@ export function keyFieldsOf(bytes: Uint8Array): { salt: Uint8Array; keyId: Uint8
   };
 }
 
+/** Whether the bytes are an intact header that only a later release can read. */
+export function hasLaterFormat(bytes: Uint8Array): boolean {
+  return storedSeed(bytes) === seedOf(bytes) && viewOf(bytes).getUint16(FORMAT_AT, true) > FORMAT;
+}
+
 /** Returns the header, or the reason why it is invalid. */
 export function decodeFileHeader(bytes: Uint8Array): FileHeader | string {
   if (bytes.length < FILE_HEADER_BYTES) return `truncated file header: only ${bytes.length} bytes`;

@@ -80,6 +80,7 @@ export class AdminRoutes {
     rebalance: this.#post('rebalance'),
     recover: this.#post('recover'),
     resetShard: this.#post('resetShard'),
+    raiseVersion: this.#post('raiseVersion'),
     splitRange: this.#post('splitRange'),
     getMetrics: (exchange) => this.#metrics(exchange),
     getStats: this.#get('getStats', (query) => ({ scope: parseScope(query) })),

@@ -150,6 +150,8 @@ describe('cluster status', () => {
     const figures = new Map([['b', parseNodeStats({ ...report, ...load }) as NodeStats]]);
     const status = statusDocument(sourcesOf(three, all, { stats: figures }));
     expect(status).toEqual({
+      cluster_version: 1,
+      max_cluster_version: 1,
       cluster_name: 'test',
       nodes: ['a', 'b', 'c'].map((id) => ({
         id,
@@ -162,6 +164,7 @@ describe('cluster status', () => {
         ...(id === 'b'
           ? { memory_usage: 4096, memory_limit: 8192, keys: 7, uptime: 62 }
           : { memory_usage: null, memory_limit: null, keys: null, uptime: null }),
+        max_cluster_version: 1,
         version: '1.2.3',
         requests_per_second: id === 'b' ? 12 : null,
         cpu_percent: id === 'b' ? 3 : null,

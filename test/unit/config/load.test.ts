@@ -1,6 +1,7 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { feedBytes } from '../../../src/config/config.js';
 import type { Flags } from '../../../src/config/layers.js';
@@ -361,6 +362,7 @@ describe('cluster settings', () => {
       splitBytes: 67_108_864,
       splitRequestsPerSecond: 1_000,
       strongShards: 8,
+      initialVersion: SUPPORTED_VERSIONS.highest,
     });
   });
 

@@ -407,6 +407,10 @@ const CLUSTER = {
     ...change('Reset strong shards without a majority', 'ResetShardRequest'),
     description: 'Deletes all keys and locks of these shards.',
   },
+  raiseVersion: {
+    ...change('Raise the cluster version', 'RaiseVersionRequest'),
+    description: 'Needs the support of all members. Earlier releases cannot join afterwards.',
+  },
   getPartitioning: read('Get the partition owners', 'Partitioning'),
   splitRange: change('Split a range', 'SplitRequest'),
   getReplication: read('Get lag, hints and repairs', 'Replication'),

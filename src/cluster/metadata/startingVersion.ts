@@ -1,0 +1,13 @@
+/** The cluster version of a node that has no cluster to take it from. */
+import type { Config } from '../../config/config.js';
+import { systemDevice } from '../../persistence/disk/device.js';
+import { readSupportedVersion } from '../../persistence/disk/versionFile.js';
+
+/**
+ * Existing data keeps its version, also if its cluster is formed anew, so that only an operator
+ * ends the chance of a rollback. Throws `InputError` if this release cannot use the directory.
+ */
+export function startingVersion({ dataDir, cluster }: Config): number {
+  const saved = dataDir === undefined ? undefined : readSupportedVersion(systemDevice, dataDir);
+  return saved ?? cluster.initialVersion;
+}

@@ -1,0 +1,27 @@
+/** The cluster version of a topology, and the versions that its members support. */
+import { FIRST_CLUSTER_VERSION, supports, type VersionRange } from '../base/clusterVersion.js';
+import type { Member, Topology } from './topology.js';
+
+const FIRST_ONLY: VersionRange = { lowest: FIRST_CLUSTER_VERSION, highest: FIRST_CLUSTER_VERSION };
+
+export function clusterVersionOf({ clusterVersion }: Topology): number {
+  return clusterVersion ?? FIRST_CLUSTER_VERSION;
+}
+
+export function versionsOf({ versions }: Member): VersionRange {
+  return versions ?? FIRST_ONLY;
+}
+
+export function canRun(member: Member, topology: Topology): boolean {
+  return supports(versionsOf(member), clusterVersionOf(topology));
+}
+
+export function haveSameVersions(a: Member, b: Member): boolean {
+  const [first, second] = [versionsOf(a), versionsOf(b)];
+  return first.lowest === second.lowest && first.highest === second.highest;
+}
+
+/** The highest version that none of the members is too old for. */
+export function highestCommonVersion(members: readonly Member[]): number {
+  return Math.min(...members.map((member) => versionsOf(member).highest));
+}
