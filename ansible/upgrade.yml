@@ -1,5 +1,6 @@
 ---
 # Moves the cluster to orlop_package, and stops at the first node that fails.
+# Nodes can be rolled back until raise-version.yml has run.
 - name: Unpack the release beside the running one
   hosts: orlop
   become: true

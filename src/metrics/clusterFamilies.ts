@@ -154,6 +154,7 @@ export function clusterFamilies(cluster: ClusterSource): Family[] {
       cluster.foreignNodes().length,
     ),
     ...topologyFamilies(cluster),
+    ...versionFamilies(cluster),
     ...availabilityFamilies(cluster.view),
     probeDurations(cluster),
     scalar(

@@ -422,6 +422,10 @@ describe('upgrade.yml', () => {
     expect(await application.lostKeys()).toEqual([]);
   });
 
+  it('is finished by raise-version.yml, which restarts no node', async () => {
+    await expectNoRestart(() => play('raise-version.yml'), FIRST);
+  });
+
   it('rolls out a new auth token and an additional cluster key', async () => {
     setVariables({
       orlop_auth_token: '{{ vault_next_token }}',

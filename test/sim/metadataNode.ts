@@ -3,6 +3,7 @@
  * production node. It has no data, so migrations commit without streaming.
  */
 
+import { SUPPORTED_VERSIONS, type VersionRange } from '../../src/base/clusterVersion.js';
 import type { Gossip } from '../../src/cluster/membership/gossip.js';
 import { isPresent } from '../../src/cluster/membership/member.js';
 import { bootstrapFor } from '../../src/cluster/metadata/bootstrap.js';
@@ -30,6 +31,10 @@ export interface MetadataNodeOptions extends Partial<MemberOptions>, DynamicBoot
   readonly store?: HardStateStore;
   readonly strategy?: Strategy;
   readonly replaceAfterMs?: number;
+  /** The cluster versions of its release. */
+  readonly versions?: VersionRange;
+  /** By default, a failure of the metadata service fails the test. */
+  readonly onFailure?: (error: Error) => void;
   readonly isRecovering?: (id: string) => boolean;
   /** The node's strong keyspace, and the view that it follows. */
   readonly strong?: { readonly groups: RaftGroups; readonly view: ClusterView };
@@ -74,10 +79,17 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
 /** With `hasDynamicSeeds`, `join` stands for the provider's listing. */
 function bootstrapOf({ random, clock }: Host, gossip: Gossip, options: MetadataNodeOptions) {
   const { join = [], strategy = 'multi-master', expect, hasDynamicSeeds = false } = options;
-  const { isDurable = false, strong } = options;
+  const { isDurable = false, strong, versions = SUPPORTED_VERSIONS } = options;
   const cluster = Buffer.from(random.bytes(8)).toString('hex');
   const shards = { count: strong === undefined ? 0 : SHARDS, generation: clock.nowMs() };
-  const settings = { name: 'sim', strategy, partitioner: 'hash', replicas: 3, shards } as const;
+  const settings = {
+    name: 'sim',
+    strategy,
+    partitioner: 'hash',
+    replicas: 3,
+    shards,
+    clusterVersion: versions.highest,
+  } as const;
   const seeds = hasDynamicSeeds ? [] : join.length > 0 ? join : undefined;
   return bootstrapFor(gossip, seeds, cluster, settings, { expect, hasDynamicSeeds, isDurable });
 }
@@ -104,6 +116,7 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
   const controller = startController({
     gossip,
     bootstrap: bootstrapOf(host, gossip, options),
+    versions: options.versions,
     clock,
     timers,
     random,
@@ -122,7 +135,8 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
     onRejected: () => undefined,
     onWaiting: (reason) => waitReasons.push(reason),
     onFailure: (error) => {
-      throw error;
+      if (options.onFailure === undefined) throw error;
+      options.onFailure(error);
     },
   });
   const { metadata } = controller;

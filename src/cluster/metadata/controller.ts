@@ -215,6 +215,8 @@ class GossipController implements Controller {
     if (known !== undefined) onTopology(known);
     metadata.start();
     if (formsAlone) metadata.setDiscoveredVoters([gossip.self.id]);
+    // At once, so that the version of an upgraded single node can be raised when it is ready.
+    else if (known !== undefined && metadata.isAlone) this.#updateOwnEntry(known);
   }
 
   get hasSeeds(): boolean {

@@ -271,7 +271,7 @@ export class MetadataService {
       if (this.#stopped) return;
       if (effects.learned !== undefined) this.#hasUnsavedTopology = error !== undefined;
       if (error instanceof StateStoreFullError) this.#rollBack(pending, before);
-      else if (error !== undefined) return this.#fail(error);
+      else if (error !== undefined) this.#fail(error);
       else this.#runEffects(effects, pending);
       this.#drain();
     };

@@ -2,7 +2,7 @@
  * The VERSION file of a data directory: one line with the highest cluster version that a node has
  * run with there. It is written before any format of that version, and read before anything else,
  * so that a release never repairs or deletes what it does not understand. Its own format is final.
- * A directory has none until its node knows a version, and holds no data until then.
+ * A new directory has none until its node has a cluster, whose version it then takes.
  */
 import { join } from 'node:path';
 import {

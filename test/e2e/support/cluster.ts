@@ -41,6 +41,7 @@ export function startMember(
   join: readonly number[],
   flags: readonly string[] = [],
   environment: Readonly<Record<string, string>> = {},
+  main?: string,
 ): Promise<TestServer> {
   const addresses = join.map((port) => `127.0.0.1:${port}`).join(',');
   const identity = ['--name', name, '--gossip-port', String(gossipPort), '--memory', '16mb'];
@@ -48,6 +49,7 @@ export function startMember(
   return startServer({
     flags: [...identity, ...seeds, ...flags],
     environment,
+    main,
     skipReadiness: true,
   });
 }

@@ -144,6 +144,8 @@ async function until<T>(
 }
 
 export interface ServerOptions {
+  /** The entry point of another build (`earlierBuild.ts`). */
+  readonly main?: string | undefined;
   /** Flags for `serve`. They override the defaults: a free port, 64mb, `THREADS`, JSON logs. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
@@ -182,7 +184,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     'json',
   ];
   const env = { ...plainEnvironment(), ...environment };
-  const command = [node, MAIN, 'serve', ...defaults, ...flags];
+  const command = [node, options.main ?? MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
   const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];
   const child = spawn(file, rest, { env });

@@ -20,6 +20,8 @@ interface Options {
   readonly environment?: PerNode<Readonly<Record<string, string>>>;
   /** Authenticates the cluster's own requests, if the flags require a login. */
   readonly token?: string;
+  /** The entry point of the build that node `n` starts with next. Default: the current build. */
+  readonly main?: (n: number) => string | undefined;
 }
 
 type Arguments = [flags?: Flags, count?: number, options?: Options];
@@ -109,6 +111,7 @@ export class TestCluster {
         ...flags,
       ],
       typeof environment === 'function' ? environment(name, n) : environment,
+      this.#options.main?.(n),
     );
     this.#launched.push(launched);
     this.servers[n] = await launched;
