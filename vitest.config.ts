@@ -38,6 +38,7 @@ const ISOLATED = filesIn(
   'persistence/disk/encryption',
   'persistence/tier/recordReader',
   'protocol/text',
+  'server/backup/memory',
   'sockets/frameFastPath',
   'store/hugePages',
 );

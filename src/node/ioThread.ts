@@ -76,6 +76,7 @@ export class IoThread {
       random: systemRandom,
       handleAdmin: (name, args) => this.#forwardAdmin(name, args),
       writeAudit: (event) => this.#post({ kind: 'audit', event }),
+      onBackupFailed: (reason) => this.#post({ kind: 'backupFailed', reason }),
       loadCommandRunner,
       connectStrong: (deliver) => {
         this.#deliverStrong = deliver;

@@ -320,6 +320,7 @@ class RunningNode implements Node {
       limits,
       security: this.#security.state,
       writeAudit: (event) => this.#security.writeAudit(event),
+      onBackupFailed: (reason) => this.#log.warn({ reason }, 'aborted a backup'),
       clock: this.#clock,
       timers: this.#timers,
       random: systemRandom,

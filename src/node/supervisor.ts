@@ -226,6 +226,8 @@ export class Supervisor {
       this.#handleAdmin(thread, message.id, message.request);
     else if (message.kind === 'failed') this.#onFailure(thread, message.reason, message.stack);
     else if (message.kind === 'audit') this.#deps.security.writeAudit(message.event);
+    else if (message.kind === 'backupFailed')
+      this.#deps.log.warn({ reason: message.reason }, 'aborted a backup');
     else if (message.kind === 'report') this.#inspections.get(message.id)?.(message.report);
     else if (message.kind === 'pong') this.#onHeartbeat(thread);
     else if (message.kind === 'limitsApplied') thread.pendingLimits--;

@@ -76,6 +76,7 @@ export type FromIoThread =
   /** The response to `inspect` or `act`. */
   | { readonly kind: 'report'; readonly id: number; readonly report: unknown }
   | { readonly kind: 'audit'; readonly event: AuditEvent }
+  | { readonly kind: 'backupFailed'; readonly reason: string }
   | { readonly kind: 'pong' }
   | { readonly kind: 'limitsApplied' }
   /** The thread has stopped serving and waits for `close`. */

@@ -68,7 +68,6 @@ const ROWS = {
   getSettings: ['GET', '/v1/diagnostics/config', 'config', 'monitor', 'route'],
   changeSettings: ['POST', '/v1/settings', 'change_config', 'admin', 'route'],
   backUp: ['POST', '/cache/backup', 'backup', 'admin', 'route'],
-  getBackupSource: ['GET', '/cache/backup/source', 'backup_source', 'monitor', 'route'],
   restore: ['POST', '/cache/restore', 'restore', 'admin', 'route'],
   getStatus: ['GET', '/cache/cluster/status', 'cluster_status', 'monitor', 'route'],
   listNodes: ['GET', '/cache/cluster/nodes', 'list_nodes', 'monitor', 'route'],

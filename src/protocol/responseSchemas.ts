@@ -373,15 +373,9 @@ export const SettingsOutcome = z.object({
   }),
 });
 
-export const BackupSource = z.object({
-  node: string.describe('Empty if the node is standalone.'),
-  run: string.describe('Changes with every start of the node.'),
-  topology: string.nullable().describe('The digest of the topology.'),
-  encrypted: z.boolean(),
-  problem: string.nullable().describe('Why the node may lack acknowledged writes.'),
+export const RestoreSummary = counts('items restored older expired refused').extend({
+  skipped: int.optional().describe('With `scope=node` in a cluster: the items of other nodes.'),
 });
-
-export const RestoreSummary = counts('items restored older expired refused');
 
 const algorithm = string.describe('`consistent-hashing` or `range`.');
 const distribution = z

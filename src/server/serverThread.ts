@@ -79,6 +79,8 @@ export interface ServerThreadDeps {
   /** Absent if every client may do everything. */
   readonly security: SecurityState | undefined;
   readonly writeAudit: (event: AuditEvent) => void;
+  /** Logs why a backup failed, which its client cannot be told. */
+  readonly onBackupFailed?: (reason: string) => void;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -230,7 +232,8 @@ export class ServerThread implements ExchangeHost {
       random,
       handleAdmin,
       log,
-      runId: this.#deps.store.runId,
+      forwarder: this.forwarder,
+      onBackupFailed: this.#deps.onBackupFailed,
       progress: clusterState?.progress,
       cluster,
       access: this.access,

@@ -181,7 +181,6 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/diagnostics/config': 'monitor',
   'POST /v1/settings': 'admin',
   'POST /cache/backup': 'admin',
-  'GET /cache/backup/source': 'monitor',
   'POST /cache/restore': 'admin',
   'GET /cache/cluster/status': 'monitor',
   'GET /cache/cluster/nodes': 'monitor',

@@ -389,7 +389,11 @@ describe('CORS', () => {
           'access-control-allow-headers': expect.stringContaining('authorization'),
         },
       ]);
-      for (const line of ['GET /v1/keys/each', 'GET /v1/keys/absent', 'POST /cache/backup?keys']) {
+      for (const line of [
+        'GET /v1/keys/each',
+        'GET /v1/keys/absent',
+        'POST /cache/backup?scope=node',
+      ]) {
         expect(corsOf(await api(line, undefined, { to, headers: { origin: ORIGIN } }))).toEqual({
           'access-control-allow-origin': ORIGIN,
           'access-control-expose-headers': expect.stringContaining('etag'),

@@ -1,4 +1,4 @@
-/** `orlop backup`: streams a backup from a node, verifies it, and writes it to a file or pipe. */
+/** `orlop backup`: streams a backup through a node, verifies it, and writes it to a file or pipe. */
 import { once } from 'node:events';
 import { createWriteStream } from 'node:fs';
 import { realpath, rename, rm, stat } from 'node:fs/promises';
@@ -15,15 +15,14 @@ import { BackupReader } from '../../persistence/backup/backupReader.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
-import { clusterBackup } from '../backup/clusterBackup.js';
-import { requestBackup } from '../backup/nodeBackup.js';
+import { requestBackup } from '../backup/requestBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
-import { type Chunks, fetchFromNode } from '../nodeHttp.js';
+import type { Chunks } from '../nodeHttp.js';
 
 interface BackupFlags extends ConnectionFlags {
-  readonly cluster?: boolean;
+  readonly node?: boolean;
   readonly gzip?: boolean;
   readonly incomplete?: boolean;
   readonly plain?: boolean;
@@ -42,16 +41,15 @@ Examples:
   orlop backup "$(date +%F).orlop" --url cache-1:7700
   orlop backup cache.orlop --data-key-file /etc/orlop/data-key
   orlop backup cache.orlop --plain            unencrypted, even if the data log is encrypted
-  orlop backup cache.orlop --cluster          all keys of the cluster, each once
+  orlop backup cache.orlop --node             only the keys that this node holds
   orlop backup - | orlop restore - --url cache-2:7700
 
 The backup is not a point-in-time snapshot: each item is captured at some moment while the command
-runs, and all writes acknowledged before it started are included. The file appears only once it is
-complete and verified, and only its owner can read it; output to a pipe is streamed. If the node's
-data log is encrypted, the backup is encrypted with the same key.
+runs. It includes the writes acknowledged at level quorum before it started. The file appears only
+once it is complete and verified, and only its owner can read it; output to a pipe is streamed. If
+the node's data log is encrypted, the backup is encrypted with the same key.
 
-With --cluster, each key is read at level quorum. The command must reach a majority of the owners of
-every key, or it fails. If data logs are encrypted, it needs --data-key-file or --plain.
+The node must reach a majority of the owners of every key, or the backup fails.
 
 Every backup includes a snapshot of each shard of the strong keyspace. It fails if a shard has no
 leader; --incomplete leaves out such shards, with a warning.`;
@@ -126,38 +124,18 @@ export async function writeOutput(
   }
 }
 
-interface ClusterStatus {
-  readonly nodes?: readonly { readonly role: string }[];
-  readonly replication?: { readonly factor: number };
-}
-
-/** Whether the cluster has more owners than copies, so that no node holds every key. */
-async function holdsPartialData(flags: ConnectionFlags, shell: Shell): Promise<boolean> {
-  try {
-    const status: ClusterStatus = await fetchFromNode('/cache/cluster/status', flags, shell);
-    // The other owners may not have received the keys of a leaving node yet.
-    const roles = ['owner', 'leaving'];
-    const owners = (status.nodes ?? []).filter(({ role }) => roles.includes(role)).length;
-    return owners > (status.replication?.factor ?? owners);
-  } catch {
-    // The check is advisory; the backup itself succeeded.
-    return false;
-  }
-}
-
 async function openBackup(
   flags: BackupFlags,
   shell: Shell,
   onCount: (items: number) => void,
 ): Promise<Chunks> {
   const keys = loadDataKeys(flags);
-  if (flags.cluster) return clusterBackup(flags, keys, shell, onCount);
   const isReencrypted = keys !== NO_KEYS;
   const options = [
     ...(flags.plain || isReencrypted ? ['plain'] : []),
     ...(flags.incomplete ? ['incomplete'] : []),
   ];
-  const response = await requestBackup(options, flags, shell);
+  const response = await requestBackup(flags.node ? 'node' : 'cluster', options, flags, shell);
   return isReencrypted ? reencrypt(response, keys, onCount) : verify(response, onCount);
 }
 
@@ -182,17 +160,18 @@ async function backup(file: string, flags: BackupFlags, shell: Shell): Promise<v
     const itemsText = items === 1 ? '1 item' : `${items} items`;
     report(shell, `${itemsText} in ${file}, ${formatSize(bytes)}`);
   }
-  if (!flags.cluster && (await holdsPartialData(flags, shell))) {
-    warn(shell, 'this node holds only part of the cluster’s keys: use --cluster to back up all');
-  }
 }
 
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
-    .description('Writes all items of a node or cluster to a file while it keeps serving.')
+    .description('Writes all items of a cluster to a file while it keeps serving.')
     .argument('<file>', 'output file, or - for standard output')
-    .option('--cluster', 'back up the whole cluster instead of one node')
-    .option('--incomplete', 'accept a node that may lack keys, and strong shards without a leader')
+    .option('--cluster', 'back up the whole cluster, which is the default')
+    .addOption(new Option('--node', 'back up only the node at --url').conflicts('cluster'))
+    .option(
+      '--incomplete',
+      'accept strong shards without a leader, and a --node that may lack keys',
+    )
     .option('--gzip', 'compress regardless of the file name')
     .addOption(new Option('--plain', 'do not encrypt the backup').conflicts('dataKeyFile'))
     .option(

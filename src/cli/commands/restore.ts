@@ -20,6 +20,7 @@ import { loadDataKeys } from './backup.js';
 
 interface RestoreFlags extends ConnectionFlags {
   readonly merge?: boolean;
+  readonly node?: boolean;
   readonly check?: boolean;
   readonly dataKeyFile?: string;
 }
@@ -84,16 +85,18 @@ class Batcher {
   }
 }
 
-const OUTCOMES = ['items', 'restored', 'older', 'expired', 'refused'] as const;
-type Outcome = Readonly<Record<(typeof OUTCOMES)[number], number>>;
+const OUTCOMES = ['items', 'restored', 'older', 'expired', 'refused', 'skipped'] as const;
+/** A count is absent if the node does not report it. */
+type Outcome = Partial<Record<(typeof OUTCOMES)[number], number>>;
 
-function formatOutcome({ items, restored, older, expired, refused }: Outcome): string {
+function formatOutcome({ items, restored, older, expired, refused, skipped }: Outcome): string {
   const rest = [
     [older, 'not newer than the stored version'],
     [expired, 'expired'],
-    [refused, 'rejected as too large or with a future timestamp'],
+    [refused, 'rejected as too large, over a quota or with a future timestamp'],
+    [skipped, 'left out, because they belong to other nodes'],
   ] as const;
-  const others = rest.filter(([count]) => count > 0).map(([count, why]) => `${count} ${why}`);
+  const others = rest.filter(([count = 0]) => count > 0).map(([count, why]) => `${count} ${why}`);
   return [`${restored} of ${items} items restored`, ...others].join('; ');
 }
 
@@ -111,7 +114,13 @@ class Upload {
   readonly #source: BackupFile;
   readonly #flags: RestoreFlags;
   readonly #isPiped: boolean;
-  readonly #total = { items: 0, restored: 0, older: 0, expired: 0, refused: 0 };
+  readonly #total: Outcome & { items: number; restored: number } = {
+    items: 0,
+    restored: 0,
+    older: 0,
+    expired: 0,
+    refused: 0,
+  };
   #isInFlight = false;
 
   constructor(source: BackupFile, flags: RestoreFlags, isPiped: boolean) {
@@ -143,13 +152,16 @@ class Upload {
 
   /** Waits while the node runs another restore, which may be the rest of an interrupted one. */
   async #send(body: Uint8Array): Promise<void> {
-    const path = this.#flags.merge ? '/cache/restore?merge' : '/cache/restore';
+    const { merge, node } = this.#flags;
+    const options = [...(merge ? ['merge'] : []), ...(node ? ['scope=node'] : [])];
+    const path = `/cache/restore${options.length === 0 ? '' : '?'}${options.join('&')}`;
     const request = { method: 'POST', body };
     this.#isInFlight = true;
     for (let retries = 0; this.#isInFlight; retries++) {
       try {
         const outcome = await fetchFromNode(path, this.#flags, this.#source.shell, request);
-        for (const name of OUTCOMES) this.#total[name] += Number(outcome[name]);
+        for (const name of OUTCOMES.filter((it) => it in outcome))
+          this.#total[name] = (this.#total[name] ?? 0) + Number(outcome[name]);
         this.#isInFlight = false;
       } catch (error) {
         const isTaken = error instanceof BusyError && !mayHaveWritten(error);
@@ -205,9 +217,10 @@ async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise
 
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
-    .description('Restores all items of a backup to a node.')
+    .description('Restores all items of a backup to a cluster.')
     .argument('<file>', 'backup file, optionally gzipped, or - for standard input')
     .option('--merge', 'keep the backup’s versions, so that newer items on the node win')
+    .option('--node', 'restore only the keys that the node at --url owns')
     .option('--check', 'only verify the backup')
     .option('--data-key-file <file>', 'key file of an encrypted backup')
     .addHelpText('after', EXAMPLES)

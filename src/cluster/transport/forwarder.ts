@@ -57,6 +57,8 @@ interface PeerConnection {
   waitingBytes: number;
   /** The peer's frame limit, from its last handshake. */
   maxFrameBytes: number;
+  /** The peer's run id, from its last handshake. */
+  run: string | undefined;
   readonly pending: IdTable<PendingRequest>;
   /** The oldest first, which is the one that a response usually belongs to. */
   batches: PendingBatch[];
@@ -104,6 +106,11 @@ export class Forwarder {
   /** Whether the link to a member has not failed. Opens the link if there is none. */
   canReach(member: Member): boolean {
     return !this.#peerFor(member).link.failed;
+  }
+
+  /** The run id with which a member last connected. It changes with every start. */
+  runOf(id: string): string | undefined {
+    return this.#peers.get(id)?.run;
   }
 
   /** Sends a request to a member. `deadlineMs` is on the monotonic clock. */
@@ -209,6 +216,7 @@ export class Forwarder {
         onUp: (send, run, maxFrameBytes = Number.POSITIVE_INFINITY) => {
           peer.send = send;
           peer.maxFrameBytes = maxFrameBytes;
+          peer.run = run;
           if (run !== undefined) this.onRun(peer.member.id, run);
           this.#flush(peer);
         },
@@ -220,6 +228,7 @@ export class Forwarder {
       waiting: [],
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,
+      run: undefined,
       pending: new IdTable(),
       batches: [],
       nextId: 1,

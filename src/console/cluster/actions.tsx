@@ -82,7 +82,7 @@ export function Rebalance() {
   );
 }
 
-async function downloadBackup(node: string): Promise<string> {
+async function downloadBackup(cluster: string): Promise<string> {
   const response = await request(BACKUP_PATH, { method: 'POST', isTransfer: true });
   const blob = await response.blob().catch(() => {
     throw new Error('The backup was interrupted, or is too large for the browser.');
@@ -90,27 +90,26 @@ async function downloadBackup(node: string): Promise<string> {
   const time = new Date(systemClock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, '');
   const link = document.createElement('a');
   link.href = URL.createObjectURL(blob);
-  link.download = `${node || 'cache'}-${time}.orlop`;
+  link.download = `${cluster || 'cache'}-${time}.orlop`;
   link.click();
   systemTimers.after(DOWNLOAD_START_MS, () => URL.revokeObjectURL(link.href));
   return `Downloaded ${link.download} (${formatBytes(blob.size)}).`;
 }
 
 export function Backup() {
-  const node = useContext(UserContext)?.node ?? '';
+  const cluster = useContext(UserContext)?.cluster ?? '';
   return (
     <Action
       button="Back up"
-      title={`Back up ${node || 'this node'}`}
+      title="Back up the cluster"
       confirm="Download"
       disabledReason={useDenial()('POST', BACKUP_PATH)}
-      run={() => downloadBackup(node)}
+      run={() => downloadBackup(cluster)}
     >
-      <p>The file has the keys that this one node holds, and the strong keys of the cluster.</p>
-      <Notice tone="warn">
-        Keys that only other nodes hold are not included. For the whole cluster, or for more than a
-        few gigabytes, run <code>orlop backup --cluster</code>.
-      </Notice>
+      <p>
+        The file has all keys of the cluster. The browser holds it until it is complete, so for more
+        than a few gigabytes, run <code>orlop backup</code>.
+      </p>
     </Action>
   );
 }
@@ -144,8 +143,7 @@ export function Restore() {
     >
       <p>
         The items of the file overwrite the keys with the same names in the whole cluster. Other
-        keys stay. A large upload can delay this node's clients; <code>orlop restore</code> does
-        not.
+        keys stay.
       </p>
       <Field label="Backup file, not compressed" name="file" type="file" required />
       <label className="row">

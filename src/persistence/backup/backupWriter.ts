@@ -107,6 +107,11 @@ export class BackupWriter {
     this.put({ kind, encoding, expiryMs, version: record.version() }, record.key(), record.value());
   }
 
+  /** Sends the buffered data. */
+  flush(): void {
+    this.#file.flush();
+  }
+
   /** Sends the buffered data and the footer. */
   finish(): void {
     this.#file.finish();

@@ -11,18 +11,14 @@ import {
   fsyncSync,
   ftruncateSync,
   mkdirSync,
-  mkdtempSync,
   openSync,
   readdirSync,
   readSync,
   renameSync,
-  rmSync,
   statfsSync,
   unlinkSync,
   writeSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { DataKeys } from './encryption.js';
 
@@ -151,16 +147,6 @@ export const systemDevice: Device = {
 /** The real file system, with keys for encrypting log files. */
 export function encryptedDevice(keys: DataKeys): Device {
   return { ...systemDevice, keys };
-}
-
-/** Creates an unlinked file under `TMPDIR`, which disappears when closed. */
-export function createTempFile(): DeviceFile {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-'));
-  try {
-    return systemDevice.create(join(folder, 'file'));
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
 }
 
 /** Removes files, ignoring those that do not exist. */

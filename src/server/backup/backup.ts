@@ -5,7 +5,8 @@
  * them before requesting the next page, one page per event loop iteration. A scan returns every key
  * that exists for its whole duration, and each read is atomic. So the backup contains every write
  * acknowledged before the request; a key modified meanwhile appears as it was at some instant
- * during the backup. The strong keys follow the cache, one shard at a time.
+ * during the backup. A backup of the cluster gets its items from `clusterItems.ts` instead. The
+ * strong keys follow the cache, one shard at a time.
  *
  *   scan ─▶ page of keys ─▶ gets ─▶ records ─▶ blocks ─▶ client      paused under backpressure
  *     ▲                                   │
@@ -13,6 +14,7 @@
  */
 
 import type { Clock } from '../../base/clock.js';
+import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
@@ -24,9 +26,6 @@ import { encodeRequest } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
-  ENCODING_RAW,
-  FLAG_CURSOR,
-  FLAG_LIMIT,
   FLAG_PEEK,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
@@ -35,21 +34,18 @@ import {
   OP_SCAN,
 } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
+import type { BackupItem } from './clusterItems.js';
+import { liveKeysRequest } from './sources.js';
 import type { ReplyStream } from './streams.js';
 import { ShardCopier, type ShardSelection } from './strongShards.js';
 
-/** Keys per page: small enough not to delay other sessions on the thread. */
-const PAGE_KEYS = 256;
 /** How long a client may stop reading. It may be blocked on a disk or a downstream consumer. */
 const MAX_PAUSE_MS = 600_000;
-const KEY_FIELDS = { kind: 'put', encoding: ENCODING_RAW, version: 0n, expiryMs: 0 } as const;
-const NO_VALUE = new Uint8Array(0);
 
 export interface BackupContents {
-  /** `keys` writes every key with an empty value and no metadata, for a cluster backup. */
-  readonly cache: 'items' | 'keys' | 'none';
-  /** Undefined leaves out the strong keyspace. */
-  readonly shards: ShardSelection | undefined;
+  /** The items of the whole cluster. Without them, the backup has those of this node. */
+  readonly clusterItems: AsyncIterator<BackupItem[]> | undefined;
+  readonly shards: ShardSelection;
 }
 
 export interface BackupDeps extends BackupContents {
@@ -67,7 +63,9 @@ export interface BackupDeps extends BackupContents {
 export class Backup extends Session {
   readonly #deps: BackupDeps;
   readonly #writer: BackupWriter;
-  readonly #shards: ShardCopier | undefined;
+  readonly #shards: ShardCopier;
+  /** Undefined once they have all been written. */
+  #clusterItems: BackupContents['clusterItems'];
   readonly #frame = new FrameWriter();
   readonly #reader = new ResponseReader();
   /** Keys of the current page. A GET's request id is the index of its key. */
@@ -87,13 +85,14 @@ export class Backup extends Session {
       if (!deps.stream.write(bytes)) this.#onBackpressure();
     };
     this.#writer = new BackupWriter(deps.salt, deps.clock.nowMs(), send, deps.keys);
-    this.#shards = deps.shards && new ShardCopier(deps.clock, this.#writer, deps.shards);
+    this.#shards = new ShardCopier(deps.clock, this.#writer, deps.shards);
+    this.#clusterItems = deps.clusterItems;
   }
 
   start(): void {
     this.#deps.pipeline.open(this);
-    if (this.#deps.cache === 'none') this.#scheduleStep();
-    else this.#scan();
+    if (this.#clusterItems === undefined) this.#scan();
+    else this.#scheduleStep();
   }
 
   #onBackpressure(): void {
@@ -113,9 +112,9 @@ export class Backup extends Session {
     if (this.#pendingResponses === 0) this.#scheduleStep();
   }
 
-  /** Aborts the backup after the client disconnects. */
-  stop(): void {
-    this.#end(new Error('the client disconnected'));
+  /** Aborts the backup. */
+  stop(reason: string): void {
+    this.#end(new Error(reason));
   }
 
   #end(failure: Error | undefined): void {
@@ -127,13 +126,8 @@ export class Backup extends Session {
   }
 
   #scan(): void {
-    // This form lists the live keys of all databases.
-    const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META;
-    this.#frame.clear();
-    const fields = { cursor: this.#cursor, limit: PAGE_KEYS, key: '' };
-    encodeRequest(this.#frame, { id: 0, opcode: OP_SCAN, flags, ...fields });
     this.#lastWasScan = true;
-    this.#submit(1);
+    this.#submit(liveKeysRequest(this.#cursor), 1);
   }
 
   #get(): void {
@@ -143,12 +137,12 @@ export class Backup extends Session {
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, key });
     });
     this.#lastWasScan = false;
-    this.#submit(this.#keys.length);
+    this.#submit(this.#frame.frame(), this.#keys.length);
   }
 
-  #submit(requests: number): void {
+  #submit(frame: Uint8Array, requests: number): void {
     this.#pendingResponses = requests;
-    this.#deps.pipeline.submitLocal(this, this.#frame.frame());
+    this.#deps.pipeline.submitLocal(this, frame);
     this.#deps.pipeline.flush();
   }
 
@@ -170,7 +164,7 @@ export class Backup extends Session {
       this.#reader.release();
       if (this.#pendingResponses === 0 && !this.#backpressured) this.#scheduleStep();
     } catch (error) {
-      this.#end(error instanceof Error ? error : new Error(String(error)));
+      this.#end(new Error(messageOf(error)));
     }
     return this.#backpressured;
   }
@@ -178,7 +172,7 @@ export class Backup extends Session {
   #onResponse(response: ResponseReader): void {
     this.#pendingResponses--;
     if (response.opcode === OP_DUMP_SHARD) {
-      this.#shards?.onResponse(response);
+      this.#shards.onResponse(response);
       return;
     }
     if (response.opcode === OP_SCAN) {
@@ -186,9 +180,6 @@ export class Backup extends Session {
         throw new Error(`SCAN failed with status ${response.status}`);
       this.#cursor = response.cursor() ?? 0n;
       this.#keys = entriesOf({ cursor: this.#cursor, body: response.body() }).map(({ key }) => key);
-      if (this.#deps.cache !== 'keys') return;
-      for (const key of this.#keys) this.#writer.put(KEY_FIELDS, key, NO_VALUE);
-      this.#keys = [];
       return;
     }
     const key = this.#keys[response.id];
@@ -210,14 +201,31 @@ export class Backup extends Session {
 
   #step(): void {
     if (this.#backpressured || this.#pendingResponses > 0) return;
-    if (this.#lastWasScan && this.#keys.length > 0) this.#get();
+    if (this.#clusterItems !== undefined) void this.#writeBatch(this.#clusterItems);
+    else if (this.#lastWasScan && this.#keys.length > 0) this.#get();
     else if (this.#cursor !== 0n) this.#scan();
-    else if (this.#shards?.writePage()) this.#scheduleStep();
+    else if (this.#shards.writePage()) this.#scheduleStep();
     else this.#requestShardOrFinish();
   }
 
+  async #writeBatch(items: AsyncIterator<BackupItem[]>): Promise<void> {
+    this.#pendingResponses = 1;
+    try {
+      const batch = await items.next();
+      if (this.#ended) return;
+      if (batch.done) this.#clusterItems = undefined;
+      else for (const { fields, key, value } of batch.value) this.#writer.put(fields, key, value);
+      // The next batch may take long.
+      this.#writer.flush();
+      this.#pendingResponses = 0;
+      this.#scheduleStep();
+    } catch (error) {
+      this.#end(new Error(messageOf(error)));
+    }
+  }
+
   #requestShardOrFinish(): void {
-    const request = this.#shards?.nextRequest();
+    const request = this.#shards.nextRequest();
     if (request === undefined) {
       this.#writer.finish();
       this.#deps.stream.end();

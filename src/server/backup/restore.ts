@@ -14,19 +14,14 @@
  * old lease would free the lock while the current holder still counts on it.
  *
  * A restore is idempotent, so one that has failed is finished by sending the whole backup again.
- *
- * Pausing alone is not enough: a socket that always has more data keeps being read within one event
- * loop iteration, which leaves no time to execute anything. Excess input is therefore spilled to a
- * `Spool` on disk. `orlop restore` sends a backup in parts that are too small to need it.
  */
 
 import type { Clock } from '../../base/clock.js';
-import { codeOf, messageOf } from '../../base/errors.js';
+import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
-import { Spool } from '../../persistence/backup/spool.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
@@ -54,7 +49,7 @@ import {
 } from '../../protocol/wire.js';
 import { isDamagedCollection } from '../../redis/datatypes/restoreCollection.js';
 import { BACKUP } from '../../security/principal.js';
-import { FRAME_BYTES, MAX_READY_FRAMES, type RestoreBuffers } from './restoreBuffers.js';
+import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
 
@@ -91,6 +86,8 @@ export interface RestoreSummary {
    * timestamp.
    */
   readonly refused: number;
+  /** Only in the restore of one node: the items that belong to others. */
+  readonly skipped?: number;
 }
 
 /** A frame whose request ids count from 0. */
@@ -108,6 +105,8 @@ export interface RestoreFailure {
 export interface RestoreDeps {
   readonly pipeline: Pipeline;
   readonly merge: boolean;
+  /** Selects the items, in the restore of one node. */
+  readonly isSelected?: ((record: RecordCursor) => boolean) | undefined;
   /** How far a merged version may be ahead of the local clock. */
   readonly maxSkewMs: number;
   /** Returns the reason why merging is not allowed now, if any. */
@@ -139,8 +138,6 @@ export class Restore extends Session {
   #retryFrom = Number.POSITIVE_INFINITY;
   #retryStatus: number = STATUS.BUSY;
   #retries = 0;
-  #spool: Spool | undefined;
-  /** Whether the whole body has arrived. Some of it may still be in the spool. */
   #bodyComplete = false;
   /** The error that stopped parsing. Items before it are still restored. */
   #parseError: string | undefined;
@@ -152,6 +149,7 @@ export class Restore extends Session {
   #older = 0;
   #expired = 0;
   #refused = 0;
+  #skipped = 0;
   /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
   readonly #outcomes = new Map<number, number>();
 
@@ -184,7 +182,6 @@ export class Restore extends Session {
     if (this.#ended) return;
     this.#ended = true;
     this.#idleTimer?.cancel();
-    this.#spool?.close();
     const frames = [this.#frame, ...this.#ready].map((batch) => batch?.writer);
     for (const writer of [this.#writer, ...frames]) this.#deps.buffers.release(writer);
     if (this.slot >= 0) this.#deps.pipeline.close(this);
@@ -201,41 +198,13 @@ export class Restore extends Session {
     if (this.#ended || this.#parseError !== undefined) return;
     if (this.slot < 0) this.#deps.pipeline.open(this);
     this.#bodyComplete = isLast;
-    const mustSpool =
-      this.#isSpooled || (this.#ready.length >= MAX_READY_FRAMES && chunk.length > 0);
-    if (!mustSpool) this.#parse(chunk);
-    else if (!this.#withSpool((spool) => spool.add(chunk))) return;
+    this.#parse(chunk, isLast);
     this.#updateFlow();
-    this.#submitIfIdle();
-  }
-
-  #submitIfIdle(): void {
-    if (!this.#ended && this.#frame === undefined) this.#submit();
-  }
-
-  get #isSpooled(): boolean {
-    return this.#spool?.isEmpty === false;
-  }
-
-  /** Returns false if the spool failed, which ends the restore. */
-  #withSpool(work: (spool: Spool) => void): boolean {
-    try {
-      this.#spool ??= new Spool();
-      work(this.#spool);
-    } catch (error) {
-      const reason = 'the body arrives faster than it is restored and cannot be spooled';
-      this.#fail(
-        'TOO_LARGE',
-        `${reason} (${codeOf(error)}): use orlop restore`,
-        'restore the whole backup that way',
-      );
-    }
-    return !this.#ended;
+    if (this.#frame === undefined) this.#submit();
   }
 
   /** Parses a chunk of the backup into request frames. */
-  #parse(chunk: Uint8Array): void {
-    const isLast = this.#bodyComplete && !this.#isSpooled;
+  #parse(chunk: Uint8Array, isLast: boolean): void {
     try {
       this.#backup.push(chunk);
       if (isLast) this.#backup.finish();
@@ -247,7 +216,11 @@ export class Restore extends Session {
   }
 
   #add(record: RecordCursor): void {
-    const { merge, clock } = this.#deps;
+    const { merge, clock, isSelected } = this.#deps;
+    if (isSelected?.(record) === false) {
+      this.#skipped++;
+      return;
+    }
     const nowMs = clock.nowMs();
     if (record.expiryMs !== 0 && record.expiryMs <= nowMs) {
       this.#expired++;
@@ -307,7 +280,7 @@ export class Restore extends Session {
   /** Reads more of the body only while no work is pending. */
   #updateFlow(): void {
     this.#idleTimer?.cancel();
-    if (this.#ready.length > 0 || this.#frame !== undefined || this.#isSpooled) {
+    if (this.#ready.length > 0 || this.#frame !== undefined) {
       this.#flow?.pause();
       return;
     }
@@ -318,16 +291,12 @@ export class Restore extends Session {
 
   /** Submits the next frame, or ends the restore if there is none left. */
   #submit(): void {
-    const needsInput =
-      this.#ready.length === 0 && this.#isSpooled && this.#parseError === undefined;
-    if (needsInput && !this.#withSpool((spool) => this.#parse(spool.take()))) return;
     this.#deps.buffers.release(this.#frame?.writer);
     this.#frame = this.#ready.shift();
     this.#retries = 0;
     if (this.#frame !== undefined) this.#execute(this.#frame, 0);
     else if (this.#parseError !== undefined)
       this.#fail('BAD_REQUEST', this.#parseError, 'send an intact copy of the whole backup');
-    else if (this.#isSpooled) this.#deps.timers.soon(() => this.#submitIfIdle());
     else if (this.#bodyComplete) this.#finish();
     else this.#updateFlow();
   }
@@ -340,6 +309,7 @@ export class Restore extends Session {
       older: this.#older,
       expired: this.#expired,
       refused: this.#refused + skipped,
+      ...(this.#deps.isSelected && { skipped: this.#skipped }),
     });
   }
 

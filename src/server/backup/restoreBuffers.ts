@@ -5,10 +5,8 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 export const FRAME_BYTES = 128 * 1024;
 /** A frame buffer is reused unless it has grown beyond this. */
 const KEEP_BYTES = 2 * FRAME_BYTES;
-/** Parsing stops while this many frames are queued. */
-export const MAX_READY_FRAMES = 8;
-/** Enough for the queued frames plus those that one more chunk produces. */
-const MAX_POOLED_FRAMES = 2 * MAX_READY_FRAMES;
+/** Enough for the frame in flight and those that one more chunk produces. */
+const MAX_POOLED_FRAMES = 4;
 
 /**
  * Buffers reused by successive restores. A backup arrives in many parts, and allocating for each

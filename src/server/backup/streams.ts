@@ -13,7 +13,7 @@ export interface ReplyStream {
 }
 
 export interface FlowControl {
-  /** Stops reading. Chunks already received may still be delivered. */
+  /** Stops reading, and delivers no chunk until `resume`. */
   pause(): void;
   resume(): void;
 }

@@ -36,20 +36,16 @@ function dumpRequest(shard: number, flags: number, deadlineMs: number): Uint8Arr
   return writer.frame();
 }
 
-/** Calls back with those of the first `count` shards that cannot be read now, in order. */
-export function findUnavailableShards(
-  pipeline: Pipeline,
-  count: number,
-  callback: (shards: number[]) => void,
-): void {
-  const unavailable: number[] = [];
-  let remaining = count;
-  for (let shard = 0; shard < count; shard++) {
-    pipeline.call(BACKUP, dumpRequest(shard, FLAG_NO_VALUE, STRONG_DEADLINE_MS), (response) => {
-      if (response?.status !== STATUS.OK) unavailable.push(shard);
-      if (--remaining === 0) callback(unavailable.sort((a, b) => a - b));
+/** Resolves to those of the first `count` shards that cannot be read now, in order. */
+export async function findUnavailableShards(pipeline: Pipeline, count: number): Promise<number[]> {
+  const isAvailable = (shard: number): Promise<boolean> =>
+    new Promise((resolve) => {
+      const request = dumpRequest(shard, FLAG_NO_VALUE, STRONG_DEADLINE_MS);
+      pipeline.call(BACKUP, request, ({ status }) => resolve(status === STATUS.OK));
     });
-  }
+  const shards = Array.from({ length: count }, (_, shard) => shard);
+  const results = await Promise.all(shards.map(isAvailable));
+  return shards.filter((shard) => !results[shard]);
 }
 
 /** Copies the keys of all shards into a backup. It holds one shard in memory at a time. */

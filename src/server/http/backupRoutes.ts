@@ -3,29 +3,36 @@
  * restore at a time.
  */
 
-import { backupSourceDocument, MISSING_SHARDS_HEADER } from '../../admin/backupSource.js';
 import { mergeRejectionReason } from '../../admin/readiness.js';
 import type { Clock } from '../../base/clock.js';
+import { messageOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
 import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
 import type { LogLink } from '../../pipeline/executor.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
+import { membersOf } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
+import { ClusterItems } from '../backup/clusterItems.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
-import type { ReplyStream } from '../backup/streams.js';
+import { type SourceDeps, selectSources } from '../backup/sources.js';
 import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
 import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
+import { flagOf } from './flagParameter.js';
 import { jsonReply, statusReply } from './replies.js';
 
-const QUERIES = { backup: ['plain', 'keys', 'strong', 'incomplete'], restore: ['merge'] };
+const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge'] };
+const ACCESS_ENDED = 'access has ended';
+const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over HTTP)';
 
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
@@ -41,11 +48,15 @@ export interface BackupRoutesDeps {
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
   readonly progress?: ReplicationProgress | undefined;
   readonly cluster: ClusterView;
-  /** The run id of the node's store. */
-  readonly runId: string;
+  /** Absent on a standalone node. */
+  readonly forwarder?: SourceDeps['forwarder'] | undefined;
+  /** Logs why a backup failed after its reply had started. */
+  readonly onBackupFailed?: ((reason: string) => void) | undefined;
+  /** Runs a callback. An exception fails the thread. */
+  readonly guard: (work: () => void) => void;
   /** Sends a reply and counts it in the metrics. */
   readonly reply: (exchange: HttpExchange, reply: Reply) => void;
-  /** Counts a streamed reply in the metrics. */
+  /** Counts a streamed reply that has ended, in the metrics and the audit log. */
   readonly count: (exchange: HttpExchange, status: number) => void;
   readonly corsHeaders: (exchange: HttpExchange) => Reply['headers'];
 }
@@ -56,9 +67,32 @@ interface Transfer {
   abort(): void;
 }
 
-/** Generated clients write a flag as `name=true` or `name=false`. */
-function parseFlag(text: string): string[] {
-  return text.endsWith('=false') ? [] : [text.replace(/=true$/, '')];
+interface Options {
+  readonly scope: 'cluster' | 'node';
+  /** The flags that are set. */
+  readonly flags: readonly string[];
+}
+
+/** What a backup is going to read, and the headers that say what it leaves out. */
+interface Plan extends BackupContents {
+  readonly headers: Reply['headers'];
+}
+
+/**
+ * Decides whether a request covers the cluster, and returns its options or the reply that refuses
+ * it. Builds of cluster version 1 know no `scope`, and back up only themselves.
+ */
+function parseOptions(text: string, allowed: readonly string[]): Options | Reply {
+  const query = new URLSearchParams(text);
+  const scope = query.get('scope') ?? 'cluster';
+  if (scope !== 'cluster' && scope !== 'node')
+    return statusReply('BAD_REQUEST', 'scope must be node or cluster');
+  const isValid = (name: string): boolean =>
+    name === 'scope' || (allowed.includes(name) && flagOf(query, name) !== undefined);
+  if ([...query.keys()].every(isValid))
+    return { scope, flags: allowed.filter((name) => flagOf(query, name)) };
+  const hint = `unknown query parameter; expected scope or ${allowed.join(' or ')}`;
+  return statusReply('BAD_REQUEST', hint);
 }
 
 function describeSkipped({ count, skipped }: ShardSelection): string {
@@ -81,7 +115,6 @@ export class BackupRoutes {
   readonly handlers = {
     backUp: (exchange, _, principal) => this.#transfer(exchange, 'backup', principal),
     restore: (exchange, _, principal) => this.#transfer(exchange, 'restore', principal),
-    getBackupSource: (exchange) => this.#deps.reply(exchange, this.#describeSource()),
   } satisfies Partial<RouteHandlers>;
 
   constructor(deps: BackupRoutesDeps) {
@@ -89,21 +122,16 @@ export class BackupRoutes {
     this.#keys = new DataKeys(deps.log?.secrets ?? []);
   }
 
-  #transfer(exchange: HttpExchange, name: keyof typeof QUERIES, principal: Principal): void {
-    const { query } = exchange;
-    const options = query === '' ? [] : query.split('&').flatMap(parseFlag);
-    const refusal = name === 'backup' ? this.#backupRefusal(options) : undefined;
-    if (options.some((option) => !QUERIES[name].includes(option))) {
-      const hint = `unknown query parameter; expected ${QUERIES[name].join(' or ')}`;
-      this.#deps.reply(exchange, statusReply('BAD_REQUEST', hint));
-    } else if (this.#inProgress.has(name)) {
+  #transfer(exchange: HttpExchange, name: keyof typeof FLAGS, principal: Principal): void {
+    const options = parseOptions(exchange.query, FLAGS[name]);
+    if ('status' in options) this.#deps.reply(exchange, options);
+    else if (this.#inProgress.has(name)) {
       this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is already in progress`));
-    } else if (refusal !== undefined) this.#deps.reply(exchange, refusal);
-    else {
+    } else {
       const transfer = { principal, abort: () => {} };
       this.#inProgress.set(name, transfer);
       if (name === 'backup') this.#backup(exchange, transfer, options);
-      else this.#restore(exchange, transfer, options.includes('merge'));
+      else this.#restore(exchange, transfer, options);
     }
   }
 
@@ -116,96 +144,110 @@ export class BackupRoutes {
     }
   }
 
-  /** A cluster backup, which asks for `keys` and `strong`, decides which nodes it can rely on. */
-  #backupRefusal(options: readonly string[]): Reply | undefined {
-    if (['keys', 'strong', 'incomplete'].some((option) => options.includes(option)))
-      return undefined;
-    const reason = incompleteReason(this.#deps.progress, this.#deps.cluster);
-    if (reason === undefined) return undefined;
-    const hint = 'use another node, or accept that with --incomplete (?incomplete over HTTP)';
-    return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);
+  /** The way to the other nodes; undefined if this node is the whole cluster. */
+  #peers(): SourceDeps | undefined {
+    const { cluster: view, progress, forwarder, clock, timers, pipeline } = this.#deps;
+    const isAlone = membersOf(view.topology).every(({ id }) => id === view.self);
+    if (!progress || !forwarder || (view.topology !== undefined && isAlone)) return undefined;
+    return {
+      view,
+      progress,
+      forwarder,
+      clock,
+      timers,
+      callLocal: pipeline.callLocal.bind(pipeline),
+    };
   }
 
-  #describeSource(): Reply {
-    const isEncrypted = this.#keys.secrets.length > 0;
-    return jsonReply(200, backupSourceDocument({ ...this.#deps, isEncrypted }));
-  }
-
-  /** Checks the shards first, because a reply that has started can no longer report an error. */
-  #backup(exchange: HttpExchange, transfer: Transfer, options: readonly string[]): void {
-    if (options.includes('keys')) {
-      this.#stream(exchange, transfer, NO_KEYS, { cache: 'keys', shards: undefined });
-      return;
-    }
-    const { pipeline, cluster, reply } = this.#deps;
-    const keys = options.includes('plain') ? NO_KEYS : this.#keys;
-    const cache = options.includes('strong') ? 'none' : 'items';
-    // Without a topology, either all shards are available or none is.
-    const count = cluster.topology?.shards?.length ?? 1;
+  #backup(exchange: HttpExchange, transfer: Transfer, options: Options): void {
+    const { guard, reply } = this.#deps;
+    const keys = options.flags.includes('plain') ? NO_KEYS : this.#keys;
     const resume = exchange.suspend();
-    findUnavailableShards(pipeline, count, (skipped) => {
+    const start = (plan: Plan | Reply): void => {
       let isStreaming = false;
       resume(() => {
-        isStreaming = skipped.length === 0 || options.includes('incomplete');
-        const shards = { count, skipped };
-        if (isStreaming) this.#stream(exchange, transfer, keys, { cache, shards });
-        else reply(exchange, unavailableShardsReply(shards));
+        isStreaming = !('status' in plan);
+        if ('status' in plan) reply(exchange, plan);
+        else this.#stream(exchange, transfer, keys, plan);
       });
       if (!isStreaming) this.#release(transfer);
-    });
+    };
+    void this.#plan(options)
+      .catch((error: unknown) => statusReply('INTERNAL', messageOf(error)))
+      .then((plan) => guard(() => start(plan)));
+  }
+
+  /** Checks nodes and shards first, because a reply that has started cannot report an error. */
+  async #plan({ scope, flags }: Options): Promise<Plan | Reply> {
+    const { pipeline, progress, cluster } = this.#deps;
+    const peers = scope === 'cluster' ? this.#peers() : undefined;
+    const mayLackKeys = flags.includes('incomplete');
+    const reason = peers || mayLackKeys ? undefined : incompleteReason(progress, cluster);
+    if (reason !== undefined) {
+      const hint = 'use another node, or accept that with --incomplete (?incomplete over HTTP)';
+      return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);
+    }
+    // Without a topology, either all shards are available or none is.
+    const count = cluster.topology?.shards?.length ?? 1;
+    const [selection, skipped] = await Promise.all([
+      peers && selectSources(peers),
+      findUnavailableShards(pipeline, count),
+    ]);
+    if (typeof selection === 'string')
+      return statusReply('UNAVAILABLE', `${selection}; ${ONLY_THIS_NODE}`);
+    const shards = { count, skipped };
+    if (skipped.length > 0 && !mayLackKeys) return unavailableShardsReply(shards);
+    const headers: [string, string][] = [['content-type', 'application/octet-stream']];
+    if (skipped.length > 0) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
+    if (selection?.skipped.length)
+      headers.push([SKIPPED_NODES_HEADER, selection.skipped.join(', ')]);
+    const clusterItems = peers && selection && new ClusterItems(peers, selection).batches();
+    return { clusterItems, shards, headers };
   }
 
   #release(backup: Transfer): void {
     if (this.#inProgress.get('backup') === backup) this.#inProgress.delete('backup');
   }
 
-  #stream(
-    exchange: HttpExchange,
-    transfer: Transfer,
-    keys: DataKeys,
-    contents: BackupContents,
-  ): void {
-    const { count } = this.#deps;
+  #stream(exchange: HttpExchange, transfer: Transfer, keys: DataKeys, plan: Plan): void {
+    const { pipeline, clock, timers, random, count, corsHeaders, onBackupFailed } = this.#deps;
     let backup: Backup | undefined;
     exchange.onAborted(() => {
       this.#release(transfer);
-      backup?.stop();
+      backup?.stop('the client disconnected');
     });
-    const { shards } = contents;
-    const headers: [string, string][] = [['content-type', 'application/octet-stream']];
-    if (shards?.skipped.length) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
     exchange.stream(
-      { status: 200, headers: [...headers, ...this.#deps.corsHeaders(exchange)] },
+      { status: 200, headers: [...plan.headers, ...corsHeaders(exchange)] },
       () => backup?.onDrain(),
       (stream) => {
-        transfer.abort = () => {
-          backup?.stop();
+        const done = (failure: Error | undefined): void => {
+          this.#release(transfer);
+          count(exchange, failure === undefined ? 200 : 503);
+          if (failure === undefined) return;
+          onBackupFailed?.(failure.message);
           stream.abort();
         };
-        if (this.#inProgress.get('backup') !== transfer) return transfer.abort();
-        count(exchange, 200);
-        backup = this.#createBackup(stream, keys, contents);
+        if (this.#inProgress.get('backup') !== transfer) return done(new Error(ACCESS_ENDED));
+        const salt = random.bytes(SALT_BYTES);
+        backup = new Backup({ ...plan, pipeline, clock, timers, salt, keys, stream, done });
+        transfer.abort = () => backup?.stop(ACCESS_ENDED);
         backup.start();
       },
     );
   }
 
-  #createBackup(stream: ReplyStream, keys: DataKeys, contents: BackupContents): Backup {
-    const { pipeline, clock, timers, random } = this.#deps;
-    const salt = random.bytes(SALT_BYTES);
-    const done = (failure: Error | undefined): void => {
-      this.#inProgress.delete('backup');
-      if (failure !== undefined) stream.abort();
-    };
-    return new Backup({ pipeline, clock, timers, salt, keys, ...contents, stream, done });
-  }
+  /** Whether an item is part of this node's share. Strong keys belong to the whole cluster. */
+  readonly #isOwnItem = (record: RecordCursor): boolean =>
+    record.kind === 'put' && this.#deps.cluster.owns(record.key());
 
-  #restore(exchange: HttpExchange, transfer: Transfer, merge: boolean): void {
+  #restore(exchange: HttpExchange, transfer: Transfer, { scope, flags }: Options): void {
     const { pipeline, limits, clock, timers, reply } = this.#deps;
     const { progress, cluster, random } = this.#deps;
+    const isPartial = scope === 'node' && this.#peers() !== undefined;
     const restore = new Restore({
       pipeline,
-      merge,
+      merge: flags.includes('merge'),
+      isSelected: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),
       clock,
@@ -221,7 +263,7 @@ export class BackupRoutes {
       },
     });
     exchange.onAborted(() => restore.stop());
-    transfer.abort = () => restore.stop({ status: 'UNAUTHENTICATED', message: 'access has ended' });
+    transfer.abort = () => restore.stop({ status: 'UNAUTHENTICATED', message: ACCESS_ENDED });
     const flow = exchange.receive((chunk, isLast) => restore.push(chunk, isLast));
     restore.start(flow);
   }

@@ -3,7 +3,7 @@
  * the sense of CORS, so a page cannot use what the browser would add on its own, such as a client
  * certificate or a remembered password. It must send its own `authorization` header.
  */
-import { MISSING_SHARDS_HEADER } from '../../admin/backupSource.js';
+import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/backupHeaders.js';
 import type { HttpExchange, Reply } from './exchange.js';
 
 const VARY = ['vary', 'origin'] as const;
@@ -13,6 +13,7 @@ const EXPOSED_HEADERS = [
   'etag',
   MISSING_SHARDS_HEADER,
   'orlop-session',
+  SKIPPED_NODES_HEADER,
   'orlop-ttl-ms',
   'retry-after',
   'www-authenticate',

@@ -31,7 +31,7 @@ import { CLIENT, type Principal, UNAUTHENTICATED } from '../../security/principa
 import type { ClusterView } from '../../topology/view.js';
 import { AdminRoutes } from './adminRoutes.js';
 import { admitRequest, PendingLogins, refusalReply, tokenIn } from './authentication.js';
-import { BackupRoutes } from './backupRoutes.js';
+import { BackupRoutes, type BackupRoutesDeps } from './backupRoutes.js';
 import { CONSOLE_REDIRECT, consoleReply } from './consoleFiles.js';
 import { corsHeaders, PREFLIGHT_REPLY } from './cors.js';
 import { whoAmIReply } from './diagnosticRoutes.js';
@@ -48,14 +48,12 @@ import {
 } from './replies.js';
 import { RequestCounter } from './requestCounter.js';
 
-export interface HttpRouterDeps {
+export interface HttpRouterDeps extends Pick<BackupRoutesDeps, 'forwarder' | 'onBackupFailed'> {
   readonly pipeline: Pipeline;
   readonly limits: Limits;
   /** Source of the clock skew and recovery state. Absent on a standalone node. */
   readonly progress?: ReplicationProgress | undefined;
   readonly cluster: ClusterView;
-  /** The run id of the node's store. */
-  readonly runId: string;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;

@@ -101,11 +101,11 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
   expect(stdout).toContain(`127.0.0.3:${clientPort}`);
   expect(stdout).toContain(`[::1]:${b.port}`);
 
-  // One connection reads the values at quorum; the others list the node's keys.
+  // The node that is asked reads the others at their peer addresses.
   const before = clientForwarder.connections;
-  const backup = () => run('backup', '--cluster', join(temp.root, 'cluster.orlop'));
+  const backup = () => run('backup', join(temp.root, 'cluster.orlop'));
   await expect.poll(backup).toMatchObject({ code: 0 });
-  expect(clientForwarder.connections).toBeGreaterThan(before + 1);
+  expect(clientForwarder.connections).toBe(before);
 });
 
 test.runIf(hasMountNamespaces && hasIpv6)(

@@ -3,13 +3,12 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { tempDir, useTempDir } from '../../support/tempDir.js';
-import { byTier, SLOW } from '../../support/tier.js';
+import { useTempDir } from '../../support/tempDir.js';
+import { SLOW } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { startServer, type TestServer } from '../support/server.js';
-import { TestCluster } from '../support/testCluster.js';
 
 const temp = useTempDir();
 
@@ -171,6 +170,7 @@ describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', SLOW, ({ flags
     const send = (path: string, method = 'POST') => fetch(server.httpUrl + path, { method });
     expect((await send('/cache/backup', 'GET')).status).toBe(405);
     expect((await send('/cache/backup?x')).status).toBe(400);
+    expect((await send('/cache/backup?scope=all')).status).toBe(400);
     expect((await send('/cache/nothing')).status).toBe(404);
     expect((await send('/cache/restore')).status).toBe(400);
     const file = join(temp.root, 'none', 'all.orlop');
@@ -217,90 +217,6 @@ it('requires the token, and restored items survive a restart', async () => {
   expect((await run('get', 'b')).stdout).toBe('2\n');
   await server.stop();
 });
-
-/**
- * Returns the anonymous and shared RSS of a process. File-backed pages, such as code, are excluded
- * because the kernel evicts and reloads them at will.
- */
-function anonymousRssBytes(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const kilobytes = (name: string): number =>
-    Number(new RegExp(`${name}:\\s+(\\d+) kB`).exec(status)?.[1]);
-  return (kilobytes('RssAnon') + kilobytes('RssShmem')) * 1024;
-}
-
-/** Returns the peak RSS growth of a process while `work` runs. */
-async function peakGrowth(pid: number, work: () => Promise<void>): Promise<number> {
-  const before = anonymousRssBytes(pid);
-  let peak = before;
-  const sampler = setInterval(() => {
-    peak = Math.max(peak, anonymousRssBytes(pid));
-  }, 5);
-  await work();
-  clearInterval(sampler);
-  return peak - before;
-}
-
-/** Measures the RSS growth of a full node during backup and during restore. */
-async function measureGrowth(hasTier: boolean): Promise<{ saving: number; restoring: number }> {
-  const keyArgs = hasTier ? keyFlags(temp.root) : [];
-  const tier = ['--tier', 'ssd:4gb', '--data-dir', tempDir()];
-  // The log backlog limit scales with max-value, and any write load can reach it.
-  const logFlags = hasTier ? [...tier, ...keyArgs, '--max-value', '1mb'] : [];
-  const flags = ['--memory', '512mb', '--threads', '1', ...logFlags];
-  const server = await startServer({ flags });
-  const client = connectTo(server);
-  const value = Buffer.alloc(4000, 'value');
-  for (let at = 0; at < (hasTier ? 200_000 : 140_000); at += 1000) {
-    await client.setMany(Array.from({ length: 1000 }, (_, n) => [`key ${at + n}`, value]));
-  }
-  await client.close();
-  const stats = await fetch(`${server.httpUrl}/v1/stats`);
-  const items = ((await stats.json()) as { items: { count: number } }).items.count;
-  expect(items).toBeGreaterThan(hasTier ? 190_000 : 100_000);
-  const file = join(temp.root, 'all.orlop');
-  expect(anonymousRssBytes(server.pid)).toBeGreaterThan(400_000_000);
-  // This test measures memory, so use a generous timeout.
-  const commonArgs = ['--url', server.url, '--timeout', '60s', ...keyArgs];
-  const saving = await peakGrowth(server.pid, async () => {
-    const saved = await orlop(['backup', file, ...commonArgs]);
-    expect(saved).toMatchObject({ code: 0, stderr: '' });
-    expect(saved.stdout).toMatch(new RegExp(`^${items} items`));
-  });
-  const merging = await peakGrowth(server.pid, async () => {
-    const merged = await orlop(['restore', file, '--merge', ...commonArgs]);
-    expect(merged.stdout).toContain(`0 of ${items} items restored; ${items} not newer`);
-  });
-  const restoring = await peakGrowth(server.pid, async () => {
-    const restoreRun = await orlop(['restore', file, ...commonArgs]);
-    expect(restoreRun.stdout).toBe(`${items} of ${items} items restored\n`);
-    // Send the whole body at once, faster than the node can restore it.
-    const request = { method: 'POST', body: readFileSync(file) };
-    const response = await fetch(`${server.httpUrl}/cache/restore`, request);
-    expect(await response.json()).toMatchObject({ restored: items });
-  });
-  await server.stop();
-  // With a tier, the disk reads of a merge grow the heap. Without one, the sum must fit the bound.
-  return { saving, restoring: hasTier ? Math.max(merging, restoring) : merging + restoring };
-}
-
-it.for(byTier({ ci: [false], nightly: [false, true] }))(
-  'backup and restore use under 5% extra memory (encrypted tier: %s)',
-  { ...SLOW, timeout: 600_000 },
-  async (hasTier) => {
-    const memoryBytes = 512 * 2 ** 20;
-    // Garbage collection lags on a loaded machine, so use the minimum of three runs.
-    let [saving, restoring] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
-    const isSmall = (): boolean => saving < memoryBytes / 20 && restoring < memoryBytes / 20;
-    for (let run = 0; run < 3 && !isSmall(); run++) {
-      const grown = await measureGrowth(hasTier);
-      saving = Math.min(saving, grown.saving);
-      restoring = Math.min(restoring, grown.restoring);
-    }
-    expect(saving).toBeLessThan(memoryBytes / 20);
-    expect(restoring).toBeLessThan(memoryBytes / 20);
-  },
-);
 
 it('an encrypted backup cannot be read without the key', SLOW, async () => {
   const server = await startServer({ flags: ['--memory', '64mb'] });
@@ -354,13 +270,4 @@ it('restores into a smaller node and skips oversized values', SLOW, async () => 
   const { restored, refused } = JSON.parse(restoreRun.stdout);
   expect([restored, refused]).toEqual([20_000, 1]);
   await small.stop();
-});
-
-it("warns if the node holds only part of the cluster's keys", SLOW, async () => {
-  const cluster = await TestCluster.prepare(['--replicas', '1'], 2);
-  await cluster.launchAll();
-  const file = join(temp.root, 'part.orlop');
-  const backupStderr = async (): Promise<string> =>
-    (await orlop(['backup', file, '--url', cluster.at(0).url])).stderr;
-  await expect.poll(backupStderr).toContain('use --cluster to back up all');
 });

@@ -1,18 +1,15 @@
-import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { type CliResult, orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
-import { startServer, type TestServer } from '../support/server.js';
+import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 import { withClient } from '../support/withClient.js';
 
-const SOURCE_PATH = '/cache/backup/source';
 const ITEMS = Array.from({ length: 1_000 }, (_, n) => [`key-${n}`, `value-${n}`] as const);
 
 const temp = useTempDir();
@@ -20,7 +17,7 @@ const temp = useTempDir();
 const backupFile = (): string => join(temp.root, 'cluster.orlop');
 
 function backUp({ url }: TestServer, ...flags: string[]): Promise<CliResult> {
-  return orlop(['backup', '--cluster', backupFile(), '--url', url, '--timeout', '30s', ...flags]);
+  return orlop(['backup', backupFile(), '--url', url, '--timeout', '30s', ...flags]);
 }
 
 /** Expects exactly these items among the keys that start with `key-`, each once. */
@@ -45,10 +42,17 @@ function expiriesInBackup(): number[] {
   return expiries.filter((expiryMs) => expiryMs !== 0);
 }
 
-function expectFailure({ code, stderr }: CliResult, exitCode: number, message: RegExp): void {
-  expect(stderr).toMatch(message);
-  expect(code).toBe(exitCode);
-  expect(readdirSync(temp.root).filter((name) => name.includes('.orlop'))).toEqual([]);
+const post = ({ httpUrl }: TestServer, path: string, body?: BodyInit): Promise<Response> =>
+  fetch(`${httpUrl}${path}`, { method: 'POST', body: body ?? null });
+
+async function download(response: Response): Promise<void> {
+  expect(response.status).toBe(200);
+  writeFileSync(backupFile(), Buffer.from(await response.arrayBuffer()));
+}
+
+async function itemsInBackup(): Promise<number> {
+  const { stdout } = await orlop(['restore', backupFile(), '--check', '--json']);
+  return JSON.parse(stdout).items;
 }
 
 async function startCluster(...args: Parameters<typeof TestCluster.start>): Promise<TestCluster> {
@@ -59,17 +63,6 @@ async function startCluster(...args: Parameters<typeof TestCluster.start>): Prom
 
 function fill(server: TestServer): Promise<number> {
   return withClient(server, (client) => client.setMany(ITEMS, { level: 'all' }));
-}
-
-/** Kills a node and takes its port, to run `action` at the moment a backup turns to that node. */
-async function intercept(node: TestServer, action: () => Promise<unknown>): Promise<void> {
-  await node.stop('SIGKILL');
-  const server = createServer(async ({ url, socket }) => {
-    if (url === SOURCE_PATH) await action();
-    socket.destroy();
-  });
-  onTestFinished(() => void server.close());
-  await once(server.listen(node.port, '127.0.0.1'), 'listening');
 }
 
 it('writes the newest value of every key once, and restores into an empty cluster', async () => {
@@ -95,15 +88,25 @@ it('writes the newest value of every key once, and restores into an empty cluste
     await client.incr('counter', 41, { level: 'quorum' });
   });
   expected.delete('key-0');
-  expect(await backUp(cluster.at(1))).toMatchObject({ code: 0, stderr: '' });
+  await expect.poll(() => backUp(cluster.at(1))).toMatchObject({ code: 0, stderr: '' });
+  expectBackup(expected);
+  const [fromCli, items] = [readFileSync(backupFile()), await itemsInBackup()];
+  await download(await post(cluster.at(1), '/cache/backup?scope=node'));
+  expect(await itemsInBackup()).toBeLessThan(items);
+  // The lagging node itself can back up the cluster.
+  await download(await post(cluster.at(0), '/cache/backup'));
   expectBackup(expected);
   expect(expiriesInBackup()).toEqual([expiresAt]);
 
   await cluster.stop();
   const empty = await startCluster(['--replicas', '2']);
-  expect(await orlop(['restore', backupFile(), '--url', empty.at(0).url])).toMatchObject({
-    code: 0,
-  });
+  const restore = async (...flags: string[]) =>
+    JSON.parse((await orlop(['restore', backupFile(), '--json', ...flags])).stdout);
+  const share = await restore('--url', empty.at(2).url, '--node');
+  expect(share.restored + share.skipped).toBe(items);
+  expect(Math.min(share.restored, share.skipped)).toBeGreaterThan(0);
+  const merged = await post(empty.at(0), '/cache/restore?merge', fromCli);
+  expect(await merged.json()).toMatchObject({ items, refused: 0 });
   await withClient(empty.at(1), async (client) => {
     const values = () => client.getMany<string | Uint8Array>(expected.keys(), { level: 'all' });
     const texts = async () => (await values()).map((value) => Buffer.from(value ?? '').toString());
@@ -111,60 +114,57 @@ it('writes the newest value of every key once, and restores into an empty cluste
     const restored = await client.getWithMeta(binaryKey, { level: 'all' });
     expect(restored).toMatchObject({ value: { a: [1n] }, ttlMs: expect.any(Number) });
     expect(await client.incr('counter')).toBe(42);
+    await client.clear();
+    expect(await restore('--url', empty.at(0).url)).toMatchObject({ restored: items });
+    await expect.poll(texts).toEqual([...expected.values()]);
   });
 });
 
-it('tolerates the loss of a minority of owners, and otherwise fails without a file', async () => {
-  const cluster = await startCluster([], 4);
+it('does without a minority of owners, and fails if it loses one that it reads', async () => {
+  const cluster = await startCluster(['--memory', '128mb'], 4);
   await fill(cluster.at(0));
-  let onListed = async (): Promise<unknown> => undefined;
-  await intercept(cluster.at(3), () => onListed());
-  const degraded = await backUp(cluster.at(0));
-  expect(degraded.stderr).toMatch(/node d is unusable: .*complete without it/);
-  expect(degraded.code).toBe(0);
+  // More than the sockets buffer, so that a backup that is not read stays unfinished.
+  await withClient(cluster.at(0), async (client) => {
+    for (let n = 0; n < 80; n++) await client.set(`${n}`, Buffer.alloc(500_000), { level: 'all' });
+  });
+  await cluster.at(3).stop('SIGKILL');
+  const stderr = expect.stringMatching(/down or recovering \(d\).*complete without/);
+  await expect.poll(() => backUp(cluster.at(0))).toMatchObject({ code: 0, stderr });
   expectBackup(ITEMS);
 
   const previous = readFileSync(backupFile());
-  onListed = () => cluster.at(1).stop('SIGKILL');
-  const interrupted = await backUp(cluster.at(0), '--timeout', '3s');
-  expect(interrupted.stderr).toMatch('failed to read a key at level quorum');
+  const interrupted = await post(cluster.at(0), '/cache/backup');
+  expect(interrupted.headers.get('orlop-skipped-nodes')).toBe('d');
+  await cluster.at(1).stop('SIGKILL');
+  await expect(interrupted.arrayBuffer()).rejects.toThrow();
+  await expect.poll(cluster.at(0).output).toMatch(/^(?=.*aborted a backup).*node b is unusable/m);
   const refused = await backUp(cluster.at(0));
   expect(refused.stderr).toMatch(/majority of the owners.*node b is unusable.*node d is unusable/);
-  expect([interrupted.code, refused.code]).toEqual([4, 4]);
+  expect(refused.code).toBe(4);
   expect(readdirSync(temp.root)).toEqual(['cluster.orlop']);
-  expect(readFileSync(backupFile())).toEqual(previous);
+  expect(readFileSync(backupFile()).equals(previous)).toBe(true);
 });
 
-it('backs up ranges through a standby, and fails if the topology changes meanwhile', async () => {
-  const flags = ['--partitioner', 'range', '--strategy', 'primary-replica'];
-  const weight = (name: string): string[] => ['--weight', name === 'd' ? '0' : '1'];
-  const cluster = await startCluster((name) => [...flags, ...weight(name)], 4);
-  const split = (key: string) => orlop(['cluster', 'split', key, '--url', cluster.at(1).url]);
-  await fill(cluster.at(1));
-  expect(await split('key-5')).toMatchObject({ code: 0 });
-  await expect.poll(async () => (await backUp(cluster.at(3))).code).toBe(0);
-  expectBackup(ITEMS);
-
-  const describe = async () => (await fetch(`${cluster.at(1).httpUrl}${SOURCE_PATH}`)).text();
-  await intercept(cluster.at(0), async () => {
-    const before = await describe();
-    await expect.poll(() => split('key-7').then(describe)).not.toBe(before);
-  });
-  const result = await backUp(cluster.at(3));
-  expect(result.stderr).toMatch('node b is unusable: the topology has changed');
-  expect(result.code).toBe(4);
-});
-
-it('backs up a standalone node, and never drops encryption unasked', async () => {
+it('backs up ranges and disk tiers through a standby, and encrypts unless asked', async () => {
   const dataKey = Buffer.alloc(32, 9);
-  const keys = keyFlags(temp.root, [dataKey]);
-  const server = await startServer({ flags: ['--data-dir', temp.dataDir, ...keys] });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
-  await fill(server);
-  expectFailure(await backUp(server), 2, /pass --data-key-file, or --plain/);
-  expect(await backUp(server, ...keys)).toMatchObject({ code: 0, stderr: '' });
+  const flags = ['--partitioner', 'range', '--strategy', 'primary-replica', '--replicas', '2'];
+  flags.push('--memory', '16mb', '--tier', 'ssd:256mb', '--data-file-size', '4mb');
+  flags.push('--max-value', '100kb', ...keyFlags(temp.root, [dataKey]));
+  const cluster = await startCluster((name) => [
+    ...flags,
+    ...['--weight', name === 'c' ? '0' : '1', '--data-dir', join(temp.root, name)],
+  ]);
+  // More than fits in memory.
+  const items = ITEMS.map(([key, value]) => [key, value.padEnd(20_000)] as const);
+  await withClient(cluster.at(1), async (client) => {
+    for (let at = 0; at < items.length; at += 20)
+      await client.setMany(items.slice(at, at + 20), { level: 'all' });
+  });
+  const split = await orlop(['cluster', 'split', 'key-5', '--url', cluster.at(1).url]);
+  expect(split).toMatchObject({ code: 0 });
+  await expect.poll(async () => (await backUp(cluster.at(2))).code).toBe(0);
   expect(readFileSync(backupFile()).includes('value-1')).toBe(false);
-  expectBackup(ITEMS, new DataKeys([dataKey]));
-  expect(await backUp(server, '--plain')).toMatchObject({ code: 0, stderr: '' });
-  expectBackup(ITEMS);
+  expectBackup(items, new DataKeys([dataKey]));
+  await expect.poll(async () => (await backUp(cluster.at(2), '--plain')).code).toBe(0);
+  expectBackup(items);
 });

@@ -31,8 +31,10 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   expect(await get('/readyz?exclude=NO_MAJORITY')).toEqual({ status: 'ok' });
   expect(await get('/readyz?exclude=other')).toMatchObject({ code: 'BAD_REQUEST' });
   expect(await get('/v1/stats')).toMatchObject({ incomplete: expect.stringMatching('majority') });
-  expect((await run('backup', '-')).stderr).toMatch('its backup may lack keys');
-  const incomplete = await run('backup', '-', '--plain', '--incomplete', '--timeout', '60s');
+  expect((await run('backup', '-')).stderr).toMatch(/needs a majority.*use --node/);
+  const backUpNode = (...args: string[]) => run('backup', '-', '--node', ...args);
+  expect((await backUpNode()).stderr).toMatch('its backup may lack keys');
+  const incomplete = await backUpNode('--plain', '--incomplete', '--timeout', '60s');
   expect(incomplete.stderr).toMatch(/lacks the strong keys.*\(all\).*3 items/s);
 
   expect((await run('cluster', 'recover')).stderr).toMatch('"orlop cluster recover b,c"');

@@ -186,20 +186,20 @@ it('any node backs up all shards, and leaves some out only if asked', async () =
     orlop(['backup', file, '--url', node.url, '--timeout', '60s', ...keys, ...flags]);
   const countStrong = async (): Promise<number> =>
     ((await run(node, 'restore', file, '--check', ...keys)) as { strong: number }).strong;
-  for (const flags of [[], ['--cluster']]) {
+  for (const flags of [['--node'], []]) {
     await expect.poll(() => save(...flags)).toMatchObject({ code: 0 });
     expect(await countStrong()).toBe(KEYS.length);
   }
-  const strongOnly = await backUp(node, '?strong');
+  const ofNode = await backUp(node, '?scope=node');
 
   // The groups that contain both nodes lose their majority.
   await Promise.all([2, 3].map((n) => cluster.at(n).stop('SIGKILL')));
-  const refused = await post(node, '/cache/backup?strong');
+  const refused = await post(node, '/cache/backup?scope=node');
   expect(refused.status).toBe(503);
   expect(await refused.text()).toMatch(/have no leader \(\d.*--incomplete/);
-  const restored = await post(node, '/cache/restore', strongOnly);
+  const restored = await post(node, '/cache/restore', ofNode);
   expect(await restored.text()).toMatch('a shard of the strong keyspace has no leader');
-  expect(await save('--incomplete')).toMatchObject({
+  expect(await save('--node', '--incomplete')).toMatchObject({
     code: 0,
     stderr: expect.stringMatching(/lacks the strong keys of the shards without a leader \(\d/),
   });

@@ -37,6 +37,7 @@ export const RESPONSE_HEADERS = {
   location: 'The path of the console.',
   'orlop-missing-shards': 'With `incomplete`: the strong shards that are left out, or `all`.',
   'orlop-session': 'The read-your-writes token, if the request had this header.',
+  'orlop-skipped-nodes': 'The owners that were not read. The backup is complete without them.',
   'orlop-ttl-ms': 'The remaining TTL; absent without expiry.',
 };
 
@@ -368,20 +369,21 @@ const SETTINGS = {
 
 const BACKUPS = {
   backUp: {
-    summary: 'Stream a backup of this node',
+    summary: 'Stream a backup of the cluster',
     description: 'If the node aborts, the connection is broken and the backup has no footer.',
     parameters: [
+      SCOPE,
       flag('plain', 'Does not encrypt the backup.'),
-      flag('incomplete', 'Accepts a backup that may lack keys.'),
-      flag('keys', 'Only the keys, for a cluster backup. Do not restore it.'),
-      flag('strong', 'Only the strong keyspace.'),
+      flag('incomplete', 'Accepts strong shards without a leader, and a node that may lack keys.'),
     ],
-    responses: { 200: ['The backup.', BACKUP, 'orlop-missing-shards'] },
+    responses: { 200: ['The backup.', BACKUP, 'orlop-missing-shards', 'orlop-skipped-nodes'] },
   },
-  getBackupSource: read('Check whether a cluster backup may rely on this node', 'BackupSource'),
   restore: {
     summary: 'Restore a backup',
-    parameters: [flag('merge', 'Keeps the versions of the items, so that newer values stay.')],
+    parameters: [
+      { ...SCOPE, description: 'All items, or only the keys that this node owns.' },
+      flag('merge', 'Keeps the versions of the items, so that newer values stay.'),
+    ],
     body: BACKUP,
     responses: { 200: ['All items were processed.', 'RestoreSummary'] },
   },

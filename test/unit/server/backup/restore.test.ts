@@ -1,9 +1,8 @@
 import { gzipSync } from 'node:zlib';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
-import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import {
@@ -121,14 +120,10 @@ describe('an interrupted restore', () => {
   });
 });
 
-describe('a body that arrives faster than it is restored', () => {
+describe('a body in many chunks', () => {
   const ITEMS = 60_000;
   const CHUNK_BYTES = 100_001;
   const backup = backupOf(Array(ITEMS).fill(1));
-  afterEach(() => {
-    vi.unstubAllEnvs();
-    vi.restoreAllMocks();
-  });
 
   /** Pushes the whole body within one event loop iteration. */
   function flood(body: Uint8Array): unknown[] {
@@ -141,7 +136,7 @@ describe('a body that arrives faster than it is restored', () => {
     return results;
   }
 
-  test('is spooled and fully restored', () => {
+  test('is fully restored', () => {
     expect(flood(backup)).toMatchObject([{ items: ITEMS, restored: ITEMS }]);
   });
 
@@ -151,20 +146,6 @@ describe('a body that arrives faster than it is restored', () => {
         'To finish it, send an intact copy of the whole backup',
     );
     expect(flood(backup.subarray(0, -8))).toEqual([{ status: 'BAD_REQUEST', message }]);
-  });
-
-  test('is rejected if the spool cannot be created', () => {
-    vi.stubEnv('TMPDIR', '/dev/null');
-    const message = expect.stringContaining('ENOTDIR');
-    expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
-  });
-
-  test('uses at most half the free disk space, which the data log may share', () => {
-    const free = vi.spyOn(systemDevice, 'freeBytes').mockReturnValue(4 * CHUNK_BYTES);
-    const message = expect.stringContaining('ENOSPC');
-    expect(flood(backup)).toEqual([{ status: 'TOO_LARGE', message }]);
-    free.mockReturnValue(2 * backup.length);
-    expect(flood(backup)).toMatchObject([{ restored: ITEMS }]);
   });
 
   test('is reported as compressed, not as corrupt', () => {

@@ -3,7 +3,7 @@
  * that are written as text, such as those of batches, have no type to compare with.
  */
 import type { z } from 'zod';
-import type { BackupSourceDocument } from '../../../../src/admin/backupSource.js';
+
 import type { StatsDocument } from '../../../../src/metrics/stats.js';
 import type * as responses from '../../../../src/protocol/responseSchemas.js';
 import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
@@ -11,7 +11,7 @@ import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
 /** The types that are not derived from their schemas, by the names of those. */
 interface Documents {
   Stats: StatsDocument;
-  BackupSource: BackupSourceDocument;
+
   RestoreSummary: RestoreSummary;
 }
 

@@ -1,0 +1,64 @@
+/** Requests a backup from a node, which does all the work, also for a whole cluster. */
+import type { IncomingHttpHeaders } from 'node:http';
+import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/backupHeaders.js';
+import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
+import { ROUTE_BY_ID } from '../../protocol/httpRoutes.js';
+import type { ConnectionFlags } from '../connectionFlags.js';
+import { type Context, warn } from '../context.js';
+import { type Chunks, pickReachableNode, streamFromNode } from '../nodeHttp.js';
+
+function warnOfOmissions(headers: IncomingHttpHeaders, context: Context): void {
+  const { [MISSING_SHARDS_HEADER]: shards, [SKIPPED_NODES_HEADER]: nodes } = headers;
+  if (nodes !== undefined)
+    warn(
+      context,
+      `some nodes are down or recovering (${nodes}); the backup is complete without them`,
+    );
+  if (shards !== undefined)
+    warn(context, `the backup lacks the strong keys of the shards without a leader (${shards})`);
+}
+
+/** A node that has begun its response can report a failure only by breaking the connection. */
+async function* explainingAborts(chunks: Chunks): Chunks {
+  try {
+    yield* chunks;
+  } catch (error) {
+    if (!(error instanceof DisconnectedError)) throw error;
+    const message = `the backup was aborted, and the node’s log may say why: ${error.message}`;
+    throw new DisconnectedError(message, { cause: error });
+  }
+}
+
+async function post(
+  options: readonly string[],
+  flags: ConnectionFlags,
+  context: Context,
+): Promise<Chunks> {
+  const { method, path } = ROUTE_BY_ID.backUp;
+  const onHeaders = (headers: IncomingHttpHeaders): void => warnOfOmissions(headers, context);
+  const url = `${path}?${options.join('&')}`;
+  return explainingAborts(await streamFromNode(url, flags, context, { method, onHeaders }));
+}
+
+/**
+ * Streams a backup, given its other query options. The scope is always named: a build of cluster
+ * version 1 then refuses the request, where it would otherwise back up only itself.
+ */
+export async function requestBackup(
+  scope: 'cluster' | 'node',
+  options: readonly string[],
+  given: ConnectionFlags,
+  context: Context,
+): Promise<Chunks> {
+  const { path } = ROUTE_BY_ID.whoAmI;
+  const flags = scope === 'node' ? given : await pickReachableNode(path, given, context);
+  try {
+    return await post([`scope=${scope}`, ...options], flags, context);
+  } catch (error) {
+    const isOlderBuild = error instanceof OrlopError && /^unknown query/.test(error.message);
+    if (!isOlderBuild) throw error;
+    if (scope === 'node') return post(options, flags, context);
+    const hint = 'ask a node that has been upgraded, use the CLI of its release, or pass --node';
+    throw new OrlopError('UNSUPPORTED', `this node is too old to back up its cluster: ${hint}`);
+  }
+}
