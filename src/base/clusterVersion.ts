@@ -17,10 +17,15 @@ export const FIRST_CLUSTER_VERSION = 1;
 export const MAX_CLUSTER_VERSION = 0xffff;
 
 /** The cluster versions that this release can run. */
-export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 1 };
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 2 };
 
 /** The cluster version that turns each format or command on. */
-export const FEATURES = {} as const satisfies Record<string, number>;
+export const FEATURES = {
+  /** One node reads the keys of the others for a backup. */
+  clusterBackup: 2,
+} as const satisfies Record<string, number>;
+
+export type Feature = keyof typeof FEATURES;
 
 export function supports({ lowest, highest }: VersionRange, clusterVersion: number): boolean {
   return lowest <= clusterVersion && clusterVersion <= highest;

@@ -1,11 +1,33 @@
 /** The cluster version of a topology, and the versions that its members support. */
-import { FIRST_CLUSTER_VERSION, supports, type VersionRange } from '../base/clusterVersion.js';
+import {
+  FEATURES,
+  type Feature,
+  FIRST_CLUSTER_VERSION,
+  supports,
+  type VersionRange,
+} from '../base/clusterVersion.js';
 import type { Member, Topology } from './topology.js';
 
 const FIRST_ONLY: VersionRange = { lowest: FIRST_CLUSTER_VERSION, highest: FIRST_CLUSTER_VERSION };
 
 export function clusterVersionOf({ clusterVersion }: Topology): number {
   return clusterVersion ?? FIRST_CLUSTER_VERSION;
+}
+
+export function hasFeature(topology: Topology, feature: Feature): boolean {
+  return clusterVersionOf(topology) >= FEATURES[feature];
+}
+
+/** The reason to refuse a request for a feature that is still off. `subject` names it for users. */
+export function missingFeatureReason(
+  topology: Topology,
+  feature: Feature,
+  subject: string,
+): string {
+  return (
+    `${subject} needs cluster version ${FEATURES[feature]}, but the cluster has ` +
+    `${clusterVersionOf(topology)}: upgrade all nodes and run "orlop cluster raise-version"`
+  );
 }
 
 export function versionsOf({ versions }: Member): VersionRange {

@@ -1,7 +1,9 @@
 /** The console in Chromium, against one three-node cluster under load. The tests run in order. */
+
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
 import { systemRandom } from '../../src/base/random.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
@@ -56,7 +58,7 @@ beforeAll(async () => {
   file.users.ada.password = await hashPassword(PASSWORD, systemRandom);
   const flags = [
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
-    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
+    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2', '--initial-cluster-version', '1'],
     ...['--remote', 'west=ws://127.0.0.1:1', '--remote', 'south=ws://127.0.0.1:1'],
     ...['--memory', '128mb', '--max-value', '16mb'],
   ];
@@ -203,6 +205,16 @@ it('changes a setting on one node, shows that the nodes differ, and resets it', 
   await tab.page.getByRole('radio', { name: 'All', exact: true }).check();
   await tab.page.getByLabel('Filter').fill('cluster-key');
   for (const text of ['********', 'Needs a restart']) await tab.see(text);
+});
+
+it('shows the cluster version, and raises it', async () => {
+  await tab.goTo('cluster');
+  await tab.see(/cluster version 1$/, tab.region('Nodes'));
+  await tab.button('Raise version').waitFor();
+  await tab.photograph('cluster-version');
+  await tab.act('Raise version');
+  await tab.see(new RegExp(`cluster version ${SUPPORTED_VERSIONS.highest}$`), tab.region('Nodes'));
+  await tab.button('Raise version').waitFor({ state: 'detached' });
 });
 
 it('shows the cluster, and restores the backup that it downloaded', async () => {

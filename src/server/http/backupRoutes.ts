@@ -19,6 +19,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
 import { membersOf } from '../../topology/topology.js';
+import { hasFeature, missingFeatureReason } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
@@ -181,6 +182,11 @@ export class BackupRoutes {
   async #plan({ scope, flags }: Options): Promise<Plan | Reply> {
     const { pipeline, progress, cluster } = this.#deps;
     const peers = scope === 'cluster' ? this.#peers() : undefined;
+    const { topology } = cluster;
+    if (peers && topology && !hasFeature(topology, 'clusterBackup')) {
+      const reason = missingFeatureReason(topology, 'clusterBackup', 'a backup of the cluster');
+      return statusReply('UNSUPPORTED', `${reason}; ${ONLY_THIS_NODE}`);
+    }
     const mayLackKeys = flags.includes('incomplete');
     const reason = peers || mayLackKeys ? undefined : incompleteReason(progress, cluster);
     if (reason !== undefined) {
@@ -188,7 +194,7 @@ export class BackupRoutes {
       return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);
     }
     // Without a topology, either all shards are available or none is.
-    const count = cluster.topology?.shards?.length ?? 1;
+    const count = topology?.shards?.length ?? 1;
     const [selection, skipped] = await Promise.all([
       peers && selectSources(peers),
       findUnavailableShards(pipeline, count),
