@@ -373,15 +373,9 @@ export const SettingsOutcome = z.object({
   }),
 });
 
-export const BackupSource = z.object({
-  node: string.describe('Empty if the node is standalone.'),
-  run: string.describe('Changes with every start of the node.'),
-  topology: string.nullable().describe('The digest of the topology.'),
-  encrypted: z.boolean(),
-  problem: string.nullable().describe('Why the node may lack acknowledged writes.'),
+export const RestoreSummary = counts('items restored older expired refused').extend({
+  skipped: int.optional().describe('With `scope=node` in a cluster: the items of other nodes.'),
 });
-
-export const RestoreSummary = counts('items restored older expired refused');
 
 const algorithm = string.describe('`consistent-hashing` or `range`.');
 const distribution = z
@@ -404,6 +398,8 @@ const REPLICATION = {
 
 export const ClusterStatus = z.object({
   cluster_name: string,
+  cluster_version: int.nullable().describe('Null until the node has joined a cluster.'),
+  max_cluster_version: int.nullable().describe('The highest that all members support.'),
   nodes: listOf({
     ...fields(string, 'id host'),
     port: int,
@@ -417,7 +413,8 @@ export const ClusterStatus = z.object({
     memory_limit: int.nullable(),
     keys: int.nullable(),
     uptime: int.nullable().describe('In seconds.'),
-    version: string.nullable(),
+    version: string.nullable().describe('The release.'),
+    max_cluster_version: int.nullable().describe('The highest that it supports, if a member.'),
     requests_per_second: number.nullable(),
     cpu_percent: number.nullable().describe('100 is one core.'),
     lag_seconds: number.nullable().describe('The age of the oldest write that the node lacks.'),
@@ -507,6 +504,7 @@ export const CommittedChange = z.object({
   topology_version: int,
   migrating: z.boolean(),
   message: string.optional(),
+  cluster_version: int.optional().describe('After a raise.'),
   lost_shards: z.array(int).optional().describe('After a recovery: the shards that need a reset.'),
   shards: z.array(int).optional().describe('The shards that were reset.'),
 });
