@@ -32,7 +32,12 @@ const LOADS: NodeLoads = {
 
 const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> } = {
   join: {
-    args: { hosts: ['10.0.0.1:7701'], cluster: CLUSTER, discardStrongKeys: false },
+    args: {
+      hosts: ['10.0.0.1:7701'],
+      cluster: CLUSTER,
+      clusterVersion: 2,
+      discardStrongKeys: false,
+    },
     result: { refusal: '' },
   },
   leave: { args: null, result: { refusal: 'why' } },

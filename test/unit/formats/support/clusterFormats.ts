@@ -28,6 +28,7 @@ import {
 } from './fixtures.js';
 import { type Format, sample, samples } from './golden.js';
 
+const WITH_VERSIONS = { ...MEMBER_B, versions: { lowest: 1, highest: 2 } };
 const FIRST_RANGE = { id: 0, from: bytesOf('') };
 
 const instance = { group: CLUSTER, version: 8 };
@@ -69,6 +70,11 @@ export const CLUSTER_FORMATS: readonly Format[] = [
           strategy: 'primary-replica',
           lostCopies: 1,
           shards: [BOOT_A, BOOT_B].map((founder, n) => ({ generation: 1000 + n, founder })),
+        },
+        'a raised cluster version': {
+          ...TOPOLOGY,
+          clusterVersion: 2,
+          target: { ...TOPOLOGY.target, members: [WITH_VERSIONS] },
         },
         'a migration of ranges': {
           ...TOPOLOGY,
@@ -112,6 +118,12 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         kind: 'response',
         instance,
         response: { kind: 'refused', ballot: otherBallot, promised: ballot },
+      },
+      'join: with versions': {
+        kind: 'join',
+        member: WITH_VERSIONS,
+        cluster: CLUSTER,
+        dissolved: false,
       },
       learned: { kind: 'learned', topology: TOPOLOGY },
       fetch: { kind: 'fetch', cluster: CLUSTER, version: 7 },

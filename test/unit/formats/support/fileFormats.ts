@@ -21,6 +21,10 @@ import {
 } from '../../../../src/persistence/disk/device.js';
 import { type DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import { logFileName, logPath } from '../../../../src/persistence/disk/fileNames.js';
+import {
+  readSupportedVersion,
+  recordVersion,
+} from '../../../../src/persistence/disk/versionFile.js';
 import { FileScan } from '../../../../src/persistence/format/fileScan.js';
 import { readManifest } from '../../../../src/persistence/format/manifest.js';
 import {
@@ -299,6 +303,12 @@ export const FILE_FORMATS: readonly Format[] = [
   {
     name: 'small-files',
     samples: {
+      'cluster version': fileSample(
+        'VERSION',
+        (folder) => recordVersion(systemDevice, folder, 2),
+        (folder) => readSupportedVersion(systemDevice, folder),
+        2,
+      ),
       'clear baseline': storeSample('cluster.baseline', clearBaselineFile, {
         cluster: CLUSTER,
         version: VERSION,
