@@ -18,9 +18,9 @@ import {
 } from './lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from './lib/report.js';
 import type { Settings } from './lib/settings.js';
+import { benchPortable, benchResp, benchValues } from './server/againstRedis.js';
 import { benchLoad, type Target, withTargets } from './server/loadTest.js';
 import { benchFloor, benchPeers } from './server/peers.js';
-import { benchPortable, benchResp, benchValues } from './server/redisGoals.js';
 import { benchEncryption } from './studies/encryption.js';
 import { benchLimit } from './studies/limit/main.js';
 import { benchPairs } from './studies/limit/pairs.js';

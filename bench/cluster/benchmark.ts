@@ -18,7 +18,7 @@ export interface Flags {
 /** Prints a line of human-readable output. */
 export type Print = (text: string) => void;
 
-/** Starts and stops its own nodes, prints its table and goals, and resolves with its rows. */
+/** Starts and stops its own nodes, prints its table and ratios, and resolves with its rows. */
 export type Benchmark = (flags: Flags, print: Print) => Promise<readonly Row[]>;
 
 /** CPU time of all nodes per operation, in microseconds. */

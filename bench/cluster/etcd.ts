@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
+import { peerProgram } from '../lib/currentPeers.js';
 import { freePort } from '../lib/servers.js';
 import type { Print } from './benchmark.js';
 import { type Contender, NODES, VALUE } from './callers.js';
@@ -18,7 +19,8 @@ export interface EtcdBinary {
 }
 
 /** Locates etcd and reads its version. An unusable one is reported and skipped. */
-export function findEtcd(print: Print, path = 'etcd'): EtcdBinary | undefined {
+export async function findEtcd(print: Print, given?: string): Promise<EtcdBinary | undefined> {
+  const path = given ?? (await peerProgram('etcd', print));
   const { stdout, error } = spawnSync(path, ['--version'], { encoding: 'utf8' });
   const version = error ? undefined : /^etcd Version: (\S+)/.exec(stdout)?.[1];
   if (version !== undefined) return { path, name: `etcd ${version}` };

@@ -73,7 +73,7 @@ async function startTwemproxy({ id, name, path }: Binary, defer: Defer): Promise
 }
 
 export async function benchForwarding(settings: Settings): Promise<Row[]> {
-  const [redis] = findPeers(settings, settings.print, ['redis']);
+  const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
   const stops: (() => unknown)[] = [];
   const defer: Defer = (stop) => stops.unshift(stop);

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../src/client/index.js';
 import { type Binary, baselineAt, ORLOP } from '../lib/binaries.js';
-import { verdict } from '../lib/goals.js';
 import { type ThreadUsage, threadUsageOf } from '../lib/processCpu.js';
 import { median, medianRatio, type Row, table } from '../lib/report.js';
 import type { Server } from '../lib/servers.js';
@@ -33,7 +32,6 @@ const SETTLE_MS = 130_000;
 const BATCH_KEYS = 1000;
 const VALUE = new Uint8Array(100);
 const TTL_MS = 3_600_000;
-const RATIO_GOAL = 0.2;
 
 /** The nodes of one build in one scenario, and their mean usage per second in each round. */
 interface Group {
@@ -111,8 +109,7 @@ function report(groups: readonly Group[], print: Print): void {
     const [ours, baseline] = groups.filter((group) => group.scenario === scenario);
     if (ours === undefined || baseline === undefined) continue;
     const ratio = medianRatio(cpuOf(ours), cpuOf(baseline));
-    const goal = verdict(ratio <= RATIO_GOAL, `≤ ${RATIO_GOAL}`);
-    print(`idle CPU against the baseline, ${scenario.name}: ${ratio.toFixed(2)}, ${goal}`);
+    print(`idle CPU against the baseline, ${scenario.name}: ${ratio.toFixed(2)}`);
   }
 }
 

@@ -9,7 +9,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DriverProcess } from '../lib/driverProcess.js';
-import { verdict } from '../lib/goals.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { cpuRow, type Row, table } from '../lib/report.js';
 import { Server } from '../lib/servers.js';
@@ -21,7 +20,6 @@ const COPIES = 3;
 const NEW_NODE = 'node-new';
 const CONNECTIONS = 50;
 const MEMORY_MB = 256;
-const RATIO_GOAL = 2;
 /** The nodes' CPU time includes responding to these polls. */
 const POLL_INTERVAL_MS = 500;
 const PHASE_TIMEOUT_MS = 600_000;
@@ -161,8 +159,7 @@ function report(written: Phase, phases: readonly Phase[], keys: number, moved: n
   return [
     table(['phase', 'items', 'seconds', 'CPU seconds', 'CPU µs per item'], lines),
     `the migration alone / per written item: ${ratioOf(phases[0] ?? join).toFixed(2)}`,
-    `CPU per moved item / per written item: ${ratio.toFixed(2)}, ` +
-      verdict(ratio <= RATIO_GOAL, `≤ ${RATIO_GOAL}`),
+    `CPU per moved item / per written item: ${ratio.toFixed(2)}`,
   ];
 }
 

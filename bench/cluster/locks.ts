@@ -2,7 +2,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
-import { verdict } from '../lib/goals.js';
 import { LatencyCounts } from '../lib/latencies.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { median, medianRatio } from '../lib/report.js';
@@ -20,7 +19,6 @@ import {
 import type { Tenure } from './lockContender.js';
 
 const PROCESSES = 10;
-const GOAL = 3;
 const ENTRY = fileURLToPath(new URL('./lockContender.js', import.meta.url));
 
 function tenuresOf(child: ChildProcess, seconds: number): Promise<Tenure[]> {
@@ -90,6 +88,6 @@ export const benchLocks: Benchmark = (flags, print) =>
     }));
     const ratio = medianRatio(handovers.map(medianUsOf), writes.map(medianUsOf));
     print(tableOf(rows));
-    print(`median handover / write: ${ratio.toFixed(2)}, ${verdict(ratio <= GOAL, `≤ ${GOAL}`)}`);
+    print(`median handover / write: ${ratio.toFixed(2)}`);
     return rows;
   });

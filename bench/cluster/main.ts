@@ -60,7 +60,7 @@ async function main(): Promise<void> {
       oneOf('benches', names),
     )
     .option('--baseline <directory>', 'idle: also measure another built checkout')
-    .option('--etcd <path>', 'strong: etcd binary (default: etcd on PATH)')
+    .option('--etcd <path>', 'strong: etcd binary (default: from conda-forge)')
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 100_000)
     .option(

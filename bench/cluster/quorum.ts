@@ -3,7 +3,6 @@
  * the same load at `one` and at `quorum`, and the CPU time of all nodes per operation is compared.
  */
 import { LEVEL_ONE, LEVEL_QUORUM } from '../../src/protocol/wire.js';
-import { verdict } from '../lib/goals.js';
 import { medianRatio, metricCells, type Row, table } from '../lib/report.js';
 import { type Benchmark, cpuUsOf, type Flags, rowOf } from './benchmark.js';
 import { type ClusterResult, type Load, LocalCluster } from './localCluster.js';
@@ -15,12 +14,8 @@ const DEPTH = 64;
 /** One request per frame is the worst case. The client sends all requests of a tick as a frame. */
 const FRAME_SIZES = [1, DEPTH];
 
-/** `goal` is the highest acceptable ratio of CPU time, `quorum` to `one`. */
-const COMMANDS = {
-  GET: { setShare: 0, goal: 12 },
-  SET: { setShare: 1, goal: 3 },
-} as const;
-type CommandName = keyof typeof COMMANDS;
+const SET_SHARES = { GET: 0, SET: 1 } as const;
+type CommandName = keyof typeof SET_SHARES;
 
 interface Comparison {
   readonly rows: readonly Row[];
@@ -40,7 +35,7 @@ async function compare(
   perFrame: number,
   { keys, rounds, seconds }: Flags,
 ): Promise<Comparison> {
-  const { setShare, goal } = COMMANDS[command];
+  const setShare = SET_SHARES[command];
   const load = { keys, depth: DEPTH, setShare, perFrame, measuredMs: seconds * 1000 };
   const one: ClusterResult[] = [];
   const quorum: ClusterResult[] = [];
@@ -52,10 +47,9 @@ async function compare(
   }
   const name = `${command}, ${perFrame} per frame`;
   const ratio = medianRatio(quorum.map(cpuUsOf), one.map(cpuUsOf));
-  const outcome = verdict(ratio <= goal, `≤ ${goal}`);
   return {
     rows: [rowOf(`${name}, level one`, one), rowOf(`${name}, level quorum`, quorum)],
-    summary: `CPU of a ${name}, quorum / one: ${ratio.toFixed(2)}, ${outcome}`,
+    summary: `CPU of a ${name}, quorum / one: ${ratio.toFixed(2)}`,
   };
 }
 

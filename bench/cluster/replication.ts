@@ -6,7 +6,6 @@
  * all three nodes have it, so their latency bounds the replication lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { verdict } from '../lib/goals.js';
 import { newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
 import { medianRatio, metricCells, type Row, table, usText } from '../lib/report.js';
 import { cpuUsOf, type Flags, type Print, rowOf } from './benchmark.js';
@@ -24,8 +23,6 @@ const HALF_DEPTHS = [16, 32, 48, 64, 96, 128, 192, 256, 384, 512];
 const WARM_MS = 5000;
 const TRIAL_MS = 1000;
 const PROBE_MS = 5;
-const SHARE_GOAL = 0.5;
-const LAG_GOAL_US = 50_000;
 
 /** `share` is the median ratio of operations per CPU second, three nodes to one. */
 interface Throughput {
@@ -105,16 +102,10 @@ function report(rows: readonly Row[], share: number, print: Print): void {
   print(table(['90 % GET, 10 % SET', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
   print('latencies and server CPU per operation in µs');
   const [, cluster, part, set] = rows;
-  print(
-    `operations per CPU second, 3 replicas / 1: ${share.toFixed(2)}, ` +
-      verdict(share >= SHARE_GOAL, `≥ ${SHARE_GOAL}`),
-  );
+  print(`operations per CPU second, 3 replicas / 1: ${share.toFixed(2)}`);
   const load = (part?.opsPerSecond ?? 0) / (cluster?.opsPerSecond ?? 1);
   const p99 = set?.p99Us ?? Number.POSITIVE_INFINITY;
-  print(
-    `p99 replication lag at ${(load * 100).toFixed(0)} % load: ${usText(p99)} µs, ` +
-      verdict(load >= 0.5 && p99 <= LAG_GOAL_US, '≤ 50 ms at half load'),
-  );
+  print(`p99 replication lag at ${(load * 100).toFixed(0)} % load: ${usText(p99)} µs`);
 }
 
 /** Measures the cost of replication, and the replication lag. */

@@ -1,7 +1,6 @@
 /** The strong keyspace beside etcd, and how long its writes stop when a leader is killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { slotOf } from '../../src/base/slot.js';
-import { verdict } from '../lib/goals.js';
 import { median, medianRatio, type Row } from '../lib/report.js';
 import { type Benchmark, cpuUsOf, type Flags, type Print } from './benchmark.js';
 import {
@@ -18,21 +17,18 @@ import {
 } from './callers.js';
 import { findEtcd, withEtcd } from './etcd.js';
 
-/** `goal` is the highest acceptable ratio, Orlop to etcd. */
 const COMPARISONS = [
-  { title: 'CPU of a write', workload: WORKLOADS.write, metric: cpuUsOf, goal: 0.1 },
-  { title: 'CPU of a linearizable read', workload: WORKLOADS.read, metric: cpuUsOf, goal: 0.05 },
+  { title: 'CPU of a write', workload: WORKLOADS.write, metric: cpuUsOf },
+  { title: 'CPU of a linearizable read', workload: WORKLOADS.read, metric: cpuUsOf },
   {
     title: 'median latency of a sequential write',
     workload: WORKLOADS.sequentialWrite,
     metric: medianUsOf,
-    goal: 1,
   },
 ] as const;
 
 /** The default of `--strong-shards`. */
 const SHARDS = 8;
-const FAILOVER_GOAL_MS = 3000;
 const FAILOVER_TIMEOUT_MS = 30_000;
 const RETRY_MS = 10;
 
@@ -40,14 +36,13 @@ async function compare(contenders: Contender[], flags: Flags, print: Print): Pro
   for (const contender of contenders) await preload(contender);
   const rows: Row[] = [];
   const summaries: string[] = [];
-  for (const { title, workload, metric, goal } of COMPARISONS) {
+  for (const { title, workload, metric } of COMPARISONS) {
     const series = await alternate(contenders, workload, flags);
     rows.push(...series.map(({ row }) => row));
     const [ours, theirs] = series.map(({ rounds }) => rounds.map(metric));
     if (ours === undefined || theirs === undefined) continue;
     const ratio = medianRatio(ours, theirs);
-    const outcome = verdict(ratio <= goal, `≤ ${goal}`);
-    summaries.push(`${title}, Orlop / ${contenders[1]?.name}: ${ratio.toFixed(3)}, ${outcome}`);
+    summaries.push(`${title}, Orlop / ${contenders[1]?.name}: ${ratio.toFixed(3)}`);
   }
   for (const line of [tableOf(rows), ...summaries]) print(line);
   return rows;
@@ -86,10 +81,9 @@ export const benchFailover: Benchmark = async ({ rounds }, print) => {
   for (let round = 0; round < Math.max(NODES, rounds); round++)
     timesMs.push(await measureFailover(round % NODES));
   const slowestMs = Math.max(...timesMs);
-  const outcome = verdict(slowestMs <= FAILOVER_GOAL_MS, `slowest ≤ ${FAILOVER_GOAL_MS}`);
   const [times, medianMs] = [timesMs.map(Math.round).join(', '), median(timesMs)];
   print(`ms until all shards write after kill -9: ${times}`);
-  print(`median ${Math.round(medianMs)}, slowest ${Math.round(slowestMs)}, ${outcome}`);
+  print(`median ${Math.round(medianMs)}, slowest ${Math.round(slowestMs)}`);
   const row = {
     system: 'orlop',
     scenario: 'failover of all shards',
@@ -103,8 +97,8 @@ export const benchFailover: Benchmark = async ({ rounds }, print) => {
   return [row];
 };
 
-export const benchBesideEtcd: Benchmark = (flags, print) => {
-  const etcd = findEtcd(print, flags.etcd);
+export const benchBesideEtcd: Benchmark = async (flags, print) => {
+  const etcd = await findEtcd(print, flags.etcd);
   return withDurableCluster((cluster) => {
     const orlop = strongContender(cluster, 'Orlop');
     if (etcd === undefined) return compare([orlop], flags, print);

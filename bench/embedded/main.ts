@@ -5,13 +5,9 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
 import { baselineAt } from '../lib/binaries.js';
-import { verdict } from '../lib/goals.js';
 import { cpuRow, median, medianRatio, type Row, table } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 import type { Measurement } from './contender.js';
-
-/** The target for the time per call, against a build without the direct path. */
-const MAX_BASELINE_RATIO = 0.5;
 
 const SCENARIOS = [
   { command: 'set', order: 'sequential' },
@@ -62,16 +58,14 @@ function ratioTable(ours: Contender, other: Contender): string {
   const lines = SCENARIOS.map(({ command, order }, index) => {
     const [ourNs = [], theirNs = []] = [ours.timesNs[index], other.timesNs[index]];
     const ratio = medianRatio(ourNs, theirNs);
-    const goal = verdict(ratio <= MAX_BASELINE_RATIO, `≤ ${MAX_BASELINE_RATIO.toFixed(2)}`);
     return [
       `${command}, ${order} keys`,
       median(ourNs).toFixed(0),
       median(theirNs).toFixed(0),
       ratio.toFixed(2),
-      other.system === 'baseline' ? goal : '–',
     ];
   });
-  return table(['CPU ns per call', ours.name, other.name, 'ratio', 'goal'], lines);
+  return table(['CPU ns per call', ours.name, other.name, 'ratio'], lines);
 }
 
 /** Compares the in-process cache with that of each baseline build, and with `lru-cache`. */

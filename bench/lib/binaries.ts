@@ -1,11 +1,12 @@
 /**
- * The server programs that a benchmark can start. Each peer binary is asked for its version, so
- * that every result says which release it was measured against.
+ * The server programs that a benchmark can start. By default a peer is its current release, and
+ * each binary is asked for its version, so that every result says what it was measured against.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
+import { defaultOf, peerProgram } from './currentPeers.js';
 import type { Program, System } from './driver/messages.js';
 import type { TlsFiles } from './servers.js';
 
@@ -31,9 +32,9 @@ export interface Binary<P extends Program = System> {
 export const ORLOP: Binary = { id: 'orlop', name: 'Orlop', system: 'orlop' };
 
 const PEERS = {
-  redis: { product: 'Redis', command: 'redis-server', system: 'redis' },
-  valkey: { product: 'Valkey', command: 'valkey-server', system: 'redis' },
-  memcached: { product: 'memcached', command: 'memcached', system: 'memcached' },
+  redis: { product: 'Redis', system: 'redis' },
+  valkey: { product: 'Valkey', system: 'redis' },
+  memcached: { product: 'memcached', system: 'memcached' },
 } as const;
 
 /** A server that Orlop is compared with. */
@@ -46,8 +47,8 @@ export type PeerFlags = Readonly<Partial<Record<PeerId, string>>>;
 /** Adds a `--<peer> <path>` option for each of `ids`. */
 export function withPeerOptions(command: Command, ids = PEER_IDS): Command {
   for (const id of ids) {
-    const { product, command: program } = PEERS[id];
-    command.option(`--${id} <path>`, `${product} binary (default: ${program} on PATH)`);
+    const { product } = PEERS[id];
+    command.option(`--${id} <path>`, `${product} binary (default: ${defaultOf(product)})`);
   }
   return command;
 }
@@ -59,22 +60,26 @@ export function parseVersion(output: string): string | undefined {
 }
 
 /** Locates the peers `ids` and reads their versions. Unusable ones are reported and skipped. */
-export function findPeers(
+export async function findPeers(
   flags: PeerFlags,
   print: (text: string) => void,
   ids = PEER_IDS,
-): Binary[] {
-  return ids.flatMap((id) => {
-    const { product, command, system } = PEERS[id];
-    const path = flags[id] ?? command;
+): Promise<Binary[]> {
+  const found: Binary[] = [];
+  for (const id of ids) {
+    const { product, system } = PEERS[id];
+    const path = flags[id] ?? (await peerProgram(product, print));
     const { stdout, error } = spawnSync(path, ['--version'], { encoding: 'utf8' });
     const name = error === undefined ? parseVersion(stdout) : undefined;
-    if (name?.startsWith(product)) return [{ id, name, system, path }];
+    if (name?.startsWith(product)) {
+      found.push({ id, name, system, path });
+      continue;
+    }
     // Valkey packages install a `redis-server` link, which must not be measured as Redis.
     const problem = error ? 'was not found' : `is ${name ?? 'an unknown program'}`;
     print(`skipping ${product}: ${path} ${problem}; pass its binary with --${id} <path>`);
-    return [];
-  });
+  }
+  return found;
 }
 
 /** Another built Orlop checkout. Throws if `directory` has no build. */

@@ -10,8 +10,6 @@ import { keyText } from '../lib/workload.js';
 
 export interface Mix {
   readonly name: string;
-  /** Whether values can be larger than a segment. */
-  readonly isLarge: boolean;
   /** Value sizes are log-uniform between these bounds. */
   readonly valueBytesMin: number;
   readonly valueBytesMax: number;
@@ -30,7 +28,6 @@ const TTL_MIX = { ttlShare: 0.5, ttlMsMin: 500, ttlMsMax: 3_600_000 } as const;
 /** Small values, with sizes spanning two orders of magnitude. */
 export const SMALL_MIX: Mix = {
   name: '20 B to 2 kB',
-  isLarge: false,
   valueBytesMin: 20,
   valueBytesMax: 2000,
   hotShare: 0.6,
@@ -41,7 +38,6 @@ export const SMALL_MIX: Mix = {
 /** Values of all sizes up to 4 MiB. */
 export const LARGE_MIX: Mix = {
   name: '50 B to 4 MiB',
-  isLarge: true,
   valueBytesMin: 50,
   valueBytesMax: 4 * 2 ** 20,
   hotShare: 0.6,

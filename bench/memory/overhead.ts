@@ -52,7 +52,7 @@ export interface OverheadResult extends SetShape {
 
 export async function benchOverhead(settings: MemorySettings): Promise<OverheadResult[]> {
   const results: OverheadResult[] = [];
-  for (const binary of [ORLOP, ...findPeers(settings.peers, settings.print)]) {
+  for (const binary of [ORLOP, ...(await findPeers(settings.peers, settings.print))]) {
     settings.print(`${binary.name}: values of ${VALUE_BYTES.join(', ')} B, with and without a TTL`);
     for (const valueBytes of VALUE_BYTES) {
       for (const hasTtl of [true, false]) {

@@ -61,11 +61,6 @@ export function overheadOf(
   };
 }
 
-/** The largest of the measured overheads. */
-export function worstOf(overhead: Overhead): number {
-  return Math.max(...Object.values(overhead).filter((bytes) => bytes !== null));
-}
-
 /**
  * Chooses N, a multiple of `step`. 2N is at most `itemsMax`, and 2N items take at most `fillShare`
  * of the memory, assuming `overheadBytes` per item.

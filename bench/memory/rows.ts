@@ -1,17 +1,8 @@
-/**
- * Formats the memory benchmark's results as JSON rows and tables, and checks them against goals.
- */
+/** Formats the memory benchmark's results as JSON rows and tables. */
 import { formatSize } from '../../src/base/sizes.js';
-import { verdict } from '../lib/goals.js';
 import { table, usText } from '../lib/report.js';
 import type { InterferenceResult, LiveResult, SmallResult } from './live.js';
 import type { OverheadResult } from './overhead.js';
-import { worstOf } from './perItem.js';
-
-/** The goal for per-item overhead... */
-const OVERHEAD_BYTES_MAX = 36;
-/** ...which applies to values up to this size. */
-const GOAL_VALUE_BYTES_MAX = 200;
 
 /** Sizes are in bytes. The `…PerItem` fields exclude key and value. */
 export interface OverheadRow {
@@ -61,11 +52,6 @@ export interface InterferenceRow {
 
 export type MemoryRow = OverheadRow | LiveRow | InterferenceRow;
 
-/** The utilization goals for the small and large mixes. */
-const LIVE_SHARE_MIN = { small: 0.9, large: 0.85 } as const;
-/** Small values must keep this fraction of their baseline hit ratio during large writes. */
-const HIT_RATIO_SHARE_MIN = 0.98;
-
 const tenths = (value: number): number => Number(value.toFixed(1));
 const tenThousandths = (value: number): number => Number(value.toFixed(4));
 
@@ -88,18 +74,10 @@ export function overheadRow(result: OverheadResult): OverheadRow {
   };
 }
 
-/** Undefined if no goal applies to this result. */
-export function meetsGoal({ system, valueBytes, overhead }: OverheadResult): boolean | undefined {
-  if (system !== 'orlop' || valueBytes > GOAL_VALUE_BYTES_MAX) return undefined;
-  return worstOf(overhead) <= OVERHEAD_BYTES_MAX;
-}
-
-/** All values are bytes per item beyond key and value. */
 export function overheadTable(results: readonly OverheadResult[]): string {
   const head = ['server', 'value', 'TTL', 'items', 'resident', 'accounted', 'slopes', 'full'];
   const lines = results.map((result) => {
     const row = overheadRow(result);
-    const met = meetsGoal(result);
     return [
       row.server,
       `${row.valueBytes} B`,
@@ -109,10 +87,9 @@ export function overheadTable(results: readonly OverheadResult[]): string {
       row.accountedPerItem.toFixed(1),
       `${row.residentSlopePerItem.toFixed(1)}, ${row.accountedSlopePerItem.toFixed(1)}`,
       row.fullPerItem?.toFixed(1) ?? '–',
-      met === undefined ? '–' : verdict(met, `≤ ${OVERHEAD_BYTES_MAX}`),
     ];
   });
-  return table([...head, 'goal'], lines);
+  return `${table(head, lines)}\nbytes per item beyond key and value`;
 }
 
 export function liveRow(result: LiveResult): LiveRow {
@@ -148,15 +125,10 @@ export function interferenceRow({ mix, alone, beside }: InterferenceResult): Int
 
 const percent = (part: number): string => `${(part * 100).toFixed(1)} %`;
 
-export function meetsUtilizationGoal({ mix, liveShare }: LiveResult): boolean {
-  return liveShare >= LIVE_SHARE_MIN[mix.isLarge ? 'large' : 'small'];
-}
-
 export function liveTable(results: readonly LiveResult[]): string {
   const head = ['values', 'through', 'memory', 'written', 'items', 'live', 'by counters'];
   const lines = results.map((result) => {
     const row = liveRow(result);
-    const goal = LIVE_SHARE_MIN[result.mix.isLarge ? 'large' : 'small'];
     return [
       row.mix,
       row.through,
@@ -165,34 +137,23 @@ export function liveTable(results: readonly LiveResult[]): string {
       String(row.items),
       percent(row.liveShare),
       percent(row.countedShare),
-      verdict(meetsUtilizationGoal(result), `≥ ${percent(goal)}`),
     ];
   });
-  return table([...head, 'goal'], lines);
-}
-
-/** Whether large writes leave the hit ratio of small values nearly unchanged. */
-export function meetsInterferenceGoal({ alone, beside }: InterferenceResult): boolean {
-  return beside.hitRatio >= alone.hitRatio * HIT_RATIO_SHARE_MIN;
+  return table(head, lines);
 }
 
 export function interferenceTable(result: InterferenceResult): string {
-  const line = (name: string, small: SmallResult, goal: string): string[] => [
+  const line = (name: string, small: SmallResult): string[] => [
     name,
     String(small.reads),
     percent(small.hitRatio),
     usText(small.p50Us),
     usText(small.p99Us),
-    goal,
   ];
-  const goal = verdict(
-    meetsInterferenceGoal(result),
-    `≥ ${percent(HIT_RATIO_SHARE_MIN)} of the hits`,
-  );
-  const head = ['reads of 100 B', 'reads', 'hits', 'p50 of 64, µs', 'p99 of 64, µs', 'goal'];
+  const head = ['reads of 100 B', 'reads', 'hits', 'p50 of 64, µs', 'p99 of 64, µs'];
   return table(head, [
-    line('alone', result.alone, '–'),
-    line(`beside ${result.mix.name}`, result.beside, goal),
+    line('alone', result.alone),
+    line(`beside ${result.mix.name}`, result.beside),
   ]);
 }
 

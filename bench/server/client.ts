@@ -6,13 +6,11 @@ import { createClient } from 'redis';
 import { connect } from '../../src/client/index.js';
 import { alternate, type Contender, preload, tableOf, VALUE } from '../cluster/callers.js';
 import { findPeers } from '../lib/binaries.js';
-import { verdict } from '../lib/goals.js';
 import { medianRatio, type Row } from '../lib/report.js';
 import { Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 
 const CALLERS = 64;
-const MIN_RATIO = 2.5;
 
 type Started = Contender & { stop(): Promise<unknown> };
 
@@ -48,7 +46,7 @@ export async function benchClient(settings: Settings): Promise<Row[]> {
   const contenders = [await startOrlop(settings)];
   const rows: Row[] = [];
   try {
-    for (const { name, path } of findPeers(settings, print, ['redis']))
+    for (const { name, path } of await findPeers(settings, print, ['redis']))
       contenders.push(await startRedis(name, path, threads));
     for (const contender of contenders) await preload(contender);
     for (const command of ['read', 'write'] as const) {
@@ -60,8 +58,7 @@ export async function benchClient(settings: Settings): Promise<Row[]> {
       );
       if (ours === undefined || theirs === undefined) continue;
       const ratio = medianRatio(ours, theirs);
-      const outcome = verdict(ratio >= MIN_RATIO, `≥ ${MIN_RATIO}`);
-      print(`${workload.name}: ${ratio.toFixed(2)} times the calls of node-redis (${outcome})`);
+      print(`${workload.name}: ${ratio.toFixed(2)} times the calls of node-redis`);
     }
   } finally {
     await Promise.all(contenders.map((contender) => contender.stop()));

@@ -235,7 +235,7 @@ async function compareMemory(binaries: readonly Binary[], settings: Settings): P
 }
 
 export async function benchCollections(settings: Settings): Promise<Row[]> {
-  const binaries = [ORLOP, ...findPeers(settings, settings.print, ['redis'])];
+  const binaries = [ORLOP, ...(await findPeers(settings, settings.print, ['redis']))];
   const targets: Target[] = [];
   const rows: Row[] = [];
   const lines: string[][] = [];

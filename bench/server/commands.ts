@@ -128,7 +128,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 };
 
 export async function benchCommands(settings: Settings): Promise<Row[]> {
-  const [redis] = findPeers(settings, settings.print, ['redis']);
+  const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
   const program = join(dirname(redis.path ?? ''), 'redis-benchmark');
   const closers: (() => Promise<unknown>)[] = [];

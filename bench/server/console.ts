@@ -4,7 +4,6 @@
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import { baselineAt, ORLOP } from '../lib/binaries.js';
-import { verdict } from '../lib/goals.js';
 import { medianRatio, type Row } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 import { cpuUsOf, type LoadResult, loadTable, measure, rowOf, withTargets } from './loadTest.js';
@@ -12,7 +11,6 @@ import { DEPTH_1, DEPTH_64, UNBATCHED_64 } from './scenarios.js';
 
 const SETS_64 = { ...DEPTH_64, name: 'depth 64, SET', setShare: 1 };
 const SCENARIOS = [DEPTH_1, DEPTH_64, SETS_64, UNBATCHED_64];
-const GOAL = 1.03;
 const POLL_MS = 2000;
 const WATCHED = { ...ORLOP, name: 'Orlop with a console' };
 const TOPICS = ['hotkeys', 'bigkeys', 'slowlog', 'clients', 'logs'];
@@ -41,8 +39,7 @@ function printRatios(results: readonly LoadResult[], { print }: Settings): void 
       if (one === undefined || other === undefined) continue;
       const ratio = medianRatio(one.rounds.map(cpuUsOf), other.rounds.map(cpuUsOf));
       const names = `${one.binary.name} / ${other.binary.name}`;
-      const outcome = verdict(ratio <= GOAL, `≤ ${GOAL}`);
-      print(`${scenario.name}, ${names}: ${ratio.toFixed(3)}, ${outcome}`);
+      print(`CPU per operation, ${scenario.name}, ${names}: ${ratio.toFixed(3)}`);
     }
   }
 }

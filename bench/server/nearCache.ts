@@ -6,7 +6,6 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { LRUCache } from 'lru-cache';
 import { type Client, connect } from '../../src/client/index.js';
 import { startServers } from '../cluster/localCluster.js';
-import { verdict } from '../lib/goals.js';
 import { newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
 import { cpuRow, median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
@@ -15,7 +14,6 @@ const KEYS = Array.from({ length: 1000 }, (_, n) => `near:${n}`);
 /** Reads between two turns of the event loop, in which heartbeats arrive. */
 const PASSES = 20;
 const TIMEOUT_MS = 30_000;
-const GOAL = { ofRemote: 0.1, ofLru: 2.5, invalidationMs: 50 };
 
 const VALUES: Readonly<Record<string, (n: number) => NonNullable<unknown>>> = {
   string: (n) => String(n).padStart(100, 'v'),
@@ -79,17 +77,17 @@ async function benchHits(near: Client, remote: Client, settings: Settings): Prom
     for (const [n, key] of KEYS.entries()) lru.set(key, valueOfKey(n));
     await remote.setMany(lru.entries(), { level: 'all' });
     await warm(near, KEYS, 100);
-    const contender = (system: string, name: string, pass: Pass, goal?: number) => {
-      return { system, name, pass, goal, samples: [] as number[] };
+    const contender = (system: string, name: string, pass: Pass) => {
+      return { system, name, pass, samples: [] as number[] };
     };
     const readNear: Read = (key) => near.get(key);
     const readLru: Read = (key) => lru.get(key);
     const hit = contender('orlop', 'near cache hit', awaited(readNear));
     const contenders = [
       hit,
-      contender('orlop', 'pipelined remote read', pipelined(remote), GOAL.ofRemote),
-      contender('lru-cache', 'lru-cache hit, awaited', awaited(readLru), GOAL.ofLru),
-      contender('lru-cache', 'lru-cache hit, synchronous', synchronous(readLru), GOAL.ofLru),
+      contender('orlop', 'pipelined remote read', pipelined(remote)),
+      contender('lru-cache', 'lru-cache hit, awaited', awaited(readLru)),
+      contender('lru-cache', 'lru-cache hit, synchronous', synchronous(readLru)),
     ];
     const missesBefore = missesOf(near);
     // The contenders alternate, after one round of warm-up.
@@ -99,13 +97,12 @@ async function benchHits(near: Client, remote: Client, settings: Settings): Prom
         if (round > 0) samples.push(ns);
       }
     }
-    const lines = contenders.map(({ system, name, goal, samples }) => {
+    const lines = contenders.map(({ system, name, samples }) => {
       rows.push(cpuRow(system, `${name}, ${kind}`, median(samples)));
       const ratio = medianRatio(hit.samples, samples);
-      const outcome = goal === undefined ? '' : verdict(ratio <= goal, `≤ ${goal}`);
-      return [name, median(samples).toFixed(0), ratio.toFixed(2), outcome];
+      return [name, median(samples).toFixed(0), ratio.toFixed(2)];
     });
-    settings.print(table([`${kind} values`, 'ns per read', 'hit / this', 'goal'], lines));
+    settings.print(table([`${kind} values`, 'ns per read', 'hit / this'], lines));
     settings.print(`near cache misses while measuring: ${missesOf(near) - missesBefore}`);
   }
   return rows;
@@ -130,9 +127,8 @@ async function benchInvalidation(near: Client, remote: Client, settings: Setting
   }
   const percentiles = percentilesOf(latencies);
   const { p50Us, p99Us } = percentiles;
-  const outcome = verdict(p99Us <= GOAL.invalidationMs * 1000, `≤ ${GOAL.invalidationMs} ms`);
-  const line = [String(latencies.totalCount), usText(p50Us), usText(p99Us), outcome];
-  settings.print(table(['invalidations', 'p50 µs', 'p99 µs', 'goal'], [line]));
+  const line = [String(latencies.totalCount), usText(p50Us), usText(p99Us)];
+  settings.print(table(['invalidations', 'p50 µs', 'p99 µs'], [line]));
   const opsPerSecond = (latencies.totalCount * 1000) / durationMs;
   const row = { system: 'orlop', scenario: 'near cache invalidation', opsPerSecond };
   return { ...row, ...percentiles, cpuUsPerOp: null, driverCpu: null };

@@ -15,7 +15,6 @@ import { DEFAULT_MAX_WORK } from '../../src/base/workBudget.js';
 import { detectMachine } from '../../src/config/machine.js';
 import { planMemory } from '../../src/config/processBudget.js';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
-import { verdict } from '../lib/goals.js';
 import { LatencyCounts, percentilesOf } from '../lib/latencies.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { cpuRow, median, type Row, table } from '../lib/report.js';
@@ -156,13 +155,12 @@ export async function benchNeighbour(settings: Settings): Promise<Row[]> {
     const lines = results.map(([name, ...ms]) => [name, ...ms.map((one) => one.toFixed(0))]);
     print(table([`${CONNECTIONS} connections send`, 'CPU ms for one', 'GET p99 ms'], lines));
     const ratio = Math.max(...results.map(([, , p99Ms]) => p99Ms)) / BUDGET_MS;
-    print(
-      `worst p99 / budget of ${BUDGET_MS} ms: ${ratio.toFixed(2)}, ${verdict(ratio < 2, '< 2')}`,
-    );
+    print(`worst p99 / budget of ${BUDGET_MS} ms: ${ratio.toFixed(2)}`);
     const plan = planMemory(detectMachine(), { memoryBytes: MEMORY_MB * MIB, threads: 1 });
     const [peak, { requiredBytes }] = [peakBytesOf(server.pid), plan.budget];
-    const goal = verdict(peak <= requiredBytes, `≤ ${formatSize(requiredBytes)}`);
-    print(`peak resident memory: ${formatSize(peak)}, ${goal}`);
+    print(
+      `peak resident memory: ${formatSize(peak)}; the node plans for ${formatSize(requiredBytes)}`,
+    );
     return results.map(([name, requestMs, p99Ms]) => ({
       ...cpuRow('orlop', `neighbour ${name}`, requestMs * 1e6),
       p99Us: p99Ms * 1000,

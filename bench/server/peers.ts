@@ -4,7 +4,6 @@
  */
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import type { Program, RunResult } from '../lib/driver/messages.js';
-import { verdict } from '../lib/goals.js';
 import { distribution } from '../lib/latencies.js';
 import { medianRatio, type Row, table, writeResult } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
@@ -17,27 +16,14 @@ import {
   rowOf,
   withTargets,
 } from './loadTest.js';
-import { DEPTH_1, DEPTH_64, type Scenario, UNBATCHED_16, UNBATCHED_64 } from './scenarios.js';
-
-/** Targets for Orlop's ratios to Redis. They were set against Redis 7.0. */
-interface Goal {
-  readonly maxCpu: number;
-  readonly minThroughput?: number;
-}
-
-const GOALS: ReadonlyMap<Scenario, Goal> = new Map([
-  [DEPTH_1, { maxCpu: 1, minThroughput: 1 }],
-  [UNBATCHED_16, { maxCpu: 0.65 }],
-  [DEPTH_64, { maxCpu: 0.25, minThroughput: 4.2 }],
-  [UNBATCHED_64, { maxCpu: 0.6, minThroughput: 1.7 }],
-]);
+import type { Scenario } from './scenarios.js';
 
 const NOOP_SERVER: Binary<Program> = { id: 'noop', name: 'no-op server', system: 'noop' };
 
 /** Compares Orlop with the baseline builds and the available peers. */
 export async function benchPeers(settings: Settings): Promise<Row[]> {
   const { print } = settings;
-  const others = [...settings.baseline.map(baselineAt), ...findPeers(settings, print)];
+  const others = [...settings.baseline.map(baselineAt), ...(await findPeers(settings, print))];
   const results = await measureAll([ORLOP, ...others], settings);
   for (const other of others) print(`\n${ratioTable(results, ORLOP, other)}`);
   for (const { binary, scenario, latencies } of results) {
@@ -49,7 +35,7 @@ export async function benchPeers(settings: Settings): Promise<Row[]> {
 
 /** Measures the cost of uWebSockets.js alone, which is a lower bound on Orlop's CPU time. */
 export async function benchFloor(settings: Settings): Promise<Row[]> {
-  const peers = findPeers(settings, settings.print, ['redis']);
+  const peers = await findPeers(settings, settings.print, ['redis']);
   const results = await measureAll([ORLOP, ...peers, NOOP_SERVER], settings);
   for (const peer of peers) {
     for (const ours of [ORLOP, NOOP_SERVER]) settings.print(`\n${ratioTable(results, ours, peer)}`);
@@ -87,16 +73,10 @@ function ratioTable(results: readonly LoadResult[], ours: Binary<Program>, other
       const theirs = counterpart(results, other, scenario).rounds;
       const ratio = (metric: (round: RunResult) => number): number =>
         medianRatio(rounds.map(metric), theirs.map(metric));
-      const [cpu, throughput] = [ratio(cpuUsOf), ratio(rateOf)];
-      const goal = other.id === 'redis' ? GOALS.get(scenario) : undefined;
-      const min = goal?.minThroughput;
-      return [
-        scenario.name,
-        cpu.toFixed(2),
-        goal === undefined ? '–' : verdict(cpu <= goal.maxCpu, `≤ ${goal.maxCpu.toFixed(2)}`),
-        throughput.toFixed(2),
-        min === undefined ? '–' : verdict(throughput >= min, `≥ ${min.toFixed(2)}`),
-      ];
+      return [scenario.name, ratio(cpuUsOf).toFixed(2), ratio(rateOf).toFixed(2)];
     });
-  return table([`${ours.name} / ${other.name}`, 'CPU per op', 'goal', 'throughput', 'goal'], lines);
+  return table(
+    [`${ours.name} / ${other.name}`, 'ratio of CPU per op', 'ratio of throughput'],
+    lines,
+  );
 }

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { ORLOP } from '../lib/binaries.js';
-import { verdict } from '../lib/goals.js';
 import { medianRatio, type Row } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 import { API_KEY } from '../lib/workload.js';
@@ -12,7 +11,6 @@ import { cpuUsOf, loadTable, measure, rowOf, withTargets } from './loadTest.js';
 import { DEPTH_64, UNBATCHED_64 } from './scenarios.js';
 
 const SCENARIOS = [DEPTH_64, UNBATCHED_64];
-const GOAL = 1.05;
 /** The keys match the last of three prefixes. */
 const USERS = {
   roles: { app: [{ allow: ['read', 'write'], prefixes: ['cart:', 'session:', 'key:'] }] },
@@ -35,8 +33,9 @@ export async function benchRoles(settings: Settings): Promise<Row[]> {
         .filter((result) => result.scenario === scenario)
         .map(({ rounds }) => rounds.map(cpuUsOf));
       const ratio = medianRatio(checked, open);
-      const outcome = verdict(ratio <= GOAL, `≤ ${GOAL}`);
-      settings.print(`${scenario.name}, prefixes / no users: ${ratio.toFixed(2)}, ${outcome}`);
+      settings.print(
+        `CPU per operation, ${scenario.name}, prefixes / no users: ${ratio.toFixed(2)}`,
+      );
     }
     return results.map((result) => {
       const access = result.binary.usersFile === undefined ? 'open' : 'prefixes';

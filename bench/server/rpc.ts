@@ -5,7 +5,6 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { verdict } from '../lib/goals.js';
 import { threadUsageOf } from '../lib/processCpu.js';
 import { cpuRow, median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import { freePort, Server } from '../lib/servers.js';
@@ -19,8 +18,6 @@ const PROTOCOLS: readonly RpcBenchProtocol[] = [GRPC, THRIFT_BINARY, THRIFT_COMP
 
 const BATCH_KEYS = 64;
 const KEYS = Array.from({ length: 16 * BATCH_KEYS }, (_, index) => Buffer.from(keyText(index)));
-const MAX_BATCH_RATIO = 0.1;
-const MAX_EMPTY_RATIO = 1.25;
 /** Until the compiler has optimized the path of a call, it takes much of the CPU time. */
 const WARM_UP_ROUNDS = 2;
 
@@ -35,8 +32,8 @@ interface Scenario {
   readonly cpuUs: number[];
 }
 
-/** The median ratio of two scenarios' CPU time must not exceed `max`. */
-type Goal = readonly [ours: Scenario, theirs: Scenario, max: number];
+/** Two scenarios whose CPU time is compared. */
+type Pair = readonly [ours: Scenario, theirs: Scenario];
 
 function verify(value: Uint8Array | undefined, index: number): void {
   if (value === undefined || !isValueOf(value, 0, index))
@@ -84,14 +81,14 @@ async function measure({ pid, clients, keysPerCall, run }: Scenario, ms: number)
 }
 
 /** Adds to `cleanups` what must be stopped, also if it fails. */
-async function prepare(settings: Settings, cleanups: (() => unknown)[]): Promise<Goal[]> {
+async function prepare(settings: Settings, cleanups: (() => unknown)[]): Promise<Pair[]> {
   const connect = async (protocol: RpcBenchProtocol, port: number): Promise<RpcClient[]> => {
     const opening = Array.from({ length: settings.connections }, () => protocol.connect(port));
     const clients = await Promise.all(opening);
     cleanups.push(...clients.map((client) => () => client.close()));
     return clients;
   };
-  const goals: Goal[] = [];
+  const pairs: Pair[] = [];
   for (const protocol of PROTOCOLS) {
     const port = await freePort();
     const flags = [protocol.portFlag, String(port), '--listener', settings.listener];
@@ -110,44 +107,39 @@ async function prepare(settings: Settings, cleanups: (() => unknown)[]): Promise
       };
     };
     const single = scenario('get', 1, getOne);
-    goals.push([scenario(`batch of ${BATCH_KEYS}`, BATCH_KEYS, getBatch), single, MAX_BATCH_RATIO]);
+    pairs.push([scenario(`batch of ${BATCH_KEYS}`, BATCH_KEYS, getBatch), single]);
     if (protocol !== GRPC) continue;
     const script = packageFile('dist', 'bench', 'server', 'rpcEmptyServer.js');
     const child = fork(script, { execPath: settings.node ?? process.execPath });
     cleanups.push(() => child.kill());
     const [emptyPort] = (await once(child, 'message')) as [number];
     const other = { pid: child.pid ?? 0, clients: await connect(protocol, emptyPort) };
-    goals.push([
-      single,
-      { ...scenario('empty handler', 1, getNothing), ...other },
-      MAX_EMPTY_RATIO,
-    ]);
+    pairs.push([single, { ...scenario('empty handler', 1, getNothing), ...other }]);
   }
-  return goals;
+  return pairs;
 }
 
-function goalTable(goals: readonly Goal[]): string {
-  const lines = goals.map(([ours, theirs, max]) => {
+function ratioTable(pairs: readonly Pair[]): string {
+  const lines = pairs.map(([ours, theirs]) => {
     const ratio = medianRatio(ours.cpuUs, theirs.cpuUs);
     const times = [ours, theirs].map(({ cpuUs }) => usText(median(cpuUs)));
-    const goal = verdict(ratio <= max, `≤ ${max}`);
-    return [`${ours.name} / ${theirs.name}`, times.join(' / '), ratio.toFixed(3), goal];
+    return [`${ours.name} / ${theirs.name}`, times.join(' / '), ratio.toFixed(3)];
   });
-  return table(['scenarios', 'server µs per key', 'ratio', 'goal'], lines);
+  return table(['scenarios', 'server CPU µs per key', 'ratio'], lines);
 }
 
 export async function benchRpc(settings: Settings): Promise<Row[]> {
   const cleanups: (() => unknown)[] = [];
   try {
-    const goals = await prepare(settings, cleanups);
-    const scenarios = [...new Set(goals.flatMap(([ours, theirs]) => [theirs, ours]))];
+    const pairs = await prepare(settings, cleanups);
+    const scenarios = [...new Set(pairs.flatMap(([ours, theirs]) => [theirs, ours]))];
     for (let round = -WARM_UP_ROUNDS; round < settings.rounds; round++) {
       for (const scenario of scenarios) {
         const cpuUs = await measure(scenario, settings.measuredMs);
         if (round >= 0) scenario.cpuUs.push(cpuUs);
       }
     }
-    settings.print(goalTable(goals));
+    settings.print(ratioTable(pairs));
     return scenarios.map(({ name, cpuUs }) => cpuRow('orlop', `rpc ${name}`, median(cpuUs) * 1000));
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.js';
 import { issueCertificate } from '../../src/security/certificateAuthority.js';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
-import { verdict } from '../lib/goals.js';
 import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import type { TlsFiles } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
@@ -33,21 +32,16 @@ async function writeCertificate(directory: string): Promise<TlsFiles> {
 }
 
 function ratioTable(results: readonly LoadResult[], binaries: readonly Binary[]): string {
-  const lines = SCENARIOS.flatMap((scenario) => {
-    const costs = binaries.map(({ id, name }) => {
+  const lines = SCENARIOS.flatMap((scenario) =>
+    binaries.map(({ id, name }) => {
       const [plain = [], tls = []] = results
         .filter((result) => result.scenario === scenario && result.binary.id === id)
         .map(({ rounds }) => rounds.map(cpuUsOf));
-      return { id, name, addedUs: median(tls) - median(plain), ratio: medianRatio(tls, plain) };
-    });
-    const max = costs.find(({ id }) => id === 'redis')?.ratio;
-    return costs.map(({ id, name, addedUs, ratio }) => {
-      const hasGoal = id === 'orlop' && max !== undefined;
-      const goal = hasGoal ? verdict(ratio <= max, `≤ ${max.toFixed(2)}`) : '–';
-      return [name, scenario.name, usText(addedUs), ratio.toFixed(2), goal];
-    });
-  });
-  return table(['server', 'scenario', 'added µs per op', 'TLS / plain', 'goal'], lines);
+      const addedUs = median(tls) - median(plain);
+      return [name, scenario.name, usText(addedUs), medianRatio(tls, plain).toFixed(2)];
+    }),
+  );
+  return table(['server', 'scenario', 'added CPU µs per op', 'TLS / plain'], lines);
 }
 
 /** Redis must have been built with TLS. */
@@ -55,7 +49,7 @@ export async function benchTls(settings: Settings): Promise<Row[]> {
   const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-tls-'));
   try {
     const tls = await writeCertificate(directory);
-    const plain = [ORLOP, ...findPeers(settings, settings.print, ['redis'])];
+    const plain = [ORLOP, ...(await findPeers(settings, settings.print, ['redis']))];
     const binaries = plain.flatMap((one) => [one, { ...one, name: `${one.name} with TLS`, tls }]);
     const results = await withTargets(binaries, settings, (targets) => {
       const order = SCENARIOS.flatMap((one) => targets.map((target) => [target, one] as const));

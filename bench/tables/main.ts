@@ -4,12 +4,13 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { runBench } from '../lib/commandLine.js';
 import { drawPeersChart } from './chart.js';
 import { PAGES, withTables } from './page.js';
-import { publishMeasured, readPublished } from './published.js';
+import { outdatedResults, publishMeasured, readPublished } from './published.js';
 import { drawTable } from './views.js';
 
-function main(): void {
+async function main(): Promise<void> {
   const names = process.argv.includes('--no-publish') ? [] : publishMeasured();
   if (names.length > 0) process.stdout.write(`published: ${names.join(', ')}\n`);
   for (const page of PAGES) {
@@ -18,6 +19,7 @@ function main(): void {
   }
   const chart = drawPeersChart(readPublished('peers'));
   writeFileSync(packageFile('docs', 'results', 'peers.svg'), chart);
+  for (const outdated of outdatedResults()) process.stdout.write(`measure again: ${outdated}\n`);
 }
 
-main();
+runBench('bench tables', main);

@@ -2,9 +2,10 @@
  * Published results are checked in as `docs/results/NAME.json`, one file per benchmark. Benchmarks
  * write to the untracked `bench/results`; publishing copies from there.
  */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { otherReleasesIn } from '../lib/currentPeers.js';
 import { resultsDirectory } from '../lib/report.js';
 import type { RunMetadata } from '../lib/runMetadata.js';
 
@@ -14,9 +15,10 @@ export interface Published<R = unknown> {
   readonly rows: readonly R[];
 }
 
-/** The fields that determine where a row is published. */
+/** The fields that determine whether and where a row is published. */
 interface RowTags {
   readonly system?: string;
+  readonly server?: string;
   readonly scenario?: string;
   readonly bench?: string;
 }
@@ -58,17 +60,40 @@ function publishedNameOf(file: string, { scenario = '', bench }: RowTags): strin
   return file === 'memory' && bench !== 'overhead' ? 'live' : file;
 }
 
-/** Publishes the latest local results, except those of baseline builds. Returns their names. */
+function otherReleasesOf({ rows }: Published<RowTags>): string {
+  return otherReleasesIn(rows.map(({ server = '' }) => server)).join(', ');
+}
+
+/**
+ * Publishes the latest local results, except those of baseline builds. Returns their names. Throws,
+ * and publishes nothing, if a peer was not its current release: tables must be comparable.
+ */
 export function publishMeasured(): string[] {
-  return FILES.flatMap((file) => {
+  const measured = FILES.flatMap((file) => {
     const results = readLocal(file);
     if (results === undefined) return [];
-    const all = results.rows.filter(({ system }) => system !== 'baseline');
-    const names = [...new Set(all.map((row) => publishedNameOf(file, row)))];
-    for (const name of names) {
-      const rows = all.filter((row) => publishedNameOf(file, row) === name);
-      publish(name, { about: results.about, rows });
+    const others = otherReleasesOf(results);
+    if (others !== '') {
+      throw new Error(
+        `bench/results/${file}.json was measured against ${others}; ` +
+          'measure it against the releases in bench/lib/currentPeers.ts, or delete it',
+      );
     }
-    return names;
+    const all = results.rows.filter(({ system }) => system !== 'baseline');
+    return [...new Set(all.map((row) => publishedNameOf(file, row)))].map((name) => {
+      const rows = all.filter((row) => publishedNameOf(file, row) === name);
+      return { name, about: results.about, rows };
+    });
+  });
+  for (const { name, ...results } of measured) publish(name, results);
+  return measured.map(({ name }) => name);
+}
+
+/** The published results whose peers are no longer current, each with those releases. */
+export function outdatedResults(): string[] {
+  const files = readdirSync(packageFile('docs', 'results')).filter((it) => it.endsWith('.json'));
+  return files.flatMap((file) => {
+    const others = otherReleasesOf(readPublished(basename(file, '.json')));
+    return others === '' ? [] : [`${file} (${others})`];
   });
 }

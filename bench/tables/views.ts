@@ -12,13 +12,13 @@ type View = () => string;
 
 const MISSING = '–';
 
-/** States the machine and date of the measurement. */
+/** States the unit, and the machine and date of the measurement. */
 function caption({ about }: Published, legend: string): string {
   const day = about.takenAt.slice(0, 10);
-  return `<sub>${legend}${about.cores} × ${about.cpu}, Node ${about.node.slice(1)}, ${day}.</sub>`;
+  return `<sub>${legend}. ${about.cores} × ${about.cpu}, Node ${about.node.slice(1)}, ${day}.</sub>`;
 }
 
-function withCaption(name: string, tableText: string, legend = ''): string {
+function withCaption(name: string, tableText: string, legend: string): string {
   return `${tableText}\n\n${caption(readPublished(name), legend)}`;
 }
 
@@ -49,7 +49,11 @@ const peers: View = () => {
     }),
   ]);
   const head = ['pipeline', ...servers.flatMap((server) => [server, 'CPU'])];
-  return withCaption('peers', markdownTable(head, lines));
+  return withCaption(
+    'peers',
+    markdownTable(head, lines),
+    'Requests per second, and server CPU time per request',
+  );
 };
 
 /** The server CPU time of Orlop and of one peer for each workload of a benchmark. */
@@ -62,7 +66,11 @@ function cpuView(name: string): View {
       return [scenario.slice(name.length + 1), cpuText(ours), cpuText(theirs), ratio];
     });
     const head = ['server CPU per operation', ...serversOf(rows), 'ratio'];
-    return withCaption(name, markdownTable(head, lines));
+    return withCaption(
+      name,
+      markdownTable(head, lines),
+      "The ratio is Orlop's CPU time divided by the other's",
+    );
   };
 }
 
@@ -84,7 +92,7 @@ const scale: View = () => {
     return [work, rateText(single), rateText(dual), times(dual, single)];
   });
   const head = ['operation', '1 thread', '2 threads', 'speedup'];
-  return withCaption('scale', markdownTable(head, lines));
+  return withCaption('scale', markdownTable(head, lines), 'Operations per second');
 };
 
 /** Throughput, latency percentiles and server CPU time for each row of a benchmark. */
@@ -105,9 +113,25 @@ function latencyView(name: string): View {
     ]);
     const labels = isComparison ? ['scenario', 'server'] : ['scenario'];
     const head = [...labels, 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'];
-    return withCaption(name, markdownTable(head, lines));
+    const legend = 'Operations per second, latencies, and CPU time per operation';
+    return withCaption(name, markdownTable(head, lines), legend);
   };
 }
+
+const LOG_LOAD = /^log (50 connections, .*|depth 64), (fsync \w+)$/;
+
+/** The throughput of each server with a data log, on 50 connections. */
+const logThroughput: View = () => {
+  const rows = readPublished<Row>('log').rows.filter(({ scenario }) => LOG_LOAD.test(scenario));
+  const servers = serversOf(rows);
+  const lines = [...new Set(rows.map(({ scenario }) => scenario))].map((scenario) => [
+    scenario.replace(/^log (50 connections, )?/, ''),
+    ...servers.map((server) =>
+      rate(rows.find((row) => row.server === server && row.scenario === scenario)),
+    ),
+  ]);
+  return withCaption('log', markdownTable(['load', ...servers], lines), 'Operations per second');
+};
 
 const ARENAS = /^arenas (.*), frames of (\d+), (\d+) arenas?$/;
 
@@ -123,7 +147,11 @@ const arenas: View = () => {
   const count = Math.max(...[...found.values()].map((cells) => cells.length));
   const head = Array.from({ length: count }, (_, i) => `${i + 1} arena${i === 0 ? '' : 's'}`);
   const lines = [...found].map(([work, cells]) => [work, ...cells]);
-  return withCaption('arenas', markdownTable(['operation', ...head], lines));
+  return withCaption(
+    'arenas',
+    markdownTable(['operation', ...head], lines),
+    'CPU time per operation',
+  );
 };
 
 const LIMIT_SCENARIO = /^limit (.*), frames of \d+$/;
@@ -143,7 +171,11 @@ const limit: View = () => {
       return [operation, ...rates, times(ns(core), ns(bare))];
     });
   const head = ['operation', 'core', 'CPU', 'limit', 'core / limit'];
-  return withCaption('limit', markdownTable(head, lines));
+  return withCaption(
+    'limit',
+    markdownTable(head, lines),
+    'Operations per second, and CPU time per operation',
+  );
 };
 
 /** CPU time per request for increasingly complete code paths. */
@@ -152,7 +184,7 @@ const parts: View = () => {
     scenario.replace(/^parts /, '').replace(/, frames of \d+$/, ''),
     `${((cpuUsPerOp ?? 0) * 1000).toFixed(0)} ns`,
   ]);
-  return withCaption('parts', markdownTable(['request', 'CPU'], lines));
+  return withCaption('parts', markdownTable(['request', 'CPU'], lines), 'CPU time per request');
 };
 
 type OverheadRow = Extract<MemoryRow, { bench: 'overhead' }>;
@@ -175,9 +207,9 @@ const memory: View = () => {
       }),
     ]);
   const legend =
-    'Bytes per item beyond key and value, by resident memory (self-reported in brackets).';
+    'Bytes per item beyond key and value, by resident memory (self-reported in brackets)';
   const head = ['value', 'Orlop, full cache', ...servers];
-  return withCaption('memory', markdownTable(head, lines), `${legend} `);
+  return withCaption('memory', markdownTable(head, lines), legend);
 };
 
 type LiveRow = Extract<MemoryRow, { bench: 'live' }>;
@@ -188,7 +220,11 @@ const live: View = () => {
   const lines = rows
     .filter((row): row is LiveRow => row.bench === 'live')
     .map((row) => [row.mix, row.through, `${(row.liveShare * 100).toFixed(1)} %`]);
-  return withCaption('live', markdownTable(['value sizes', 'measured on', 'live data'], lines));
+  return withCaption(
+    'live',
+    markdownTable(['value sizes', 'measured on', 'live data'], lines),
+    'Share of the segment memory',
+  );
 };
 
 function deviation({ misses, referenceMisses }: TraceRow): string {
@@ -213,10 +249,15 @@ const trace: View = () => {
       return `${ratio} % (${cell.map(deviation).join(', ')})`;
     }),
   ]);
-  return withCaption('trace', markdownTable(['trace @ capacity', ...policies], lines));
+  return withCaption(
+    'trace',
+    markdownTable(['trace @ capacity', ...policies], lines),
+    'Misses as a share of the requests; capacities in items',
+  );
 };
 
 const percentOf = (part: number): string => `${(part * 100).toFixed(1)} %`;
+const changeOf = (saved: number): string => `${saved < 0 ? '+' : '−'}${percentOf(Math.abs(saved))}`;
 
 /** Miss ratios at equal memory, and Orlop's reduction in misses relative to each peer. */
 const tracePeers: View = () => {
@@ -241,16 +282,20 @@ const tracePeers: View = () => {
     ...(savings[point] ?? []).map(({ theirs, saved }) =>
       theirs === undefined
         ? MISSING
-        : `${percentOf(theirs.misses / theirs.requests)} (−${percentOf(saved)})`,
+        : `${percentOf(theirs.misses / theirs.requests)} (${changeOf(saved)})`,
     ),
   ]);
   const means = others.map((_, column) => {
     const saved = savings.map((point) => point[column]?.saved ?? Number.NaN);
-    return `−${percentOf(saved.reduce((sum, value) => sum + value, 0) / saved.length)}`;
+    return changeOf(saved.reduce((sum, value) => sum + value, 0) / saved.length);
   });
   const head = ['trace @ capacity', 'requests', ...new Set(rows.map(labelOf))];
   const all = [...lines, ['mean', '', '', ...means]];
-  return withCaption('trace-peers', markdownTable(head, all));
+  return withCaption(
+    'trace-peers',
+    markdownTable(head, all),
+    'Misses as a share of the requests; capacities in items',
+  );
 };
 
 const VIEWS: Readonly<Record<string, View>> = {
@@ -263,6 +308,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   load: latencyView('load'),
   floor: latencyView('floor'),
   log: latencyView('log'),
+  'log-throughput': logThroughput,
   tier: latencyView('tier'),
   cluster: latencyView('cluster'),
   arenas,

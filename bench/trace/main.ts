@@ -13,12 +13,12 @@ import { collectMetadata } from '../lib/runMetadata.js';
 import { itemsFor } from './capacity.js';
 import { readTraceFile } from './formats/traceFile.js';
 import { type TraceFlags, traceCommand } from './options.js';
-import { compareMemory, type MemoryRow, memoryTable, memoryVerdicts } from './peers/equalMemory.js';
+import { compareMemory, type MemoryRow, memorySummary, memoryTable } from './peers/equalMemory.js';
 import { measurePoint, type Point, type TraceRow } from './point.js';
 import { pointTable } from './pointTable.js';
 import type { Stream } from './stream.js';
+import { summary } from './summary.js';
 import { generate, SYNTHETIC_TRACES } from './synthetic.js';
-import { verdicts } from './verdicts.js';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
@@ -108,12 +108,12 @@ async function main(): Promise<void> {
   const points: Point[] = [];
   const peerRows: MemoryRow[] = [];
   const hasPeers = flags.peers ?? !flags.json;
-  const peers = hasPeers ? findPeers(flags, print) : [];
+  const peers = hasPeers ? await findPeers(flags, print) : [];
   for (const stream of streams) {
     points.push(...(await measureStream(stream, flags, print)));
     if (hasPeers) peerRows.push(...(await comparePeers(stream, peers, flags, print)));
   }
-  print(`\n${[...verdicts(points), ...memoryVerdicts(peerRows)].join('\n')}`);
+  print(`\n${[...summary(points), ...memorySummary(peerRows)].join('\n')}`);
   print(`\nfinished in ${seconds()} s`);
   const rows = points.flatMap((point) => point.rows);
   if (flags.save) {

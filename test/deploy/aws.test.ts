@@ -10,11 +10,11 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { condaTools } from '../../bench/lib/condaTools.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
 import { AwsAccount } from './support/awsAccount.js';
 import { evaluateStack, TEMPLATE_FILE, type Values } from './support/cloudFormation.js';
-import { condaTools } from './support/tools.js';
 
 const PROVIDER_VERSION = '6.46.0';
 const TOKEN = randomBytes(32).toString('base64');

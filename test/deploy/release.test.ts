@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
+import { condaTools } from '../../bench/lib/condaTools.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import { tempDir } from '../support/tempDir.js';
 import { execute } from './support/execute.js';
-import { condaTools } from './support/tools.js';
 
 const SOURCE = 'https://example.com/owner/orlop';
 const IMAGE = 'registry.example.com/owner/orlop';

@@ -1,7 +1,7 @@
 /** The real Redis that the Redis port is compared with. Needs micromamba: not for `npm test`. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { condaTools } from '../deploy/support/tools.js';
+import { condaTools } from '../../bench/lib/condaTools.js';
 import { freePort } from '../e2e/support/ports.js';
 
 export interface RedisServer {

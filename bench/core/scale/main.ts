@@ -1,13 +1,12 @@
 /** Measures how the core scales from 1 to N threads on one arena, without sockets. */
 import { Arena } from '../../../src/store/arena.js';
 import { evictions } from '../../lib/evictions.js';
-import { verdict } from '../../lib/goals.js';
 import { stolenSeconds } from '../../lib/processCpu.js';
 import { median, medianRatio, type Row, table } from '../../lib/report.js';
 import type { Settings } from '../../lib/settings.js';
 import type { ThreadResult } from './messages.js';
 import { Threads } from './threads.js';
-import { FRAME_SIZES, GOALS, TWO_THREADS_GOAL, WORKLOADS, type Workload } from './workloads.js';
+import { FRAME_SIZES, WORKLOADS, type Workload } from './workloads.js';
 
 const MIB = 1024 * 1024;
 /** Three times an item's size: nothing is evicted, but overwrites still reclaim segments. */
@@ -147,10 +146,10 @@ function scaleTable(measured: readonly Measured[], lanes: number): string {
     result.workload.name,
     String(result.perFrame),
     ...counts.map((count) => perThread(result, count)),
-    ...goalCells(result),
+    speedupOf(result),
     waitsOf(result, lanes),
   ]);
-  const drawn = table([...head, 'goal', '2 thr / 1', 'goal', 'waits'], lines);
+  const drawn = table([...head, '2 thr / 1', 'waits'], lines);
   const waits = `pauses for memory held by another thread, per million ops on ${lanes} threads`;
   return `${drawn}\nwaits: ${waits}`;
 }
@@ -171,16 +170,8 @@ function perThread(result: Measured, count: number): string {
   return (median(ratesOf(result, count)) / count / 1e6).toFixed(2);
 }
 
-/** Table cells: the single-thread goal, the two-thread speedup, and its goal. */
-function goalCells(result: Measured): string[] {
-  const single = ratesOf(result, 1);
+/** The throughput of two threads divided by that of one. */
+function speedupOf(result: Measured): string {
   const both = ratesOf(result, 2);
-  const ratio = both.length === 0 ? undefined : medianRatio(both, single);
-  const goal = result.perFrame === FRAME_SIZES[0] ? GOALS.get(result.workload.name) : undefined;
-  if (goal === undefined) return ['–', ratio?.toFixed(2) ?? '–', '–'];
-  return [
-    verdict(median(single) >= goal, `≥ ${goal / 1e6}`),
-    ratio?.toFixed(2) ?? '–',
-    ratio === undefined ? '–' : verdict(ratio >= TWO_THREADS_GOAL, `≥ ${TWO_THREADS_GOAL}`),
-  ];
+  return both.length === 0 ? '–' : medianRatio(both, ratesOf(result, 1)).toFixed(2);
 }

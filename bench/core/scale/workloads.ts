@@ -1,4 +1,4 @@
-/** The workloads and goals of the scale benchmark. */
+/** The workloads of the scale benchmark. */
 import type { KeyDistribution } from '../../lib/requestSequence.js';
 
 /** A request mix and key distribution. */
@@ -24,13 +24,3 @@ export const WORKLOADS: readonly Workload[] = [
 
 /** Requests per frame. */
 export const FRAME_SIZES = [64, 16, 1] as const;
-
-/** Single-thread goals in operations per second with 64 requests per frame, by workload. */
-export const GOALS: ReadonlyMap<string, number> = new Map([
-  ['GET uniform', 6e6],
-  ['SET uniform', 4e6],
-  ['SET new, evicting', 3e6],
-]);
-
-/** Goal for the two-thread speedup on those workloads. */
-export const TWO_THREADS_GOAL = 1.9;

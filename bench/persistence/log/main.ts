@@ -60,14 +60,14 @@ function commandLine(): Command {
     .option('--data-key-file <file>', 'encrypt the data log with the keys in this file');
 }
 
-function settingsOf(flags: Flags): LogSettings {
+async function settingsOf(flags: Flags): Promise<LogSettings> {
   const { dataKeyFile } = flags;
   const print = createPrinter(flags.json);
   return {
     ...flags,
     measuredMs: flags.seconds * 1000,
     flags: dataKeyFile === undefined ? [] : ['--data-key-file', dataKeyFile],
-    peers: findPeers(flags, print, PEERS),
+    peers: await findPeers(flags, print, PEERS),
     print,
   };
 }
@@ -85,7 +85,7 @@ async function runPart(part: Part, settings: LogSettings): Promise<LogRow[]> {
 async function main(): Promise<void> {
   const program = withPeerOptions(commandLine(), PEERS).parse();
   const flags = program.opts<Flags>();
-  const settings = settingsOf(flags);
+  const settings = await settingsOf(flags);
   const { about, seconds } = startRun(settings.print);
   const rows: LogRow[] = [];
   for (const part of selectedOr(program, PARTS)) rows.push(...(await runPart(part, settings)));

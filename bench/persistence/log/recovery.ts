@@ -7,7 +7,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { type Binary, ORLOP } from '../../lib/binaries.js';
-import { verdict } from '../../lib/goals.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
 import { median, rateText, table, usText } from '../../lib/report.js';
 import { type DataOptions, Server, type ServerOptions } from '../../lib/servers.js';
@@ -17,8 +16,6 @@ import { preload } from './throughput.js';
 
 const START_TIMEOUT_MS = 300_000;
 const MEMORY_MB = 2048;
-/** Goals for Orlop's recovery time relative to a peer's, by the file the peer loads. */
-const MAX_TIME_RATIO = { log: 0.5, snapshot: 1 } as const;
 
 /** A server and the data it recovers from. */
 interface Subject {
@@ -104,10 +101,9 @@ function report(timings: ReadonlyMap<Subject, readonly Timing[]>, settings: LogS
   });
   print(table(['recovery', 'time', 'records', 'CPU per record, µs'], lines));
   const [ours, ...others] = results;
-  for (const { name, source, seconds } of others) {
+  for (const { name, seconds } of others) {
     const ratio = (ours?.seconds ?? Number.NaN) / seconds;
-    const max = MAX_TIME_RATIO[source];
-    print(`Orlop / ${name}: time ${ratio.toFixed(2)}, ${verdict(ratio <= max, `≤ ${max}`)}`);
+    print(`Orlop / ${name}: time ${ratio.toFixed(2)}`);
   }
   return results.map(({ binary, source, seconds, cpuUs }) => ({
     system: binary.id,

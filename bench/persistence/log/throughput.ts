@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { type Binary, ORLOP } from '../../lib/binaries.js';
 import type { RunResult } from '../../lib/driver/messages.js';
 import { DriverProcess } from '../../lib/driverProcess.js';
-import { verdict } from '../../lib/goals.js';
 import { mergeHistograms, percentilesOf } from '../../lib/latencies.js';
 import { median, medianRatio, metricCells, table } from '../../lib/report.js';
 import { type DataOptions, Server } from '../../lib/servers.js';
@@ -34,9 +33,8 @@ interface Comparison {
   readonly depth: number;
   /** Minimum fsync latency. Undefined uses the disk as it is. */
   readonly syncMs?: number;
+  /** The first is compared with each of the others. */
   readonly subjects: readonly Subject[];
-  /** Goals for the first subject's throughput relative to another's. */
-  readonly goals: readonly { readonly against: Subject; readonly minRatio: number }[];
 }
 
 const NO_PERSISTENCE: Subject = { binary: ORLOP, fsync: undefined };
@@ -51,30 +49,21 @@ function everysec(peers: readonly Binary[]): Comparison {
     connections: 50,
     depth: 64,
     subjects: [{ binary: ORLOP, fsync: 'everysec' }, NO_PERSISTENCE, ...others],
-    goals: [
-      { against: NO_PERSISTENCE, minRatio: 0.85 },
-      ...others.map((against) => ({ against, minRatio: 1.5 })),
-    ],
   };
 }
 
-/** Connection counts under `always`, each with the goal for throughput relative to a peer. */
-const ALWAYS = [
-  [50, 1.1],
-  [200, 1.3],
-] as const;
+const CONNECTIONS_UNDER_ALWAYS = [50, 200];
 
 function always(peers: readonly Binary[], depth: number, syncMs?: number): Comparison[] {
   const others = peers.map((binary): Subject => ({ binary, fsync: 'always' }));
   // A node without persistence gives the upper bound for any data log.
   const bound = syncMs === undefined ? [NO_PERSISTENCE] : [];
-  return ALWAYS.map(([connections, minRatio]) => ({
+  return CONNECTIONS_UNDER_ALWAYS.map((connections) => ({
     name: `${connections} connections, depth ${depth}${syncMs ? `, ${syncMs} ms syncs` : ''}`,
     connections,
     depth,
     ...(syncMs === undefined ? {} : { syncMs }),
     subjects: [{ binary: ORLOP, fsync: 'always' }, ...others, ...bound],
-    goals: others.map((against) => ({ against, minRatio })),
   }));
 }
 
@@ -182,12 +171,11 @@ function report(
   const head = ['90 % GET, 10 % SET', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU', 'driver'];
   print(table(head, rows.map(lineOf)));
   print('latencies and server CPU per operation in µs');
-  const [first = NO_PERSISTENCE] = comparison.subjects;
+  const [first = NO_PERSISTENCE, ...others] = comparison.subjects;
   const rates = (subject: Subject): number[] => (results.get(subject) ?? []).map(rateOf);
-  for (const { against, minRatio } of comparison.goals) {
+  for (const against of others) {
     const ratio = medianRatio(rates(first), rates(against));
-    const goal = verdict(ratio >= minRatio, `≥ ${minRatio}`);
-    print(`${nameOf(first)} / ${nameOf(against)}: throughput ${ratio.toFixed(2)}, ${goal}`);
+    print(`${nameOf(first)} / ${nameOf(against)}: throughput ${ratio.toFixed(2)}`);
   }
   return rows;
 }

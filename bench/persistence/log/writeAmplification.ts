@@ -7,7 +7,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ORLOP } from '../../lib/binaries.js';
-import { verdict } from '../../lib/goals.js';
 import { writtenBytesOf } from '../../lib/processDisk.js';
 import { rateText, table } from '../../lib/report.js';
 import { Server } from '../../lib/servers.js';
@@ -19,7 +18,6 @@ import { openDriver } from './throughput.js';
 const MEMORY_MB = 128;
 /** Small files, so that even a small memory spans many of them. */
 const FLAGS = ['--data-file-size', '8mb'];
-const MAX_AMPLIFICATION = 2.5;
 const OVERWRITES = 0.5;
 const RECENT = 100_000;
 const SLICE = 65_536;
@@ -57,18 +55,13 @@ export async function benchWrites(settings: LogSettings): Promise<LogRow[]> {
     await driver.close();
     const operations = slices * SLICE;
     const row = rowOf(operations / seconds, bytes / (operations * (KEY_BYTES + VALUE_BYTES)));
-    print(table(['writes', 'throughput', 'write amplification'], [lineOf(row)]));
-    const ratio = row.writtenPerByte ?? 0;
-    print(`bytes written per byte of user data: ${ratio.toFixed(2)}, ${verdictOf(ratio)}`);
+    print(table(['writes', 'throughput', 'bytes written per byte of user data'], [lineOf(row)]));
     return [row];
   } finally {
     await server.stop();
     rmSync(root, { recursive: true, force: true });
   }
 }
-
-const verdictOf = (ratio: number): string =>
-  verdict(ratio <= MAX_AMPLIFICATION, `≤ ${MAX_AMPLIFICATION}`);
 
 function rowOf(opsPerSecond: number, writtenPerByte: number): LogRow {
   return {

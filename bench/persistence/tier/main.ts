@@ -17,7 +17,6 @@ import {
   runBench,
   startRun,
 } from '../../lib/commandLine.js';
-import { verdict } from '../../lib/goals.js';
 import { percentilesOf } from '../../lib/latencies.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
 import { readBytesOf } from '../../lib/processDisk.js';
@@ -49,8 +48,6 @@ const COLD_SOCKETS = 8;
 const UNCACHED_MS = 500;
 const PER_FRAME = 16;
 const MIB = 1024 * 1024;
-const SHARE_GOAL = 0.9;
-const P99_GOAL_US = 5000;
 
 interface Flags {
   readonly json: boolean;
@@ -145,7 +142,9 @@ async function run(flags: Flags, print: Print): Promise<Row[]> {
       await readUniform(tiered, keys, 'uncached', flags, print),
     ];
     const lines = rows.map((row) => [row.scenario, ...metricCells(row)]);
-    print(table(['reads', 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'], lines));
+    print(
+      table(['reads', 'throughput', 'p50 µs', 'p99 µs', 'p99.9 µs', 'server CPU µs per op'], lines),
+    );
     return rows;
   } finally {
     for (const { server, load, directory } of [plain, tiered]) {
@@ -174,10 +173,7 @@ async function readHot(
   }
   const ratio = medianRatio(ofTiered.map(rateOf), ofPlain.map(rateOf));
   const cpu = medianRatio(ofPlain.map(cpuUsOf), ofTiered.map(cpuUsOf));
-  const met = verdict(ratio >= SHARE_GOAL, '≥ 0.9');
-  print(
-    `hot reads, tier / no tier: throughput ${ratio.toFixed(2)} ${met}, by CPU ${cpu.toFixed(2)}`,
-  );
+  print(`hot reads, tier / no tier: throughput ${ratio.toFixed(2)}, by CPU ${cpu.toFixed(2)}`);
   return [rowOf('tier hot reads, no tier', ofPlain), rowOf('tier hot reads, with tier', ofTiered)];
 }
 
@@ -219,8 +215,7 @@ async function readUniform(
   const row = rowOf(`tier uniform reads, depth 1, ${files}`, runs);
   const p99 = row.p99Us ?? Number.POSITIVE_INFINITY;
   print(`${reads} uniform reads, ${files}: ${found} from the tier, ${share(misses)} missed`);
-  const met = verdict(p99 <= P99_GOAL_US, '≤ 5 ms');
-  print(`  ${kib} KiB read from disk per request; p99 ${usText(p99)} µs ${met}`);
+  print(`  ${kib} KiB read from disk per request; p99 ${usText(p99)} µs`);
   return row;
 }
 

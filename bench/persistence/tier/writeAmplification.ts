@@ -7,7 +7,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../src/base/random.js';
-import { verdict } from '../../lib/goals.js';
 import { writtenBytesOf } from '../../lib/processDisk.js';
 import { Server } from '../../lib/servers.js';
 import { KEY_BYTES } from '../../lib/workload.js';
@@ -22,7 +21,6 @@ const PER_FRAME = 16;
 const HALF_BYTES = 800 * 2 ** 20;
 /** Overwrites target this much recent data, only part of which is in memory. */
 const RECENT_BYTES = 128 * 2 ** 20;
-const MAX_AMPLIFICATION = 2.5;
 const SETTLE_MS = 2500;
 
 /** Alternates between a new key and one of the last `recent` keys. */
@@ -61,8 +59,7 @@ export async function benchTierWrites(
     await sleep(SETTLE_MS);
     const ratio = (writtenBytesOf(server.pid) - before) / (writes * itemBytes);
     load.close();
-    const met = verdict(ratio <= MAX_AMPLIFICATION, `≤ ${MAX_AMPLIFICATION}`);
-    print(`bytes written per byte of user data with a tier: ${ratio.toFixed(2)} ${met}`);
+    print(`bytes written per byte of user data with a tier: ${ratio.toFixed(2)}`);
     return ratio;
   } finally {
     await server.stop();

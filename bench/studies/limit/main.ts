@@ -10,7 +10,6 @@ import { Job } from '../../core/job.js';
 import { BenchLane } from '../../core/lane.js';
 import { encodePool } from '../../lib/driver/pool.js';
 import { evictions } from '../../lib/evictions.js';
-import { verdict } from '../../lib/goals.js';
 import { orlopEncoder } from '../../lib/orlopRequests.js';
 import { cpuRow, median, medianRatio, type Row, table } from '../../lib/report.js';
 import {
@@ -26,8 +25,6 @@ const MIB = 1024 * 1024;
 /** Duration of one run. */
 const RUN_MS = 400;
 const SEED = 47;
-/** Goal for the core's time as a multiple of the limit. */
-const RATIO_GOAL = 2;
 /** Maximum length of a request sequence. */
 const REQUESTS_MAX = 2_000_000;
 /** Keys encoded at a time while preloading. */
@@ -40,8 +37,6 @@ interface Scenario {
   readonly memoryBytes: number;
   readonly access: Access;
   readonly distribution: 'uniform' | 'zipf';
-  /** Single-thread goal in operations per second. */
-  readonly goal: number;
 }
 
 /** CPU nanoseconds per operation, by round. */
@@ -56,16 +51,15 @@ function scenariosFor(keys: number): readonly Scenario[] {
   const many = { keys: keys * 10, memoryBytes: keys * 10 * 200 };
   const resident = { keys, memoryBytes: keys * 512 };
   return [
-    { name: 'GET uniform', ...many, access: 'read', distribution: 'uniform', goal: 5.5e6 },
-    { name: 'GET zipf', ...resident, access: 'read', distribution: 'zipf', goal: 10e6 },
-    { name: 'SET uniform', ...resident, access: 'write', distribution: 'uniform', goal: 4e6 },
+    { name: 'GET uniform', ...many, access: 'read', distribution: 'uniform' },
+    { name: 'GET zipf', ...resident, access: 'read', distribution: 'zipf' },
+    { name: 'SET uniform', ...resident, access: 'write', distribution: 'uniform' },
     {
       name: 'SET new, evicting',
       keys,
       memoryBytes: keys * EVICTING_BYTES_PER_KEY,
       access: 'replace',
       distribution: 'uniform',
-      goal: 3e6,
     },
   ];
 }
@@ -131,7 +125,7 @@ function rowsOf({ scenario, coreNs, limitNs }: Measured): Row[] {
 }
 
 function tableOf(measured: readonly Measured[]): string {
-  const head = ['CPU', 'keys', 'core, ns', 'M/s', 'goal', 'limit, ns', 'core / limit', 'goal'];
+  const head = ['CPU per operation', 'keys', 'core, ns', 'M/s', 'limit, ns', 'core / limit'];
   const lines = measured.map(({ scenario, coreNs, limitNs }) => {
     const rate = 1e9 / median(coreNs);
     const ratio = medianRatio(coreNs, limitNs);
@@ -140,10 +134,8 @@ function tableOf(measured: readonly Measured[]): string {
       String(scenario.keys),
       median(coreNs).toFixed(0),
       (rate / 1e6).toFixed(2),
-      verdict(rate >= scenario.goal, `≥ ${scenario.goal / 1e6}`),
       median(limitNs).toFixed(0),
       ratio.toFixed(2),
-      verdict(ratio <= RATIO_GOAL, `≤ ${RATIO_GOAL}`),
     ];
   });
   return table(head, lines);

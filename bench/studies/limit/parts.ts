@@ -174,5 +174,5 @@ function tableOf(parts: readonly Part[], nsNamed: (name: string) => number): str
     const more = baseline === undefined ? ns : ns - nsNamed(baseline);
     return [name, ns.toFixed(0), more.toFixed(0), baseline ?? '–', adds];
   });
-  return table(['request', 'CPU, ns', 'extra', 'relative to', 'cause'], lines);
+  return table(['request', 'CPU, ns', 'extra, ns', 'relative to', 'cause'], lines);
 }

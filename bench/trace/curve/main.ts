@@ -88,10 +88,10 @@ runBench('bench curve', async () => {
     );
     const lines = rows.map(({ name, cells }) => [name, ...cells]);
     print(`\n${policy}: hit ratios in percent, estimated / real`);
-    print(table(['trace', 'sample', 'state', ...sizes, 'error'], lines));
+    print(table(['trace', 'sample', 'state', ...sizes, 'error, points'], lines));
     const errors = rows.flatMap(({ error }) => error ?? []);
     const worst = percent(Math.max(0, ...errors));
-    print(`${errors.length} of ${rows.length} estimated; worst error ${worst} points, goal 3`);
+    print(`${errors.length} of ${rows.length} estimated; worst error ${worst} points`);
   }
   print(`\nfinished in ${seconds()} s`);
 });

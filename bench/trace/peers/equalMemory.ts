@@ -1,7 +1,6 @@
 /** Compares the misses of Orlop and other servers on the same trace with the same memory. */
 
 import { type Binary, ORLOP as OWN_BUILD } from '../../lib/binaries.js';
-import { verdict } from '../../lib/goals.js';
 import { table } from '../../lib/report.js';
 import { replayInMemory } from '../store/storeReplay.js';
 import type { Stream } from '../stream.js';
@@ -9,12 +8,6 @@ import { type Budget, budgetFor, type Limits } from './budget.js';
 import { type MemoryReplay, PEERS, type Peer, replayOnPeer } from './peerReplay.js';
 
 const ORLOP = 'orlop';
-
-/** The target for the mean reduction in misses, relative to each peer. */
-const GOALS: Readonly<Partial<Record<Peer, number>>> = {
-  memcached: 0.15,
-  'redis allkeys-lru': 0.25,
-};
 
 export interface MemoryRow extends MemoryReplay {
   readonly trace: string;
@@ -99,10 +92,10 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
   const head = [
     'equal memory',
     'misses',
-    'ratio',
+    'miss ratio',
     'items',
     'bytes per item',
-    'rejected',
+    'rejected SETs',
     'orlop saves',
   ];
   const mib = (memoryBytes / 1024 ** 2).toFixed(1);
@@ -114,18 +107,13 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
 }
 
 /** One line per peer, with Orlop's mean reduction in misses. */
-export function memoryVerdicts(rows: readonly MemoryRow[]): string[] {
+export function memorySummary(rows: readonly MemoryRow[]): string[] {
   return PEERS.flatMap((peer) => {
     const own = rows.filter(({ system }) => system === peer);
     const [first] = own;
     if (first === undefined) return [];
     const label = labelOf(first);
     const mean = own.reduce((sum, row) => sum + missReduction(row, rows), 0) / own.length;
-    const goal = GOALS[peer];
-    const goalText =
-      goal === undefined ? '' : `, ${verdict(mean >= goal, `at least ${goal * 100} %`)}`;
-    return [
-      `orlop vs ${label} at equal memory: ${percent(mean)} fewer misses on average${goalText}`,
-    ];
+    return [`orlop vs ${label} at equal memory: ${percent(mean)} fewer misses on average`];
   });
 }

@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { execute } from '../support/execute.js';
-import { condaTools } from '../support/tools.js';
 
 const FOLDER = packageFile('.github', 'workflows');
 const files = readdirSync(FOLDER).map((name) => join(FOLDER, name));

@@ -1,8 +1,8 @@
 /** deploy/compose.yaml as Docker Compose reads it, and its services as flags of `podman run`. */
 import { join } from 'node:path';
+import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { execute } from './execute.js';
-import { condaTools } from './tools.js';
 
 export interface Service {
   readonly image: string;

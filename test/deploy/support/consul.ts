@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect } from 'vitest';
+import { condaTools } from '../../../bench/lib/condaTools.js';
 import { freePort } from '../../e2e/support/ports.js';
-import { condaTools } from './tools.js';
 
 export const MANAGEMENT_TOKEN = 'management-token';
 

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import { condaTools } from './tools.js';
 
 export const CHART = packageFile('deploy', 'helm', 'orlop');
 export const QUICK_START = packageFile('deploy', 'helm', 'quick-start.yaml');

@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { condaTools } from '../../../bench/lib/condaTools.js';
 import {
   fetchTls,
   makeAuthority,
@@ -17,7 +18,6 @@ import {
   writeCertificate,
 } from '../../e2e/support/certificates.js';
 import { freePort } from '../../e2e/support/ports.js';
-import { condaTools } from './tools.js';
 
 const PACKAGES = ['kubernetes-server=1.34.3', 'kubernetes-client=1.34.3', 'etcd=3.4.16'];
 const CONTROLLERS = [

@@ -5,9 +5,9 @@
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { cp, mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { CACHE, condaTools } from '../../../bench/lib/condaTools.js';
 import { packageRoot } from '../../../src/base/packageRoot.js';
 import { execute } from './execute.js';
-import { CACHE, condaTools } from './tools.js';
 
 export const IMAGE = 'localhost/orlop';
 const NODE_VERSION = '22.22.3';

@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { baselineAt, findPeers, parseVersion } from '../../../bench/lib/binaries.js';
+import { otherReleasesIn } from '../../../bench/lib/currentPeers.js';
 import { tempDir } from '../../support/tempDir.js';
 
 const directory = tempDir();
@@ -14,18 +15,25 @@ describe('server binaries', () => {
     expect(parseVersion('v20.20.2\n')).toBeUndefined();
   });
 
-  test('are skipped with a note if missing or of another product', () => {
+  test('are skipped with a note if missing or of another product', async () => {
     const path = join(directory, 'server');
     writeFileSync(path, '#!/bin/sh\necho Valkey server v=9.1.0\n', { mode: 0o755 });
     const notes: string[] = [];
     const flags = { redis: path, valkey: path, memcached: join(directory, 'missing') };
-    expect(findPeers(flags, (note) => notes.push(note))).toEqual([
+    expect(await findPeers(flags, (note) => notes.push(note))).toEqual([
       { id: 'valkey', name: 'Valkey 9.1.0', system: 'redis', path },
     ]);
     expect(notes).toEqual([
       expect.stringMatching(/^skipping Redis: .* is Valkey 9\.1\.0;/),
       expect.stringMatching(/^skipping memcached: .* was not found;/),
     ]);
+  });
+
+  test('releases other than the current ones are named', () => {
+    const current = ['Orlop', 'Valkey 9.1.0', 'twemproxy 0.5.0, Redis 8.8.0', 'no-op server'];
+    expect(otherReleasesIn(current)).toEqual([]);
+    const others = ['twemproxy 0.4.1, Redis 7.0.15', 'Redis 7.0.15'];
+    expect(otherReleasesIn([...current, ...others])).toEqual(['Redis 7.0.15', 'twemproxy 0.4.1']);
   });
 
   test('a baseline without a build is rejected', () => {

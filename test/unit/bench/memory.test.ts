@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { NumberedSets, SETS } from '../../../bench/memory/numberedSets.js';
 import type { OverheadResult } from '../../../bench/memory/overhead.js';
-import { bytesPerItem, itemsPerFill, overheadOf, worstOf } from '../../../bench/memory/perItem.js';
+import { bytesPerItem, itemsPerFill, overheadOf } from '../../../bench/memory/perItem.js';
 import {
   memcachedUsage,
   nodeUsage,
@@ -9,7 +9,7 @@ import {
   residentBytesIn,
   residentBytesOf,
 } from '../../../bench/memory/readings.js';
-import { meetsGoal, memoryJson, overheadRow, overheadTable } from '../../../bench/memory/rows.js';
+import { memoryJson, overheadRow, overheadTable } from '../../../bench/memory/rows.js';
 
 const readings = {
   empty: { items: 0, residentBytes: 50_000, accountedBytes: 9000 },
@@ -32,17 +32,12 @@ describe('bytes per item', () => {
     const full = { items: 3000, residentBytes: 1, accountedBytes: 1 };
     const overhead = overheadOf({ ...readings, full }, 116, 600_000);
     expect(overhead.full).toBe(200 - 116);
-    expect(worstOf(overhead)).toBe(84);
   });
 
   test('are an error without items', () => {
     expect(() => bytesPerItem(10, 0)).toThrow('cannot divide 10 bytes among 0 items');
     const { half } = readings;
     expect(() => overheadOf({ ...readings, whole: half }, 1, 1)).toThrow('among 0 items');
-  });
-
-  test('the worst overhead ignores missing measurements', () => {
-    expect(worstOf(overheadOf(readings, 116, 1))).toBe(29);
   });
 
   test('the fill size respects the memory, the item limit and the step', () => {
@@ -132,9 +127,9 @@ describe('numbered SETs', () => {
 });
 
 describe('the report', () => {
-  const result = (valueBytes: number, full: number, system = 'orlop'): OverheadResult => ({
-    system: system as 'orlop',
-    server: system,
+  const result = (valueBytes: number, full: number): OverheadResult => ({
+    system: 'orlop',
+    server: 'Orlop',
     valueBytes,
     hasTtl: true,
     items: 2000,
@@ -148,17 +143,10 @@ describe('the report', () => {
     },
   });
 
-  test('applies the goal to Orlop for values up to 200 bytes', () => {
-    expect(meetsGoal(result(200, 36))).toBe(true);
-    expect(meetsGoal(result(200, 36.1))).toBe(false);
-    expect(meetsGoal(result(1000, 99))).toBeUndefined();
-    expect(meetsGoal(result(8, 99, 'redis'))).toBeUndefined();
-  });
-
   test('is formatted as JSON rows and as a table', () => {
     const rows = [overheadRow(result(8, 33))];
     expect(JSON.parse(memoryJson(rows))).toEqual(rows);
     expect(rows[0]).toMatchObject({ residentPerItem: 30, accountedPerItem: 31.1, ttl: true });
-    expect(overheadTable([result(8, 40)])).toContain('NOT MET');
+    expect(overheadTable([result(8, 40)])).toMatch(/40\.0 │\n.*\nbytes per item/);
   });
 });

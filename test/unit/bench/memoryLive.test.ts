@@ -13,8 +13,6 @@ import {
   interferenceTable,
   liveRow,
   liveTable,
-  meetsInterferenceGoal,
-  meetsUtilizationGoal,
 } from '../../../bench/memory/rows.js';
 import { SmallReads, storeSmall } from '../../../bench/memory/smallReads.js';
 import { createCache, type SharedCache } from '../../../src/embedded/index.js';
@@ -134,9 +132,9 @@ test('small reads count hits and reinsert misses', () => {
 });
 
 describe('the report', () => {
-  const live = (liveShare: number, mix = SMALL_MIX): LiveResult => ({
+  const live = (liveShare: number): LiveResult => ({
     through: 'arena',
-    mix,
+    mix: SMALL_MIX,
     memoryBytes: 2 ** 27,
     writtenBytes: 2 ** 31,
     reachable: { items: 10, bytes: 900 },
@@ -146,25 +144,19 @@ describe('the report', () => {
   });
   const small = (hitRatio: number): SmallResult => ({ reads: 640, hitRatio, p50Us: 20, p99Us: 90 });
 
-  test('checks utilization against its goal', () => {
-    expect(meetsUtilizationGoal(live(0.9))).toBe(true);
-    expect(meetsUtilizationGoal(live(0.8999))).toBe(false);
-    expect(meetsUtilizationGoal(live(0.85, LARGE_MIX))).toBe(true);
-    expect(meetsUtilizationGoal(live(0.849, LARGE_MIX))).toBe(false);
+  test('shows the share of live data', () => {
     expect(liveRow(live(0.9))).toMatchObject({ mix: '20 B to 2 kB', liveShare: 0.9 });
     expect(liveRow(live(0.9)).countedShare).toBe(0.95);
-    expect(liveTable([live(0.8)])).toContain('≥ 90.0 % NOT MET');
+    expect(liveTable([live(0.8)])).toContain('80.0 %');
   });
 
-  test('checks the hit ratio under large writes against the baseline', () => {
+  test('shows the hit ratio alone and under large writes', () => {
     const result = (beside: number) => ({
       mix: LARGE_MIX,
       alone: small(0.5),
       beside: small(beside),
     });
-    expect(meetsInterferenceGoal(result(0.49))).toBe(true);
-    expect(meetsInterferenceGoal(result(0.48))).toBe(false);
     expect(interferenceRow(result(0.4))).toMatchObject({ hitRatioAlone: 0.5, hitRatioBeside: 0.4 });
-    expect(interferenceTable(result(0.4))).toContain('NOT MET');
+    expect(interferenceTable(result(0.4))).toMatch(/50\.0 %.*\n.*40\.0 %/);
   });
 });

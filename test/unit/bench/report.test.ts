@@ -1,7 +1,6 @@
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { describe, expect, test } from 'vitest';
 import { ORLOP } from '../../../bench/lib/binaries.js';
-import { verdict } from '../../../bench/lib/goals.js';
 import {
   distribution,
   LatencyCounts,
@@ -51,7 +50,7 @@ describe('report', () => {
     expect(() => median([])).toThrow('median of an empty list');
   });
 
-  test('formats rates, latencies, tables and goals', () => {
+  test('formats rates, latencies and tables', () => {
     expect(rateText(8_534_000)).toBe('8.53 M/s');
     expect(rateText(144_400)).toBe('144 k/s');
     expect(rateText(12)).toBe('12 /s');
@@ -59,7 +58,6 @@ describe('report', () => {
     expect(usText(4321.4)).toBe('4321');
     expect(usText(null)).toBe('–');
     expect(table(['name', 'rate'], [['one', '2']])).toContain('│ one  │    2 │');
-    expect(verdict(false, '≥ 2')).toBe('≥ 2 NOT MET');
   });
 });
 

@@ -7,8 +7,8 @@ import { budgetFor } from '../../../../bench/trace/peers/budget.js';
 import { CacheAsideClient } from '../../../../bench/trace/peers/cacheAsideClient.js';
 import {
   type MemoryRow,
+  memorySummary,
   memoryTable,
-  memoryVerdicts,
   missReduction,
 } from '../../../../bench/trace/peers/equalMemory.js';
 import {
@@ -261,11 +261,11 @@ describe('the comparison report', () => {
   test('averages the reduction in misses over all traces', () => {
     expect(missReduction(row('memcached', 1000), rows)).toBeCloseTo(0.2);
     expect(missReduction(row('memcached', 1000, 'orm'), rows)).toBeCloseTo(0.11);
-    expect(memoryVerdicts(rows)).toEqual([
-      `orlop vs Redis 8.8.0 allkeys-lru ${EQUAL_MEMORY} 22.9 % ${FEWER}, at least 25 % NOT MET`,
-      `orlop vs memcached ${EQUAL_MEMORY} 15.5 % ${FEWER}, at least 15 % met`,
+    expect(memorySummary(rows)).toEqual([
+      `orlop vs Redis 8.8.0 allkeys-lru ${EQUAL_MEMORY} 22.9 % ${FEWER}`,
+      `orlop vs memcached ${EQUAL_MEMORY} 15.5 % ${FEWER}`,
     ]);
-    expect(memoryVerdicts([row('orlop', 1)])).toEqual([]);
+    expect(memorySummary([row('orlop', 1)])).toEqual([]);
   });
 
   test('shows memory, copies and savings in the table', () => {

@@ -1,38 +1,12 @@
-/** Checks the results against the hit ratio goals. */
+/** Summarizes the replays of all traces and capacities. */
 import type { Policy } from '../../src/config/config.js';
-import { verdict } from '../lib/goals.js';
 import type { Baselines, Point, TraceRow } from './point.js';
 
 const DEFAULT_POLICY: Policy = 's3fifo';
 
-/** The tolerated deviation from the reference. Small caches get a wider bound. */
-const DEVIATION_MAX = 0.02;
-const SMALL_CAPACITY = 1000;
-const SMALL_DEVIATION_MAX = 0.05;
-const FIDELITY_GOAL =
-  `within ${DEVIATION_MAX * 100} % ` + `(${SMALL_DEVIATION_MAX * 100} % below ${SMALL_CAPACITY})`;
-/** How many more misses than the best policy the default may have. */
-const EXCESS_MAX = 0.03;
-/** The required mean reduction in misses of the default policy, relative to LRU. */
-const SAVING_MIN = 0.04;
-
 /** The relative difference from the reference. Negative means fewer misses. */
 export function deviationOf({ misses, referenceMisses }: TraceRow): number {
   return misses / referenceMisses - 1;
-}
-
-export function deviationMax(capacity: number): number {
-  return capacity < SMALL_CAPACITY ? SMALL_DEVIATION_MAX : DEVIATION_MAX;
-}
-
-/**
- * Whether a replay matches its reference. With expiry the store may miss less, because it reclaims
- * expired items and the references do not.
- */
-export function matchesReference(row: TraceRow, expires: boolean): boolean {
-  const beyond = row.misses - row.referenceMisses;
-  const bound = row.referenceMisses * deviationMax(row.capacity);
-  return beyond <= bound && (expires || beyond >= -bound);
 }
 
 /** The fewest misses of any replay or reference, excluding OPT. */
@@ -56,22 +30,16 @@ export function deviationText(part: number): string {
 const labelOf = (point: Point, row: TraceRow): string =>
   `${point.stream.name}, capacity ${point.capacity}, ${row.threads} thr`;
 
-function fidelity(points: readonly Point[], policy: Policy): string[] {
+function largestDeviation(points: readonly Point[], policy: Policy): string {
   const all = points.flatMap((point) =>
     point.rows
       .filter((row) => row.policy === policy)
-      .map((row) => ({
-        point,
-        row,
-        isMet: matchesReference(row, point.stream.expiries !== undefined),
-      })),
+      .map((row) => ({ label: labelOf(point, row), deviation: deviationOf(row) })),
   );
-  const outliers = all.filter(({ isMet }) => !isMet);
-  const lines = outliers.map(
-    ({ point, row }) => `  ${labelOf(point, row)}: ${deviationText(deviationOf(row))}`,
+  const { label, deviation } = all.reduce((a, b) =>
+    Math.abs(b.deviation) > Math.abs(a.deviation) ? b : a,
   );
-  const count = `${all.length - outliers.length} of ${all.length}`;
-  return [`${policy}: ${verdict(outliers.length === 0, FIDELITY_GOAL)} at ${count}`, ...lines];
+  return `${policy} vs its exact simulation: ${deviationText(deviation)} at most (${label})`;
 }
 
 interface DefaultRow {
@@ -94,22 +62,20 @@ function defaultRows(points: readonly Point[]): DefaultRow[] {
 
 function excess(rows: readonly DefaultRow[]): string {
   const worst = rows.reduce((a, b) => (b.excess > a.excess ? b : a));
-  const met = verdict(worst.excess <= EXCESS_MAX, `never more than ${EXCESS_MAX * 100} %`);
   const over = `${signed(worst.excess)} at most (${worst.label})`;
-  return `${DEFAULT_POLICY} vs the best policy: ${over}, ${met}`;
+  return `${DEFAULT_POLICY} vs the best policy: ${over}`;
 }
 
 function saving(rows: readonly DefaultRow[]): string {
   const mean = rows.reduce((sum, row) => sum + row.saving, 0) / rows.length;
-  const met = verdict(mean >= SAVING_MIN, `at least ${SAVING_MIN * 100} %`);
   const saved = `${percent(Math.abs(mean))} ${mean < 0 ? 'more' : 'fewer'} misses on average`;
-  return `${DEFAULT_POLICY} vs exact LRU: ${saved}, ${met}`;
+  return `${DEFAULT_POLICY} vs exact LRU: ${saved}`;
 }
 
-/** One line per goal. The default policy's goals are included only if it was replayed. */
-export function verdicts(points: readonly Point[]): string[] {
+/** One line per policy, and two more for the default policy if it was replayed. */
+export function summary(points: readonly Point[]): string[] {
   const policies = [...new Set(points.flatMap(({ rows }) => rows.map(({ policy }) => policy)))];
-  const lines = policies.flatMap((policy) => fidelity(points, policy));
+  const lines = policies.map((policy) => largestDeviation(points, policy));
   const rows = defaultRows(points);
   return rows.length === 0 ? lines : [...lines, excess(rows), saving(rows)];
 }

@@ -1,10 +1,9 @@
 /**
- * The goals against Redis 8.8 that `peers` does not cover: pipelined requests on the portable
+ * The comparisons with Redis that `peers` does not cover: pipelined requests on the portable
  * listener, large values and the Redis port. Rounds alternate between the servers, as in `peers`.
  */
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import type { RunResult } from '../lib/driver/messages.js';
-import { verdict } from '../lib/goals.js';
 import { mergeHistograms, percentileUs } from '../lib/latencies.js';
 import { medianRatio, type Row, table } from '../lib/report.js';
 import { MEMORY_MB } from '../lib/servers.js';
@@ -21,21 +20,15 @@ import {
 } from './loadTest.js';
 import { DEPTH_1, DEPTH_16, DEPTH_64, type Scenario } from './scenarios.js';
 
-/** A scenario with upper limits for Orlop's ratios to Redis. */
-interface Goal extends Scenario {
-  readonly maxCpu: number;
-  readonly maxP99?: number;
-}
-
-const PORTABLE_GOALS: readonly Goal[] = [
-  { ...DEPTH_16, name: 'portable, depth 16', maxCpu: 0.8 },
-  { ...DEPTH_64, name: 'portable, depth 64', maxCpu: 0.5 },
+const PORTABLE_SCENARIOS: readonly Scenario[] = [
+  { ...DEPTH_16, name: 'portable, depth 16' },
+  { ...DEPTH_64, name: 'portable, depth 64' },
 ];
 
-const RESP_GOALS: readonly Goal[] = [
-  { ...DEPTH_1, name: 'RESP, depth 1', setShare: 0.1, maxCpu: 1.5 },
-  { ...DEPTH_16, name: 'RESP, depth 16', setShare: 0.1, maxCpu: 1 },
-  { ...DEPTH_64, name: 'RESP, depth 64', setShare: 0.1, maxCpu: 0.7 },
+const RESP_SCENARIOS: readonly Scenario[] = [
+  { ...DEPTH_1, name: 'RESP, depth 1', setShare: 0.1 },
+  { ...DEPTH_16, name: 'RESP, depth 16', setShare: 0.1 },
+  { ...DEPTH_64, name: 'RESP, depth 64', setShare: 0.1 },
 ];
 
 const KIB = 1024;
@@ -45,45 +38,47 @@ const DATA_BYTES = 128 * KIB * KIB;
 
 /** Pipelined GETs on the portable listener. `--node` selects the version of Node. */
 export async function benchPortable(settings: Settings): Promise<Row[]> {
-  const results = await measureGoals(PORTABLE_GOALS, { ...settings, listener: 'portable' });
+  const results = await compare(PORTABLE_SCENARIOS, { ...settings, listener: 'portable' });
   return results.map(rowOf);
 }
 
 /** 90 % GET and 10 % SET on the Redis port, from the same driver as for Redis. */
 export async function benchResp(settings: Settings): Promise<Row[]> {
-  return (await measureGoals(RESP_GOALS, settings, true)).map(rowOf);
+  return (await compare(RESP_SCENARIOS, settings, true)).map(rowOf);
 }
 
 /** GET and SET of large values, one at a time on each connection. */
 export async function benchValues(settings: Settings): Promise<Row[]> {
   const rows: Row[] = [];
   for (const valueBytes of LARGE_VALUE_BYTES) {
-    const goals = (['GET', 'SET'] as const).map((command) => {
+    const scenarios = (['GET', 'SET'] as const).map((command) => {
       const name = `${command} ${valueBytes / KIB} KiB`;
-      return { ...DEPTH_1, name, setShare: command === 'SET' ? 1 : 0, maxCpu: 1, maxP99: 1.5 };
+      return { ...DEPTH_1, name, setShare: command === 'SET' ? 1 : 0 };
     });
     const keys = Math.min(settings.keys, DATA_BYTES / valueBytes);
-    rows.push(...(await measureGoals(goals, { ...settings, keys, valueBytes })).map(rowOf));
+    rows.push(...(await compare(scenarios, { ...settings, keys, valueBytes })).map(rowOf));
   }
   return rows;
 }
 
-async function measureGoals(
-  goals: readonly Goal[],
+async function compare(
+  scenarios: readonly Scenario[],
   settings: Settings,
   usesResp = false,
 ): Promise<LoadResult[]> {
   const { print } = settings;
   const baselines = settings.baseline.map((directory) => ({ ...baselineAt(directory), usesResp }));
-  const others = [...baselines, ...findPeers(settings, print, ['redis'])];
+  const others = [...baselines, ...(await findPeers(settings, print, ['redis']))];
   const orlop = { ...ORLOP, usesResp };
   const results = await withTargets([orlop, ...others], settings, async (targets) => {
-    if (goals.some(({ setShare }) => setShare)) await warmMemory(targets, settings);
-    const order = goals.flatMap((goal) => targets.map((target) => [target, goal] as const));
+    if (scenarios.some(({ setShare }) => setShare)) await warmMemory(targets, settings);
+    const order = scenarios.flatMap((scenario) =>
+      targets.map((target) => [target, scenario] as const),
+    );
     return measure(targets, settings, order);
   });
   print(loadTable(results));
-  for (const other of others) print(`\n${ratioTable(goals, results, orlop, other)}`);
+  for (const other of others) print(`\n${ratioTable(scenarios, results, orlop, other)}`);
   return results;
 }
 
@@ -104,20 +99,18 @@ async function warmMemory(targets: readonly Target[], settings: Settings): Promi
 const p99Of = (round: RunResult): number => percentileUs(mergeHistograms([round.latencies]), 99);
 
 function ratioTable(
-  goals: readonly Goal[],
+  scenarios: readonly Scenario[],
   results: readonly LoadResult[],
   orlop: Binary,
   other: Binary,
 ): string {
-  const lines = goals.map((goal) => {
+  const lines = scenarios.map((scenario) => {
     const roundsOf = (binary: Binary): readonly RunResult[] =>
-      results.find((result) => result.binary === binary && result.scenario === goal)?.rounds ?? [];
-    const cells = (metric: (round: RunResult) => number, max: number | undefined): string[] => {
-      const ratio = medianRatio(roundsOf(orlop).map(metric), roundsOf(other).map(metric));
-      const hasGoal = other.id === 'redis' && max !== undefined;
-      return [ratio.toFixed(2), hasGoal ? verdict(ratio <= max, `≤ ${max.toFixed(2)}`) : '–'];
-    };
-    return [goal.name, ...cells(cpuUsOf, goal.maxCpu), ...cells(p99Of, goal.maxP99)];
+      results.find((result) => result.binary === binary && result.scenario === scenario)?.rounds ??
+      [];
+    const ratio = (metric: (round: RunResult) => number): string =>
+      medianRatio(roundsOf(orlop).map(metric), roundsOf(other).map(metric)).toFixed(2);
+    return [scenario.name, ratio(cpuUsOf), ratio(p99Of)];
   });
-  return table([`${orlop.name} / ${other.name}`, 'CPU per op', 'goal', 'p99', 'goal'], lines);
+  return table([`${orlop.name} / ${other.name}`, 'ratio of CPU per op', 'ratio of p99'], lines);
 }

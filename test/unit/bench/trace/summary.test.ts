@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { itemsFor, parseCapacity } from '../../../../bench/trace/capacity.js';
 import type { Baselines, Point, TraceRow } from '../../../../bench/trace/point.js';
 import { pointTable } from '../../../../bench/trace/pointTable.js';
-import { bestOf, matchesReference, verdicts } from '../../../../bench/trace/verdicts.js';
+import { bestOf, summary } from '../../../../bench/trace/summary.js';
 
 const REQUESTS = 10_000;
 const LABEL = 'web, capacity 2000';
@@ -22,28 +22,14 @@ function row(policy: TraceRow['policy'], misses: number, more: Partial<TraceRow>
   };
 }
 
-function pointOf(rows: readonly TraceRow[], expiries?: Uint32Array): Point {
+function pointOf(rows: readonly TraceRow[]): Point {
   const keys = new Uint32Array(REQUESTS);
-  const stream = { name: 'web', keys, keyCount: 20_000, expiries };
+  const stream = { name: 'web', keys, keyCount: 20_000, expiries: undefined };
   const capacity = rows[0]?.capacity ?? 0;
   return { stream, capacity, baselines: BASELINES, rows, otherEvictions: 0 };
 }
 
-describe('verdicts', () => {
-  test('a replay must be within 2 %, or 5 % for small caches', () => {
-    expect(matchesReference(row('lru', 2040), false)).toBe(true);
-    expect(matchesReference(row('lru', 2041), false)).toBe(false);
-    expect(matchesReference(row('lru', 1959), false)).toBe(false);
-    expect(matchesReference(row('lru', 2100, { capacity: 999 }), false)).toBe(true);
-    expect(matchesReference(row('lru', 2100, { capacity: 1000 }), false)).toBe(false);
-    expect(matchesReference(row('lru', 2101, { capacity: 999 }), false)).toBe(false);
-  });
-
-  test('with expiry, fewer misses are always accepted', () => {
-    expect(matchesReference(row('lru', 1000), true)).toBe(true);
-    expect(matchesReference(row('lru', 2041), true)).toBe(false);
-  });
-
+describe('the summary', () => {
   test('the best result excludes the optimum', () => {
     expect(bestOf([row('lru', 2040), row('fifo', 2050)], BASELINES)).toBe(1990);
     expect(bestOf([row('lru', 1985)], BASELINES)).toBe(1985);
@@ -55,39 +41,37 @@ describe('verdicts', () => {
       pointOf([row('s3fifo', 2010), row('s3fifo', 2090, { threads: 2 }), row('lru', 2000)]),
       pointOf([row('s3fifo', 1990), row('lru', 2030)]),
     ];
-    expect(verdicts(points)).toEqual([
-      's3fifo: within 2 % (5 % below 1000) NOT MET at 2 of 3',
-      `  ${LABEL}, 2 thr: +4.50 %`,
-      'lru: within 2 % (5 % below 1000) met at 2 of 2',
-      `${OVER_BEST} +5.0 % at most (${LABEL}, 2 thr), never more than 3 % NOT MET`,
-      's3fifo vs exact LRU: 3.3 % fewer misses on average, at least 4 % NOT MET',
+    expect(summary(points)).toEqual([
+      `s3fifo vs its exact simulation: +4.50 % at most (${LABEL}, 2 thr)`,
+      `lru vs its exact simulation: +1.50 % at most (${LABEL}, 1 thr)`,
+      `${OVER_BEST} +5.0 % at most (${LABEL}, 2 thr)`,
+      's3fifo vs exact LRU: 3.3 % fewer misses on average',
     ]);
-    expect(verdicts([pointOf([row('s3fifo', 1990)])]).slice(1)).toEqual([
-      `${OVER_BEST} +0.0 % at most (${LABEL}, 1 thr), never more than 3 % met`,
-      's3fifo vs exact LRU: 5.2 % fewer misses on average, at least 4 % met',
+    expect(summary([pointOf([row('s3fifo', 1990)])]).slice(1)).toEqual([
+      `${OVER_BEST} +0.0 % at most (${LABEL}, 1 thr)`,
+      's3fifo vs exact LRU: 5.2 % fewer misses on average',
     ]);
   });
 
   test('reports more misses than LRU as such', () => {
-    expect(verdicts([pointOf([row('s3fifo', 2121)])]).at(-1)).toBe(
-      's3fifo vs exact LRU: 1.0 % more misses on average, at least 4 % NOT MET',
+    expect(summary([pointOf([row('s3fifo', 2121)])]).at(-1)).toBe(
+      's3fifo vs exact LRU: 1.0 % more misses on average',
     );
   });
 
-  test('omits the goals of the default policy if it was not replayed', () => {
-    expect(verdicts([pointOf([row('lru', 2000)])])).toEqual([
-      'lru: within 2 % (5 % below 1000) met at 1 of 1',
+  test('omits the lines of the default policy if it was not replayed', () => {
+    expect(summary([pointOf([row('lru', 2000)])])).toEqual([
+      `lru vs its exact simulation: +0.00 % at most (${LABEL}, 1 thr)`,
     ]);
   });
 
-  test('the table marks results beyond the tolerance', () => {
+  test('the table shows the deviation of each replay', () => {
     const rows = [row('lru', 2010), row('lru', 2100, { threads: 2 })];
     const shown = pointTable(pointOf(rows));
     expect(shown).toContain('web: 10000 requests of 20000 keys, capacity 2000 (10.0 %)');
-    expect(shown).toMatch(/lru +│ +2000 │ 0\.2000 │ +2010 │ 0\.2010 │ +\+0\.50 %/);
-    expect(shown).toContain('+5.00 % *');
+    expect(shown).toMatch(/lru +│ +2000 │ +0\.2000 │ +2010 │ +0\.2010 │ +\+0\.50 %/);
+    expect(shown).toContain('+5.00 %');
     expect(shown).toMatch(/optimum +│ +1000 │/);
-    expect(pointTable(pointOf([row('lru', 2010)]))).not.toContain('*');
   });
 });
 
