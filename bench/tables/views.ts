@@ -15,7 +15,8 @@ const MISSING = '–';
 /** States the unit, and the machine and date of the measurement. */
 function caption({ about }: Published, legend: string): string {
   const day = about.takenAt.slice(0, 10);
-  return `<sub>${legend}. ${about.cores} × ${about.cpu}, Node ${about.node.slice(1)}, ${day}.</sub>`;
+  const machine = `${about.cores} × ${about.cpu}`;
+  return `<sub>${legend}. ${machine}, Node ${about.node.slice(1)}, ${day}.</sub>`;
 }
 
 function withCaption(name: string, tableText: string, legend: string): string {

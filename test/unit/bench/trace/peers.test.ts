@@ -271,6 +271,6 @@ describe('the comparison report', () => {
   test('shows memory, copies and savings in the table', () => {
     const shown = memoryTable(rows.slice(0, 3));
     expect(shown).toContain('web: 50 copies of 200 requests, 8.0 MiB');
-    expect(shown).toMatch(/memcached +│ +1000 │ 0\.1000 │ 50000 │ +167\.8 │ +│ +20\.0/);
+    expect(shown).toMatch(/memcached +│ +1000 │ +0\.1000 │ 50000 │ +167\.8 │ +│ +20\.0/);
   });
 });
