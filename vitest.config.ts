@@ -62,7 +62,8 @@ const TAGS = [{ name: 'slow', description: 'left out of npm test', skip: tier ==
 
 function project(name: string, timeoutMs: number, include: string[], exclude: string[] = []) {
   const pool = 'forks' as const;
-  const isolate = name !== 'unit';
+  // The simulator's files share a process too, so that its code is loaded and optimized once.
+  const isolate = name !== 'unit' && name !== 'sim';
   const timeouts = { testTimeout: timeoutMs, hookTimeout: timeoutMs };
   // A poll gives up before its test does, so that the failure shows the last value.
   const expect = { poll: { timeout: Math.min(timeoutMs / 2, 120_000), interval: 50 } };

@@ -11,9 +11,6 @@ describe('failover', () => {
   it.each(SEEDS)('never lets a lower epoch overwrite a higher one (seed %i)', (seed) => {
     const report = runFailover(seed);
     expect(problemsOf(report), `npm run sim -- --scenario failover --seed ${seed}`).toEqual([]);
-  });
-
-  it('is deterministic for a seed', () => {
-    expect(runFailover(2)).toEqual(runFailover(2));
+    if (seed === 1) expect(runFailover(seed), 'a second run').toEqual(report);
   });
 });

@@ -11,9 +11,6 @@ describe('a topology change', () => {
   it.each(SEEDS)('loses no write that a stale owner acknowledged (seed %i)', (seed) => {
     const report = runStale(seed);
     expect(problemsOf(report), `npm run sim -- --scenario stale --seed ${seed}`).toEqual([]);
-  });
-
-  it('is deterministic for a seed', () => {
-    expect(runStale(2)).toEqual(runStale(2));
+    if (seed === 1) expect(runStale(seed), 'a second run').toEqual(report);
   });
 });
