@@ -37,6 +37,12 @@
         name: orlop
       tags: [orlop]
 
+    - name: Schedule backups
+      ansible.builtin.import_role:
+        name: orlop
+        tasks_from: schedule
+      tags: [backup]
+
 - name: Apply changes to running nodes, one at a time
   hosts: orlop
   become: true

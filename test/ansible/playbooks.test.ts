@@ -484,6 +484,49 @@ describe('backup.yml', () => {
   });
 });
 
+describe('scheduled backups', () => {
+  const apply = 'site.yml --tags backup';
+  const schedule = { orlop_backup_schedule: '*-*-* 03:00 UTC', orlop_backup_keep: 2 };
+  const timers = (): Promise<string[]> =>
+    onEach(HOSTS, 'systemctl is-active orlop-backup.timer || true');
+  const files = async (): Promise<string[]> =>
+    (await ssh('cache-1', 'ls /var/backups/orlop')).split('\n');
+
+  it('are off by default, and a wrong schedule is refused', async () => {
+    const failure = await failingPlay(apply, { orlop_backup_schedule: 'sometimes' });
+    expect(failure).toMatch(/calendar.*sometimes/);
+    expect(await timers()).not.toContain('active');
+  });
+
+  it('run on one host', async () => {
+    await play(apply, schedule);
+    expect(await timers()).toEqual(['active', 'inactive', 'inactive', 'inactive']);
+    const calendar = 'systemctl show -P TimersCalendar orlop-backup.timer';
+    expect(await ssh('cache-1', calendar)).toContain('*-*-* 03:00:00 UTC');
+    expect(await play(apply, schedule)).toEqual([0, 0, 0, 0]);
+  });
+
+  it('have every key, and replace the oldest files', async () => {
+    const old = ['20010101T000000Z.orlop', '20020101T000000Z.orlop'];
+    await ssh('cache-1', `cd /var/backups/orlop; touch ${old.join(' ')} notes`);
+    await ssh('cache-1', 'systemctl start orlop-backup.service');
+    const names = await files();
+    expect(names).toEqual([expect.any(String), expect.stringMatching(/Z\.orlop$/), 'notes']);
+    expect(names).not.toContain(old[0]);
+    const file = `/var/backups/orlop/${names[1]}`;
+    expect(await ssh('cache-1', `stat -c "%a %U" ${file}`)).toBe('600 orlop');
+    const { items } = JSON.parse(await ssh('cache-1', `orlop restore ${file} --check --json`));
+    expect(items).toBeGreaterThanOrEqual(application.acknowledged.length);
+  });
+
+  it('can be turned off, which keeps the files', async () => {
+    await play(apply);
+    expect(await timers()).not.toContain('active');
+    await ssh('cache-1', 'test ! -e /etc/systemd/system/orlop-backup.timer');
+    expect(await files()).toHaveLength(3);
+  });
+});
+
 describe('remove-node.yml', () => {
   it('removes a node, and loses no key', async () => {
     await expectNoRestart(() => play('remove-node.yml', { orlop_node: 'cache-2' }), LAST);

@@ -120,6 +120,7 @@ export class Source {
         return outcome;
       }
       const isOver = clock.monotonicMs() + RETRY_DELAY_MS >= deadlineMs;
+      // Gossip only ends the retries: it can take a busy node for dead that does respond.
       if (isOver || !view.isAlive(this.id)) throw this.#unusable(outcome);
       await sleep(timers, RETRY_DELAY_MS);
     }
@@ -128,7 +129,6 @@ export class Source {
   /** The problems that no response would show. */
   get #knownProblem(): string | undefined {
     const { view, progress } = this.#deps;
-    if (!view.isAlive(this.id)) return 'it is down';
     if (view.hasPrimaries && !view.isInSync(this.id)) return 'it is demoted';
     const isRefused = this.id === view.self && !progress.countsForQuorum;
     return isRefused ? REFUSALS[STATUS.UNAVAILABLE] : undefined;

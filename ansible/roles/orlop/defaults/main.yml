@@ -34,4 +34,9 @@ orlop_watchdog_seconds: 60
 orlop_wait_seconds: 600
 orlop_migration_seconds: 7200
 
+orlop_backup_schedule: ""
+orlop_backup_host: ""
+orlop_backup_dir: /var/backups/orlop
+orlop_backup_keep: 7
+orlop_backup_seconds: 3600
 orlop_restore_merge: false

@@ -34,6 +34,11 @@ argument_specs:
       orlop_watchdog_seconds: {type: int}
       orlop_wait_seconds: {type: int}
       orlop_migration_seconds: {type: int}
+      orlop_backup_schedule: {type: str}
+      orlop_backup_host: {type: str}
+      orlop_backup_dir: {type: str}
+      orlop_backup_keep: {type: int}
+      orlop_backup_seconds: {type: int}
   main:
     short_description: Installs Node.js and Orlop, and starts the node unless it is running
     options:

@@ -25,6 +25,9 @@ _orlop_was_running: "{{ _orlop_service.status.ActiveState == 'active' }}"
 _orlop_data_key_flags: >-
   {{ ['--data-key-file', orlop_settings['data-key-file']]
      if 'data-key-file' in orlop_settings else [] }}
+_orlop_takes_backups: >-
+  {{ orlop_backup_schedule != ''
+     and inventory_hostname == orlop_backup_host | default(_orlop_members | first, true) }}
 
 _orlop_has_tls: "{{ orlop_tls_mode != 'plaintext' }}"
 _orlop_ca_path: /etc/orlop-ca.pem

@@ -94,7 +94,6 @@ const startMigration: Fault = (it) =>
 
 const FAULTS: readonly (readonly [reason: string, Fault])[] = [
   ['node c is unusable: it does not respond', (it) => it.silent.add('c')],
-  ['node c is unusable: it is down', (it) => viewOf(it).setDown(['c'])],
   [
     'node a is unusable: it is recovering',
     (it) => it.node('a').deps.progress.replicaState.setLostWrites(true),
@@ -124,6 +123,12 @@ it.each([
   const cluster = filledCluster();
   beforeScanOf(cluster, 'c', () => fault(cluster));
   await expect(backUp(cluster)).rejects.toThrow(reason);
+});
+
+it('reads a node that gossip takes for dead, as long as it responds', async () => {
+  const cluster = filledCluster();
+  viewOf(cluster).setDown(['b', 'c']);
+  expect(await backUp(cluster)).toEqual(['key=value']);
 });
 
 it('fails if a migration commits, but not on a change that moves no keys', async () => {

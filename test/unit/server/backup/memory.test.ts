@@ -18,6 +18,7 @@ import { ROUTE_BY_ID } from '../../../../src/protocol/httpRoutes.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { BackupRoutes, type BackupRoutesDeps } from '../../../../src/server/http/backupRoutes.js';
 import { NodeExchange } from '../../../../src/server/listeners/node/nodeExchange.js';
+import { SLOW } from '../../../support/tier.js';
 import { ClusterFixture, type FixtureNode } from './clusterFixture.js';
 
 const MIB = 2 ** 20;
@@ -64,7 +65,7 @@ async function serve({ harness, deps }: FixtureNode) {
   return (path: string) => request({ host: '127.0.0.1', port, path, method: 'POST', agent: false });
 }
 
-it.each(['node', 'cluster'])('a backup of the %s waits for its reader', async (scope) => {
+it.each(['node', 'cluster'])('a backup of the %s waits for its reader', SLOW, async (scope) => {
   const cluster = new ClusterFixture('ab', 2);
   for (let n = 0; n < ITEMS; n++) cluster.put('ab', `key ${n}`, VALUE);
   const post = await serve(cluster.node('a'));
@@ -88,7 +89,7 @@ it.each(['node', 'cluster'])('a backup of the %s waits for its reader', async (s
   expect(Math.max(...samples) - before).toBeLessThan(MAX_GROWTH_BYTES);
 });
 
-it('a restore waits for its store', async () => {
+it('a restore waits for its store', SLOW, async () => {
   const cluster = new ClusterFixture('a', 1);
   const post = await serve(cluster.node('a'));
   const before = liveBytes();
