@@ -16,7 +16,7 @@ it('backs up a node of cluster version 1, but never takes it for its cluster', a
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const flags = { url: `127.0.0.1:${(server.address() as AddressInfo).port}`, timeout: '50s' };
-  const context = { variables: {} } as Context;
+  const context = { environment: {} } as Context;
   const chunks = await requestBackup('node', ['plain'], flags, context);
   expect(await text(chunks)).toBe('/cache/backup?plain');
   await expect(requestBackup('cluster', [], flags, context)).rejects.toThrow(/too old.*--node/);
