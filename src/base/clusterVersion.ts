@@ -21,7 +21,7 @@ export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 2 };
 
 /** The cluster version that turns each format or command on. */
 export const FEATURES = {
-  /** One node reads the keys of the others for a backup. */
+  /** A request for a backup covers the cluster unless it names a scope. */
   clusterBackup: 2,
 } as const satisfies Record<string, number>;
 

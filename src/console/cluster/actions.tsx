@@ -106,7 +106,10 @@ export function RaiseVersion({ version }: { version: number }) {
 }
 
 async function downloadBackup(cluster: string): Promise<string> {
-  const response = await request(BACKUP_PATH, { method: 'POST', isTransfer: true });
+  const response = await request(`${BACKUP_PATH}?scope=cluster`, {
+    method: 'POST',
+    isTransfer: true,
+  });
   const blob = await response.blob().catch(() => {
     throw new Error('The backup was interrupted, or is too large for the browser.');
   });

@@ -69,7 +69,8 @@ interface Transfer {
 }
 
 interface Options {
-  readonly scope: 'cluster' | 'node';
+  /** Null if the request names none, which stands for the cluster. */
+  readonly scope: 'cluster' | 'node' | null;
   /** The flags that are set. */
   readonly flags: readonly string[];
 }
@@ -79,14 +80,11 @@ interface Plan extends BackupContents {
   readonly headers: Reply['headers'];
 }
 
-/**
- * Decides whether a request covers the cluster, and returns its options or the reply that refuses
- * it. Builds of cluster version 1 know no `scope`, and back up only themselves.
- */
+/** Returns the options of a request, or the reply that refuses it. */
 function parseOptions(text: string, allowed: readonly string[]): Options | Reply {
   const query = new URLSearchParams(text);
-  const scope = query.get('scope') ?? 'cluster';
-  if (scope !== 'cluster' && scope !== 'node')
+  const scope = query.get('scope');
+  if (scope !== null && scope !== 'cluster' && scope !== 'node')
     return statusReply('BAD_REQUEST', 'scope must be node or cluster');
   const isValid = (name: string): boolean =>
     name === 'scope' || (allowed.includes(name) && flagOf(query, name) !== undefined);
@@ -181,11 +179,16 @@ export class BackupRoutes {
   /** Checks nodes and shards first, because a reply that has started cannot report an error. */
   async #plan({ scope, flags }: Options): Promise<Plan | Reply> {
     const { pipeline, progress, cluster } = this.#deps;
-    const peers = scope === 'cluster' ? this.#peers() : undefined;
+    const peers = scope === 'node' ? undefined : this.#peers();
     const { topology } = cluster;
-    if (peers && topology && !hasFeature(topology, 'clusterBackup')) {
-      const reason = missingFeatureReason(topology, 'clusterBackup', 'a backup of the cluster');
-      return statusReply('UNSUPPORTED', `${reason}; ${ONLY_THIS_NODE}`);
+    // A build of version 1 takes this request to mean only itself, so the file would depend on the
+    // node that a load balancer picks. It refuses a named scope, which is therefore always safe.
+    if (scope === null && peers && topology && !hasFeature(topology, 'clusterBackup')) {
+      const reason = missingFeatureReason(topology, 'clusterBackup', 'a backup without a scope');
+      return statusReply(
+        'UNSUPPORTED',
+        `${reason}; until then, pass ?scope=cluster or ?scope=node`,
+      );
     }
     const mayLackKeys = flags.includes('incomplete');
     const reason = peers || mayLackKeys ? undefined : incompleteReason(progress, cluster);

@@ -191,6 +191,8 @@ it('upgrades, rolls back and raises the version without losing a write', async (
       status: 409,
       text: expect.stringContaining('needs another release on some nodes'),
     });
+    const backUpCluster = () => backUp(cluster.at(n), '?scope=cluster').then((it) => it.status);
+    if (build !== 'earlier') await expect.poll(backUpCluster).toBe(200);
     await load.expectProgress();
   }
 
