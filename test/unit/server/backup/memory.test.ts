@@ -35,8 +35,6 @@ setFlagsFromString('--expose-gc');
 const collect: () => void = runInNewContext('gc');
 
 function liveBytes(): number {
-  // The first collection runs finalizers, and the second frees what they release.
-  collect();
   collect();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return heapUsed + arrayBuffers;
@@ -50,18 +48,23 @@ async function serve({ harness, deps }: FixtureNode) {
     pipeline: harness.pipeline,
     cluster: deps.view,
     random: seededRandom(1),
-    limits: { maxFrameBytes: MIB },
+    limits: { maxFrameBytes: MIB } as BackupRoutesDeps['limits'],
     guard,
     reply: (exchange, reply) => exchange.respond(reply),
     count: () => {},
     corsHeaders: () => [],
-  } as Partial<BackupRoutesDeps> as BackupRoutesDeps);
+    log: undefined,
+  });
   const server = createServer((incoming, response) => {
     const exchange = new NodeExchange(incoming, response, { guard, pendingReplies: new Set() });
     const id = exchange.path === ROUTE_BY_ID.restore.path ? 'restore' : 'backUp';
     handlers[id](exchange, ROUTE_BY_ID[id], CLIENT);
   });
-  onTestFinished(() => void server.close());
+  // An open socket would keep this node's memory in the next test's baseline.
+  onTestFinished(async () => {
+    await once(server.close(), 'close');
+    await setImmediate();
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   return (path: string) => request({ host: '127.0.0.1', port, path, method: 'POST', agent: false });
