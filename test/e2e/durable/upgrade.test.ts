@@ -40,6 +40,7 @@ const findEarlierMain = byTier<() => Promise<string | undefined>>({
 /** Acknowledged by each node in each keyspace, after each step. */
 const WRITES_PER_STEP = byTier({ ci: 3, nightly: 30 });
 const PAUSE_MS = byTier({ ci: 100, nightly: 20 });
+const READERS = 32;
 const CURRENT_VERSION = SUPPORTED_VERSIONS.highest;
 const START_EARLIER = ['--initial-cluster-version', String(EARLIER_VERSION)];
 const QUORUM = { 'orlop-level': 'quorum' };
@@ -89,14 +90,16 @@ class Load {
 
   async findLostWrites(): Promise<string[]> {
     const lost: string[] = [];
-    const check = async (paths: readonly string[]): Promise<void> => {
-      for (const [at, path] of paths.entries()) {
+    // The readers share one iterator, so each path is read once.
+    const unread = this.#acknowledged.flat().entries();
+    const read = async (): Promise<void> => {
+      for (const [at, path] of unread) {
         const headers = path.startsWith('/v1/keys') ? QUORUM : {};
         const url = this.#cluster.at(at % 3).httpUrl + path;
         if ((await fetchWhenAvailable(url, { headers })).text !== path) lost.push(path);
       }
     };
-    await Promise.all(this.#acknowledged.map(check));
+    await Promise.all(Array.from({ length: READERS }, read));
     return lost;
   }
 }
