@@ -1,4 +1,4 @@
-/** `orlop backup`: streams a backup through a node, verifies it, and writes it to a file or pipe. */
+/** `orlop backup`: streams a backup from a node, verifies it, and writes it to a file or pipe. */
 import { once } from 'node:events';
 import { createWriteStream } from 'node:fs';
 import { realpath, rename, rm, stat } from 'node:fs/promises';
