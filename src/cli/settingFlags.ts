@@ -3,7 +3,7 @@ import { type Command, Help, Option } from 'commander';
 import type { Flags } from '../config/layers.js';
 import { environmentVariable, toCamelCase } from '../config/layers.js';
 import { formatSettings, type LoadedConfig, loadConfig } from '../config/load.js';
-import { getSetting, SETTING_NAMES, type SettingName } from '../config/settings.js';
+import { getSetting, SETTING_NAMES, SETTING_TOPICS, type SettingName } from '../config/settings.js';
 import type { Context } from './context.js';
 
 /** Parsed flags of `serve`, `dev` and `config`: one per setting, plus `config`. */
@@ -23,13 +23,19 @@ function settingHelp(name: SettingName, defaults: ReadonlyMap<string, string>): 
   return `${help}${omitDefault ? '' : ` (default: ${defaultText})`} [${environmentVariable(name)}]`;
 }
 
+function settingOption(name: SettingName): Option {
+  const { placeholder, isSwitch, isRepeatable } = getSetting(name);
+  const option = new Option(`--${name} ${isSwitch ? `[${placeholder}]` : `<${placeholder}>`}`);
+  if (isRepeatable)
+    option.argParser((value, before?: string) => (before ? `${before},${value}` : value));
+  return isSwitch ? option.preset('true') : option;
+}
+
 export function addSettingFlags(command: Command): Command {
-  for (const name of SETTING_NAMES) {
-    const { placeholder, isSwitch, isRepeatable } = getSetting(name);
-    const option = new Option(`--${name} ${isSwitch ? `[${placeholder}]` : `<${placeholder}>`}`);
-    if (isRepeatable)
-      option.argParser((value, before?: string) => (before ? `${before},${value}` : value));
-    command.addOption(isSwitch ? option.preset('true') : option);
+  // Added first, so that the help shows the command's own flags before the topics.
+  command.option('--config <file>', 'YAML configuration file [ORLOP_CONFIG]');
+  for (const { title, names } of SETTING_TOPICS) {
+    for (const name of names) command.addOption(settingOption(name).helpGroup(`${title}:`));
   }
   // Computed lazily, because only the help needs them.
   let defaults: ReadonlyMap<string, string> | undefined;
@@ -42,7 +48,7 @@ export function addSettingFlags(command: Command): Command {
       return settingHelp(name, defaults);
     },
   });
-  return command.option('--config <file>', 'YAML configuration file [ORLOP_CONFIG]');
+  return command;
 }
 
 /** Extracts the settings from parsed flags, keyed by setting name. */

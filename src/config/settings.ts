@@ -226,6 +226,16 @@ const access = {
     placeholder: 'file',
     help: 'file containing the auth token',
   } satisfies Setting<Optional>,
+  'cors-origins': {
+    schema: orNone(
+      textField(/./, ORIGINS_RULE).refine((it) => it.split(',').every(isOrigin), ORIGINS_RULE),
+    ),
+    defaultValue: () => undefined,
+    format: showText,
+    placeholder: 'origins',
+    help: 'web origins that may use the REST API, such as https://app.example.com,…',
+    isDynamic: true,
+  } satisfies Setting<Optional>,
 };
 
 const limits = {
@@ -304,16 +314,6 @@ const limits = {
     help: 'requests that take at least this long enter the slow log',
     isDynamic: true,
   } satisfies Setting<number>,
-  'cors-origins': {
-    schema: orNone(
-      textField(/./, ORIGINS_RULE).refine((it) => it.split(',').every(isOrigin), ORIGINS_RULE),
-    ),
-    defaultValue: () => undefined,
-    format: showText,
-    placeholder: 'origins',
-    help: 'web origins that may use the REST API, such as https://app.example.com,…',
-    isDynamic: true,
-  } satisfies Setting<Optional>,
 };
 
 const log = {
@@ -334,35 +334,41 @@ const log = {
   } satisfies Setting<(typeof LOG_FORMATS)[number]>,
 };
 
-/** All settings by name, in display order. */
-const SETTINGS = {
-  ...network,
-  ...store,
-  ...data,
-  ...tlsSettings,
-  ...access,
-  ...securitySettings,
-  ...clusterSettings,
-  ...remoteSettings,
-  ...discoverySettings,
-  ...limits,
-  ...log,
-  ...logOutputSettings,
+/** All settings by topic and name, in the order of the help and of the configuration guide. */
+const TOPICS = {
+  Network: network,
+  'Memory and eviction': store,
+  Persistence: data,
+  TLS: tlsSettings,
+  'Access control': { ...access, ...securitySettings },
+  Cluster: clusterSettings,
+  'Remote clusters': remoteSettings,
+  Discovery: discoverySettings,
+  'Limits and timeouts': limits,
+  Logging: { ...log, ...logOutputSettings },
 };
+
+type Topic = (typeof TOPICS)[keyof typeof TOPICS];
+type NamesIn<Rows> = Rows extends unknown ? keyof Rows : never;
+type ValueIn<Rows, Name extends string> =
+  Rows extends Record<Name, Setting<infer Value>> ? Value : never;
 
 /** The name of a setting, as in flags and files: `max-value`. */
-export type SettingName = keyof typeof SETTINGS;
+export type SettingName = NamesIn<Topic>;
 
 /** The validated value of every setting. */
-export type Values = {
-  -readonly [Name in SettingName]: (typeof SETTINGS)[Name] extends Setting<infer Value>
-    ? Value
-    : never;
-};
+export type Values = { [Name in SettingName]: ValueIn<Topic, Name> };
 
-export const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[];
+export const SETTING_TOPICS = Object.entries(TOPICS).map(([title, rows]) => ({
+  title,
+  names: Object.keys(rows) as SettingName[],
+}));
+
+export const SETTING_NAMES = SETTING_TOPICS.flatMap(({ names }) => names);
+
+const SETTINGS: Record<SettingName, Setting<unknown>> = Object.assign({}, ...Object.values(TOPICS));
 
 /** Looks up a setting, erasing its value type. */
 export function getSetting(name: SettingName): Setting<unknown> {
-  return SETTINGS[name] as unknown as Setting<unknown>;
+  return SETTINGS[name];
 }

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
+import { SETTING_TOPICS } from '../../src/config/settings.js';
 import { tempDir } from '../support/tempDir.js';
 import { SLOW } from '../support/tier.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
@@ -236,7 +237,8 @@ describe('ping, stats and clear', () => {
 
   it('stats', async () => {
     await run(['get', 'greeting']);
-    const text = await run(['stats']);
+    expect((await run(['stats'])).stdout).toMatch(/^hit ratio +[\d.]+%: [1-9]/m);
+    const text = await run(['stats', '--all']);
     expect(text.code).toBe(0);
     expect(text.stdout).toMatch(/^server\.version +0\.1\.0$/m);
     expect(Number(/^reads\.hits +(\d+)$/m.exec(text.stdout)?.[1])).toBeGreaterThan(0);
@@ -313,8 +315,11 @@ describe('help', () => {
     }
   });
 
-  it('shows the default of a setting once', async () => {
+  it('groups the settings by topic, and shows a default once', async () => {
     const { stdout } = await run(['serve', '--help']);
+    const topics = SETTING_TOPICS.map(({ title }) => `${title}:`);
+    expect(stdout.match(/^\w[\w ]+:$/gm)).toEqual(['Options:', ...topics, 'Examples:']);
+    expect(stdout).toMatch(/^Persistence:\n {2}--data-dir /m);
     const help = stdout.replace(/\s+/g, ' ');
     expect(help).toContain('0 picks a free one (default: 7700) [ORLOP_PORT]');
     expect(help).toContain(

@@ -7,11 +7,13 @@ import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js'
 import { print, type Shell } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromNode } from '../nodeHttp.js';
+import { formatSummary } from '../statsSummary.js';
 import { formatTable } from '../table.js';
 
 const EXAMPLES = `
 Examples:
-  orlop stats
+  orlop stats                                 a summary on one screen
+  orlop stats --all                           every figure, and every command
   orlop stats --cluster                       would more memory help the cluster?
   orlop stats --json | jq .
   watch -n1 orlop stats                       see also /metrics for Prometheus`;
@@ -19,6 +21,7 @@ Examples:
 const BAR_COLUMNS = 40;
 
 interface StatsFlags extends ConnectionFlags {
+  readonly all?: boolean;
   readonly cluster?: boolean;
 }
 
@@ -71,14 +74,20 @@ function formatCurve(subject: string, { summary, points }: HitRatioCurve): strin
   return `\nWould more memory help ${subject}? ${summary}${table}`;
 }
 
+function formatAll({ hit_ratio_curve, cluster, commands, ...figures }: StatsDocument): string {
+  return [
+    formatTable(flatten(figures, [])),
+    ...(commands.length === 0 ? [] : [`\n${commandTable(commands)}`]),
+    formatCurve('this node', hit_ratio_curve),
+  ].join('\n');
+}
+
 async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
   const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
-  const document = await fetchFromNode(path, flags, shell);
+  const document = (await fetchFromNode(path, flags, shell)) as StatsDocument;
   if (flags.json) return print(shell, jsonText(document));
-  const { hit_ratio_curve: curve, cluster, commands, ...figures } = document as StatsDocument;
-  print(shell, formatTable(flatten(figures, [])));
-  if (commands.length > 0) print(shell, `\n${commandTable(commands)}`);
-  print(shell, formatCurve('this node', curve));
+  print(shell, flags.all ? formatAll(document) : formatSummary(document));
+  const { cluster } = document;
   if (cluster === undefined) return;
   const { hit_ratio_curve, unreachable } = cluster;
   const without = unreachable.length === 0 ? '' : `, without ${unreachable.join(', ')}`;
@@ -88,6 +97,7 @@ async function stats(flags: StatsFlags, shell: Shell): Promise<void> {
 export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
     .description('Prints the node’s statistics: requests, hits, memory, connections.')
+    .option('--all', 'print every figure instead of a summary')
     .option('--cluster', 'also estimate the hit ratio of the cluster at other memory sizes')
     .addHelpText('after', EXAMPLES)
     .action((flags: StatsFlags) => stats(flags, shell));

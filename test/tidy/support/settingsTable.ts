@@ -1,7 +1,7 @@
-/** Renders the table in `docs/guides/configuration.md` from the settings in `src/config`. */
+/** Renders the tables in `docs/guides/configuration.md` from the settings in `src/config`. */
 import { markdownTable } from '../../../bench/tables/page.js';
 import { planMemory } from '../../../src/config/processBudget.js';
-import { getSetting, SETTING_NAMES, type SettingName } from '../../../src/config/settings.js';
+import { getSetting, SETTING_TOPICS, type SettingName } from '../../../src/config/settings.js';
 
 const MIB = 1024 * 1024;
 
@@ -29,12 +29,18 @@ function describeDefault(name: SettingName): string {
   throw new Error(`the default of ${name} is computed: describe it in COMPUTED_DEFAULTS`);
 }
 
-export function settingsTable(): string {
-  const rows = SETTING_NAMES.map((name) => [
+function tableOf(names: readonly SettingName[]): string {
+  const rows = names.map((name) => [
     `\`${name}\``,
     describeDefault(name),
     getSetting(name).isDynamic ? 'at run time' : 'by restart',
-    getSetting(name).help.replace(/--[a-z-]+|ORLOP_\w+|HOST:\S+…/g, '`$&`'),
+    getSetting(name)
+      .help.replace(/--[a-z-]+|ORLOP_\w+|HOST:\S+…/g, '`$&`')
+      .replaceAll('|', '\\|'),
   ]);
   return markdownTable(['setting', 'default', 'changes', 'meaning'], rows);
+}
+
+export function settingsTable(): string {
+  return SETTING_TOPICS.map(({ title, names }) => `### ${title}\n\n${tableOf(names)}`).join('\n\n');
 }
