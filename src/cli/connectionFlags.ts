@@ -10,6 +10,9 @@ import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consisten
 import type { Context } from './context.js';
 import { DEFAULT_TLS_URL, DEFAULT_URL, withTls } from './nodeAddress.js';
 
+/** Unlike `ORLOP_AUTH_TOKEN_FILE`, it does not make its token an administrator's in `serve`. */
+const CLIENT_TOKEN_FILE = 'ORLOP_CLIENT_AUTH_TOKEN_FILE';
+
 export interface ConnectionFlags {
   readonly url?: string;
   readonly authToken?: string;
@@ -46,7 +49,7 @@ export function addConnectionFlags(command: Command): Command {
       `comma-separated node addresses; by default ORLOP_URL or ${DEFAULT_URL}`,
     )
     .option('--auth-token <token>', 'auth token; prefer ORLOP_AUTH_TOKEN')
-    .option('--auth-token-file <file>', 'file containing the auth token')
+    .option('--auth-token-file <file>', `file containing the auth token [${CLIENT_TOKEN_FILE}]`)
     .option('--tls-ca <file>', "PEM file with the nodes' authorities [ORLOP_CLIENT_TLS_CA]")
     .option('--tls-cert <file>', 'PEM file with a client certificate [ORLOP_CLIENT_TLS_CERT]')
     .option('--tls-key <file>', 'PEM file with its private key [ORLOP_CLIENT_TLS_KEY]')
@@ -85,6 +88,7 @@ function variable(context: Context, name: string): string | undefined {
 function resolveToken(flags: ConnectionFlags, context: Context): string | undefined {
   const sources = [
     [flags.authToken, flags.authTokenFile],
+    [undefined, variable(context, CLIENT_TOKEN_FILE)],
     [variable(context, 'ORLOP_AUTH_TOKEN'), variable(context, 'ORLOP_AUTH_TOKEN_FILE')],
   ];
   for (const [token, file] of sources) {

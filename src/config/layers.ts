@@ -64,6 +64,7 @@ const PREFIX = 'ORLOP_';
 /** `ORLOP_` variables that are not node settings. */
 const NON_SETTINGS = new Set([
   'ORLOP_URL',
+  'ORLOP_CLIENT_AUTH_TOKEN_FILE',
   'ORLOP_CONFIG',
   'ORLOP_FAULT_INJECTION',
   'ORLOP_LOCK_TOKEN',
