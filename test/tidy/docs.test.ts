@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, it } from 'vitest';
 import { markdownTable, tablesOf, withTables } from '../../bench/tables/page.js';
@@ -26,6 +27,45 @@ describe('the Markdown pages', () => {
 
   it('have no broken links', () => {
     expect(findings(pages, linksResolve)).toEqual([]);
+  });
+});
+
+describe('the indexes', () => {
+  it('list every decision record once, under its title', () => {
+    const records = sourcesMatching(/^docs\/adr\/\d.*\.md$/).map(
+      ({ path, text }) => `- [${text.slice(2, text.indexOf('\n'))}](${posix.basename(path)})`,
+    );
+    expect(matchesIn('docs/adr/README.md', /^- .*/gm).sort()).toEqual(records.sort());
+  });
+
+  it('list every guide', () => {
+    const { text } = sourceAt('docs/README.md');
+    const guides = sourcesMatching(/^docs\/guides\/.*\.md$/).map(({ path }) => path);
+    expect(guides.filter((path) => !text.includes(`(${posix.relative('docs', path)})`))).toEqual(
+      [],
+    );
+  });
+});
+
+describe('the troubleshooting guide', () => {
+  const messagesOfNode = [
+    'ECONNREFUSED',
+    'socket hang up',
+    'wrong version number',
+    'unable to verify the first certificate',
+    "does not match certificate's altnames",
+  ];
+
+  it('quotes only messages that are in the source', () => {
+    const source = sourcesMatching(/^src\/.*\.ts$/)
+      .map(({ text }) => text.replace(/['"`] \+\s+['"`]/g, ''))
+      .join('\n');
+    const cells = matchesIn('docs/guides/troubleshooting.md', /^\| `[^|]+/gm);
+    const messages = cells.flatMap((cell) => cell.split('`').filter((_, at) => at % 2 === 1));
+    const parts = messages.flatMap((message) => message.split(/ ?…[:;]? ?/));
+    const missing = parts.filter((part) => !source.includes(part));
+    expect(missing.filter((part) => !messagesOfNode.includes(part))).toEqual([]);
+    expect(parts).toEqual(expect.arrayContaining(messagesOfNode));
   });
 });
 
