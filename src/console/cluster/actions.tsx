@@ -14,6 +14,7 @@ import { Icon } from '../ui/icon.tsx';
 import { Notice } from '../ui/states.tsx';
 
 const REBALANCE_PATH = '/cache/cluster/rebalance';
+const RAISE_VERSION_PATH = '/cache/cluster/raise-version';
 const BACKUP_PATH = '/cache/backup';
 const RESTORE_PATH = '/cache/restore';
 const RESTORE_AGAIN = 'restore the same file again, here or with orlop restore.';
@@ -82,7 +83,29 @@ export function Rebalance() {
   );
 }
 
-async function downloadBackup(node: string): Promise<string> {
+export function RaiseVersion({ version }: { version: number }) {
+  const raise = async (): Promise<string> => {
+    const outcome = await postJson<Outcome>(RAISE_VERSION_PATH, { version });
+    const isDone = 'cluster_version' in outcome;
+    return isDone ? `The cluster version is ${version}.` : `In progress: ${outcome.message}.`;
+  };
+  return (
+    <Action
+      button="Raise version"
+      title={`Raise the cluster version to ${version}`}
+      confirm="Raise"
+      disabledReason={useDenial()('POST', RAISE_VERSION_PATH)}
+      run={raise}
+    >
+      <p>All members support version {version}. Raising it turns on its formats and commands.</p>
+      <Notice tone="warn">
+        This cannot be undone: nodes can no longer be rolled back to an earlier release.
+      </Notice>
+    </Action>
+  );
+}
+
+async function downloadBackup(cluster: string): Promise<string> {
   const response = await request(BACKUP_PATH, { method: 'POST', isTransfer: true });
   const blob = await response.blob().catch(() => {
     throw new Error('The backup was interrupted, or is too large for the browser.');
@@ -90,27 +113,26 @@ async function downloadBackup(node: string): Promise<string> {
   const time = new Date(systemClock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, '');
   const link = document.createElement('a');
   link.href = URL.createObjectURL(blob);
-  link.download = `${node || 'cache'}-${time}.orlop`;
+  link.download = `${cluster || 'cache'}-${time}.orlop`;
   link.click();
   systemTimers.after(DOWNLOAD_START_MS, () => URL.revokeObjectURL(link.href));
   return `Downloaded ${link.download} (${formatBytes(blob.size)}).`;
 }
 
 export function Backup() {
-  const node = useContext(UserContext)?.node ?? '';
+  const cluster = useContext(UserContext)?.cluster ?? '';
   return (
     <Action
       button="Back up"
-      title={`Back up ${node || 'this node'}`}
+      title="Back up the cluster"
       confirm="Download"
       disabledReason={useDenial()('POST', BACKUP_PATH)}
-      run={() => downloadBackup(node)}
+      run={() => downloadBackup(cluster)}
     >
-      <p>The file has the keys that this one node holds, and the strong keys of the cluster.</p>
-      <Notice tone="warn">
-        Keys that only other nodes hold are not included. For the whole cluster, or for more than a
-        few gigabytes, run <code>orlop backup --cluster</code>.
-      </Notice>
+      <p>
+        The file has all keys of the cluster. The browser holds it until it is complete, so for more
+        than a few gigabytes, run <code>orlop backup</code>.
+      </p>
     </Action>
   );
 }
@@ -144,8 +166,7 @@ export function Restore() {
     >
       <p>
         The items of the file overwrite the keys with the same names in the whole cluster. Other
-        keys stay. A large upload can delay this node's clients; <code>orlop restore</code> does
-        not.
+        keys stay.
       </p>
       <Field label="Backup file, not compressed" name="file" type="file" required />
       <label className="row">
