@@ -1,7 +1,7 @@
 /**
- * Builds what has changed: both builds of the core and the console in `build/`, and `dist/`.
- * A target is skipped when its inputs and its outputs have the same content as after its last
- * build. Types are not checked here; `npm run check` does that.
+ * Builds what has changed: both builds of the core, the console and the bundle in `build/`, and
+ * `dist/`. A target is skipped when its inputs and its outputs have the same content as after its
+ * last build. Types are not checked here; `npm run check` does that.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -112,6 +112,18 @@ function consoleTarget() {
   };
 }
 
+function bundleTarget() {
+  const args = ['scripts/buildBundle.mjs'];
+  const manifests = ['package.json', 'package-lock.json', 'tsconfig.json'];
+  return {
+    name: 'bundle',
+    args,
+    inputs: [...args, ...manifests, ...sourcesUnder(['src', 'workers'])],
+    outputs: () => filesUnder(join('build', 'bundle')),
+    build: () => runNode(args),
+  };
+}
+
 async function buildIfChanged(target) {
   const stampPath = join(STAMPS, target.name);
   const stamp = existsSync(stampPath) ? readFileSync(stampPath, 'utf8').split(' ') : [];
@@ -125,11 +137,9 @@ async function buildIfChanged(target) {
 }
 
 mkdirSync(STAMPS, { recursive: true });
-const results = await Promise.allSettled(
-  [typescriptTarget(), consoleTarget(), coreTarget('release'), coreTarget('debug')].map(
-    buildIfChanged,
-  ),
-);
+const cores = [coreTarget('release'), coreTarget('debug')];
+const targets = [typescriptTarget(), bundleTarget(), consoleTarget(), ...cores];
+const results = await Promise.allSettled(targets.map(buildIfChanged));
 for (const { reason } of results.filter(({ status }) => status === 'rejected')) {
   console.error(reason.message);
   process.exitCode = 1;

@@ -1,51 +1,5 @@
 #!/usr/bin/env node
-/** Entry point of the `orlop` command: builds the CLI context, runs the command and exits. */
-import { codeOf, messageOf } from './base/errors.js';
-import { sleep, systemTimers } from './base/timers.js';
-import type { Context } from './cli/context.js';
-import { EXIT } from './cli/exitCodes.js';
-import { releaseLargeBuffers } from './cli/mallocOptions.js';
-import { run } from './cli/run.js';
-import { detachClosedTerminals } from './cli/shutdown.js';
-import { setV8Flags } from './cli/v8Flags.js';
-import { isMemoryShort } from './config/processBudget.js';
+/** Entry point of the `orlop` command. It runs the bundle of `command.ts`. */
+await import(new URL('../../build/bundle/command.js', import.meta.url).href);
 
-// A closed pipe (`orlop scan | head -1`) is not an error. Others, like a full disk, are.
-process.stdout.on('error', (error) => {
-  if (codeOf(error) === 'EPIPE') process.exit(EXIT.ok);
-  process.stderr.write(`orlop: cannot write output: ${messageOf(error)}\n`);
-  process.exit(EXIT.usage);
-});
-// Ignore stderr errors: a node that is shutting down still has requests to finish.
-process.stderr.on('error', () => {});
-
-/** How long a node waits at its exit for a reader of its output. Other commands wait for ever. */
-const NODE_FLUSH_MS = 1000;
-let isNode = false;
-
-const context: Context = {
-  stdin: process.stdin,
-  stdout: process.stdout,
-  stderr: process.stderr,
-  environment: process.env,
-  // Imported lazily, because client commands do not need the server.
-  startNode: async (config) => {
-    isNode = true;
-    const isShort = isMemoryShort(config.budget);
-    setV8Flags(isShort);
-    if (isShort) releaseLargeBuffers();
-    const { startNode } = await import('./node/node.js');
-    return startNode(config, { notifySystemd: true, logCrashes: true });
-  },
-  exit: (code) => process.exit(code),
-};
-const exitCode = await run(process.argv.slice(2), context);
-/** Pipe writes are asynchronous, so exiting before they complete would truncate the output. */
-const flush = (output: NodeJS.WriteStream): Promise<void> =>
-  new Promise((resolve) => {
-    output.write('', () => resolve());
-  });
-const flushed = Promise.all([flush(process.stdout), flush(process.stderr)]);
-await (isNode ? Promise.race([flushed, sleep(systemTimers, NODE_FLUSH_MS)]) : flushed);
-detachClosedTerminals(context);
-process.exit(exitCode);
+export {};

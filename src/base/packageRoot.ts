@@ -36,3 +36,8 @@ export function packageRoot(): string {
 export function packageFile(...parts: string[]): string {
   return join(packageRoot(), ...parts);
 }
+
+/** The file that the command or a kind of thread runs; see `scripts/buildBundle.mjs`. */
+export function bundleEntry(name: 'command' | 'io' | 'log' | 'job'): string {
+  return packageFile('build', 'bundle', `${name}.js`);
+}

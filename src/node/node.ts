@@ -63,7 +63,7 @@ import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import type { RecentLogs } from './recentLogs.js';
 import { reconfigure } from './reconfigure.js';
-import { nodeStatusOf, type ServiceNotifier } from './serviceNotifier.js';
+import { nodeStatusOf, openServiceNotifier, type ServiceNotifier } from './serviceNotifier.js';
 import { checkResourceLimits } from './startupChecks.js';
 import { Supervisor } from './supervisor.js';
 
@@ -133,7 +133,7 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   const { log } = logging;
   const notifier =
     options.notifySystemd && process.env.NOTIFY_SOCKET
-      ? (await import('./serviceNotifier.js')).openServiceNotifier(systemTimers, log)
+      ? openServiceNotifier(systemTimers, log)
       : undefined;
   let security: NodeSecurity | undefined;
   let tls: TlsReloader | undefined;

@@ -18,7 +18,7 @@ import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
-import { packageFile } from '../base/packageRoot.js';
+import { bundleEntry } from '../base/packageRoot.js';
 import { MIB } from '../base/sizes.js';
 import type { Timers } from '../base/timers.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
@@ -76,7 +76,6 @@ export interface SupervisorDeps {
  * 48 MiB and never shrinks it.
  */
 const YOUNG_GENERATION_MB = 12;
-const THREAD_FILE = ['dist', 'workers', 'io.js'] as const;
 /** Restart backoff. It doubles until a thread starts successfully. */
 const MIN_BACKOFF_MS = 10;
 const MAX_BACKOFF_MS = 5000;
@@ -189,7 +188,7 @@ export class Supervisor {
       log,
       clusterState: clusterState && serializeClusterState(clusterState),
     };
-    const worker = new Worker(packageFile(...THREAD_FILE), {
+    const worker = new Worker(bundleEntry('io'), {
       workerData,
       name: `orlop-io-${lane}`,
       // Workers must not inherit the host program's flags, such as a loader or --eval.

@@ -8,7 +8,7 @@
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import { packageFile } from '../base/packageRoot.js';
+import { bundleEntry } from '../base/packageRoot.js';
 import type { Runtime } from '../base/runtime.js';
 import type { DiskFullPolicy, FsyncPolicy } from '../config/config.js';
 import type { Store } from '../store/store.js';
@@ -49,7 +49,6 @@ export interface LogDiskSpace extends DiskSpace {
   readonly reservedBytes: number;
 }
 
-const THREAD_FILE = ['dist', 'workers', 'log.js'] as const;
 
 export class DataLog {
   readonly walState: WalState;
@@ -174,7 +173,7 @@ export class DataLog {
       tierLane,
       commands: port2,
     };
-    const worker = new Worker(packageFile(...THREAD_FILE), {
+    const worker = new Worker(bundleEntry('log'), {
       workerData: options,
       transferList: [port2],
       name: 'orlop-log',

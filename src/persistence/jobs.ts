@@ -1,5 +1,5 @@
 /** Worker pool for blocking log jobs: replay, compaction and file removal. */
-import { packageFile } from '../base/packageRoot.js';
+import { bundleEntry } from '../base/packageRoot.js';
 import type { CompactResult, CompactTask } from './compaction/compact.js';
 import type { RelocateTask } from './compaction/relocate.js';
 import type { LoadResult, LoadTask } from './recovery/load.js';
@@ -20,7 +20,6 @@ export interface JobWorkerData {
   readonly secrets: readonly Uint8Array[];
 }
 
-const TASK_FILE = ['dist', 'workers', 'job.js'] as const;
 /** Idle threads exit after this time, except for the last one. */
 const IDLE_MS = 10_000;
 
@@ -29,7 +28,7 @@ export async function openJobs(threads: number, workerData: JobWorkerData): Prom
   // Imported lazily, because a node without a log does not need it.
   const { Piscina } = await import('piscina');
   const pool = new Piscina({
-    filename: packageFile(...TASK_FILE),
+    filename: bundleEntry('job'),
     workerData,
     // Starting a thread needs file descriptors, which may be exhausted when a job arrives.
     minThreads: 1,

@@ -34,7 +34,8 @@ describe('the package', () => {
     const threads = workers
       .map(({ path }) => path)
       .filter((path) => /^workers\/\w+\.ts$/.test(path));
-    expect(unreferenced([...entries, ...threads, 'src/console/main.tsx'], sources)).toEqual([]);
+    const bundled = ['src/command.ts', ...threads, 'src/console/main.tsx'];
+    expect(unreferenced([...entries, ...bundled], sources)).toEqual([]);
   });
 
   it('uses every file of assembly/', () => {
