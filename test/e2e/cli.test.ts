@@ -236,7 +236,9 @@ describe('ping, stats and clear', () => {
   });
 
   it('stats', async () => {
-    await run(['get', 'greeting']);
+    await run(['set', 'counted', 'x']);
+    await run(['get', 'counted']);
+    await run(['del', 'counted']);
     expect((await run(['stats'])).stdout).toMatch(/^hit ratio +[\d.]+%: [1-9]/m);
     const text = await run(['stats', '--all']);
     expect(text.code).toBe(0);
