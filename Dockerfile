@@ -14,7 +14,7 @@ RUN npm run build
 ARG TARGETARCH
 RUN --mount=type=cache,target=/root/.npm \
     cpu=$(echo "$TARGETARCH" | sed s/amd64/x64/) \
-    && tarball=$(node scripts/packServer.mjs --cpu "$cpu") \
+    && tarball=$(node scripts/packServer.mjs --cpu "$cpu" --node "$(node --version)") \
     && mkdir -p /out/opt/orlop /out/bin /out/data \
     && tar -xzf "$tarball" -C /out/opt/orlop --strip-components=1 --no-same-owner \
     && install -m 755 deploy/image/healthcheck.mjs /out/opt/orlop/ \

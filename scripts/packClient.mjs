@@ -26,8 +26,11 @@ import { build } from 'rolldown';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const built = join(root, 'dist/src');
 const msgpackr = join(root, 'node_modules/msgpackr');
-const { version, license, engines, dependencies, peerDependencies, peerDependenciesMeta } =
-  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const { version, keywords, author, license, engines, dependencies } = manifest;
+// Only the server uses uws-pack.
+const { 'uws-pack': _range, ...peerDependencies } = manifest.peerDependencies;
+const { 'uws-pack': _meta, ...peerDependenciesMeta } = manifest.peerDependenciesMeta;
 
 /** The subpath of each adapter, and its module in `dist/src/adapters`. */
 const ADAPTERS = {
@@ -52,6 +55,8 @@ const MANIFEST = {
   name: '@orlop/client',
   version,
   description: 'The client of the Orlop distributed cache, for Node.js and browsers',
+  keywords,
+  author,
   license,
   type: 'commonjs',
   engines,

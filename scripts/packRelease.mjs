@@ -66,7 +66,9 @@ function repackWithSource(tarball, source, out) {
   const folder = `${tarball}.unpacked`;
   mkdirSync(folder);
   run(folder, 'tar', '-xzf', tarball, '--strip-components=1');
-  run(folder, 'npm', 'pkg', 'set', 'repository.type=git', `repository.url=git+${source}.git`);
+  const repository = ['repository.type=git', `repository.url=git+${source}.git`];
+  const links = [`homepage=${source}#readme`, `bugs.url=${source}/issues`];
+  run(folder, 'npm', 'pkg', 'set', ...repository, ...links);
   run(folder, 'npm', 'pack', ...QUIET, '--pack-destination', out);
 }
 

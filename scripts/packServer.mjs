@@ -1,9 +1,11 @@
 /**
  * Packs the built package with its production dependencies, for Linux hosts without network:
  *
- *   npm run pack:server -- [--cpu x64|arm64] [--out DIRECTORY]
+ *   npm run pack:server -- [--cpu x64|arm64] [--node VERSION] [--out DIRECTORY]
  *
- * Prints the path of the tarball. The dependencies are exactly those of package-lock.json.
+ * Prints the path of the tarball. The dependencies are exactly those of package-lock.json, without
+ * the native addons that those hosts cannot load. The tarball runs on every version of Node, but
+ * with `--node` it has uWebSockets.js only for that major version.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -17,13 +19,16 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
+/** By major version of Node, the ABI numbers for which uws-pack has binaries. */
+const UWS_ABIS = { 20: '115', 21: '120', 22: '127' };
 const options = {
   cpu: { type: 'string', default: 'x64' },
+  node: { type: 'string' },
   out: { type: 'string', default: join(root, 'build') },
 };
 
@@ -44,19 +49,40 @@ function run(cwd, command, ...args) {
   execFileSync(command, args, { cwd, stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
-/**
- * npm skips an optional dependency whose `engines` exclude the running Node, as those of uws-pack
- * exclude Node 20. The tarball must not depend on the Node that packs it or reinstalls it.
- */
+/** Those of `UWS_ABIS` that a version such as `22` or `v22.1.0` needs; without a version, all. */
+function abisFor(version) {
+  if (version === undefined) return Object.values(UWS_ABIS);
+  const major = Number(/^v?(\d+)(\.\d+){0,2}$/.exec(version)?.[1]);
+  if (!(major >= 20)) fail(`--node must be a version of Node from 20 on, not ${version}`);
+  return major in UWS_ABIS ? [UWS_ABIS[major]] : [];
+}
+
+/** Not as an optional dependency, which npm would skip on Node 20 because of its `engines`. */
 function requireUwsPack(manifestPath) {
   const manifest = JSON.parse(readFileSync(manifestPath, 'utf8'));
-  manifest.dependencies['uws-pack'] = manifest.optionalDependencies['uws-pack'];
-  delete manifest.optionalDependencies['uws-pack'];
-  delete manifest.devDependencies['uws-pack'];
+  manifest.dependencies['uws-pack'] = manifest.devDependencies['uws-pack'];
+  for (const group of ['devDependencies', 'peerDependencies', 'peerDependenciesMeta']) {
+    delete manifest[group]['uws-pack'];
+  }
   writeFileSync(manifestPath, `${JSON.stringify(manifest, undefined, 2)}\n`);
 }
 
-const { cpu, out } = parseFlags();
+/** npm selects whole packages, but uws-pack, koffi and msgpackr-extract have several builds each. */
+function isForTarget(addon, cpu, abis) {
+  const name = basename(addon);
+  if (name.startsWith('uws_')) return abis.some((abi) => name === `uws_linux_${cpu}_${abi}.node`);
+  const abi = /\.abi(\d+)\./.exec(name)?.[1];
+  return !addon.includes('musl') && (abi === undefined || abis.includes(abi));
+}
+
+function removeOtherAddons(modules, cpu, abis) {
+  for (const path of readdirSync(modules, { recursive: true })) {
+    if (path.endsWith('.node') && !isForTarget(path, cpu, abis)) rmSync(join(modules, path));
+  }
+}
+
+const { cpu, node, out } = parseFlags();
+const abis = abisFor(node);
 if (!['x64', 'arm64'].includes(cpu)) fail(`--cpu must be x64 or arm64, not ${cpu}`);
 if (!existsSync(join(root, 'dist/src/main.js'))) fail('nothing is built: run npm run build');
 
@@ -69,14 +95,10 @@ try {
   run(staging, 'tar', '-xzf', `orlop-${version}.tgz`);
   const unpacked = join(staging, 'package');
   copyFileSync(join(root, 'package-lock.json'), join(unpacked, 'package-lock.json'));
-  requireUwsPack(join(unpacked, 'package.json'));
+  if (abis.length > 0) requireUwsPack(join(unpacked, 'package.json'));
   const target = ['--os=linux', `--cpu=${cpu}`, '--libc=glibc'];
   run(unpacked, 'npm', 'ci', ...quiet, ...target, '--omit=dev', '--no-audit', '--prefer-offline');
-  // This package carries the binaries of all platforms, over 100 MB in total.
-  const binaries = join(unpacked, 'node_modules/uws-pack/dist/bin');
-  for (const name of readdirSync(binaries)) {
-    if (!name.startsWith(`uws_linux_${cpu}_`)) rmSync(join(binaries, name));
-  }
+  removeOtherAddons(join(unpacked, 'node_modules'), cpu, abis);
   mkdirSync(out, { recursive: true });
   run(staging, 'tar', '-czf', tarball, 'package');
 } finally {

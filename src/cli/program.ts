@@ -134,7 +134,7 @@ const COMMANDS: readonly CommandEntry[] = [
     summary: 'run a cluster on this machine',
     load: () => import('./commands/dev.js'),
   },
-  { name: 'bench', summary: 'run benchmarks', load: () => import('./commands/bench.js') },
+  { name: 'bench', summary: 'run benchmarks, in a clone', load: () => import('./commands/bench.js') },
 ];
 
 /** The arguments after `--` are not flags of this program. */

@@ -92,6 +92,13 @@ describe('a read-only container with 256 MiB', () => {
   });
 });
 
+it('has the one binary of uWebSockets.js that its Node loads', async () => {
+  const binaries = '/opt/orlop/node_modules/uws-pack/dist/bin';
+  expect(await runContainer(...RESTRICTED, '--entrypoint=ls', IMAGE, binaries)).toBe(
+    `uws_linux_${process.arch}_127.node`,
+  );
+});
+
 describe('the health check', () => {
   it('fails while the node is not ready, and says why', async () => {
     const flags = ['--host=127.0.0.1', '--join=127.0.0.1:9'];

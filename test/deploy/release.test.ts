@@ -36,8 +36,11 @@ it('packs the npm packages with their source, and the chart with its image', asy
   ];
   for (const { name, file, entry } of packages) {
     const tarball = join(out, 'npm', `${file}-${VERSION}.tgz`);
-    const { repository } = JSON.parse(await extract(tarball, 'package/package.json'));
-    expect(repository.url).toBe(`git+${SOURCE}.git`);
+    expect(JSON.parse(await extract(tarball, 'package/package.json'))).toMatchObject({
+      repository: { url: `git+${SOURCE}.git` },
+      homepage: `${SOURCE}#readme`,
+      bugs: { url: `${SOURCE}/issues` },
+    });
     expect(await extract(tarball, `package/${entry}`)).not.toBe('');
     // Offline, because npm would refuse a version that has been released meanwhile.
     const flags = ['--dry-run', '--offline', '--access=public', '--tag=next'];

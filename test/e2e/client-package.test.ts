@@ -113,6 +113,11 @@ describe('the installed client', () => {
     expect(existsSync(join(modules, name))).toBe(false);
   });
 
+  it("does not name the server's peer dependency", () => {
+    const manifest = join(application, 'node_modules', '@orlop', 'client', 'package.json');
+    expect(readFileSync(manifest, 'utf8')).not.toContain('uws-pack');
+  });
+
   it('has a browser entry that needs only standard globals', async () => {
     const program = `
       // By path, because the browser condition selects a stub of ws.

@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { useTempDir } from '../support/tempDir.js';
+import { unloadableAddons } from './support/addons.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { plainEnvironment } from './support/server.js';
 
@@ -22,17 +23,24 @@ for (const listener of ${JSON.stringify(LISTENER_NAMES)}) {
 }`;
 
 it.runIf(process.platform === 'linux')(
-  'has both listeners with I/O threads, as packed and after npm ci --omit=dev',
+  'has only addons that load, and both listeners with I/O threads, also after npm ci --omit=dev',
   async () => {
     const script = packageFile('scripts', 'packServer.mjs');
-    const packed = await run(process.execPath, [script, '--cpu', process.arch, '--out', temp.root]);
+    const target = ['--cpu', process.arch, '--node', process.version];
+    const packed = await run(process.execPath, [script, ...target, '--out', temp.root]);
     await run('tar', ['-xzf', packed.stdout.trim()], { cwd: temp.root });
     const options = { cwd: join(temp.root, 'package'), env: plainEnvironment() };
     const threads = async (): Promise<string> =>
       (await run(process.execPath, ['--input-type=module', '--eval', PROGRAM], options)).stdout;
     const expected = '2\n'.repeat(LISTENER_NAMES.length);
+    expect(await unloadableAddons(join(options.cwd, 'node_modules'))).toEqual([]);
     expect(await threads()).toBe(expected);
     await run('npm', ['ci', '--omit=dev', '--no-audit', '--prefer-offline'], options);
     expect(await threads()).toBe(expected);
   },
 );
+
+it.each(['18', 'latest'])('refuses --node %s', async (version) => {
+  const args = [packageFile('scripts', 'packServer.mjs'), '--node', version];
+  await expect(run(process.execPath, args)).rejects.toThrow('--node must be a version of Node');
+});

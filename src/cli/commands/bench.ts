@@ -1,4 +1,4 @@
-/** `orlop bench`: runs the bundled benchmarks. */
+/** `orlop bench`: runs the benchmarks of a clone. The package leaves them out. */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -30,7 +30,9 @@ function toExitCode(code: number | null): ExitCode {
 /** Benchmarks run in a separate process, so that the CLI does not affect the results. */
 function bench(args: readonly string[], shell: Shell): Promise<void> {
   const main = packageFile('dist', 'bench', 'main.js');
-  if (!existsSync(main)) throw new InputError(`the benchmarks are not built: ${main} is missing`);
+  if (!existsSync(main)) {
+    throw new InputError('the benchmarks are not in the package: run this in a clone of Orlop');
+  }
   const isNamed = args[0] !== undefined && !args[0].startsWith('-');
   const benchArgs = isNamed ? args : [...QUICK, ...args];
   const child = spawn(process.execPath, [main, ...benchArgs], { stdio: 'inherit' });

@@ -147,6 +147,8 @@ export interface ServerOptions {
   /** Flags for `serve`. They override the defaults: a free port, 64mb, `THREADS`, JSON logs. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
+  /** The `orlop` command of another installation. */
+  readonly main?: string;
   /** File descriptor limit (`ulimit -n`). */
   readonly openFiles?: number;
   /** Waits for `/livez` only, so the node need not have joined its cluster. */
@@ -182,7 +184,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
     'json',
   ];
   const env = { ...plainEnvironment(), ...environment };
-  const command = [node, MAIN, 'serve', ...defaults, ...flags];
+  const command = [node, options.main ?? MAIN, 'serve', ...defaults, ...flags];
   const limited = withOpenFiles(options.openFiles, command);
   const [file = node, ...rest] = [...(options.wrapper ?? []), ...limited];
   const child = spawn(file, rest, { env });

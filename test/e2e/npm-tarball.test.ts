@@ -1,0 +1,107 @@
+/** The tarball of `npm pack`, installed into an empty project. Needs the npm registry. */
+import { execFile } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { packageFile } from '../../src/base/packageRoot.js';
+import { tempDir } from '../support/tempDir.js';
+import { unloadableAddons } from './support/addons.js';
+import { plainEnvironment, RPC_PORT_FLAGS, startServer } from './support/server.js';
+
+const MAX_INSTALL_MIB = 70;
+/** Static and dynamic imports, as the compiler and the bundler write them. */
+const IMPORT = /(?:^(?:import|export|\})[^'"\n]* from |^import |\bimport\()['"]([^'"]+)['"]/gm;
+
+const run = promisify(execFile);
+const project = join(tempDir(), 'project');
+const modules = join(project, 'node_modules');
+const installed = join(modules, 'orlop');
+const main = join(modules, '.bin', 'orlop');
+let sizeReport: string;
+let files: string[];
+
+const read = (path: string): string => readFileSync(join(installed, path), 'utf8');
+
+async function orlop(...args: string[]): Promise<string> {
+  const options = { cwd: project, env: plainEnvironment() };
+  return (await run(process.execPath, [main, ...args], options)).stdout;
+}
+
+beforeAll(async () => {
+  const script = packageFile('scripts', 'installSize.mjs');
+  sizeReport = (await run(process.execPath, [script, '--out', project])).stdout;
+  files = readdirSync(installed, { recursive: true, encoding: 'utf8' });
+});
+
+describe('the tarball', () => {
+  it('has no source maps, benchmarks, tests or debug core', () => {
+    const unwanted = /\.(map|wat)$|^dist\/(bench|test)$|debug\.wasm$|^docs\/results\/.*json$/;
+    expect(files.filter((path) => unwanted.test(path))).toEqual([]);
+    const code = files.filter((path) => /\.(js|ts|css)$/.test(path));
+    expect(code.filter((path) => read(path).includes('sourceMappingURL='))).toEqual([]);
+  });
+
+  it('imports only its own files and the packages that it declares', () => {
+    const { dependencies, optionalDependencies, peerDependencies } = JSON.parse(
+      read('package.json'),
+    );
+    const declared = Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies });
+    const resolves = (importer: string, name: string): boolean => {
+      if (!name.startsWith('.')) {
+        return isBuiltin(name) || declared.some((one) => `${name}/`.startsWith(`${one}/`));
+      }
+      return existsSync(join(installed, dirname(importer), name));
+    };
+    const imports = files
+      .filter((path) => /^(dist|build\/bundle)\/.*\.js$/.test(path))
+      .flatMap((path) => [...read(path).matchAll(IMPORT)].map(([, name = '']) => ({ path, name })));
+    expect(imports.map(({ name }) => name)).toContain('piscina');
+    expect(imports.filter(({ path, name }) => !resolves(path, name))).toEqual([]);
+  });
+
+  it('has the licenses of the packages that it bundles', () => {
+    expect(read('build/bundle/LICENSES.txt')).toMatch(/^@redis\/client .*\n\nMIT License/m);
+    expect(read('build/console/licenses.txt')).toContain('react');
+  });
+});
+
+describe('an install', () => {
+  it(`takes at most ${MAX_INSTALL_MIB} MiB`, () => {
+    const total = Number(/([\d.]+) MiB +in all/.exec(sizeReport)?.[1]);
+    expect(total, sizeReport).toBeLessThanOrEqual(MAX_INSTALL_MIB);
+  });
+
+  it('has no addon that it cannot load, except for variants that npm cannot separate', async () => {
+    // koffi and msgpackr-extract have their variants in one package, and old versions of npm do
+    // not select packages by C library.
+    const variant = /musl|^@msgpackr-extract\/.*\.abi\d+\./;
+    expect((await unloadableAddons(modules)).filter((path) => !variant.test(path))).toEqual([]);
+  });
+
+  it('serves on all ports with threads and a data log, runs Lua, and imports', async () => {
+    const flags = [...RPC_PORT_FLAGS, '--resp-port', '0', '--data-dir', join(project, 'data')];
+    const node = await startServer({ main, flags });
+    onTestFinished(async () => void (await node.stop('SIGKILL')));
+    const get = async (path: string) => (await fetch(node.httpUrl + path)).text();
+    expect(JSON.parse(await get('/v1/stats')).settings.threads).toBeGreaterThan(0);
+    expect(await get('/metrics')).toContain('orlop_');
+    expect(await get('/console/')).toContain('<html');
+
+    const target = ['--url', node.url, '--timeout', '60s'];
+    await orlop('call', ...target, 'EVAL', "return redis.call('SET', 'key', 6 * 7)", '0');
+    const source = `redis://127.0.0.1:${node.respPort}`;
+    await orlop('import', source, '--db', '0=1', ...target);
+    expect(await orlop('get', 'key', '--database', '1', ...target)).toMatch(/^42/);
+  });
+
+  it('makes certificates', async () => {
+    await orlop('cert', 'dev', '--dir', 'certificates');
+    expect(readdirSync(join(project, 'certificates'))).toContain('server.pem');
+  });
+
+  it('says where the benchmarks are', async () => {
+    await expect(orlop('bench')).rejects.toThrow('run this in a clone');
+  });
+});
