@@ -38,7 +38,9 @@ function install(project) {
   mkdirSync(project, { recursive: true });
   writeFileSync(join(project, 'package.json'), '{}\n');
   const pack = ['pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', project];
-  const tarball = run(root, 'npm', ...pack).split('\n').at(-1);
+  const tarball = run(root, 'npm', ...pack)
+    .split('\n')
+    .at(-1);
   const quiet = ['--no-audit', '--no-fund', '--loglevel=error'];
   run(project, 'npm', 'install', ...quiet, '--prefer-offline', `./${tarball}`);
 }

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 import { unloadableAddons } from './support/addons.js';
 import { plainEnvironment, RPC_PORT_FLAGS, startServer } from './support/server.js';
@@ -89,10 +90,11 @@ describe('an install', () => {
     expect(await get('/metrics')).toContain('orlop_');
     expect(await get('/console/')).toContain('<html');
 
+    const redis = await RespClient.connect(node.respPort);
+    await redis.call('EVAL', "return redis.call('SET', KEYS[1], 6 * 7)", 1, 'key');
     const target = ['--url', node.url, '--timeout', '60s'];
-    await orlop('call', ...target, 'EVAL', "return redis.call('SET', 'key', 6 * 7)", '0');
     const source = `redis://127.0.0.1:${node.respPort}`;
-    await orlop('import', source, '--db', '0=1', ...target);
+    await orlop('import', source, '--map', '0:1', ...target);
     expect(await orlop('get', 'key', '--database', '1', ...target)).toMatch(/^42/);
   });
 
