@@ -1,9 +1,10 @@
 /**
  * Bundles the `orlop` command and the worker threads into `build/bundle/`, because Node takes
- * longer to find and link a small module than to run it. See docs/adr/0069-a-bundle-for-a-fast-start.md.
+ * longer to find and link a small module than to run it. ADR 69 gives the reasoning.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { createRequire } from 'node:module';
+import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
 
@@ -11,56 +12,121 @@ process.chdir(fileURLToPath(new URL('..', import.meta.url)));
 
 const OUT = join('build', 'bundle');
 
-const ENTRIES = {
-  command: 'src/command.ts',
-  io: 'workers/io.ts',
-  log: 'workers/log.ts',
-  job: 'workers/job.ts',
-};
+const SERVE = ['src/cli/commands/serve.ts'];
+const NODE = [...SERVE, 'src/nodeProcess.ts'];
+const RESP = ['src/server/resp/respServer.ts'];
 
 /**
- * The modules that common starts load. Those that the same starts need share a file, so each start
- * reads a few files and no module that it does not import.
+ * A thread loads one program only, so no module exists twice in it. `starts` are the common ways to
+ * run the program, each with the modules that it imports dynamically.
  */
-const STARTS = {
-  ...ENTRIES,
-  get: 'src/cli/commands/get.ts',
-  serve: 'src/cli/commands/serve.ts',
-  node: 'src/node/node.ts',
-  resp: 'src/server/resp/respServer.ts',
-};
+const PROGRAMS = [
+  {
+    name: 'command',
+    entry: 'src/command.ts',
+    starts: {
+      get: ['src/cli/commands/get.ts'],
+      serve: SERVE,
+      node: NODE,
+      resp: [...NODE, 'src/node/portListeners.ts', ...RESP],
+    },
+  },
+  { name: 'io', entry: 'workers/io.ts', starts: { resp: ['src/node/threadPorts.ts', ...RESP] } },
+  { name: 'log', entry: 'workers/log.ts' },
+  { name: 'job', entry: 'workers/job.ts' },
+];
 
 /** The pure JavaScript packages that those starts load. They bring their own dependencies. */
 const BUNDLED_PACKAGES = ['commander', 'msgpackr', 'pino', 'ws', 'zod'];
-/** Optional dependencies of those packages. */
-const NATIVE_ADDONS = ['bufferutil', 'msgpackr-extract', 'utf-8-validate'];
+/** `ws` uses these if they are installed. */
+const NATIVE_ADDONS = ['bufferutil', 'utf-8-validate'];
 
-function isExternal(specifier, importer = '', isResolved = false) {
-  if (isResolved || /^[.\0]/.test(specifier)) return false;
+function isExternal(specifier, importer) {
+  if (importer === undefined || isAbsolute(specifier)) return false;
+  if (/^(\.|\0|node:)/.test(specifier)) return false;
   if (importer.includes('node_modules')) return NATIVE_ADDONS.includes(specifier);
-  return importer !== '' && !BUNDLED_PACKAGES.includes(specifier);
+  return !BUNDLED_PACKAGES.includes(specifier);
 }
 
-/** Maps each module to the names of the starts that import it statically. */
-function startsByModule(graph) {
-  const starts = new Map();
-  for (const [name, root] of Object.entries(STARTS)) {
-    if (graph.getModuleInfo(resolve(root)) === null) throw new Error(`${root} is not bundled`);
-    const reached = new Set([resolve(root)]);
+/** Maps each module to the names of the starts that load it. */
+function startsByModule({ entry, starts }, graph) {
+  const importsOf = (id) => graph.getModuleInfo(id)?.importedIds ?? [];
+  const names = new Map();
+  for (const [name, paths] of Object.entries({ base: [], ...starts })) {
+    const missing = paths.find((path) => graph.getModuleInfo(resolve(path)) === null);
+    if (missing !== undefined) throw new Error(`${entry} does not import ${missing}`);
+    // Without the entry: it awaits dynamic imports, so one that imported its file would deadlock.
+    const reached = new Set([...importsOf(resolve(entry)), ...paths.map((path) => resolve(path))]);
     for (const id of reached) {
-      starts.set(id, [...(starts.get(id) ?? []), name]);
-      for (const imported of graph.getModuleInfo(id)?.importedIds ?? []) reached.add(imported);
+      names.set(id, [...(names.get(id) ?? []), name]);
+      for (const imported of importsOf(id)) reached.add(imported);
     }
   }
-  return starts;
+  return names;
 }
 
-let starts;
+/**
+ * Modules that the same starts load share a file, so a start reads few files and no module that it
+ * does not import. Rolldown places all other modules.
+ */
+function splitByStart(program) {
+  let names;
+  const name = (id, graph) => {
+    names ??= startsByModule(program, graph);
+    const starts = names.get(id);
+    return starts?.includes('base') ? 'base' : starts?.join('-');
+  };
+  return { groups: [{ debugName: 'starts', name, includeDependenciesRecursively: false }] };
+}
 
-/** Rolldown places the modules for which this returns nothing. */
-function chunkOf(id, graph) {
-  starts ??= startsByModule(graph);
-  return starts.get(id)?.join('-');
+const BUILTIN = '\0builtin:';
+
+/**
+ * Reads only the used exports of Node's own modules. An `import` reads all, and so loads whatever
+ * they would load lazily: since Node 22, `node:http` brings the whole of undici.
+ */
+const requireBuiltins = {
+  name: 'require-builtins',
+  resolveId: {
+    filter: { id: /^node:/ },
+    handler(id, importer, { kind }) {
+      const isOurs = kind === 'import-statement' && importer.endsWith('.ts');
+      return isOurs ? BUILTIN + id : { id, external: true };
+    },
+  },
+  load: {
+    filter: { id: new RegExp(`^${BUILTIN}`) },
+    handler(id) {
+      const builtin = id.slice(BUILTIN.length);
+      const exports = Object.keys(createRequire(import.meta.url)(builtin)).map(
+        (name) => `export const ${name} = /* @__PURE__ */ $read('${name}');`,
+      );
+      return [`const $read = (name) => require('${builtin}')[name];`, ...exports].join('\n');
+    },
+  },
+};
+
+async function bundle(program) {
+  const { output } = await build({
+    input: { [program.name]: program.entry },
+    platform: 'node',
+    external: isExternal,
+    // The entry point without the native addon, which takes longer to load than it saves.
+    resolve: { alias: { msgpackr: resolve('node_modules/msgpackr/index.js') } },
+    plugins: [requireBuiltins],
+    preserveEntrySignatures: 'allow-extension',
+    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+    output: {
+      dir: OUT,
+      chunkFileNames: `${program.name}/[name].js`,
+      // V8 keeps the source in memory, with two bytes per character if a single one needs them.
+      charset: 'ascii',
+      comments: false,
+      minifyInternalExports: false,
+      codeSplitting: program.starts === undefined ? false : splitByStart(program),
+    },
+  });
+  return output;
 }
 
 function licenseOf(folder) {
@@ -79,17 +145,4 @@ function writeLicenses(chunks) {
 }
 
 rmSync(OUT, { recursive: true, force: true });
-const { output } = await build({
-  input: ENTRIES,
-  platform: 'node',
-  external: isExternal,
-  preserveEntrySignatures: 'allow-extension',
-  output: {
-    dir: OUT,
-    chunkFileNames: 'chunks/[name].js',
-    comments: false,
-    minifyInternalExports: false,
-    codeSplitting: { groups: [{ debugName: 'starts', name: chunkOf, includeDependenciesRecursively: false }] },
-  },
-});
-writeLicenses(output);
+writeLicenses((await Promise.all(PROGRAMS.map(bundle))).flat());

@@ -3,11 +3,8 @@ import { codeOf, messageOf } from './base/errors.js';
 import { sleep, systemTimers } from './base/timers.js';
 import type { Context } from './cli/context.js';
 import { EXIT } from './cli/exitCodes.js';
-import { releaseLargeBuffers } from './cli/mallocOptions.js';
 import { run } from './cli/run.js';
 import { detachClosedTerminals } from './cli/shutdown.js';
-import { setV8Flags } from './cli/v8Flags.js';
-import { isMemoryShort } from './config/processBudget.js';
 
 // A closed pipe (`orlop scan | head -1`) is not an error. Others, like a full disk, are.
 process.stdout.on('error', (error) => {
@@ -30,11 +27,8 @@ const context: Context = {
   // Imported lazily, because client commands do not need the server.
   startNode: async (config) => {
     isNode = true;
-    const isShort = isMemoryShort(config.budget);
-    setV8Flags(isShort);
-    if (isShort) releaseLargeBuffers();
-    const { startNode } = await import('./node/node.js');
-    return startNode(config, { notifySystemd: true, logCrashes: true });
+    const { startNodeProcess } = await import('./nodeProcess.js');
+    return startNodeProcess(config);
   },
   exit: (code) => process.exit(code),
 };

@@ -14,3 +14,12 @@ export function releaseLargeBuffers(): void {
   if (process.platform !== 'linux') return;
   loadNativeFunction('int mallopt(int option, int value)')?.(M_MMAP_THRESHOLD, THRESHOLD_BYTES);
 }
+
+/**
+ * Makes glibc return the memory that is free now to the kernel, such as that of V8's parser. Does
+ * nothing with other C libraries, or without koffi.
+ */
+export function releaseFreeMemory(): void {
+  if (process.platform !== 'linux') return;
+  loadNativeFunction('int malloc_trim(size_t pad)')?.(0);
+}

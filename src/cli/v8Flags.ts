@@ -23,7 +23,10 @@ const GROWTH = '--heap-growing-percent=200';
  */
 const PRETENURING = '--no-allocation-site-pretenuring';
 
-/** Applies to all threads; call it before starting any. */
+/**
+ * Applies to all threads. Call it after they have started: once a flag has changed, V8 rejects all
+ * cached code, even that of Node's own modules, and a thread takes twice as long to start.
+ */
 export function setV8Flags(isMemoryShort = false): void {
   setFlagsFromString(SWEEPING);
   setFlagsFromString(PRETENURING);

@@ -1,10 +1,15 @@
 /** The checksum used by all on-disk formats. */
-import { crc32c } from '@node-rs/crc32';
+import { createRequire } from 'node:module';
+import type * as Crc32 from '@node-rs/crc32';
+
+/** Loaded lazily: the addon takes 3 MB, and a node without a data directory rarely needs it. */
+let library: typeof Crc32 | undefined;
 
 /**
  * CRC32C of `bytes`, continued from `seed`. For the same bytes, different seeds always give
  * different results, so the checksum also protects any value mixed into the seed.
  */
 export function checksum(bytes: Uint8Array, seed = 0): number {
-  return crc32c(bytes, seed) >>> 0;
+  library ??= createRequire(import.meta.url)('@node-rs/crc32') as typeof Crc32;
+  return library.crc32c(bytes, seed) >>> 0;
 }
