@@ -63,7 +63,9 @@ describe('the tarball', () => {
   });
 
   it('has the licenses of the packages that it bundles', () => {
-    expect(read('build/bundle/LICENSES.txt')).toMatch(/^@redis\/client .*\n\nMIT License/m);
+    const licenses = read('build/bundle/LICENSES.txt');
+    expect(licenses).toMatch(/^@redis\/client .*\n\nMIT License/m);
+    expect(licenses).toContain('Lua.org, PUC-Rio');
     expect(read('build/console/licenses.txt')).toContain('react');
   });
 });
