@@ -67,7 +67,7 @@ function requireUwsPack(manifestPath) {
   writeFileSync(manifestPath, `${JSON.stringify(manifest, undefined, 2)}\n`);
 }
 
-/** npm selects whole packages, but uws-pack, koffi and msgpackr-extract have several builds each. */
+/** npm selects whole packages, but uws-pack, koffi and msgpackr-extract have several builds. */
 function isForTarget(addon, cpu, abis) {
   const name = basename(addon);
   if (name.startsWith('uws_')) return abis.some((abi) => name === `uws_linux_${cpu}_${abi}.node`);
