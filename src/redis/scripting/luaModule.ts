@@ -1,7 +1,7 @@
 /** The Lua 5.1 interpreter of the package wasmoon-lua5.1, without the package's JavaScript. */
 import { readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { asBuffer } from '../../base/asBuffer.js';
+import { packageFile } from '../../base/packageRoot.js';
 import { type WasmModule, webAssembly } from '../../store/wasm.js';
 import { meterLoops } from './metering.js';
 
@@ -54,7 +54,7 @@ const MEMORY_SECTION = Buffer.from('050701018002808002', 'hex');
 const SMALLER_MEMORY_SECTION = Buffer.from('050701018001808002', 'hex');
 
 export async function compileLua(): Promise<WasmModule> {
-  const path = createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm');
+  const path = packageFile('build', 'bundle', 'lua.wasm');
   const wasm = await readFile(path);
   const patchAt = wasm.indexOf(FRAME_SIZE);
   const memoryAt = wasm.indexOf(MEMORY_SECTION);
