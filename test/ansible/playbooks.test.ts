@@ -411,8 +411,8 @@ describe('upgrade.yml', () => {
   });
 
   it('upgrades one node at a time under load, and loses no acknowledged write', async () => {
-    const next = await repack('next', 'dist/src/base/version.js', (text) =>
-      text.replace(VERSION, '99.0.0'),
+    const next = await repack('next', 'build/bundle/command/base.js', (text) =>
+      text.replace(`"${VERSION}"`, '"99.0.0"'),
     );
     setVariables({ orlop_package: next });
     await expectRollingRestart(() => application.writeDuring(() => play('upgrade.yml')));

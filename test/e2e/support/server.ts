@@ -144,13 +144,11 @@ async function until<T>(
 }
 
 export interface ServerOptions {
-  /** The entry point of another build (`earlierBuild.ts`). */
+  /** The `orlop` command of another build or installation. */
   readonly main?: string | undefined;
   /** Flags for `serve`. They override the defaults: a free port, 64mb, `THREADS`, JSON logs. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** The `orlop` command of another installation. */
-  readonly main?: string;
   /** File descriptor limit (`ulimit -n`). */
   readonly openFiles?: number;
   /** Waits for `/livez` only, so the node need not have joined its cluster. */
