@@ -28,6 +28,7 @@ const PROGRAMS = [
       get: ['src/cli/commands/get.ts'],
       serve: SERVE,
       node: NODE,
+      data: [...NODE, 'src/persistence/dataLog.ts'],
       resp: [...NODE, 'src/node/portListeners.ts', ...RESP],
     },
   },

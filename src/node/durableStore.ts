@@ -13,7 +13,7 @@ import type { FileStorage } from '../cluster/strong/storage.js';
 import { bindHost } from '../config/bindAddress.js';
 import { type Config, feedBytes } from '../config/config.js';
 import { detectMachine } from '../config/machine.js';
-import { DataLog } from '../persistence/dataLog.js';
+import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { TIER_MIN_VALUE_BYTES, TIER_VALUES_SHARE } from '../persistence/format/location.js';
@@ -70,6 +70,8 @@ export async function openStore(
     const store = Store.create({ ...config, lanes, feedBytes: rings, keysOnlyFeeds });
     return { store, log: undefined, loadingServer: undefined };
   }
+  // Imported lazily, so that a node without a data directory pays nothing for it.
+  const { DataLog } = await import('../persistence/dataLog.js');
   const keys = new DataKeys(config.dataKeys ?? []);
   const dataLog = DataLog.open({
     folder,

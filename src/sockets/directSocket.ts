@@ -5,8 +5,8 @@
 import { writeSync, writevSync } from 'node:fs';
 import { connect, Socket, type SocketConstructorOpts } from 'node:net';
 
-/** All sockets of a thread read into this buffer. */
-const READ_BUFFER = new ArrayBuffer(512 * 1024);
+/** All sockets of a thread read into this buffer. Zeroing it would make it resident. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(512 * 1024).buffer;
 const READ_VIEW = new Uint8Array(READ_BUFFER);
 const READ_DATA_VIEW = new DataView(READ_BUFFER);
 

@@ -28,7 +28,8 @@ const FRAME_OVERHEAD_BYTES = 384;
 
 /** The buffer that the sessions of a thread share. */
 export class CopyBuffer {
-  readonly bytes = new Uint8Array(BUFFER_BYTES);
+  /** Not zeroed, so that its pages become resident only when they are used. */
+  readonly bytes = new Uint8Array(Buffer.allocUnsafeSlow(BUFFER_BYTES).buffer);
   readonly view = new DataView(this.bytes.buffer);
   readonly #users: () => Iterable<PendingRequests | undefined>;
   #end = 0;
