@@ -115,10 +115,11 @@ function consoleTarget() {
 function bundleTarget() {
   const args = ['scripts/buildBundle.mjs'];
   const manifests = ['package.json', 'package-lock.json', 'tsconfig.json'];
+  const licenses = filesUnder(join('scripts', 'licenses'));
   return {
     name: 'bundle',
     args,
-    inputs: [...args, ...manifests, ...sourcesUnder(['src', 'workers'])],
+    inputs: [...args, ...manifests, ...licenses, ...sourcesUnder(['src', 'workers'])],
     outputs: () => filesUnder(join('build', 'bundle')),
     build: () => runNode(args),
   };

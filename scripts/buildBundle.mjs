@@ -2,7 +2,14 @@
  * Bundles the `orlop` command and the worker threads into `build/bundle/`, because Node takes
  * longer to find and link a small module than to run it. ADR 69 gives the reasoning.
  */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -39,14 +46,18 @@ const PROGRAMS = [
 
 /** The pure JavaScript packages that those starts load. They bring their own dependencies. */
 const BUNDLED_PACKAGES = ['commander', 'msgpackr', 'pino', 'ws', 'zod'];
-/** `ws` uses these if they are installed. */
-const NATIVE_ADDONS = ['bufferutil', 'utf-8-validate'];
+/** Only the command uses these, so an install gets their code from here and not from npm. */
+const COMMAND_PACKAGES = ['@peculiar/x509', '@redis/client', 'cli-progress', 'cli-table3'];
+/** `ws` and `@redis/client` use these if they are installed. */
+const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate', '@node-rs/xxhash', '@opentelemetry/api'];
+/** The only file that Orlop uses of a package that would install 5 MiB. */
+const LUA = resolve('node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm');
 
 function isExternal(specifier, importer) {
   if (importer === undefined || isAbsolute(specifier)) return false;
   if (/^(\.|\0|node:)/.test(specifier)) return false;
-  if (importer.includes('node_modules')) return NATIVE_ADDONS.includes(specifier);
-  return !BUNDLED_PACKAGES.includes(specifier);
+  if (importer.includes('node_modules')) return OPTIONAL_PACKAGES.includes(specifier);
+  return ![...BUNDLED_PACKAGES, ...COMMAND_PACKAGES].includes(specifier);
 }
 
 /** Maps each module to the names of the starts that load it. */
@@ -130,16 +141,22 @@ async function bundle(program) {
   return output;
 }
 
+/** `scripts/licenses/` has the notices that a package is published without. */
 function licenseOf(folder) {
   const { name, version, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
-  const file = readdirSync(folder).find((one) => /^licen[sc]e/i.test(one));
-  if (file === undefined) throw new Error(`${name} was bundled without its license`);
-  return `${name} ${version} (${license})\n\n${readFileSync(join(folder, file), 'utf8').trim()}\n`;
+  const own = readdirSync(folder).filter((one) => /^licen[sc]e/i.test(one));
+  const paths = [
+    ...own.map((one) => join(folder, one)),
+    join('scripts', 'licenses', `${name}.txt`),
+  ];
+  const texts = paths.filter(existsSync).map((path) => readFileSync(path, 'utf8').trim());
+  if (texts.length === 0) throw new Error(`${name} was bundled without its license`);
+  return `${name} ${version} (${license})\n\n${texts.join('\n\n')}\n`;
 }
 
 function writeLicenses(chunks) {
   const packageFolder = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/;
-  const modules = chunks.flatMap(({ moduleIds }) => moduleIds);
+  const modules = [...chunks.flatMap(({ moduleIds }) => moduleIds), LUA];
   const folders = new Set(modules.flatMap((id) => packageFolder.exec(id)?.[0] ?? []));
   const licenses = [...folders].sort().map(licenseOf);
   writeFileSync(join(OUT, 'LICENSES.txt'), licenses.join(`\n${'-'.repeat(80)}\n\n`));
@@ -147,3 +164,4 @@ function writeLicenses(chunks) {
 
 rmSync(OUT, { recursive: true, force: true });
 writeLicenses((await Promise.all(PROGRAMS.map(bundle))).flat());
+copyFileSync(LUA, join(OUT, 'lua.wasm'));

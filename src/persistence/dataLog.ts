@@ -49,7 +49,6 @@ export interface LogDiskSpace extends DiskSpace {
   readonly reservedBytes: number;
 }
 
-
 export class DataLog {
   readonly walState: WalState;
   readonly #deps: DataLogDeps;
