@@ -60,33 +60,57 @@ function isExternal(specifier, importer) {
   return ![...BUNDLED_PACKAGES, ...COMMAND_PACKAGES].includes(specifier);
 }
 
-/** Maps each module to the names of the starts that load it. */
+/** The static imports of `roots` and the roots themselves, each after all that it imports. */
+function closureOf(roots, graph) {
+  const seen = new Set();
+  const visit = (id) => {
+    if (seen.has(id)) return [];
+    seen.add(id);
+    return [...(graph.getModuleInfo(id)?.importedIds ?? []).flatMap(visit), id];
+  };
+  return roots.flatMap(visit);
+}
+
+/** Maps each module, after its imports, to the joined names of the starts that load it. */
 function startsByModule({ entry, starts }, graph) {
-  const importsOf = (id) => graph.getModuleInfo(id)?.importedIds ?? [];
-  const names = new Map();
-  for (const [name, paths] of Object.entries({ base: [], ...starts })) {
-    const missing = paths.find((path) => graph.getModuleInfo(resolve(path)) === null);
+  // Without the entry: it awaits dynamic imports, so one that imported its file would deadlock.
+  const base = closureOf(graph.getModuleInfo(resolve(entry)).importedIds, graph);
+  const names = new Map(base.map((id) => [id, 'base']));
+  for (const [name, paths] of Object.entries(starts)) {
+    const roots = paths.map((path) => resolve(path));
+    const missing = roots.find((id) => graph.getModuleInfo(id) === null);
     if (missing !== undefined) throw new Error(`${entry} does not import ${missing}`);
-    // Without the entry: it awaits dynamic imports, so one that imported its file would deadlock.
-    const reached = new Set([...importsOf(resolve(entry)), ...paths.map((path) => resolve(path))]);
-    for (const id of reached) {
-      names.set(id, [...(names.get(id) ?? []), name]);
-      for (const imported of importsOf(id)) reached.add(imported);
-    }
+    for (const id of closureOf(roots, graph).filter((one) => names.get(one) !== 'base'))
+      names.set(id, names.has(id) ? `${names.get(id)}-${name}` : name);
   }
   return names;
 }
 
+/** In source bytes. After a larger file, malloc keeps megabytes that V8 needed to parse it. */
+const FILE_BYTES = 500_000;
+
 /**
- * Modules that the same starts load share a file, so a start reads few files and no module that it
- * does not import. Rolldown places all other modules.
+ * Modules that the same starts load share a few files, so a start reads no module that it does not
+ * import. A file imports only earlier ones: Rolldown's own `maxSize` would create cycles.
  */
+function filesByModule(program, graph) {
+  const files = new Map();
+  const bytes = new Map();
+  for (const [id, starts] of startsByModule(program, graph)) {
+    const before = bytes.get(starts) ?? 0;
+    files.set(id, `${starts}.${Math.floor(before / FILE_BYTES)}`);
+    // A package may have import cycles, so it must stay in one file.
+    if (id.endsWith('.ts')) bytes.set(starts, before + graph.getModuleInfo(id).code.length);
+  }
+  return files;
+}
+
+/** Rolldown places the modules that no start loads. */
 function splitByStart(program) {
-  let names;
+  let files;
   const name = (id, graph) => {
-    names ??= startsByModule(program, graph);
-    const starts = names.get(id);
-    return starts?.includes('base') ? 'base' : starts?.join('-');
+    files ??= filesByModule(program, graph);
+    return files.get(id);
   };
   return { groups: [{ debugName: 'starts', name, includeDependenciesRecursively: false }] };
 }
