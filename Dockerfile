@@ -15,7 +15,7 @@ ARG TARGETARCH
 RUN --mount=type=cache,target=/root/.npm \
     cpu=$(echo "$TARGETARCH" | sed s/amd64/x64/) \
     && tarball=$(node scripts/packServer.mjs --cpu "$cpu" --node "$(node --version)") \
-    && mkdir -p /out/opt/orlop /out/bin /out/data \
+    && mkdir -p /out/opt/orlop /out/bin /out/data /out/cache \
     && tar -xzf "$tarball" -C /out/opt/orlop --strip-components=1 --no-same-owner \
     && install -m 755 deploy/image/healthcheck.mjs /out/opt/orlop/ \
     && chmod -R a+rX /out \
@@ -26,6 +26,7 @@ FROM $BASE_IMAGE
 COPY --from=build /out/opt/orlop /opt/orlop
 COPY --from=build /out/bin /usr/local/bin
 COPY --from=build --chown=10001:10001 /out/data /var/lib/orlop
+COPY --from=build --chown=10001:10001 /out/cache /var/cache/orlop
 
 # The release workflow adds the version, revision and source.
 LABEL org.opencontainers.image.title="Orlop" \
@@ -34,6 +35,8 @@ LABEL org.opencontainers.image.title="Orlop" \
 
 # On this address a node refuses to start without credentials, and without TLS or allow-plaintext.
 ENV NODE_ENV=production ORLOP_HOST=0.0.0.0
+# Shortens restarts and commands in the container. Node does without it if it is read-only.
+ENV NODE_COMPILE_CACHE=/var/cache/orlop
 # Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 10001:10001
 WORKDIR /var/lib/orlop

@@ -6,11 +6,13 @@ const TICKS_PER_SECOND = 100;
 /** Indexes after the process name; `utime` and `stime` are fields 14 and 15 in proc(5). */
 const UTIME_FIELD = 11;
 const STIME_FIELD = 12;
+/** `cutime` and `cstime` follow them. */
+const CHILDREN_OFFSET = 2;
 
 /** Parses `/proc/PID/stat`: user plus system seconds over all threads. */
-export function cpuSecondsIn(stat: string): number {
+export function cpuSecondsIn(stat: string, offset = 0): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const ticks = Number(fields[UTIME_FIELD]) + Number(fields[STIME_FIELD]);
+  const ticks = Number(fields[UTIME_FIELD + offset]) + Number(fields[STIME_FIELD + offset]);
   if (!Number.isFinite(ticks)) throw new Error(`malformed /proc/PID/stat: ${stat}`);
   return ticks / TICKS_PER_SECOND;
 }
@@ -18,6 +20,11 @@ export function cpuSecondsIn(stat: string): number {
 /** CPU seconds used by process `pid`. Throws if it does not exist. */
 export function cpuSecondsOf(pid: number): number {
   return cpuSecondsIn(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+}
+
+/** CPU seconds used by the children of this process that have exited. */
+export function cpuSecondsOfChildren(): number {
+  return cpuSecondsIn(readFileSync('/proc/self/stat', 'utf8'), CHILDREN_OFFSET);
 }
 
 /** The totals of one thread. */

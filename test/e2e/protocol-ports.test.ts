@@ -11,6 +11,7 @@ import type { Target } from './conformance/adapter.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
+import { recordLoadedCode } from './support/loadedCode.js';
 import { withPackages } from './support/packages.js';
 import { SecretFolder, untilLogged } from './support/security.js';
 import {
@@ -40,19 +41,6 @@ function readAll(server: TestServer, tls?: Target['tls']): Promise<string[]> {
   return Promise.all(reads.map((read) => read.catch(() => 'closed')));
 }
 
-/** The environment of a process in which the RPC modules fail to load, on every thread. */
-function withoutRpcModules(): Record<string, string> {
-  const moduleUrl = (code: string): string => `data:text/javascript;base64,${btoa(code)}`;
-  const hooks = `export function load(url, context, next) {
-    const path = url.split(/\\/(?=dist|node_modules)/).pop();
-    if (/\\/(server\\/ports|portListeners.js|@?grpc[^/]*|thrift)(\\/|$)/.test(path))
-      throw new Error('loaded an RPC module');
-    return next(url, context);
-  }`;
-  const setup = `import { register } from 'node:module'; register('${moduleUrl(hooks)}');`;
-  return { NODE_OPTIONS: `--no-deprecation --import=${moduleUrl(setup)}` };
-}
-
 async function runWebSocketExample({ url }: TestServer): Promise<string> {
   const cwd = packageFile('examples', 'websocket');
   // Node 20 cannot run TypeScript.
@@ -63,9 +51,13 @@ async function runWebSocketExample({ url }: TestServer): Promise<string> {
 }
 
 it('without these ports, a node serves the WebSocket example and loads no RPC module', async () => {
-  const server = await start({ environment: withoutRpcModules() });
+  const { environment, modules } = recordLoadedCode();
+  const server = await start({ environment });
   expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
   expect(await runWebSocketExample(server)).toBe('hello\n[ 1, 2 ]\n');
+  const rpc = /\/(server\/ports|portListeners.ts|@?grpc[^/]*|thrift)(\/|$)/;
+  expect(modules()).toContain('src/node/node.ts');
+  expect(modules().filter((path) => rpc.test(path))).toEqual([]);
 });
 
 it('the ports follow a replaced thread and a renewed certificate, and drain', async () => {

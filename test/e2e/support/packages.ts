@@ -1,6 +1,6 @@
 /** Changes which optional packages a node process finds, without touching node_modules. */
 
-const moduleUrl = (code: string): string =>
+export const moduleUrl = (code: string): string =>
   `data:text/javascript;base64,${Buffer.from(code).toString('base64')}`;
 
 /**

@@ -39,8 +39,8 @@ const BANS: readonly Ban[] = [
   },
   {
     pattern: /^process\.exit$/,
-    allowedIn: /^src\/main\.ts$/,
-    instead: 'return or throw; only main.ts exits the process',
+    allowedIn: /^src\/command\.ts$/,
+    instead: 'return or throw; only command.ts exits the process',
   },
   {
     pattern: /(^|\.)exchange\.collect$/,
