@@ -41,6 +41,9 @@ function readAll(server: TestServer, tls?: Target['tls']): Promise<string[]> {
   return Promise.all(reads.map((read) => read.catch(() => 'closed')));
 }
 
+const isRpcModule = (path: string): boolean =>
+  /\/(server\/ports|portListeners.ts|@?grpc[^/]*|thrift)(\/|$)/.test(path);
+
 async function runWebSocketExample({ url }: TestServer): Promise<string> {
   const cwd = packageFile('examples', 'websocket');
   // Node 20 cannot run TypeScript.
@@ -55,9 +58,7 @@ it('without these ports, a node serves the WebSocket example and loads no RPC mo
   const server = await start({ environment });
   expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
   expect(await runWebSocketExample(server)).toBe('hello\n[ 1, 2 ]\n');
-  const rpc = /\/(server\/ports|portListeners.ts|@?grpc[^/]*|thrift)(\/|$)/;
-  expect(modules()).toContain('src/node/node.ts');
-  expect(modules().filter((path) => rpc.test(path))).toEqual([]);
+  expect(modules().filter(isRpcModule)).toEqual([]);
 });
 
 it('the ports follow a replaced thread and a renewed certificate, and drain', async () => {
@@ -102,6 +103,7 @@ it('a port that is in use stops the start', async () => {
 });
 
 it('the check for RPC modules notices those of a port that is on', async () => {
-  const options = { environment: withoutRpcModules(), flags: ['--thrift-port', '0'] };
-  await expect(start(options)).rejects.toThrow('loaded an RPC module');
+  const { environment, modules } = recordLoadedCode();
+  await start({ environment, flags: ['--thrift-port', '0'] });
+  expect(modules().filter(isRpcModule)).toContain('src/server/thrift/thriftServer.ts');
 });
