@@ -389,7 +389,11 @@ describe('CORS', () => {
           'access-control-allow-headers': expect.stringContaining('authorization'),
         },
       ]);
-      for (const line of ['GET /v1/keys/each', 'GET /v1/keys/absent', 'POST /cache/backup?keys']) {
+      for (const line of [
+        'GET /v1/keys/each',
+        'GET /v1/keys/absent',
+        'POST /cache/backup?scope=node',
+      ]) {
         expect(corsOf(await api(line, undefined, { to, headers: { origin: ORIGIN } }))).toEqual({
           'access-control-allow-origin': ORIGIN,
           'access-control-expose-headers': expect.stringContaining('etag'),
@@ -462,6 +466,7 @@ it('every route responds as the document says', async () => {
   for (const space of ['keys', 'strong/keys']) await api(`DELETE /v1/${space}/${space}`);
   await succeed('POST /cache/restore', (await succeed('POST /cache/backup?plain=true')).body);
   await succeed('POST /cache/partitioning', { split: 'm' });
+  await succeed('POST /cache/cluster/raise-version', {});
   await succeed('POST /cache/cluster/rebalance', {});
   await succeed('POST /cache/cluster/rebalance', { rate: 1024 * 1024 });
   await succeed('POST /v1/settings', { settings: { 'slowlog-threshold': '1s' } });

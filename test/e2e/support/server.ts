@@ -144,6 +144,8 @@ async function until<T>(
 }
 
 export interface ServerOptions {
+  /** The entry point of another build (`earlierBuild.ts`). */
+  readonly main?: string | undefined;
   /** Flags for `serve`. They override the defaults: a free port, 64mb, `THREADS`, JSON logs. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
