@@ -142,6 +142,24 @@ const requireBuiltins = {
   },
 };
 
+const LAZY = '\0lazy:';
+
+/** `commander` and `ws` require these at once, and most starts never use them. */
+const deferBuiltins = {
+  name: 'defer-builtins',
+  resolveId: {
+    filter: { id: /^(node:)?(child_process|https|zlib)$/ },
+    handler: (id, importer) => (/node_modules.(commander|ws)\b/.test(importer) ? LAZY + id : null),
+  },
+  load: {
+    filter: { id: new RegExp(`^${LAZY}`) },
+    handler(id) {
+      const get = `(_, name) => require('${id.slice(LAZY.length)}')[name]`;
+      return `module.exports = new Proxy({}, { get: ${get} });`;
+    },
+  },
+};
+
 async function bundle(program) {
   const { output } = await build({
     input: { [program.name]: program.entry },
@@ -149,7 +167,7 @@ async function bundle(program) {
     external: isExternal,
     // The entry point without the native addon, which takes longer to load than it saves.
     resolve: { alias: { msgpackr: resolve('node_modules/msgpackr/index.js') } },
-    plugins: [requireBuiltins],
+    plugins: [deferBuiltins, requireBuiltins],
     preserveEntrySignatures: 'allow-extension',
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
     output: {

@@ -32,10 +32,15 @@ describe('a default node', () => {
   });
 
   it('loads no feature that is off', () => {
-    const off =
-      /^src\/(client\/client|cluster\/remote\/remoteClusters|persistence\/dataLog|redis\/scripting\/scriptEngine|server\/(grpc|thrift|resp|http\/openApi))\b/;
+    const off = [
+      'client/client',
+      'cluster/remote/remoteClusters',
+      'persistence/dataLog',
+      'redis/scripting/scriptEngine',
+      'server/(grpc|thrift|resp|http/openApi)/',
+    ];
     expect(node.modules()).toContain('src/node/node.ts');
-    expect(matching(node.modules(), off)).toEqual([]);
+    expect(matching(node.modules(), new RegExp(`^src/(${off.join('|')})`))).toEqual([]);
   });
 });
 
