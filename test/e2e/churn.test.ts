@@ -1,6 +1,6 @@
 /**
  * Memory use of a node: initial RSS, and peak RSS under churn with mixed value sizes.
- * The churn runs for one minute by default and for ten with `npm run test:soak`.
+ * The churn runs for one minute by default and for ten with `npm run test:churn`.
  */
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';

@@ -20,7 +20,7 @@ export interface SuiteFlags {
   readonly seed?: number;
 }
 
-function parseSeed(text: string): number {
+export function parseSeed(text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
   throw new InvalidArgumentError('must be a non-negative integer');
 }

@@ -11,7 +11,7 @@ import { byTier } from '../support/tier.js';
 
 const THREADS = 4;
 const OPERATIONS = byTier({ ci: 4_000_000, nightly: 24_000_000 });
-/** `npm run test:soak` raises the number of rounds. Each round uses a fresh arena. */
+/** `npm run test:churn` raises the number of rounds. Each round uses a fresh arena. */
 const ROUNDS = Math.ceil(Number(process.env.SOAK_OPERATIONS ?? 0) / OPERATIONS) || 1;
 /**
  * The arena must be reclaimed completely at least once in this many operations, or the test does

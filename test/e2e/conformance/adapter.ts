@@ -17,6 +17,10 @@ export interface Target {
     | { readonly token: string }
     | { readonly user: string; readonly password: string }
     | undefined;
+  /** The database of `call` and `batch`. Default: 0. */
+  readonly database?: number;
+  /** Whether HTTP reuses its connections. */
+  readonly keepAlive?: boolean;
 }
 
 /** As `Operation` of the server. Fields that a kind does not have are absent. */

@@ -77,14 +77,16 @@ export const grpcAdapter: ProtocolAdapter = {
       authorizationOf(target),
       target.tls,
     );
+    const { database } = target;
     return {
       call(call, consistency) {
-        const request = { ...requestOf(call), consistency: levelOf(consistency) };
+        const request = { ...requestOf(call), consistency: levelOf(consistency), database };
         return client.call(`Cache/${METHODS[call.kind]}`, request).then(outcomeOf, failureOf);
       },
       batch(calls, consistency) {
         const keys = calls.map(({ key }) => Buffer.from(key));
-        const request = { keys, requests: calls.map(requestOf), consistency: levelOf(consistency) };
+        const requests = calls.map(requestOf);
+        const request = { keys, requests, consistency: levelOf(consistency), database };
         return client.call(`Cache/Batch${METHODS[calls[0]?.kind ?? 'get']}`, request).then(
           ({ responses }) => responses.map(outcomeOf),
           (error) => calls.map(() => failureOf(error)),

@@ -11,7 +11,7 @@ import { RespClient, type RespCommand, type RespFrame } from '../../support/resp
 import type { Call, Outcome, ProtocolAdapter, ProtocolClient, Target } from './adapter.js';
 
 /** Throws for an error reply that stands for no status. */
-function statusOf({ type, text }: RespFrame): StatusName {
+export function statusOf({ type, text }: RespFrame): StatusName {
   if (type !== '-') return 'OK';
   if (/^(NOAUTH|WRONGPASS)/.test(`${text}`)) return 'UNAUTHENTICATED';
   if (text?.startsWith('NOPERM')) return 'FORBIDDEN';
@@ -94,7 +94,8 @@ class RedisClient implements ProtocolClient {
   }
 }
 
-async function connect({ host, port, tls, credentials }: Target): Promise<ProtocolClient> {
+export async function connectResp(target: Target): Promise<RespClient> {
+  const { host, port, tls, credentials, database = 0 } = target;
   const socket = tls ? connectTls({ host, port, ...tls }) : connectTcp({ host, port });
   await once(socket, tls ? 'secureConnect' : 'connect');
   const client = new RespClient(socket);
@@ -103,7 +104,13 @@ async function connect({ host, port, tls, credentials }: Target): Promise<Protoc
       'token' in credentials ? [credentials.token] : [credentials.user, credentials.password];
     await client.call('AUTH', ...login);
   }
-  return new RedisClient(client);
+  const selected = database === 0 ? 'OK' : await client.call('SELECT', database);
+  if (selected instanceof Error) throw selected;
+  return client;
 }
 
-export const respAdapter: ProtocolAdapter = { name: 'RESP', port: 'resp', connect };
+export const respAdapter: ProtocolAdapter = {
+  name: 'RESP',
+  port: 'resp',
+  connect: async (target) => new RedisClient(await connectResp(target)),
+};

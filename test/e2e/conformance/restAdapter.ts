@@ -99,12 +99,14 @@ class RestClient implements ProtocolClient {
 
   constructor(target: Target) {
     this.#target = target;
-    // The node closes idle connections, which would race with their reuse.
-    this.#agent = target.tls ? new HttpsAgent(target.tls) : new HttpAgent();
+    // A node that closes an idle connection would race with its reuse.
+    const { tls, keepAlive = false } = target;
+    this.#agent = tls ? new HttpsAgent({ ...tls, keepAlive }) : new HttpAgent({ keepAlive });
   }
 
-  async #send(method: string, path: string, given: object, sent?: Uint8Array): Promise<Response> {
-    const { host, port, tls, credentials: login } = this.#target;
+  async #send(method: string, url: string, given: object, sent?: Uint8Array): Promise<Response> {
+    const { host, port, tls, credentials: login, database } = this.#target;
+    const path = database ? `${url}${url.includes('?') ? '&' : '?'}database=${database}` : url;
     const bearer = login && 'token' in login && { authorization: `Bearer ${login.token}` };
     const basic = login && 'user' in login && { auth: `${login.user}:${login.password}` };
     const headers = { ...given, ...bearer };

@@ -63,25 +63,26 @@ function outcomeOf(result: GetResult | WriteResult): Outcome {
 
 const WRITES = { set: 'put', delete: 'remove', touch: 'touch', increment: 'increment' } as const;
 type Write = (typeof WRITES)[keyof typeof WRITES];
+type Scope = [level: number, database: number];
 /** The generated methods are overloaded, so a union of them cannot be called. */
-type Writes = Record<Write, (request: PutRequest, level: number) => Promise<WriteResult>> &
-  Record<`${Write}_batch`, (requests: PutRequest[], level: number) => Promise<WriteResult[]>>;
+type Writes = Record<Write, (request: PutRequest, ...scope: Scope) => Promise<WriteResult>> &
+  Record<`${Write}_batch`, (requests: PutRequest[], ...scope: Scope) => Promise<WriteResult[]>>;
 
-function send(cache: CacheClient, call: Call, level: number): Promise<GetResult | WriteResult> {
-  if (call.kind === 'get') return cache.get(Buffer.from(call.key), level);
-  return (cache as Writes)[WRITES[call.kind]](requestOf(call), level);
+function send(cache: CacheClient, call: Call, scope: Scope): Promise<GetResult | WriteResult> {
+  if (call.kind === 'get') return cache.get(Buffer.from(call.key), ...scope);
+  return (cache as Writes)[WRITES[call.kind]](requestOf(call), ...scope);
 }
 
 function sendBatch(
   cache: CacheClient,
   calls: readonly Call[],
-  level: number,
+  scope: Scope,
 ): Promise<(GetResult | WriteResult)[]> {
   const kind = calls[0]?.kind ?? 'get';
   const requests = calls.map(requestOf);
-  if (kind !== 'get') return (cache as Writes)[`${WRITES[kind]}_batch`](requests, level);
+  if (kind !== 'get') return (cache as Writes)[`${WRITES[kind]}_batch`](requests, ...scope);
   const keys = requests.map(({ key }) => key);
-  return cache.get_batch(keys, level);
+  return cache.get_batch(keys, ...scope);
 }
 
 async function scanAll(cache: CacheClient, prefix: string, limit: number): Promise<string[]> {
@@ -96,7 +97,7 @@ async function scanAll(cache: CacheClient, prefix: string, limit: number): Promi
 }
 
 async function connect(target: Target, protocol: ProtocolName): Promise<ProtocolClient> {
-  const { host, port, tls, credentials } = target;
+  const { host, port, tls, credentials, database = 0 } = target;
   const socket = tls ? connectTls({ host, port, ...tls }) : connectTcp(port, host);
   const cache = clientOn(socket, protocol);
   const closed = once(socket, 'close').then(() => {
@@ -116,10 +117,14 @@ async function connect(target: Target, protocol: ProtocolName): Promise<Protocol
   }
   return {
     call: (call, level) =>
-      attempt(send(cache, call, encodeLevel(level)).then(outcomeOf), (status) => ({ status })),
+      attempt(send(cache, call, [encodeLevel(level), database]).then(outcomeOf), (status) => ({
+        status,
+      })),
     batch: (calls, level) =>
       attempt(
-        sendBatch(cache, calls, encodeLevel(level)).then((results) => results.map(outcomeOf)),
+        sendBatch(cache, calls, [encodeLevel(level), database]).then((results) =>
+          results.map(outcomeOf),
+        ),
         (status) => calls.map(() => ({ status })),
       ),
     scan: (prefix, pageSize) =>

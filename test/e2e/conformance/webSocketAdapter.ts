@@ -101,7 +101,11 @@ class WebSocketClient implements ProtocolClient {
 
   async batch(calls: readonly Call[], consistency?: Consistency): Promise<Outcome[]> {
     if (this.#login !== 'OK') return calls.map(() => ({ status: this.#login }));
-    const requests = calls.map((call) => requestOf(call, this.#nextId++, consistency));
+    const { database = 0 } = this.#target;
+    const requests = calls.map((call) => ({
+      ...requestOf(call, this.#nextId++, consistency),
+      database,
+    }));
     return (await this.#send(requests)).map(outcomeOf);
   }
 

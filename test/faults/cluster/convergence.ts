@@ -22,6 +22,8 @@ export interface ConvergenceCheck {
   readonly owners?: readonly number[];
   /** Start of the convergence timeout, from `performance.now`. Default: now. */
   readonly sinceMs?: number;
+  /** Overrides the timeout for convergence. */
+  readonly timeoutMs?: number;
   /** When a node was killed together with its unreplicated writes, from `performance.now`. */
   readonly lostNodeMs?: number;
 }
@@ -40,7 +42,8 @@ async function forEachConcurrently<T>(
 /** Waits until all replicas agree on every key, then checks the values against the history. */
 export async function checkConvergence(check: ConvergenceCheck): Promise<void> {
   const { nodes, histories, results, idleMachine } = check;
-  const limitMs = idleMachine ? CONVERGENCE_TIMEOUT_MS : BUSY_CONVERGENCE_TIMEOUT_MS;
+  const limitMs =
+    check.timeoutMs ?? (idleMachine ? CONVERGENCE_TIMEOUT_MS : BUSY_CONVERGENCE_TIMEOUT_MS);
   const { owners = nodes.running, sinceMs = performance.now() } = check;
   const all = histories.acknowledged;
   let differing: readonly History[] = all;

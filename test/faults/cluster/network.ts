@@ -18,6 +18,14 @@ let networks = 0;
 /** The nodes on one side of a partition. */
 export type Side = readonly number[];
 
+/** Stands for the test process in place of a node, as a sender. */
+export const TEST_PROCESS = -1;
+
+/** The same in every network of this process. */
+export function addressOf(n: number): string {
+  return `10.${64 + ((process.pid >> 8) & 63)}.${process.pid & 255}.${n + 2}`;
+}
+
 function ip(...args: string[]): string {
   return execFileSync('ip', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
 }
@@ -60,7 +68,6 @@ function removeLeaked(): void {
 export class Network {
   readonly #serial = networks++;
   readonly #bridge = `ob${process.pid}x${this.#serial}`;
-  readonly #subnet: string;
   readonly #count: number;
   #isPartitioned = false;
   #open = true;
@@ -69,12 +76,11 @@ export class Network {
   /** Creates a network for nodes 0 to `count - 1`. */
   constructor(count: number) {
     this.#count = count;
-    this.#subnet = `10.${64 + ((process.pid >> 8) & 63)}.${process.pid & 255}`;
     removeLeaked();
     process.once('exit', this.#atExit);
     try {
       ip('link', 'add', this.#bridge, 'type', 'bridge');
-      ip('addr', 'add', `${this.#subnet}.1/24`, 'dev', this.#bridge);
+      ip('addr', 'add', `${addressOf(TEST_PROCESS)}/24`, 'dev', this.#bridge);
       ip('link', 'set', this.#bridge, 'up');
       for (let n = 0; n < count; n++) this.#addNode(n);
     } catch (error) {
@@ -88,7 +94,7 @@ export class Network {
     ip('netns', 'add', namespace);
     ip('link', 'add', veth, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace);
     ip('link', 'set', veth, 'master', this.#bridge, 'up');
-    ip('-n', namespace, 'addr', 'add', `${this.addressOf(n)}/24`, 'dev', 'eth0');
+    ip('-n', namespace, 'addr', 'add', `${addressOf(n)}/24`, 'dev', 'eth0');
     for (const device of ['eth0', 'lo']) ip('-n', namespace, 'link', 'set', device, 'up');
   }
 
@@ -98,10 +104,6 @@ export class Network {
 
   #veth(n: number): string {
     return `on${process.pid}x${this.#serial}n${n}`;
-  }
-
-  addressOf(n: number): string {
-    return `${this.#subnet}.${n + 2}`;
   }
 
   /** The command prefix that runs a program in the node's namespace. */
@@ -118,7 +120,7 @@ export class Network {
   block(senders: Side, receivers: Side): void {
     this.#isPartitioned = true;
     for (const n of receivers) {
-      const drops = senders.map((m) => `ip saddr ${this.addressOf(m)} counter drop`);
+      const drops = senders.map((m) => `ip saddr ${addressOf(m)} counter drop`);
       const chain = `chain in { type filter hook input priority 0; ${drops.join('; ')}; };`;
       ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chain} }`);
     }

@@ -1,7 +1,10 @@
 /** A test cluster: one process per node, each with its own IP address. */
 import { mkdtempSync, rmSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { Agent, request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { systemClock } from '../../../src/base/clock.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -10,9 +13,9 @@ import { type Client, type ClientOptions, connect } from '../../../src/client/in
 import { nodeSockets } from '../../../src/client/nodeSocket.js';
 import { nodeTimers } from '../../../src/client/nodeTimers.js';
 import type { SocketFactory } from '../../../src/client/socket.js';
-import { startServer, type TestServer } from '../../e2e/support/server.js';
+import { type ServerOptions, startServer, type TestServer } from '../../e2e/support/server.js';
 import { ABSENT, type ReadResult } from './history.js';
-import { Network } from './network.js';
+import { addressOf, Network } from './network.js';
 
 const PORT = 7700;
 const GOSSIP_PORT = 7701;
@@ -38,8 +41,12 @@ export interface NodesOptions {
   readonly flags?: readonly string[];
   /** Gives each node a data directory, which is reused on restart. */
   readonly persistent?: boolean;
-  /** Reserves an address for one extra node. */
-  readonly spare?: boolean;
+  /** Reserves addresses for this many extra nodes. */
+  readonly spares?: number;
+  /** How to connect if `flags` turn TLS on. */
+  readonly tls?: { readonly ca: string };
+  /** Called at each start of a node. Its flags come last. */
+  readonly server?: (n: number) => ServerOptions;
   /** Extra environment variables per node. */
   readonly environment?: (n: number) => Readonly<Record<string, string>>;
 }
@@ -71,6 +78,31 @@ function connectOnlyTo(url: string, options: ClientOptions): Client {
   return createClient(runtime, url, options);
 }
 
+interface RequestOptions {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
+  readonly signal?: AbortSignal;
+}
+
+/** Stands in for `fetch`, which takes no certificate authority. */
+async function fetchWith(agent: Agent, url: string, { body, ...options }: RequestOptions) {
+  const reply = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(url, { ...options, agent }, resolve)
+      .on('error', reject)
+      .end(body);
+  });
+  const bytes = new Uint8Array(await buffer(reply));
+  const headers = Object.entries(reply.headers).map(([name, value]): [string, string] => [
+    name,
+    `${value}`,
+  ]);
+  return new Response(bytes.length === 0 ? null : bytes, {
+    status: reply.statusCode ?? 0,
+    headers,
+  });
+}
+
 export class Nodes {
   readonly network: Network;
   readonly #options: NodesOptions;
@@ -78,11 +110,13 @@ export class Nodes {
   readonly #servers = new Map<number, TestServer>();
   readonly #clients: Client[] = [];
   readonly #seeds: readonly number[];
+  readonly #agent: Agent | undefined;
 
   private constructor(count: number, options: NodesOptions) {
     this.#options = options;
+    this.#agent = options.tls && new Agent({ ...options.tls, keepAlive: true, maxFreeSockets: 4 });
     this.#seeds = Array.from({ length: count }, (_, n) => n);
-    this.network = new Network(options.spare === true ? count + 1 : count);
+    this.network = new Network(count + (options.spares ?? 0));
   }
 
   /** Runs `work` on a new cluster of `count` nodes, then tears the cluster down. */
@@ -105,21 +139,25 @@ export class Nodes {
     await Promise.all(this.#clients.map((client) => client.close({ drainMs: 100 })));
     for (const server of this.#servers.values()) server.process.kill('SIGCONT');
     await Promise.all([...this.#servers.keys()].map((n) => this.stop(n, 'SIGKILL')));
+    this.#agent?.destroy();
     this.network.close();
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
   /** Starts or restarts a node. Resolves when it is listening. */
   async launch(n: number): Promise<void> {
-    const host = this.network.addressOf(n);
-    const join = this.#seeds.map((m) => `${this.network.addressOf(m)}:${GOSSIP_PORT}`).join(',');
-    const { flags = [], persistent = false, environment } = this.#options;
-    const folder = `${this.#folder}/${n}`;
+    const host = addressOf(n);
+    const join = this.#seeds.map((m) => `${addressOf(m)}:${GOSSIP_PORT}`).join(',');
+    const { flags = [], persistent = false, environment, tls } = this.#options;
+    const folder = this.dataDirOf(n);
+    const own = this.#options.server?.(n);
     const server = await startServer({
+      ...own,
       flags: [
         ...['--host', host, '--port', String(PORT), '--name', nameOf(n), '--join', join],
-        '--allow-plaintext',
+        ...(tls ? [] : ['--allow-plaintext']),
         ...['--memory', '32mb', ...(persistent ? ['--data-dir', folder] : []), ...flags],
+        ...(own?.flags ?? []),
       ],
       environment: {
         ORLOP_AUTH_TOKEN: TOKEN,
@@ -129,8 +167,13 @@ export class Nodes {
       skipReadiness: true,
       wrapper: this.network.enter(n),
       host,
+      tls,
     });
     this.#servers.set(n, server);
+  }
+
+  dataDirOf(n: number): string {
+    return `${this.#folder}/${n}`;
   }
 
   /** Throws if the node is not running. */
@@ -162,7 +205,8 @@ export class Nodes {
   /** Connects a client to all running nodes, or `only` to one. It is closed with the cluster. */
   async client(options: ClientOptions, only?: number): Promise<Client> {
     const urls = this.running.map((n) => this.at(n).url);
-    const all = { token: TOKEN, ...options };
+    const { tls } = this.#options;
+    const all = { token: TOKEN, ...(tls && { tls }), ...options };
     const client = only === undefined ? connect(urls, all) : connectOnlyTo(this.at(only).url, all);
     this.#clients.push(client);
     await client.ping({ timeoutMs: WAIT_TIMEOUT_MS });
@@ -170,11 +214,11 @@ export class Nodes {
   }
 
   /** Sends an authenticated HTTP request to a node. */
-  async request(n: number, path: string, init: RequestInit = {}): Promise<Response> {
+  async request(n: number, path: string, init: RequestOptions = {}): Promise<Response> {
     const headers = { authorization: `Bearer ${TOKEN}`, ...init.headers };
     const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-    const response = await fetch(`${this.at(n).httpUrl}${path}`, { signal, ...init, headers });
-    return response;
+    const [url, options] = [`${this.at(n).httpUrl}${path}`, { signal, ...init, headers }];
+    return this.#agent ? fetchWith(this.#agent, url, options) : fetch(url, options);
   }
 
   /** A node's view of the cluster. */
@@ -248,7 +292,8 @@ export class Nodes {
 
   /** Reads the node's own copy of a key that it owns. Throws if it does not respond. */
   async readLocal(n: number, key: string): Promise<ReadResult> {
-    const response = await this.request(n, `/v1/keys/${encodeURIComponent(key)}`);
+    const headers = { 'orlop-level': 'one' };
+    const response = await this.request(n, `/v1/keys/${encodeURIComponent(key)}`, { headers });
     const text = await response.text();
     if (response.status === 404) return ABSENT;
     if (response.status !== 200)

@@ -80,13 +80,13 @@ export const SCENARIOS: readonly Scenario[] = [
     run: skewed,
     problem: () => networkProblem() ?? skewProblem(),
   },
-  { name: 'join', small: 8, large: 30, problem, run: onCluster({ spare: true }, joinOne) },
+  { name: 'join', small: 8, large: 30, problem, run: onCluster({ spares: 1 }, joinOne) },
   {
     name: 'join-leave',
     small: 12,
     large: 60,
     problem,
-    run: onCluster({ spare: true, flags: TWO_REPLICAS }, joinAndLeave),
+    run: onCluster({ spares: 1, flags: TWO_REPLICAS }, joinAndLeave),
   },
   { name: 'rolling', small: 12, large: 60, problem, run: onCluster(withDataDir(), rollingRestart) },
   {
@@ -106,7 +106,7 @@ export const SCENARIOS: readonly Scenario[] = [
     small: 1,
     large: 1,
     problem,
-    run: onCluster({ spare: true }, replaceNode),
+    run: onCluster({ spares: 1 }, replaceNode),
   },
 ];
 

@@ -44,18 +44,20 @@ export function mayBeApplied(error: unknown, results: Results): boolean {
 export class Callers {
   readonly #results: Results;
   readonly #loops: Promise<void>[] = [];
+  readonly #tickMs: number;
   #isStopped = false;
 
-  constructor(results: Results) {
+  constructor(results: Results, tickMs = TICK_MS) {
     this.#results = results;
+    this.#tickMs = tickMs;
   }
 
   /** `step` gets the number of the tick, which is the same for all loops. */
   add(step: (tick: number) => Promise<unknown>): void {
     const loop = async (): Promise<void> => {
       while (!this.#isStopped) {
-        const tick = Math.floor(performance.now() / TICK_MS) + 1;
-        await wait(tick * TICK_MS - performance.now());
+        const tick = Math.floor(performance.now() / this.#tickMs) + 1;
+        await wait(tick * this.#tickMs - performance.now());
         await step(tick);
       }
     };

@@ -7,7 +7,12 @@ import { until } from '../nodes.js';
 
 export class Progress {
   readonly #counts = new Map<string, number>();
+  readonly #timeoutMs: number | undefined;
   #sinceMs = 0;
+
+  constructor(timeoutMs?: number) {
+    this.#timeoutMs = timeoutMs;
+  }
 
   /** Counts one success for each of `names`. `startMs` is from `performance.now()`. */
   record(startMs: number, ...names: string[]): void {
@@ -20,7 +25,8 @@ export class Progress {
     this.#sinceMs = performance.now();
     this.#counts.clear();
     const missing = (): string[] => names.filter((name) => (this.#counts.get(name) ?? 0) < count);
-    await until(`there is progress ${phase}`, () => missing().length === 0).catch((error) => {
+    const isDone = (): boolean => missing().length === 0;
+    await until(`there is progress ${phase}`, isDone, this.#timeoutMs).catch((error) => {
       throw new Error(`${messageOf(error)}: too little for ${missing().join(', ')}`);
     });
   }

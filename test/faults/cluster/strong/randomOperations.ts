@@ -13,9 +13,17 @@ import type { ScenarioContext } from '../faultUnderLoad.js';
 import { type Callers, mayBeApplied, type NamedClient, TAGS } from './callers.js';
 import type { Progress } from './progress.js';
 
-const COUNTER = 'counter';
+export const COUNTER = 'counter';
 
-function resultOf(ok: boolean, value?: unknown, version?: bigint): Result {
+/** A client of another protocol. `send` rejects with an `OrlopError`. */
+export interface StrongSender {
+  readonly name: string;
+  send(input: Input): Promise<Output>;
+}
+
+type Sender = NamedClient | StrongSender;
+
+export function resultOf(ok: boolean, value?: unknown, version?: bigint): Result {
   return {
     ok,
     ...(ok && value !== undefined && { value: String(value) }),
@@ -57,7 +65,7 @@ async function send({ strong }: Client, input: Input): Promise<Output> {
 
 export class RandomOperations {
   readonly #context: ScenarioContext;
-  readonly #clients: readonly NamedClient[];
+  readonly #clients: readonly Sender[];
   readonly #progress: Progress;
   readonly #history: Operation[] = [];
   /** The version that was last read, by key. */
@@ -65,7 +73,7 @@ export class RandomOperations {
   #nextValue = 0;
   #keySet = 0;
 
-  constructor(context: ScenarioContext, clients: readonly NamedClient[], progress: Progress) {
+  constructor(context: ScenarioContext, clients: readonly Sender[], progress: Progress) {
     this.#context = context;
     this.#clients = clients;
     this.#progress = progress;
@@ -112,7 +120,7 @@ export class RandomOperations {
     return inputs[random.below(inputs.length)] as Input;
   }
 
-  async #run({ name, client }: NamedClient, caller: number, tag: string): Promise<void> {
+  async #run(sender: Sender, caller: number, tag: string): Promise<void> {
     const { results, name: scenario } = this.#context;
     const prefix = `${scenario}/${this.#keySet}/${tag}`;
     const input = this.#randomInput(prefix);
@@ -121,7 +129,7 @@ export class RandomOperations {
     const call = { client: caller, group, start: performance.now(), input };
     results.calls++;
     try {
-      const output = await send(client, input);
+      const output = await ('send' in sender ? sender.send(input) : send(sender.client, input));
       this.#history.push({ ...call, end: performance.now(), outcome: 'ok', output });
       if ('ok' in output && input.op !== 'txn') {
         if (output.version === undefined) this.#versions.delete(input.key);
@@ -129,7 +137,7 @@ export class RandomOperations {
       }
       if (input.op === 'get' || !('ok' in output ? output.ok : output.succeeded)) return;
       results.acked++;
-      this.#progress.record(call.start, tag, name);
+      this.#progress.record(call.start, tag, sender.name);
     } catch (error) {
       const outcome = mayBeApplied(error, results) ? 'unknown' : 'failed';
       this.#history.push({ ...call, end: performance.now(), outcome });

@@ -4,8 +4,8 @@ import type { ScenarioContext } from '../faultUnderLoad.js';
 import { type Callers, mayBeApplied, type NamedClient, TAGS } from './callers.js';
 import type { Progress } from './progress.js';
 
-const ACCOUNTS = 4;
-const OPENING_BALANCE = 1000;
+export const ACCOUNTS = 4;
+export const OPENING_BALANCE = 1000;
 /** The names under which transfers count as progress. */
 export const TRANSFERS = { applied: 'transfers', conflicting: 'conflicting transfers' };
 

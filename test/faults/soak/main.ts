@@ -1,0 +1,49 @@
+/**
+ * `npm run test:soak -- [--minutes N] [--seed N] [--light] [--bail]`
+ *
+ * Exits with 1 if a guarantee is violated.
+ */
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import { positiveNumber } from '../../../bench/lib/commandLine.js';
+import { networkProblem } from '../cluster/network.js';
+import { parseSeed } from '../suite.js';
+import { Report } from './report.js';
+import { LIGHT_TICK_MS, runSoak } from './soak.js';
+
+const FULL_TICK_MS = 150;
+
+const command = new Command('test:soak')
+  .description('Runs every workload and every fault at once against a real cluster.')
+  .option(
+    '--minutes <number>',
+    'duration; every kind of fault occurs in any case',
+    positiveNumber,
+    60,
+  )
+  .option('--seed <number>', 'random seed (default: random)', parseSeed)
+  .option('--light', 'as in CI: a quarter of the load, and no earlier build', false)
+  .option('--bail', 'stop after the first round with a violation', false)
+  .parse();
+const flags = command.opts<{ minutes: number; seed?: number; light: boolean; bail: boolean }>();
+const { minutes, seed = Math.floor(Math.random() * 2 ** 31), light, bail } = flags;
+
+const problem = networkProblem();
+if (problem !== undefined) command.error(`not supported on this machine: ${problem}`);
+
+const print = (text: string): void => void process.stdout.write(`${text}\n`);
+const report = new Report(mkdtempSync(join(tmpdir(), 'orlop-soak-')), print);
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
+// It may come from the client library, and must not cost the rest of the hour.
+process.on('uncaughtException', (error) => report.violation('exception', `${error.stack}`));
+
+print(`seed ${seed}; logs and histories are in ${report.folder}`);
+await runSoak(report, { seed, minutes, bail, tickMs: light ? LIGHT_TICK_MS : FULL_TICK_MS });
+
+for (const [name, count] of [...report.counts].sort()) print(`${`${count}`.padStart(9)}  ${name}`);
+for (const violation of report.violations) print(`VIOLATION ${violation}`);
+print(`${report.countOf('violations')} violations with seed ${seed}; see ${report.folder}`);
+// A connection attempt to an address that is gone would keep the process alive.
+process.exit(report.violations.length === 0 ? 0 : 1);

@@ -1,0 +1,68 @@
+/** Samples the resources of each node from outside, once in each round. */
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatSize } from '../../../src/base/sizes.js';
+import { type Nodes, nameOf } from '../cluster/nodes.js';
+import {
+  lifeMsOf,
+  MIN_LIFE_MS,
+  mediansOf,
+  problemsOfGrowth,
+  problemsOfUsage,
+  type Sample,
+  type Usage,
+} from './oracles/resources.js';
+import type { Report } from './report.js';
+
+function usageOf(pid: number, dataDir: string): Usage {
+  const kib = /VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+  // Compaction can remove a file at any time.
+  const sizes = readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).map(
+    (name) => statSync(join(dataDir, name), { throwIfNoEntry: false })?.size ?? 0,
+  );
+  return {
+    memoryBytes: Number(kib) * 1024,
+    descriptors: readdirSync(`/proc/${pid}/fd`).length,
+    diskBytes: sizes.reduce((sum, size) => sum + size, 0),
+  };
+}
+
+export function formatUsage({ memoryBytes, descriptors, diskBytes }: Usage): string {
+  return `${formatSize(memoryBytes)} resident, ${descriptors} descriptors, ${formatSize(diskBytes)} on disk`;
+}
+
+export class ResourceMonitor {
+  readonly #nodes: Nodes;
+  readonly #report: Report;
+  readonly #samples = new Map<string, Sample[]>();
+
+  constructor(nodes: Nodes, report: Report) {
+    this.#nodes = nodes;
+    this.#report = report;
+  }
+
+  /** Checks a node's usage against absolute limits, and returns it. */
+  sample(n: number): Usage {
+    const { pid } = this.#nodes.at(n);
+    const process = `node ${nameOf(n)} (pid ${pid})`;
+    const sample = { atMs: performance.now(), ...usageOf(pid, this.#nodes.dataDirOf(n)) };
+    this.#samples.set(process, [...(this.#samples.get(process) ?? []), sample]);
+    this.#report.save('resources.jsonl', { process, nodes: this.#nodes.running.length, ...sample });
+    for (const problem of problemsOfUsage(sample))
+      this.#report.violation('resources', `${process}: ${problem}`);
+    return sample;
+  }
+
+  /** Judges the processes that have lived long enough. */
+  checkGrowth(): void {
+    const judged = [...this.#samples].filter(([, samples]) => lifeMsOf(samples) >= MIN_LIFE_MS);
+    if (judged.length === 0) this.#report.print('no node lived long enough to judge its growth');
+    for (const [process, samples] of judged) {
+      const minutes = Math.round(lifeMsOf(samples) / 60_000);
+      this.#report.print(`${process}, medians of each third of ${minutes} minutes:`);
+      for (const usage of mediansOf(samples)) this.#report.print(`  ${formatUsage(usage)}`);
+      for (const problem of problemsOfGrowth(samples))
+        this.#report.violation('resources', `${process}: ${problem}`, samples);
+    }
+  }
+}
