@@ -4,15 +4,17 @@ import type { Socket } from 'node:net';
 import type * as Thrift from 'thrift';
 import type * as Service from '../../examples/thrift/gen-nodejs/Cache.js';
 import type * as Types from '../../examples/thrift/gen-nodejs/orlop_types.js';
+import { packageFile } from '../../src/base/packageRoot.js';
 
-const require = createRequire(import.meta.url);
+// Not relative to this file, which also runs from dist/.
+const require = createRequire(packageFile('examples', 'thrift', 'gen-nodejs', 'Cache.js'));
 
 export const thrift = require('thrift') as typeof Thrift & {
   fromBigInt(value: bigint): Thrift.Int64;
   toBigInt(value: Thrift.Int64): bigint;
 };
-export const types = require('../../examples/thrift/gen-nodejs/orlop_types.js') as typeof Types;
-const { Client } = require('../../examples/thrift/gen-nodejs/Cache.js') as typeof Service;
+export const types = require('./orlop_types.js') as typeof Types;
+const { Client } = require('./Cache.js') as typeof Service;
 
 export type CacheClient = Service.Client;
 

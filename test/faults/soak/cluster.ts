@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as wait } from 'node:timers/promises';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { messageOf } from '../../../src/base/errors.js';
 import type { StatusDocument } from '../../../src/protocol/clusterDocuments.js';
@@ -11,7 +12,7 @@ import {
   makeCertificate,
   writeCertificate,
 } from '../../e2e/support/certificates.js';
-import type { ServerOptions, TestServer } from '../../e2e/support/server.js';
+import type { TestServer } from '../../e2e/support/server.js';
 import { addressOf } from '../cluster/network.js';
 import { Nodes, nameOf, until } from '../cluster/nodes.js';
 import { unexpectedLines } from './oracles/logLines.js';
@@ -23,6 +24,8 @@ export const SLOTS = [0, 1, 2, 3, 4];
 export const LONG_LIVED = 2;
 /** The limit of every wait. It ends a run that is stuck, not one that is slow. */
 export const PATIENCE_MS = 240_000;
+/** The status is costly for the nodes. */
+const POLL_MS = 400;
 export const PORTS = { main: 7700, grpc: 7702, thrift: 7703, resp: 7704 };
 /** Database 0 has a quota too, so the oracles need not allow for eviction there. */
 export const DATABASES = { evictable: 1, small: 2 };
@@ -34,8 +37,8 @@ export const apiKeyOf = (user: string): string => `soak-key-of-${user}-012345678
 
 /** Small, so that minutes of a light load fill the memory and the tier, and compact the log. */
 const FLAGS = [
-  ...['--memory', '8mb', '--max-value', '256kb', '--item-size', '1kb'],
-  ...['--tier', 'ssd:12mb', '--data-file-size', '1mb'],
+  ...['--memory', '12mb', '--max-value', '256kb', '--item-size', '1kb'],
+  ...['--tier', 'ssd:16mb', '--data-file-size', '1mb'],
   ...['--quota', `0=2mb:noeviction,${DATABASES.small}=${SMALL_QUOTA_BYTES}b:noeviction`],
   ...['--grpc-port', `${PORTS.grpc}`, '--thrift-port', `${PORTS.thrift}`],
   // Redis clients cannot name a level.
@@ -86,10 +89,10 @@ export class SoakCluster {
     for (const n of nodes.running) this.#supervise(n);
   }
 
-  /** Runs `work` on a new cluster. `earlier` selects the build that the nodes start with. */
+  /** Runs `work` on a new cluster. The nodes start with the entry point `earlierMain`, if any. */
   static async with(
     report: Report,
-    earlier: ServerOptions,
+    earlierMain: string | undefined,
     work: (cluster: SoakCluster) => Promise<void>,
   ): Promise<void> {
     const { flags, ca } = await writeSecrets(report.folder);
@@ -100,8 +103,8 @@ export class SoakCluster {
       spares: SLOTS.length - MIN_NODES,
       tls: { ca },
       server: (n: number) => ({
-        ...(outdated.has(n) && earlier),
-        flags: ['--threads', `${n % 3}`],
+        main: outdated.has(n) ? earlierMain : undefined,
+        flags: ['--threads', n === LONG_LIVED ? '2' : '1'],
       }),
     };
     await Nodes.with(MIN_NODES, options, async (nodes) => {
@@ -212,6 +215,7 @@ export class SoakCluster {
     let reason: string | undefined;
     const holds = async (): Promise<boolean> => {
       reason = await whyNot().catch(messageOf);
+      if (reason !== undefined) await wait(POLL_MS);
       return reason === undefined;
     };
     await until(description, holds, PATIENCE_MS).catch((error) => {

@@ -8,12 +8,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { positiveNumber } from '../../../bench/lib/commandLine.js';
+import { buildEarlierCommit } from '../../e2e/support/earlierBuild.js';
 import { networkProblem } from '../cluster/network.js';
 import { parseSeed } from '../suite.js';
 import { Report } from './report.js';
 import { LIGHT_TICK_MS, runSoak } from './soak.js';
 
-const FULL_TICK_MS = 150;
+const FULL_TICK_MS = 200;
 
 const command = new Command('test:soak')
   .description('Runs every workload and every fault at once against a real cluster.')
@@ -24,7 +25,7 @@ const command = new Command('test:soak')
     60,
   )
   .option('--seed <number>', 'random seed (default: random)', parseSeed)
-  .option('--light', 'as in CI: a quarter of the load, and no earlier build', false)
+  .option('--light', 'as in CI: a fifth of the load, and no earlier build', false)
   .option('--bail', 'stop after the first round with a violation', false)
   .parse();
 const flags = command.opts<{ minutes: number; seed?: number; light: boolean; bail: boolean }>();
@@ -40,7 +41,10 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 process.on('uncaughtException', (error) => report.violation('exception', `${error.stack}`));
 
 print(`seed ${seed}; logs and histories are in ${report.folder}`);
-await runSoak(report, { seed, minutes, bail, tickMs: light ? LIGHT_TICK_MS : FULL_TICK_MS });
+const size = light
+  ? { tickMs: LIGHT_TICK_MS }
+  : { tickMs: FULL_TICK_MS, earlierMain: await buildEarlierCommit() };
+await runSoak(report, { seed, minutes, bail, ...size });
 
 for (const [name, count] of [...report.counts].sort()) print(`${`${count}`.padStart(9)}  ${name}`);
 for (const violation of report.violations) print(`VIOLATION ${violation}`);

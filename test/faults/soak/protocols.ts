@@ -3,6 +3,7 @@
  * failure becomes an `OrlopError`, whose `outcome` says whether a write may have been applied.
  */
 import { codeOf, messageOf } from '../../../src/base/errors.js';
+import { withResolvers } from '../../../src/base/promises.js';
 import type { Random } from '../../../src/base/random.js';
 import { type Client, errorOfStatus, OrlopError } from '../../../src/client/index.js';
 import { FIRST_ERROR, STATUS, type StatusName } from '../../../src/protocol/status.js';
@@ -22,8 +23,11 @@ import { nameOf } from '../cluster/nodes.js';
 import { apiKeyOf, PORTS, type SoakCluster, type User } from './cluster.js';
 import { pick } from './workloads/workload.js';
 
-export const TIMEOUT_MS = 2000;
-/** A node that has just failed a request gets fewer, so that not all callers wait for it. */
+export const TIMEOUT_MS = 3000;
+/** A request outlives its caller's wait, or an overloaded machine would only open connections. */
+const ABORT_MS = 20_000;
+/** A node that has just been slow or failed gets fewer requests, or all callers would wait for it. */
+const SLOW_MS = 700;
 const AVOID_MS = 3000;
 const AVOID_SHARE = 0.85;
 
@@ -100,7 +104,7 @@ export class Protocols {
   readonly #libraries = new Map<string, Promise<Client>>();
   /** Connections that no request is using, by process, protocol and login. */
   readonly #idle = new Map<string, Connection[]>();
-  readonly #failedAtMs = new Map<number, number>();
+  readonly #slowAtMs = new Map<number, number>();
 
   constructor(cluster: SoakCluster, random: Random) {
     this.#cluster = cluster;
@@ -170,10 +174,14 @@ export class Protocols {
     );
   }
 
-  /** Call it while no request is in flight. */
-  async closeConnections(): Promise<void> {
-    await Promise.all([...this.#idle.values()].flat().map((connection) => connection.close()));
-    this.#idle.clear();
+  /** Closes the idle connections, apart from one of each kind to each of these processes. */
+  closeConnections(keptPids: readonly number[] = []): void {
+    for (const [id, idle] of this.#idle) {
+      const kept = keptPids.includes(Number.parseInt(id, 10)) ? idle.splice(-1) : [];
+      for (const connection of idle) connection.close();
+      if (kept.length === 0) this.#idle.delete(id);
+      else this.#idle.set(id, kept);
+    }
   }
 
   #target(n: number, port: number, { user = 'app', database = 0 }: CallOptions = {}): Target {
@@ -181,7 +189,6 @@ export class Protocols {
     return { host: addressOf(n), port, tls, credentials, database, keepAlive: true };
   }
 
-  /** A connection is closed after any failure, because a response may still be on its way. */
   #onConnection<C extends Connection, T>(
     kind: string,
     open: (n: number) => Promise<C>,
@@ -207,29 +214,29 @@ export class Protocols {
 
   async #onNode<T>(work: (n: number, signal: AbortSignal) => Promise<T>): Promise<T> {
     const n = this.#pickNode();
-    const controller = new AbortController();
-    let timer: NodeJS.Timeout | undefined;
-    const timeout = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => {
-        reject(new OrlopError('TIMEOUT', 'no response', { outcome: 'unknown' }));
-        controller.abort();
-      }, TIMEOUT_MS);
-    });
+    const avoid = (): unknown => this.#slowAtMs.set(n, performance.now());
+    const [controller, timeout] = [new AbortController(), withResolvers<never>()];
+    const giveUp = (): void =>
+      timeout.reject(new OrlopError('TIMEOUT', 'no response', { outcome: 'unknown' }));
+    const timers = [
+      setTimeout(avoid, SLOW_MS),
+      setTimeout(giveUp, TIMEOUT_MS),
+      setTimeout(() => controller.abort(), ABORT_MS).unref(),
+    ];
+    const request = work(n, controller.signal).finally(() => timers.forEach(clearTimeout));
     try {
-      return await Promise.race([timeout, work(n, controller.signal)]);
+      return await Promise.race([timeout.promise, request]);
     } catch (thrown) {
       const { code, message, outcome } = toOrlopError(thrown);
-      if (code !== 'FORBIDDEN' && code !== 'NO_SPACE') this.#failedAtMs.set(n, performance.now());
+      if (code !== 'FORBIDDEN' && code !== 'NO_SPACE') avoid();
       throw new OrlopError(code, `node ${nameOf(n)}: ${message}`, { outcome });
-    } finally {
-      clearTimeout(timer);
     }
   }
 
   #pickNode(): number {
     const { running } = this.#cluster.nodes;
     const sinceMs = performance.now() - AVOID_MS;
-    const working = running.filter((n) => (this.#failedAtMs.get(n) ?? sinceMs) <= sinceMs);
+    const working = running.filter((n) => (this.#slowAtMs.get(n) ?? sinceMs) <= sinceMs);
     const avoids = working.length > 0 && this.#random.fraction() < AVOID_SHARE;
     return pick(this.#random, avoids ? working : running);
   }

@@ -27,6 +27,13 @@ function usageOf(pid: number, dataDir: string): Usage {
   };
 }
 
+/** The CPU time of a process and of its children that have exited. Linux counts it in 10 ms. */
+function cpuMsOf(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  const times = stat.slice(stat.lastIndexOf(')')).split(' ').slice(12, 16);
+  return 10 * times.reduce((sum, time) => sum + Number(time), 0);
+}
+
 export function formatUsage({ memoryBytes, descriptors, diskBytes }: Usage): string {
   return `${formatSize(memoryBytes)} resident, ${descriptors} descriptors, ${formatSize(diskBytes)} on disk`;
 }
@@ -51,6 +58,12 @@ export class ResourceMonitor {
     for (const problem of problemsOfUsage(sample))
       this.#report.violation('resources', `${process}: ${problem}`);
     return sample;
+  }
+
+  /** The CPU time that the test and all nodes have used so far. */
+  get cpuMs(): number {
+    const pids = [process.pid, ...this.#nodes.running.map((n) => this.#nodes.at(n).pid)];
+    return pids.reduce((sum, pid) => sum + cpuMsOf(pid), 0);
   }
 
   /** Judges the processes that have lived long enough. */

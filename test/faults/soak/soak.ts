@@ -6,13 +6,12 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { messageOf } from '../../../src/base/errors.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import type { ServerOptions } from '../../e2e/support/server.js';
 import { nameOf } from '../cluster/nodes.js';
 import { emptyResults } from '../cluster/results.js';
-import { Callers } from '../cluster/strong/callers.js';
 import { Progress } from '../cluster/strong/progress.js';
 import { LONG_LIVED, PATIENCE_MS, SoakCluster } from './cluster.js';
 import { FAULT_NAMES, FAULTS, type FaultName, schedule } from './faults.js';
+import { PacedCallers } from './pacedCallers.js';
 import { Protocols } from './protocols.js';
 import type { Report } from './report.js';
 import { formatUsage, ResourceMonitor } from './resourceMonitor.js';
@@ -33,16 +32,16 @@ export interface SoakOptions {
   readonly seed: number;
   /** The run goes on beyond this until every kind of fault has occurred. */
   readonly minutes: number;
-  /** Each of the 60 or so callers starts at most one step in this time. */
+  /** Each of the 70 or so callers starts at most one step in this time. */
   readonly tickMs: number;
-  /** Selects the build that runs until the upgrade. Default: the current one. */
-  readonly earlier?: ServerOptions;
+  /** The entry point of the build that runs until the upgrade. Default: the current one. */
+  readonly earlierMain?: string | undefined;
   /** Ends the run after the first round with a violation. */
   readonly bail?: boolean;
 }
 
-/** The pace of CI, at which the test and its nodes use about half a core. */
-export const LIGHT_TICK_MS = 600;
+/** The pace of CI, which shares its cores with other tests. */
+export const LIGHT_TICK_MS = 1000;
 /** On both sides of the few seconds after which a node is declared dead. */
 const HOLD_MS = { min: 1000, max: 9000 };
 /** Backups start with the first round after the upgrade. */
@@ -90,7 +89,7 @@ class Soak {
       report.beginRound('the end');
       await this.#tierKeys.waitForEffects();
     } finally {
-      await this.#context.protocols.closeConnections();
+      this.#context.protocols.closeConnections();
       this.#resources.checkGrowth();
     }
   }
@@ -103,7 +102,7 @@ class Soak {
   async #runRound(round: number, fault: FaultName): Promise<void> {
     const { cluster, report, results, protocols } = this.#context;
     report.beginRound(`round ${round} (${fault})`);
-    const callers = new Callers(results, this.#options.tickMs);
+    const callers = new PacedCallers(results, this.#options.tickMs);
     const notes: string[] = [];
     try {
       for (const workload of this.#workloads) await workload.start(callers, round);
@@ -122,7 +121,7 @@ class Soak {
     }
     for (const workload of this.#workloads) await this.#check(workload);
     for (const problem of results.problems.splice(0)) report.violation('callers', problem);
-    await protocols.closeConnections();
+    protocols.closeConnections(cluster.nodes.running.map((n) => cluster.nodes.at(n).pid));
     this.#printRound(round, notes);
   }
 
@@ -164,7 +163,7 @@ class Soak {
     );
     report.print(
       `${this.#minutes.toFixed(1)} min, round ${round}: ${notes.join(', ')}; ${running.length} nodes; ` +
-        `${totals.join(', ')}; ${nameOf(LONG_LIVED)}: ${usages.get(LONG_LIVED)}`,
+        `${totals.join(', ')}; ${Math.round(this.#resources.cpuMs / 1000)} s of CPU; ${nameOf(LONG_LIVED)}: ${usages.get(LONG_LIVED)}`,
     );
   }
 }
@@ -172,7 +171,7 @@ class Soak {
 /** Runs the soak test. Every failure ends up in `report`. */
 export async function runSoak(report: Report, options: SoakOptions): Promise<void> {
   const work = (cluster: SoakCluster) => new Soak(cluster, report, options).run();
-  await SoakCluster.with(report, options.earlier ?? {}, work).catch((error) =>
+  await SoakCluster.with(report, options.earlierMain, work).catch((error) =>
     report.violation('abort', messageOf(error)),
   );
 }

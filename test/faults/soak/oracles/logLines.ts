@@ -5,6 +5,6 @@ import { tryParseJson } from '../../../../src/base/json.js';
 export function unexpectedLines(output: string): string[] {
   return output.split('\n').filter((line) => {
     const { level = 'error' } = (tryParseJson(line) ?? {}) as { level?: string };
-    return line !== '' && (level === 'error' || level === 'fatal');
+    return !/^$|^SIGTERM: draining/.test(line) && (level === 'error' || level === 'fatal');
   });
 }

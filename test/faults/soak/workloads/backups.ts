@@ -13,16 +13,16 @@ import { type Context, pick } from './workload.js';
 const RETRY_MS = 3000;
 
 /** The values that the oracles know, by key. The keys of the strong keyspace are prefixed. */
-function parse({ report }: Context, bytes: Uint8Array): Map<string, unknown> {
-  const values = new Map<string, unknown>();
+function parse({ report }: Context, bytes: Uint8Array): Map<string, string> {
+  const values = new Map<string, string>();
   const reader = new BackupReader(Number.POSITIVE_INFINITY, (record) => {
     const { kind, encoding } = record;
     const key =
       (kind === 'strongPut' ? 'strong ' : '') + Buffer.from(record.key()).toString('latin1');
     if (values.has(key)) report.violation('backup', `${key} is in a backup twice`);
-    const value = record.value().slice();
+    const value = Buffer.from(record.value());
     const isKnown = /^quorum\/|^strong .*account\//.test(key);
-    values.set(key, isKnown ? decodeValue(value, 0, value.length, encoding) : undefined);
+    values.set(key, isKnown ? `${decodeValue(value, 0, value.length, encoding)}` : '');
   });
   reader.push(bytes);
   reader.finish();
@@ -30,7 +30,7 @@ function parse({ report }: Context, bytes: Uint8Array): Map<string, unknown> {
 }
 
 /** A transfer is in the snapshot of its shard completely or not at all. */
-function checkBanks({ report }: Context, values: ReadonlyMap<string, unknown>): void {
+function checkBanks({ report }: Context, values: ReadonlyMap<string, string>): void {
   for (const tag of TAGS) {
     const accounts = [...values].filter(([key]) => key.startsWith(`strong ${tag}account/`));
     const total = accounts.reduce((sum, [, balance]) => sum + Number(balance), 0);
@@ -44,14 +44,16 @@ async function tryBackup(context: Context, keys: QuorumKeys): Promise<string | u
   const { cluster, random, report } = context;
   const [n, startMs] = [pick(random, cluster.nodes.running), performance.now()];
   const init = { method: 'POST', signal: AbortSignal.timeout(PATIENCE_MS / 4) };
-  const response = await cluster.nodes.request(n, '/cache/backup?plain', init).catch(messageOf);
+  const response = await cluster.nodes
+    .request(n, '/cache/backup?plain&scope=cluster', init)
+    .catch(messageOf);
   if (typeof response === 'string') return response;
   if (!response.ok) return response.text();
   const times = { startMs, endMs: performance.now(), freshAsOfMs: startMs };
   const values = parse(context, new Uint8Array(await response.arrayBuffer()));
   const via = `a backup through ${nameOf(n)}`;
   for (const { key, reads } of keys.histories)
-    reads.push({ via, value: values.get(key) as string | undefined, ...times });
+    reads.push({ via, value: values.get(key), ...times });
   checkBanks(context, values);
   report.count('backups');
   return undefined;

@@ -66,7 +66,8 @@ export class NearCaches implements Workload {
       await this.#readNear(pick(random, expiring), Number.POSITIVE_INFINITY);
     });
     callers.add(() => this.#writeAndRead(pick(random, own)));
-    callers.add(() => this.#useExpiring(pick(random, expiring)));
+    callers.add(() => this.#writeExpiring(pick(random, expiring)));
+    callers.add(() => this.#readExpiring(pick(random, expiring)));
   }
 
   /** Only an acknowledgement at `all` shows that the first owner has applied a write. */
@@ -88,7 +89,8 @@ export class NearCaches implements Workload {
       progress.record(startMs, NAMES.hits);
       return cluster.hasKeptWritesSince(startMs - maxStaleMs) ? startMs - maxStaleMs : ANY_AGE;
     };
-    const send = () => this.#reader.get<string>(history.key);
+    // A value from the Redis port is a buffer.
+    const send = async () => (await this.#reader.get<string | Buffer>(history.key))?.toString();
     return recordRead(this.#context, NAMES.reads, history, 'a near cache', send, freshAsOf);
   }
 
@@ -105,23 +107,19 @@ export class NearCaches implements Workload {
       await recordRead(context, NAMES.ownReads, history, via, get, freshAsOf);
   }
 
+  #writeExpiring(history: RegisterHistory): Promise<boolean> {
+    const { random, protocols } = this.#context;
+    const [via, value, ttlMs] = [pick(random, PROTOCOLS), uniqueValue(), 200 + random.below(1000)];
+    const write = history.beginWrite({ via, value, ttlMs });
+    const set = () => protocols.call(via, setCall(history.key, value, ttlMs));
+    return recordWrite(this.#context, NAMES.expiringWrites, write, set);
+  }
+
   /** Nothing is promised about the values that an expired one has replaced. */
-  async #useExpiring(history: RegisterHistory): Promise<unknown> {
-    const context = this.#context;
-    const { key } = history;
-    const via = pick(context.random, PROTOCOLS);
-    if (context.random.below(3) > 0) {
-      const get = readerOf(context, via, key);
-      return recordRead(context, NAMES.expiringReads, history, via, get, () => ANY_AGE);
-    }
-    const [value, ttlMs] = [uniqueValue(), 200 + context.random.below(2000)];
-    const set = () => context.protocols.call(via, setCall(key, value, ttlMs));
-    return recordWrite(
-      context,
-      NAMES.expiringWrites,
-      history.beginWrite({ via, value, ttlMs }),
-      set,
-    );
+  #readExpiring(history: RegisterHistory): Promise<void> {
+    const via = pick(this.#context.random, PROTOCOLS);
+    const get = readerOf(this.#context, via, history.key);
+    return recordRead(this.#context, NAMES.expiringReads, history, via, get, () => ANY_AGE);
   }
 
   check(): void {

@@ -12,8 +12,6 @@ const CASES = [
   { code: 'FORBIDDEN', user: 'viewer', value: 'x' },
   { code: 'NO_SPACE', user: 'app', value: 'x'.repeat(2 * SMALL_QUOTA_BYTES) },
 ] as const;
-/** Each refusal costs a connection. */
-const TICKS_PER_STEP = 3;
 
 export class Refusals implements Workload {
   readonly recovered = ['refusals'];
@@ -24,7 +22,7 @@ export class Refusals implements Workload {
   }
 
   start(callers: Callers): void {
-    callers.add(async (tick) => tick % TICKS_PER_STEP === 0 && this.#write());
+    callers.add(() => this.#write());
   }
 
   #write(): Promise<unknown> {

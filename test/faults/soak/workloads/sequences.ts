@@ -90,11 +90,12 @@ class Writer {
     return { key: `{${this.#name}/${this.#serial++}}`, acknowledged: [] };
   }
 
-  step(): Promise<void> {
+  async step(): Promise<void> {
     const { random } = this.#context;
-    const via = pick(random, this.#kind.protocols);
-    if (random.below(3) > 0) return this.#append(via);
-    return this.#read(via, random.below(3) > 0 ? this.#current : pick(random, this.#all));
+    await this.#append(pick(random, this.#kind.protocols));
+    if (random.below(2) === 0) return;
+    const sequence = random.below(2) === 0 ? this.#current : pick(random, this.#all);
+    await this.#read(pick(random, this.#kind.protocols), sequence);
   }
 
   get #all(): Sequence[] {

@@ -10,7 +10,7 @@ import { attempt, type Context, pick, readerOf, setCall, type Workload } from '.
 
 const KEYS = 4000;
 const [SMALL_BYTES, LARGE_BYTES] = [400, 12_000];
-const WRITES_PER_TICK = 24;
+const WRITES_PER_TICK = 16;
 const [READS, WRITES] = ['reads of evictable keys', 'writes of evictable keys'];
 const OPTIONS = { database: DATABASES.evictable };
 /** The metrics that show that the load has had its effect. */
