@@ -51,9 +51,11 @@ async function pause(context: FaultContext): Promise<void> {
   server.process.kill('SIGCONT');
 }
 
-async function holdAndHeal({ cluster, holdAndServe }: FaultContext): Promise<void> {
+/** A hold that waits for no progress can end before any packet was sent. */
+async function holdAndHeal({ cluster, hold, holdAndServe }: FaultContext): Promise<void> {
   await holdAndServe();
-  if (cluster.nodes.network.heal() === 0) throw new Error('a partition dropped no packets');
+  const dropped = cluster.nodes.network.heal();
+  if (dropped === 0 && holdAndServe !== hold) throw new Error('a partition dropped no packets');
 }
 
 async function partition(context: FaultContext): Promise<void> {

@@ -119,10 +119,10 @@ class Soak {
     } finally {
       await callers.stop();
     }
-    for (const workload of this.#workloads) await this.#check(workload);
+    for (const workload of this.#workloads) await this.#check(() => workload.check?.());
     for (const problem of results.problems.splice(0)) report.violation('callers', problem);
     protocols.closeConnections(cluster.nodes.running.map((n) => cluster.nodes.at(n).pid));
-    this.#printRound(round, notes);
+    await this.#check(() => this.#printRound(round, notes));
   }
 
   #inject(fault: FaultName, notes: string[]): Promise<void> {
@@ -146,11 +146,12 @@ class Soak {
     return this.#context.progress.waitFor(phase, names, 1);
   }
 
-  async #check(workload: Workload): Promise<void> {
+  /** A check that cannot be made is reported, and the run goes on. */
+  async #check(check: () => unknown): Promise<void> {
     try {
-      await workload.check?.();
+      await check();
     } catch (error) {
-      this.#context.report.violation('check', `${workload.constructor.name}: ${messageOf(error)}`);
+      this.#context.report.violation('check', `${(error as Error).stack}`);
     }
   }
 
