@@ -18,6 +18,7 @@ import { ROUTE_BY_ID } from '../../../../src/protocol/httpRoutes.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { BackupRoutes, type BackupRoutesDeps } from '../../../../src/server/http/backupRoutes.js';
 import { NodeExchange } from '../../../../src/server/listeners/node/nodeExchange.js';
+import { SLOW } from '../../../support/tier.js';
 import { ClusterFixture, type FixtureNode } from './clusterFixture.js';
 
 const MIB = 2 ** 20;
@@ -47,24 +48,29 @@ async function serve({ harness, deps }: FixtureNode) {
     pipeline: harness.pipeline,
     cluster: deps.view,
     random: seededRandom(1),
-    limits: { maxFrameBytes: MIB },
+    limits: { maxFrameBytes: MIB } as BackupRoutesDeps['limits'],
     guard,
     reply: (exchange, reply) => exchange.respond(reply),
     count: () => {},
     corsHeaders: () => [],
-  } as Partial<BackupRoutesDeps> as BackupRoutesDeps);
+    log: undefined,
+  });
   const server = createServer((incoming, response) => {
     const exchange = new NodeExchange(incoming, response, { guard, pendingReplies: new Set() });
     const id = exchange.path === ROUTE_BY_ID.restore.path ? 'restore' : 'backUp';
     handlers[id](exchange, ROUTE_BY_ID[id], CLIENT);
   });
-  onTestFinished(() => void server.close());
+  // An open socket would keep this node's memory in the next test's baseline.
+  onTestFinished(async () => {
+    await once(server.close(), 'close');
+    await setImmediate();
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   return (path: string) => request({ host: '127.0.0.1', port, path, method: 'POST', agent: false });
 }
 
-it.each(['node', 'cluster'])('a backup of the %s waits for its reader', async (scope) => {
+it.each(['node', 'cluster'])('a backup of the %s waits for its reader', SLOW, async (scope) => {
   const cluster = new ClusterFixture('ab', 2);
   for (let n = 0; n < ITEMS; n++) cluster.put('ab', `key ${n}`, VALUE);
   const post = await serve(cluster.node('a'));
@@ -88,7 +94,7 @@ it.each(['node', 'cluster'])('a backup of the %s waits for its reader', async (s
   expect(Math.max(...samples) - before).toBeLessThan(MAX_GROWTH_BYTES);
 });
 
-it('a restore waits for its store', async () => {
+it('a restore waits for its store', SLOW, async () => {
   const cluster = new ClusterFixture('a', 1);
   const post = await serve(cluster.node('a'));
   const before = liveBytes();
