@@ -26,7 +26,7 @@ import { pick } from './workloads/workload.js';
 export const TIMEOUT_MS = 3000;
 /** A request outlives its caller's wait, or an overloaded machine would only open connections. */
 const ABORT_MS = 20_000;
-/** A node that has just been slow or failed gets fewer requests, or all callers would wait for it. */
+/** A node that is slow or failing gets fewer requests, or all callers would wait for it. */
 const SLOW_MS = 700;
 const AVOID_MS = 3000;
 const AVOID_SHARE = 0.85;

@@ -1,4 +1,4 @@
-/** Collects violations and counts. Each violation is printed at once, and saved with its history. */
+/** Collects violations and counts. A violation is printed at once, and saved with its history. */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Print } from '../suite.js';

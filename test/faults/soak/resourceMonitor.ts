@@ -35,7 +35,8 @@ function cpuMsOf(pid: number): number {
 }
 
 export function formatUsage({ memoryBytes, descriptors, diskBytes }: Usage): string {
-  return `${formatSize(memoryBytes)} resident, ${descriptors} descriptors, ${formatSize(diskBytes)} on disk`;
+  const [memory, disk] = [memoryBytes, diskBytes].map(formatSize);
+  return `${memory} resident, ${descriptors} descriptors, ${disk} on disk`;
 }
 
 export class ResourceMonitor {

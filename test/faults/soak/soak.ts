@@ -162,10 +162,14 @@ class Soak {
     const totals = ['operations', 'failed operations', 'violations'].map(
       (name) => `${report.countOf(name)} ${name}`,
     );
-    report.print(
-      `${this.#minutes.toFixed(1)} min, round ${round}: ${notes.join(', ')}; ${running.length} nodes; ` +
-        `${totals.join(', ')}; ${Math.round(this.#resources.cpuMs / 1000)} s of CPU; ${nameOf(LONG_LIVED)}: ${usages.get(LONG_LIVED)}`,
-    );
+    const parts = [
+      `${this.#minutes.toFixed(1)} min, round ${round}: ${notes.join(', ')}`,
+      `${running.length} nodes`,
+      totals.join(', '),
+      `${Math.round(this.#resources.cpuMs / 1000)} s of CPU`,
+      `${nameOf(LONG_LIVED)}: ${usages.get(LONG_LIVED)}`,
+    ];
+    report.print(parts.join('; '));
   }
 }
 
