@@ -24,6 +24,7 @@ it.each([
   ['memroy: 1gb', 'unknown key "memroy"'],
   ['fsync: always', 'Set data-dir'],
   ['fsync: always\ndata-dir: /data\non-disk-full: continue', 'Change one of them'],
+  ['memory: 8mb\nthreads: 2\ndata-dir: /data\nquota: 0=3mb', 'has room for quotas'],
   ['auth-token-file: /nonexistent/token', 'token file /nonexistent/token'],
   [`cluster-key: ${SECRET}`, 'cluster-key: '],
   [`port: 1\nauth-token: ${SECRET}: x`, 'at line 2'],

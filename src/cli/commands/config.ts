@@ -3,8 +3,10 @@ import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
+import { storeOptions } from '../../persistence/storeOptions.js';
 import { loadPolicy } from '../../security/securityPolicy.js';
 import { loadTlsFiles } from '../../security/tlsFiles.js';
+import { Store } from '../../store/store.js';
 import { type Context, print, type Shell, warn } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { defineNodeSettings } from '../nodeSettings.js';
@@ -30,6 +32,8 @@ function check(flags: ConfigFlags, context: Context): void {
   const { config } = loadCliConfig(flags, context);
   loadPolicy(config);
   if (config.tls !== undefined) loadTlsFiles(config.tls, systemClock.nowMs());
+  // Only the core knows whether the threads and quotas fit. An empty store takes little memory.
+  Store.create(storeOptions(config, config.threads));
   const warning = budgetWarning(config);
   if (warning !== undefined) warn(context, warning);
   print(context, flags.json ? jsonText({ valid: true }) : 'the configuration is valid');
