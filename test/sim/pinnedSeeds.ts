@@ -1,5 +1,5 @@
 /**
- * The planted bugs that `npm run test:ci` runs, at most one per scenario, with a seed that finds it.
+ * The planted bugs that `npm run test:ci` runs, one per scenario, each with a seed that finds it.
  * The nightly tier searches for all of them. A change to the cluster or to a scenario can make a
  * seed miss its bug. Then search for another one, and put the last seed that this prints here:
  *

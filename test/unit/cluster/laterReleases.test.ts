@@ -24,9 +24,18 @@ test('clients and remote clusters read the topology of a later cluster version',
 });
 
 const RECORD = {
-  ...{ id: 'a', bootId: ID, host: 'a', port: 1, gossipPort: 2, zone: '', weight: 1 },
-  ...({ version: '9.0.0', incarnation: 1, state: 'alive', suspectedBy: '' } as const),
-};
+  id: 'a',
+  bootId: ID,
+  host: 'a',
+  port: 1,
+  gossipPort: 2,
+  zone: '',
+  weight: 1,
+  version: '9.0.0',
+  incarnation: 1,
+  state: 'alive',
+  suspectedBy: '',
+} as const;
 
 test.each<Message>([
   { kind: 'ping', seq: 1, state: 'alive', incarnation: 1, target: 'a' },
