@@ -8,7 +8,7 @@
  * it has, so appends continue meanwhile. An empty block marks it as complete.
  */
 import { InputError, messageOf } from '../../base/errors.js';
-import { FieldReader, FieldWriter } from '../../base/fields.js';
+import { FieldReader, FieldWriter, FormatError, tryDecode } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
 import type { Timers } from '../../base/timers.js';
@@ -95,8 +95,10 @@ function replayRecord(reader: FieldReader, replicas: Map<number, SavedReplica>):
     replicas.set(shard, { cluster, generation, id, state: persistentStateCodec.read(reader) });
     return;
   }
+  if (kind !== RECORD.update) throw new FormatError(`unknown record kind ${kind}`);
+  const replica = replicas.get(shard);
+  if (replica === undefined) throw new FormatError('an update precedes the state of its shard');
   const { term, votedFor, firstIndex, entries: added } = stateUpdateCodec.read(reader);
-  const replica = replicas.get(shard) as SavedReplica;
   const { snapshot } = replica.state;
   const entries = replica.state.entries as Entry[];
   entries.length = firstIndex - snapshot.index - 1;
@@ -114,15 +116,18 @@ export function readRaftFile(
   path: string,
 ): Map<number, SavedReplica> {
   const replicas = new Map<number, SavedReplica>();
-  let validBytes = 0;
-  let isComplete = false;
-  for (const [block, end] of readBlocks(MAGIC, file, keys, path)) {
-    for (const reader = new FieldReader(block); reader.remaining > 0; )
-      replayRecord(reader, replicas);
-    isComplete ||= block.length === 0;
-    validBytes = end;
-  }
-  if (isComplete && !hasBlockAfter(file, validBytes)) return replicas;
+  const isIntact = tryDecode(() => {
+    let validBytes = 0;
+    let isComplete = false;
+    for (const [block, end] of readBlocks(MAGIC, file, keys, path)) {
+      for (const reader = new FieldReader(block); reader.remaining > 0; )
+        replayRecord(reader, replicas);
+      isComplete ||= block.length === 0;
+      validBytes = end;
+    }
+    return isComplete && !hasBlockAfter(file, validBytes);
+  });
+  if (isIntact) return replicas;
   throw new InputError(
     `${path} is corrupt; delete it to rejoin the cluster as a new member, which gets the strong ` +
       'keys from the other replicas, if there are any',

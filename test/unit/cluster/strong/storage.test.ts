@@ -7,6 +7,7 @@ import {
   type SavedReplica,
 } from '../../../../src/cluster/strong/storage.js';
 import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { encodeBlock, readBlocks } from '../../../../src/persistence/format/blockFile.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { SILENT_LOG } from '../../../sim/dataNode.js';
 import { RaftDisk } from '../../../sim/raftDisk.js';
@@ -106,6 +107,23 @@ describe('the Raft file', () => {
       }
     }
     expect(() => read(whole.subarray(0, 100))).toThrow('f is corrupt');
+  });
+
+  it.each([
+    ['an unknown kind', [0, 2]],
+    ['a shard without a state', [9, 1]],
+  ])('refuses a record of %s, although its checksum is right', (_, shardAndKind) => {
+    const { world, append, file, read } = rig();
+    const before = file();
+    append(0, 'last');
+    world.run(100);
+    const blocks = [...readBlocks(before.readUInt32LE(), file(), NO_KEYS, 'f')];
+    const record = Buffer.from(blocks.at(-1)?.[0] ?? []);
+    const rebuilt = (): Buffer =>
+      Buffer.concat([before, encodeBlock([record], undefined, blocks.length - 1, before.length)]);
+    expect(read(rebuilt())).toEqual(['last']);
+    record.set(shardAndKind);
+    expect(() => read(rebuilt())).toThrow('f is corrupt');
   });
 
   it('refuses damage to its last entry after an orderly close', () => {
