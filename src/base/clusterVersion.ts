@@ -25,6 +25,12 @@ export const FEATURES = {
   clusterBackup: 2,
 } as const satisfies Record<string, number>;
 
+/**
+ * The latest version that changed a file of the data directory. Raise it with such a feature: a
+ * directory that has reached it never returns to an earlier version.
+ */
+export const LATEST_FILE_CHANGE = 1;
+
 export type Feature = keyof typeof FEATURES;
 
 export function supports({ lowest, highest }: VersionRange, clusterVersion: number): boolean {

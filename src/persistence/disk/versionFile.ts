@@ -1,11 +1,12 @@
 /**
- * The VERSION file of a data directory: one line with the highest cluster version that a node has
- * run with there. It is written before any format of that version, and read before anything else,
+ * The VERSION file of a data directory: one line with the cluster version that a release must
+ * support to use it. It is written before any format of that version, and read first of all files,
  * so that a release never repairs or deletes what it does not understand. Its own format is final.
  * A new directory has none until its node has a cluster, whose version it then takes.
  */
 import { join } from 'node:path';
 import {
+  LATEST_FILE_CHANGE,
   SUPPORTED_VERSIONS,
   supports,
   unsupportedVersionError,
@@ -29,8 +30,17 @@ export function readSupportedVersion(device: Device, folder: string): number | u
   throw unsupportedVersionError(`the data directory ${folder}`, version);
 }
 
-/** Never lowers the version: the files of a node that joins another cluster keep their formats. */
-export function recordVersion(device: Device, folder: string, version: number): void {
-  if (version <= (readSupportedVersion(device, folder) ?? 0)) return;
-  writeLine(device, folder, VERSION_FILE, String(version));
+/**
+ * A node that joins a cluster of a lower version takes that one, so that it can be rolled back with
+ * the others. Its files keep their formats, though, so it stays at the version that they need.
+ */
+export function recordVersion(
+  device: Device,
+  folder: string,
+  version: number,
+  latestFileChange = LATEST_FILE_CHANGE,
+): void {
+  const saved = readSupportedVersion(device, folder) ?? 0;
+  const needed = Math.max(version, Math.min(saved, latestFileChange));
+  if (needed !== saved) writeLine(device, folder, VERSION_FILE, String(needed));
 }

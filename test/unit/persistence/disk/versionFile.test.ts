@@ -14,14 +14,17 @@ import { tempDir } from '../../../support/tempDir.js';
 
 const { lowest, highest } = SUPPORTED_VERSIONS;
 
-test('the version of a directory is raised, and never lowered', () => {
+test.each([
+  ['never lowered past a change of its files', highest],
+  ['lowered if its files are the same', lowest],
+])('the version of a directory is raised, and %s', (_, latestFileChange) => {
   const folder = tempDir();
   expect(readSupportedVersion(systemDevice, folder)).toBeUndefined();
   const seen = [lowest, highest, lowest].map((version) => {
-    recordVersion(systemDevice, folder, version);
+    recordVersion(systemDevice, folder, version, latestFileChange);
     return readSupportedVersion(systemDevice, folder);
   });
-  expect(seen).toEqual([lowest, highest, highest]);
+  expect(seen).toEqual([lowest, highest, latestFileChange]);
 });
 
 test.each([
