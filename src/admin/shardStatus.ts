@@ -1,7 +1,7 @@
 /** The cluster's view of each shard of the strong keyspace, merged from its nodes' reports. */
 
 import type { StatusShard } from '../protocol/clusterDocuments.js';
-import { nodeOfRaftId, raftIdOf } from '../topology/shards.js';
+import { nodeOfRaftId, raftIdOf, wantedVoters } from '../topology/shards.js';
 import type { Topology } from '../topology/topology.js';
 import type { NodeStats, ShardReport } from './nodeStats.js';
 
@@ -94,6 +94,19 @@ function quotaIssues(views: readonly ShardView[]): string[] {
     `over ${FULL_PERCENT} % of the quota is used in ${nameShards(full)}: strong writes that do ` +
       'not fit get NO_SPACE; delete strong keys or raise --strong-memory',
   ];
+}
+
+/** Until a member votes in all its shards, stopping another one may cost them their majority. */
+export function missingVoterIssues(topology: Topology, views: readonly ShardView[]): string[] {
+  if (topology.target.members.length === 1) return [];
+  const wanted = wantedVoters(topology);
+  return topology.target.members.flatMap((member) => {
+    const shards = views
+      .filter(({ shard }) => wanted[shard]?.some(({ id }) => id === member.id))
+      .filter(({ report }) => !report?.voterIds.includes(raftIdOf(member)))
+      .map(({ shard }) => shard);
+    return shards.length === 0 ? [] : [`${member.id} does not vote in ${nameShards(shards)} yet`];
+  });
 }
 
 /** The health issues of the shards. An ordinary election is not one. */

@@ -28,7 +28,7 @@ import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/
 import type { NodeStats } from './nodeStats.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { removalWarning } from './removalWarning.js';
-import { type ShardView, shardIssues, statusShardOf } from './shardStatus.js';
+import { missingVoterIssues, type ShardView, shardIssues, statusShardOf } from './shardStatus.js';
 
 /** A node as gossip sees it. */
 export interface MemberView {
@@ -286,14 +286,28 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
   ];
 }
 
-function overallHealth(
+/** The steps of a join before and after its migration, in which no other node should stop. */
+function joinIssues({ topology, stats, shards = [] }: StatusSources): string[] {
+  if (topology === undefined) return [];
+  const waiting = [...stats].filter(([, { cluster }]) => cluster === '');
+  return [
+    ...waiting.map(([id]) => `${id} has not been admitted yet`),
+    ...missingVoterIssues(topology, shards),
+  ];
+}
+
+function healthOf(
+  sources: StatusSources,
   availability: Availability | undefined,
-  isMigrating: boolean,
-  issues: number,
-): string {
-  if (availability === undefined || availability.unavailable > 0) return 'unavailable';
-  if (issues === 0) return 'healthy';
-  return isMigrating && issues === 1 ? 'rebalancing' : 'degraded';
+): Pick<StatusDocument['health'], 'overall' | 'issues'> {
+  const issues = issuesOf(sources, availability);
+  if (availability === undefined || availability.unavailable > 0)
+    return { overall: 'unavailable', issues };
+  const isOnlyMigrating = sources.migrated !== undefined && issues.length === 1;
+  if (issues.length > 0) return { overall: isOnlyMigrating ? 'rebalancing' : 'degraded', issues };
+  // Only now, because any other issue may be their cause.
+  const joins = joinIssues(sources);
+  return { overall: joins.length > 0 ? 'rebalancing' : 'healthy', issues: joins };
 }
 
 function syncStatus(
@@ -310,7 +324,6 @@ function syncStatus(
 export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
-  const issues = issuesOf(sources, availability);
   const warnings = [warningsOf, consistencyWarnings, unsavedWarnings].flatMap((of) => of(sources));
   const isMigrating = sources.migrated !== undefined;
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
@@ -335,10 +348,6 @@ export function statusDocument(sources: StatusSources): StatusDocument {
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
     ...(reports.length > 0 && { remotes: statusRemotesOf(reports) }),
-    health: {
-      overall: overallHealth(availability, isMigrating, issues.length),
-      issues,
-      ...(warnings.length > 0 && { warnings }),
-    },
+    health: { ...healthOf(sources, availability), ...(warnings.length > 0 && { warnings }) },
   };
 }

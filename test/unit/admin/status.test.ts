@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { type NodeStats, parseNodeStats } from '../../../src/admin/nodeStats.js';
+import { type NodeStats, parseNodeStats, type ShardReport } from '../../../src/admin/nodeStats.js';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
 import { applyChange, type Change } from '../../../src/topology/change.js';
 import { ownersOf, placementOf } from '../../../src/topology/placement.js';
+import { raftIdOf } from '../../../src/topology/shards.js';
 import type { Topology } from '../../../src/topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../../src/topology/topologyCodec.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
@@ -208,7 +209,7 @@ describe('cluster status', () => {
           '16384 partitions are under-replicated',
         ],
       },
-      { overall: 'healthy', issues: [] },
+      { overall: 'rebalancing', issues: ['d has not been admitted yet'] },
     ]);
     expect(healthOf('b', three.cluster)).toEqual({ overall: 'healthy', issues: [] });
   });
@@ -261,6 +262,24 @@ describe('cluster status', () => {
     });
     const { health } = statusDocument(sourcesOf(three, all, { unresponsive: ['c'] }));
     expect(health).toEqual({ overall: 'degraded', issues: ['c did not report its state'] });
+  });
+
+  test('is not healthy until every member votes in its shards', () => {
+    const topology = { ...three, shards: [{ generation: 1, founder: '' }] };
+    const healthWith = (voterIds: string[]) => {
+      const report = { leader: 'a', voterIds, bytes: 0, quotaBytes: 1 } as unknown as ShardReport;
+      const shards = [{ shard: 0, report, hasMajority: true, state: 'available' } as const];
+      return statusDocument(sourcesOf(topology, all, { shards })).health;
+    };
+    const voters = three.target.members.map(raftIdOf);
+    expect(healthWith(voters)).toEqual({ overall: 'healthy', issues: [] });
+    // A node that has restarted without its data is not the voter with its name.
+    for (const earlier of [[], ['c/earlier']]) {
+      expect(healthWith([...voters.slice(0, 2), ...earlier])).toEqual({
+        overall: 'rebalancing',
+        issues: ['c does not vote in shard 0 yet'],
+      });
+    }
   });
 
   test('does not count nodes without cluster state towards the majority', () => {
