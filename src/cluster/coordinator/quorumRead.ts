@@ -60,7 +60,7 @@ export interface ReplicaAccess {
 }
 
 export function canReach(
-  { view, forwarder }: Pick<ReplicaAccess, 'view' | 'forwarder'>,
+  { view, forwarder }: { view: ClusterView; forwarder: Pick<Forwarder, 'canReach'> },
   member: Member,
 ): boolean {
   return member.id === view.self || (view.isAlive(member.id) && forwarder.canReach(member));

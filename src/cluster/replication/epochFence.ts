@@ -16,6 +16,7 @@ import {
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
 
 export interface EpochFence {
   readonly id: number;
@@ -30,6 +31,12 @@ export interface EpochFence {
 export function encodeFence(id: number, from: string, epoch: number): Uint8Array {
   const version = BigInt(epoch);
   return requestFrame({ id, opcode: OP_FENCE, flags: FLAG_VERSION, key: from, version });
+}
+
+/** This node's fence for writes that it has routed under `topologyVersion`. */
+export function fenceOf(view: ClusterView, id: number, topologyVersion: number): Uint8Array {
+  const { epoch = 0 } = view.topology ?? {};
+  return encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
 }
 
 /** Decodes the fence at the start of `frame`; undefined if it is absent or malformed. */

@@ -10,7 +10,7 @@
 
 import type { ClusterView } from '../../topology/view.js';
 import type { ClockMonitor } from './clockMonitor.js';
-import { encodeFence } from './epochFence.js';
+import { fenceOf } from './epochFence.js';
 import type { FanOut } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
 import type { HintDispatcher } from './hints/hintDispatcher.js';
@@ -53,9 +53,7 @@ export class ReplicationFailover {
   /** Builds the fence for a frame that was opened under `topologyVersion`. */
   fence(id: number, topologyVersion: number): FencePrefix {
     const { view } = this.#deps;
-    const { epoch = 0 } = view.topology ?? {};
-    const bytes = encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
-    return { bytes, expectsResponse: view.hasPrimaries };
+    return { bytes: fenceOf(view, id, topologyVersion), expectsResponse: view.hasPrimaries };
   }
 
   /** Discards all undelivered writes if the new topology demotes this node. */

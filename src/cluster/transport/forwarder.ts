@@ -53,6 +53,8 @@ interface PeerConnection {
   readonly frame: FrameWriter;
   /** Whether the last request was for pub/sub, so that another such may follow in its frame. */
   endsWithPubSub: boolean;
+  /** The epoch fence of the last request. A fence covers all requests of its frame. */
+  fence: Uint8Array | undefined;
   waiting: Uint8Array[];
   waitingBytes: number;
   /** The peer's frame limit, from its last handshake. */
@@ -113,16 +115,27 @@ export class Forwarder {
     return this.#peers.get(id)?.run;
   }
 
-  /** Sends a request to a member. `deadlineMs` is on the monotonic clock. */
+  /**
+   * Sends a request to a member. `deadlineMs` is on the monotonic clock. A request with an epoch
+   * `fence` shares its frame only with those that are given the same array.
+   */
   request(
     member: Member,
     request: Uint8Array,
     deadlineMs: number,
     callback: ResponseCallback,
+    fence?: Uint8Array,
   ): void {
     const peer = this.#peerFor(member);
     const pending = { id: 0, deadlineMs, callback };
-    if (!this.#makeRoom(peer, request[REQUEST_OPCODE_AT] ?? 0, request.length, pending)) return;
+    const length = request.length + (fence?.length ?? 0);
+    if (!this.#makeRoom(peer, request[REQUEST_OPCODE_AT] ?? 0, length, pending, fence)) return;
+    if (fence !== undefined && peer.frame.at === 0) {
+      peer.frame.data(fence);
+      // Its response is ignored: a peer that rejects the fence rejects the requests too.
+      peer.nextId = peer.pending.nextFreeId(peer.nextId);
+      assignId(peer, 0);
+    }
     peer.frame.data(request);
     addPending(peer, request.length, pending);
   }
@@ -163,12 +176,14 @@ export class Forwarder {
     opcode: number,
     length: number,
     sender: Pick<PendingRequest, 'callback'>,
+    fence?: Uint8Array,
   ): boolean {
     const { frame } = peer;
     const isPubSubRequest = isPubSub(opcode);
-    if (frame.at + length > FRAME_BYTES || (isPubSubRequest && !peer.endsWithPubSub))
-      this.#finishFrame(peer);
+    const needsOwnFrame = fence !== peer.fence || (isPubSubRequest && !peer.endsWithPubSub);
+    if (needsOwnFrame || frame.at + length > FRAME_BYTES) this.#finishFrame(peer);
     peer.endsWithPubSub = isPubSubRequest;
+    peer.fence = fence;
     const heldBytes = peer.waitingBytes + frame.at;
     const shareBytes = (this.#deps.maxBufferedBytes ?? Number.POSITIVE_INFINITY) / this.#peers.size;
     const maxBytes = Math.min(UNSENT_MAX, Math.max(2 * FRAME_BYTES, shareBytes));
@@ -225,6 +240,7 @@ export class Forwarder {
       }),
       frame: new FrameWriter(),
       endsWithPubSub: false,
+      fence: undefined,
       waiting: [],
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,

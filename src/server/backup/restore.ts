@@ -3,7 +3,8 @@
  *
  * Items are written like any client's SET and routed to their owners, so they get new versions and
  * overwrite existing values. With `merge` they keep their original versions and overwrite only
- * older values. Siblings are joined with the stored ones either way.
+ * older values; `foreignMerges.ts` routes those. Siblings are joined with the stored ones either
+ * way.
  *
  * One frame is in flight at a time, and the request body is paused meanwhile. If a
  * request fails transiently, the frame is retried from that request on, so that the later of two
@@ -49,6 +50,7 @@ import {
 } from '../../protocol/wire.js';
 import { isDamagedCollection } from '../../redis/datatypes/restoreCollection.js';
 import { BACKUP } from '../../security/principal.js';
+import { type ForeignMergeDeps, sendForeignMerges } from './foreignMerges.js';
 import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
@@ -105,6 +107,8 @@ export interface RestoreFailure {
 export interface RestoreDeps {
   readonly pipeline: Pipeline;
   readonly merge: boolean;
+  /** Absent if this node is the whole cluster. */
+  readonly peers?: ForeignMergeDeps | undefined;
   /** Selects the items, in the restore of one node. */
   readonly isSelected?: ((record: RecordCursor) => boolean) | undefined;
   /** How far a merged version may be ahead of the local clock. */
@@ -314,8 +318,8 @@ export class Restore extends Session {
   }
 
   /** Submits the requests of a frame from id `first` on. */
-  #execute({ writer, requests }: Batch, first: number): void {
-    const { pipeline, merge, checkMerge } = this.#deps;
+  #execute({ writer, requests, isStrong }: Batch, first: number): void {
+    const { pipeline, merge, peers, checkMerge } = this.#deps;
     const rejection = merge ? checkMerge() : undefined;
     if (rejection !== undefined) {
       this.#fail('UNAVAILABLE', rejection);
@@ -324,8 +328,16 @@ export class Restore extends Session {
     this.#hasSubmitted = true;
     this.#pendingResponses = requests - first;
     this.#retryFrom = Number.POSITIVE_INFINITY;
-    pipeline.submit(this, requestsFrom(writer.frame(), first));
+    const frame = requestsFrom(writer.frame(), first);
+    const isRoutedHere = merge && !isStrong && peers !== undefined;
+    const rest = isRoutedHere ? sendForeignMerges(peers, frame, this.#onForeignMerge) : frame;
+    if (rest.length > 0) pipeline.submit(this, rest);
   }
+
+  readonly #onForeignMerge = (id: number, status: number): void => {
+    if (!this.#ended) this.#onResponse(id, status);
+    if (!this.#ended && this.#pendingResponses === 0) this.#onFrameDone();
+  };
 
   override deliver(responses: Uint8Array, closeCode: number): boolean {
     if (this.#ended) return false;
@@ -426,6 +438,7 @@ const OUTCOMES: readonly number[] = [
   STATUS.TOO_LARGE,
   STATUS.NO_SPACE,
   STATUS.WRONG_STRATEGY,
+  STATUS.FUTURE_TIMESTAMP,
   // A record that is invalid on this node, such as one with a version far in the future.
   STATUS.BAD_REQUEST,
 ];

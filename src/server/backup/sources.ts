@@ -48,7 +48,7 @@ const REFUSALS: Readonly<Record<number, string>> = {
 };
 
 export interface SourceDeps extends Omit<ReplicaAccess, 'forwarder'> {
-  readonly forwarder: Pick<Forwarder, 'request' | 'runOf'>;
+  readonly forwarder: Pick<Forwarder, 'canReach' | 'request' | 'runOf'>;
 }
 
 /** Lists the live keys of all databases. An entry has its value's length as its fingerprint. */

@@ -252,10 +252,12 @@ export class BackupRoutes {
   #restore(exchange: HttpExchange, transfer: Transfer, { scope, flags }: Options): void {
     const { pipeline, limits, clock, timers, reply } = this.#deps;
     const { progress, cluster, random } = this.#deps;
-    const isPartial = scope === 'node' && this.#peers() !== undefined;
+    const peers = this.#peers();
+    const isPartial = scope === 'node' && peers !== undefined;
     const restore = new Restore({
       pipeline,
       merge: flags.includes('merge'),
+      peers,
       isSelected: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),

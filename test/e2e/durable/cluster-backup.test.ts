@@ -107,6 +107,10 @@ it('writes the newest value of every key once, and restores into an empty cluste
   expect(Math.min(share.restored, share.skipped)).toBeGreaterThan(0);
   const merged = await post(empty.at(0), '/cache/restore?merge', fromCli);
   expect(await merged.json()).toMatchObject({ items, refused: 0 });
+  // The receiving node has stored only its share.
+  await download(await post(empty.at(0), '/cache/backup?scope=node&incomplete'));
+  expect(await itemsInBackup()).toBeLessThan(items);
+  writeFileSync(backupFile(), fromCli);
   await withClient(empty.at(1), async (client) => {
     const values = () => client.getMany<string | Uint8Array>(expected.keys(), { level: 'all' });
     const texts = async () => (await values()).map((value) => Buffer.from(value ?? '').toString());

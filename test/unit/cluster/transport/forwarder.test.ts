@@ -3,11 +3,14 @@ import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
+import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { peekRequest } from '../../../../src/cluster/replication/replicaRequests.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
+import { OP_FENCE } from '../../../../src/protocol/wire.js';
 import type { Member } from '../../../../src/topology/topology.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { OP } from '../../../support/wire.js';
@@ -48,6 +51,7 @@ function setRequest(bytes: number): Uint8Array {
 /** A forwarder whose link connects on demand. `sent` records the frame lengths. */
 function connecting(maxFrameBytes = 64 * MIB, maxBufferedBytes?: number) {
   const sent: number[] = [];
+  const opcodes: number[][] = [];
   const timers = new ManualTimers();
   let connect = (): void => {};
   const sender = new Forwarder({
@@ -59,9 +63,11 @@ function connecting(maxFrameBytes = 64 * MIB, maxBufferedBytes?: number) {
     maxBufferedBytes,
     makeLink: ({ onUp }) => {
       const link = { up: false, failed: false, unsentBytes: 0, start() {}, drop() {}, stop() {} };
-      const send = ({ length }: Uint8Array): void => {
-        sent.push(length);
-        link.unsentBytes += length;
+      const send = (frame: Uint8Array): void => {
+        sent.push(frame.length);
+        link.unsentBytes += frame.length;
+        opcodes.push([]);
+        for (const it = new RequestReader(frame); it.next(); ) opcodes.at(-1)?.push(it.opcode);
       };
       connect = () => onUp(send, undefined, maxFrameBytes);
       return link;
@@ -77,7 +83,7 @@ function connecting(maxFrameBytes = 64 * MIB, maxBufferedBytes?: number) {
     );
     timers.runUntilIdle();
   };
-  return { connect: () => connect(), ask: request, sent, settled: results };
+  return { connect: () => connect(), ask: request, sent, settled: results, sender, opcodes };
 }
 
 describe('a forwarded request', () => {
@@ -88,6 +94,15 @@ describe('a forwarded request', () => {
     request(20 * MIB);
     expect([sent.length, results]).toEqual([2, []]);
     expect(sent[1]).toBeGreaterThan(20 * MIB);
+  });
+
+  test('shares its fence only with the requests that have the same one', () => {
+    const { connect, sender, opcodes } = connecting();
+    const fence = encodeFence(0, 'a', 1);
+    for (const it of [undefined, fence, fence, undefined, fence])
+      sender.request(memberAt(7700), setRequest(1), TIMEOUT_MS, () => {}, it);
+    connect();
+    expect(opcodes).toEqual([[OP.SET], [OP_FENCE, OP.SET, OP.SET], [OP.SET], [OP_FENCE, OP.SET]]);
   });
 
   test('is queued in bounded frames, up to a limit, while connecting', () => {

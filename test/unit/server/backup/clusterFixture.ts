@@ -44,6 +44,7 @@ export class ClusterFixture {
     view.identify(self);
     view.setTopology(this.topology);
     const forwarder: SourceDeps['forwarder'] = {
+      canReach: (it) => !this.silent.has(it.id),
       runOf: (id) => this.runs.get(id) ?? 'first',
       request: ({ id }, request, _, callback) => {
         const reader = new RequestReader(request);

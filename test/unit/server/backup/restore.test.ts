@@ -2,16 +2,23 @@ import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
+import { decodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
 import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import type { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { STATUS } from '../../../../src/protocol/status.js';
 import { TYPE_SET } from '../../../../src/protocol/wire.js';
+import type { ForeignMergeDeps } from '../../../../src/server/backup/foreignMerges.js';
 import {
   Restore,
   type RestoreFailure,
   type RestoreSummary,
 } from '../../../../src/server/backup/restore.js';
 import { RestoreBuffers } from '../../../../src/server/backup/restoreBuffers.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const MAX_SKEW_MS = 500;
 
@@ -40,8 +47,7 @@ function backupOf(
   return Buffer.concat(chunks);
 }
 
-function setUp(merge = false) {
-  const loop = new PipelineHarness();
+function setUp(merge = false, loop = new PipelineHarness(), peers?: ForeignMergeDeps) {
   const { pipeline, timers } = loop;
   const results: (RestoreSummary | RestoreFailure)[] = [];
   const restore = new Restore({
@@ -50,6 +56,7 @@ function setUp(merge = false) {
     clock: timers,
     random: seededRandom(1),
     merge,
+    peers,
     maxSkewMs: MAX_SKEW_MS,
     checkMerge: () => undefined,
     maxFrameBytes: 1024 * 1024,
@@ -81,6 +88,59 @@ test.each([
   restore.push(backupOf([timers.nowMs()], TYPE_SET, Buffer.from(bytes)), true);
   timers.runUntilIdle();
   expect(results).toMatchObject([{ restored: 1 - refused, refused }]);
+});
+
+describe('a merge into a standby, which owns no key,', () => {
+  /** Each owner responds with its statuses in turn, and is unreachable without any. */
+  function mergeWith(statuses: Record<string, (number | undefined)[]>) {
+    const loop = new PipelineHarness();
+    const { timers } = loop;
+    const view = new ClusterView();
+    view.identify('a');
+    view.setTopology(firstTopology([member('a', { weight: 0 }), member('b'), member('c')], 2));
+    const sent: string[] = [];
+    const forwarder: ForeignMergeDeps['forwarder'] = {
+      canReach: ({ id }) => statuses[id]?.length !== 0,
+      request: ({ id }, request, _, callback, fence) => {
+        const reader = new RequestReader(request);
+        reader.next();
+        sent.push(
+          `${Buffer.from(reader.key())} from ${fence && decodeFence(fence)?.from} to ${id}`,
+        );
+        const status = statuses[id]?.shift();
+        timers.soon(() => callback(status === undefined ? status : ({ status } as ResponseReader)));
+      },
+    };
+    const peers = { view, forwarder, clock: timers, timers };
+    const { restore, results } = setUp(true, loop, peers);
+    restore.push(backupOf([timers.nowMs()]), true);
+    for (let n = 0; n < 400 && results.length === 0; n++) {
+      timers.runUntilIdle();
+      timers.advance(10);
+    }
+    return { results, sent: sent.sort(), stored: loop.store.stats().databases[0]?.keys };
+  }
+  const { OK, EXISTS, BUSY, NO_SPACE } = STATUS;
+
+  test('sends an item to all owners, and does not store it', () => {
+    expect(mergeWith({ b: [OK], c: [OK] })).toMatchObject({
+      results: [{ restored: 1 }],
+      sent: ['key 0 from a to b', 'key 0 from a to c'],
+      stored: 0,
+    });
+  });
+
+  test.each([
+    [{ b: [EXISTS], c: [OK] }, { restored: 1 }],
+    [{ b: [EXISTS], c: [EXISTS] }, { older: 1 }],
+    [{ b: [NO_SPACE], c: [NO_SPACE] }, { refused: 1 }],
+    [{ b: [OK, EXISTS], c: [BUSY, OK] }, { restored: 1 }],
+    [{ b: [EXISTS, EXISTS], c: [undefined, OK] }, { restored: 1 }],
+    [{ b: [OK], c: [] }, { restored: 1 }],
+    [{ b: [], c: [] }, { status: 'UNAVAILABLE' }],
+  ])('takes the responses %j for %j', (statuses, result) => {
+    expect(mergeWith(statuses).results).toMatchObject([result]);
+  });
 });
 
 describe('an interrupted restore', () => {
