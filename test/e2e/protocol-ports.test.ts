@@ -11,6 +11,7 @@ import type { Target } from './conformance/adapter.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
+import { recordLoadedCode } from './support/loadedCode.js';
 import { withPackages } from './support/packages.js';
 import { SecretFolder, untilLogged } from './support/security.js';
 import {
@@ -40,18 +41,8 @@ function readAll(server: TestServer, tls?: Target['tls']): Promise<string[]> {
   return Promise.all(reads.map((read) => read.catch(() => 'closed')));
 }
 
-/** The environment of a process in which the RPC modules fail to load, on every thread. */
-function withoutRpcModules(): Record<string, string> {
-  const moduleUrl = (code: string): string => `data:text/javascript;base64,${btoa(code)}`;
-  const hooks = `export function load(url, context, next) {
-    const path = url.split(/\\/(?=dist|node_modules)/).pop();
-    if (/\\/(server\\/ports|portListeners.js|@?grpc[^/]*|thrift)(\\/|$)/.test(path))
-      throw new Error('loaded an RPC module');
-    return next(url, context);
-  }`;
-  const setup = `import { register } from 'node:module'; register('${moduleUrl(hooks)}');`;
-  return { NODE_OPTIONS: `--no-deprecation --import=${moduleUrl(setup)}` };
-}
+const isRpcModule = (path: string): boolean =>
+  /\/(server\/ports|portListeners.ts|@?grpc[^/]*|thrift)(\/|$)/.test(path);
 
 async function runWebSocketExample({ url }: TestServer): Promise<string> {
   const cwd = packageFile('examples', 'websocket');
@@ -63,9 +54,11 @@ async function runWebSocketExample({ url }: TestServer): Promise<string> {
 }
 
 it('without these ports, a node serves the WebSocket example and loads no RPC module', async () => {
-  const server = await start({ environment: withoutRpcModules() });
+  const { environment, modules } = recordLoadedCode();
+  const server = await start({ environment });
   expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
   expect(await runWebSocketExample(server)).toBe('hello\n[ 1, 2 ]\n');
+  expect(modules().filter(isRpcModule)).toEqual([]);
 });
 
 it('the ports follow a replaced thread and a renewed certificate, and drain', async () => {
@@ -110,6 +103,7 @@ it('a port that is in use stops the start', async () => {
 });
 
 it('the check for RPC modules notices those of a port that is on', async () => {
-  const options = { environment: withoutRpcModules(), flags: ['--thrift-port', '0'] };
-  await expect(start(options)).rejects.toThrow('loaded an RPC module');
+  const { environment, modules } = recordLoadedCode();
+  await start({ environment, flags: ['--thrift-port', '0'] });
+  expect(modules().filter(isRpcModule)).toContain('src/server/thrift/thriftServer.ts');
 });
