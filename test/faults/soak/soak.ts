@@ -9,7 +9,7 @@ import { type Random, seededRandom } from '../../../src/base/random.js';
 import { nameOf } from '../cluster/nodes.js';
 import { emptyResults } from '../cluster/results.js';
 import { Progress } from '../cluster/strong/progress.js';
-import { LONG_LIVED, WAIT_LIMIT_MS, SoakCluster } from './cluster.js';
+import { LONG_LIVED, SoakCluster, WAIT_LIMIT_MS } from './cluster.js';
 import { FAULT_NAMES, FAULTS, type FaultName, schedule } from './faults.js';
 import { PacedCallers } from './pacedCallers.js';
 import { Protocols } from './protocols.js';
