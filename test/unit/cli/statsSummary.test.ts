@@ -56,7 +56,7 @@ describe('the summary of orlop stats', () => {
     const text = formatSummary(busyNode()).replace(/ +/g, ' ');
     expect(text).toContain('\n! the disk of this node is full or has failed\n');
     expect(text).toContain('\nnow 1.23M requests/s, p50 123.46ms, p99 987.65ms, CPU 1234.5%\n');
-    expect(text).toContain('\nhit ratio 75.0%: 2.96T hits, 988B misses\n');
+    expect(text).toContain('\nhit ratio 75.0%: 2.96T found, 988B missed\n');
     expect(text).toContain(', 1.23K evicted, ');
     expect(text).toContain('\nfullest quota database 2, 3gb of 4gb (75.0%)\n');
     expect(text.match(/^\w+(?= websocket)/gm)).toEqual(['mget', 'zrevrangebyscore', 'hget']);
@@ -64,7 +64,7 @@ describe('the summary of orlop stats', () => {
 
   it('shows a new node without ratios or commands', () => {
     const text = formatSummary(statsDocument(sources));
-    expect(text).toMatch(/^hit ratio +-: 0 hits, 0 misses$/m);
+    expect(text).toMatch(/^hit ratio +-: 0 found, 0 missed$/m);
     expect(text).toMatch(/^data log +off$/m);
     expect(text).not.toMatch(/NaN|undefined|busiest/);
   });
