@@ -53,7 +53,7 @@ assert.deepEqual(keys, ['a/b ü']);
 const txn = await api.POST('/v1/strong/txn', { body: { on_success: [{ op: 'incr', key: 'n' }] } });
 assert.equal(txn.data?.succeeded, true);
 const backup = await api.POST('/cache/backup', {
-  params: { query: { plain: true, keys: false } },
+  params: { query: { plain: true, scope: 'node' } },
   parseAs: 'blob',
 });
 assert.equal(backup.response.status, 200);
