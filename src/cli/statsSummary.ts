@@ -44,7 +44,10 @@ function loadRows({ recent, requests, reads, connections }: StatsDocument): Row[
   const { hits, misses } = reads;
   const rows: Row[] = [
     ['requests', formatCounts({ 'since the start': total, failed, refused })],
-    ['hit ratio', `${formatShare(hits, hits + misses)}: ${formatCounts({ found: hits, missed: misses })}`],
+    [
+      'hit ratio',
+      `${formatShare(hits, hits + misses)}: ${formatCounts({ found: hits, missed: misses })}`,
+    ],
     ['connections', formatCounts({ open: connections.open, rejected: connections.rejected })],
   ];
   if (recent === undefined) return rows;
