@@ -35,7 +35,7 @@ import {
 } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
 import type { BackupItem } from './clusterItems.js';
-import { liveKeysRequest } from './sources.js';
+import { liveKeysRequest } from './sourceNodes.js';
 import type { ReplyStream } from './streams.js';
 import { ShardCopier, type ShardSelection } from './strongShards.js';
 

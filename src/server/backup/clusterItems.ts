@@ -18,7 +18,7 @@ import { joinReplicas } from '../../cluster/replication/siblingReplicas.js';
 import type { RecordFields } from '../../persistence/format/record.js';
 import { entriesOf, type Page } from '../../pipeline/scan.js';
 import { TYPE_SIBLINGS } from '../../protocol/wire.js';
-import type { Selection, Source, SourceDeps } from './sources.js';
+import type { Selection, Source, SourceDeps } from './sourceNodes.js';
 
 /** Values are read in batches of this size, plus at most one value. */
 const BATCH_BYTES = 512 * 1024;

@@ -3,7 +3,7 @@
  *
  * Items are written like any client's SET and routed to their owners, so they get new versions and
  * overwrite existing values. With `merge` they keep their original versions and overwrite only
- * older values; `foreignMerges.ts` routes those. Siblings are joined with the stored ones either
+ * older values; `mergeForwarding.ts` routes them. Siblings are joined with the stored ones either
  * way.
  *
  * One frame is in flight at a time, and the request body is paused meanwhile. If a
@@ -50,7 +50,7 @@ import {
 } from '../../protocol/wire.js';
 import { isDamagedCollection } from '../../redis/datatypes/restoreCollection.js';
 import { BACKUP } from '../../security/principal.js';
-import { type ForeignMergeDeps, sendForeignMerges } from './foreignMerges.js';
+import { forwardMerges, type MergeForwardingDeps } from './mergeForwarding.js';
 import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
@@ -108,7 +108,7 @@ export interface RestoreDeps {
   readonly pipeline: Pipeline;
   readonly merge: boolean;
   /** Absent if this node is the whole cluster. */
-  readonly peers?: ForeignMergeDeps | undefined;
+  readonly peers?: MergeForwardingDeps | undefined;
   /** Selects the items, in the restore of one node. */
   readonly isSelected?: ((record: RecordCursor) => boolean) | undefined;
   /** How far a merged version may be ahead of the local clock. */
@@ -330,11 +330,11 @@ export class Restore extends Session {
     this.#retryFrom = Number.POSITIVE_INFINITY;
     const frame = requestsFrom(writer.frame(), first);
     const isRoutedHere = merge && !isStrong && peers !== undefined;
-    const rest = isRoutedHere ? sendForeignMerges(peers, frame, this.#onForeignMerge) : frame;
+    const rest = isRoutedHere ? forwardMerges(peers, frame, this.#onMergeResult) : frame;
     if (rest.length > 0) pipeline.submit(this, rest);
   }
 
-  readonly #onForeignMerge = (id: number, status: number): void => {
+  readonly #onMergeResult = (id: number, status: number): void => {
     if (!this.#ended) this.#onResponse(id, status);
     if (!this.#ended && this.#pendingResponses === 0) this.#onFrameDone();
   };

@@ -25,7 +25,7 @@ import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
-import { type SourceDeps, selectSources } from '../backup/sources.js';
+import { type SourceDeps, selectSources } from '../backup/sourceNodes.js';
 import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
 import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
 import { flagOf } from './flagParameter.js';
@@ -75,7 +75,7 @@ interface Options {
   readonly flags: readonly string[];
 }
 
-/** What a backup is going to read, and the headers that say what it leaves out. */
+/** The contents of a backup, and the response headers that name the parts left out. */
 interface Plan extends BackupContents {
   readonly headers: Reply['headers'];
 }

@@ -6,7 +6,7 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { FLAG_VERSION, OP_MERGE } from '../../../../src/protocol/wire.js';
-import type { SourceDeps } from '../../../../src/server/backup/sources.js';
+import type { SourceDeps } from '../../../../src/server/backup/sourceNodes.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';

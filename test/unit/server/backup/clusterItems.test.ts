@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { storedKey } from '../../../../src/base/databases.js';
 import { OP_SCAN } from '../../../../src/protocol/wire.js';
 import { ClusterItems } from '../../../../src/server/backup/clusterItems.js';
-import { selectSources } from '../../../../src/server/backup/sources.js';
+import { selectSources } from '../../../../src/server/backup/sourceNodes.js';
 import { layout, member } from '../../cluster/support/clusters.js';
 import { ClusterFixture } from './clusterFixture.js';
 

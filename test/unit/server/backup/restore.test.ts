@@ -9,7 +9,7 @@ import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import type { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { TYPE_SET } from '../../../../src/protocol/wire.js';
-import type { ForeignMergeDeps } from '../../../../src/server/backup/foreignMerges.js';
+import type { MergeForwardingDeps } from '../../../../src/server/backup/mergeForwarding.js';
 import {
   Restore,
   type RestoreFailure,
@@ -47,7 +47,7 @@ function backupOf(
   return Buffer.concat(chunks);
 }
 
-function setUp(merge = false, loop = new PipelineHarness(), peers?: ForeignMergeDeps) {
+function setUp(merge = false, loop = new PipelineHarness(), peers?: MergeForwardingDeps) {
   const { pipeline, timers } = loop;
   const results: (RestoreSummary | RestoreFailure)[] = [];
   const restore = new Restore({
@@ -99,7 +99,7 @@ describe('a merge into a standby, which owns no key,', () => {
     view.identify('a');
     view.setTopology(firstTopology([member('a', { weight: 0 }), member('b'), member('c')], 2));
     const sent: string[] = [];
-    const forwarder: ForeignMergeDeps['forwarder'] = {
+    const forwarder: MergeForwardingDeps['forwarder'] = {
       canReach: ({ id }) => statuses[id]?.length !== 0,
       request: ({ id }, request, _, callback, fence) => {
         const reader = new RequestReader(request);

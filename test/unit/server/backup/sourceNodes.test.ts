@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { hasQuorumEverywhere, ownersIn } from '../../../../src/server/backup/sources.js';
+import { hasQuorumEverywhere, ownersIn } from '../../../../src/server/backup/sourceNodes.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { firstTopology, layout, member } from '../../cluster/support/clusters.js';
 

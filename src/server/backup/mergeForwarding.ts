@@ -13,7 +13,7 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
 
-export interface ForeignMergeDeps extends Pick<ReplicaAccess, 'view' | 'clock' | 'timers'> {
+export interface MergeForwardingDeps extends Pick<ReplicaAccess, 'view' | 'clock' | 'timers'> {
   readonly forwarder: Pick<Forwarder, 'canReach' | 'request'>;
 }
 
@@ -34,7 +34,7 @@ function resultOf(statuses: readonly number[]): number {
 }
 
 function send(
-  deps: ForeignMergeDeps,
+  deps: MergeForwardingDeps,
   owners: readonly Member[],
   request: Uint8Array,
   fence: Uint8Array,
@@ -54,8 +54,8 @@ function send(
  * Takes a frame of merges, and returns those for this node's own keys. Calls `respond` once for
  * each of the others, asynchronously.
  */
-export function sendForeignMerges(
-  deps: ForeignMergeDeps,
+export function forwardMerges(
+  deps: MergeForwardingDeps,
   frame: Uint8Array,
   respond: (id: number, status: number) => void,
 ): Uint8Array {
