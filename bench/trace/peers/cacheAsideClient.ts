@@ -130,7 +130,7 @@ export class CacheAsideClient {
     const { hit, miss, stored, outOfMemory } = this.#protocol;
     const tag = tagAt(bytes, at);
     if (this.#pendingSets > 0)
-      return tag === stored.tag ? stored : tag === outOfMemory?.tag ? outOfMemory : undefined;
+      return tag === stored.tag ? stored : tag === outOfMemory.tag ? outOfMemory : undefined;
     return tag === hit.tag ? hit : tag === miss.tag ? miss : undefined;
   }
 

@@ -31,8 +31,8 @@ export interface TextProtocol {
   readonly hit: Response;
   readonly miss: Response;
   readonly stored: Response;
-  /** The out-of-memory response to a SET, if the server is allowed to send one. */
-  readonly outOfMemory: Response | undefined;
+  /** The response to a SET for which the server has found no room. */
+  readonly outOfMemory: Response;
 }
 
 /** A fixed-length response, identified by its first two bytes. */
@@ -118,7 +118,8 @@ export const redisProtocol: TextProtocol = {
   hit: response(bulk(VALUE)),
   miss: response('$-1\r\n'),
   stored: response('+OK\r\n'),
-  outOfMemory: undefined,
+  // Rare, but it happens even under a policy that may evict any key.
+  outOfMemory: response("-OOM command not allowed when used memory > 'maxmemory'.\r\n"),
 };
 
 /** memcached's classic text protocol. */

@@ -80,7 +80,12 @@ const serveRedis: Serve = (text, peer) => {
     };
   }
   if (command !== 'SET' || option !== 'EX' || !(Number(seconds) > 0)) throw new Error(text);
-  return { response: peer.set(key, value) ? '+OK\r\n' : '-OOM no\r\n', length: at };
+  return {
+    response: peer.set(key, value)
+      ? '+OK\r\n'
+      : "-OOM command not allowed when used memory > 'maxmemory'.\r\n",
+    length: at,
+  };
 };
 
 const serveMemcached: Serve = (text, peer) => {
@@ -203,17 +208,14 @@ describe.each(PROTOCOLS)('a replay on %s', (_, protocol) => {
   });
 });
 
-test('a key that memcached rejects misses again', async () => {
+test.each([
+  ['Redis', redisProtocol],
+  ['memcached', memcachedProtocol],
+])('a key that %s rejects misses again', async (_, protocol) => {
   const peer = new Peer(1000, (key) => key === 'key:000000000000');
   const stream = { name: 'refused', keys: Uint32Array.of(0, 1, 0, 1, 0), keyCount: 2 };
-  const { misses, refusals } = await replay(peer, memcachedProtocol, stream, 1);
+  const { misses, refusals } = await replay(peer, protocol, stream, 1);
   expect({ misses, refusals }).toEqual({ misses: 4, refusals: 3 });
-});
-
-test('a rejected SET is an error for Redis', async () => {
-  const peer = new Peer(1000, () => true);
-  const replayed = replay(peer, redisProtocol, randomStream(1, 10, 100), 1);
-  await expect(replayed).rejects.toThrow('-OOM');
 });
 
 describe('the memory budget', () => {
