@@ -535,6 +535,13 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
       'data.length > 0 && this.#machine.bytes <= this.#deps.quotaBytes ? this.#machine.apply',
     description: 'a replica skips the entries that exceed its own quota',
   },
+  'quota-before-applying': {
+    scenario: 'strong-cases',
+    file: 'src/cluster/strong/replica.js',
+    find: 'this.raft.log.termAt(this.#appliedIndex) !== this.raft.term',
+    replace: 'false',
+    description: 'a new leader checks the quota before it has applied earlier entries',
+  },
   'quota-on-deletes': {
     scenario: 'strong-cases',
     file: 'src/cluster/strong/replica.js',

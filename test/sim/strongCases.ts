@@ -354,6 +354,23 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
     expectEqual('a write of another', script.run(b, write('3', 3_000, 2)), 'OK');
   },
 
+  'a new leader counts the writes that it has not applied yet'(seed) {
+    const script = new Script(seed, 'abc', { memoryBytes: () => 10_000 });
+    const [a] = script.roles;
+    const value = 'x'.repeat(3_000);
+    for (const key of '123') expectEqual('a write', script.set(a, key, value), 'OK');
+    // After a restart, no node knows which of its entries are committed.
+    for (const id of 'abc') script.crash(id);
+    for (const id of 'abc') script.start(id);
+    script.runUntil(() => script.leaderOf() !== undefined, 30_000, 0.1);
+    const [leader] = script.roles;
+    script.isolate(leader);
+    const call = script.send(leader, setRequest('4', value, undefined, false));
+    script.world.run(50);
+    script.isolate();
+    expectEqual('a further write', script.await(call), 'NO_SPACE');
+  },
+
   'a TTL ends neither early nor never, whatever the clocks and elections'(seed) {
     const script = new Script(seed, 'abc');
     const [a, b, c] = script.roles;

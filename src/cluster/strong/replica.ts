@@ -146,6 +146,8 @@ export class Replica {
 
   /** Whether the backlog has room for a proposal. Other writes cannot use up that of locks. */
   hasRoomFor({ isControl }: StrongRequest): boolean {
+    // Until a new leader has applied the entries of earlier terms, it does not know what is free.
+    if (this.raft.log.termAt(this.#appliedIndex) !== this.raft.term) return false;
     const { term, bytes } = this.#backlog;
     return term !== this.raft.term || bytes < (isControl ? 2 : 1) * MAX_BACKLOG_BYTES;
   }
