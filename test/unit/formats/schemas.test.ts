@@ -2,10 +2,10 @@
  * Clients are generated from the gRPC, Thrift and OpenAPI schemas, so a schema may only grow.
  * `schemas/NAME.txt` has a line for each definition that has been published.
  */
-import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
-import protobuf from 'protobufjs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { loadSchema } from '../../../src/server/grpc/schema.js';
 import { OPENAPI_REPLY } from '../../../src/server/http/openApi/document.js';
 
 const PROSE = ['description', 'summary'];
@@ -31,13 +31,7 @@ function definitionsIn(value: unknown, path: string): string[] {
 }
 
 function grpcDefinitions(): string[] {
-  const root = new protobuf.Root();
-  root.resolvePath = (_, target) => packageFile('schemas', 'proto', target);
-  const files = readdirSync(packageFile('schemas', 'proto', 'orlop', 'v1'));
-  root.loadSync(
-    files.map((file) => `orlop/v1/${file}`),
-    { keepCase: true },
-  );
+  const root = loadSchema();
   // An enum may gain values, so each gets its own line.
   const json = JSON.stringify(root.lookup('orlop.v1')?.toJSON().nested, (name, value) =>
     name === 'values' ? Object.entries(value).map((entry) => entry.join(' = ')) : value,
