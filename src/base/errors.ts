@@ -5,9 +5,18 @@ export class InputError extends Error {
   override readonly name = 'InputError';
 }
 
-/** The message of any thrown value. */
+/** How OpenSSL prints an error: thread, code, library, function, reason, and source location. */
+const OPENSSL_ERROR = /^(?:write EPROTO )?[0-9A-F]+:error:[0-9A-F]+:SSL routines:\w*:([^:]+):/;
+/** What OpenSSL makes of plain text where it expects the header of a TLS record. */
+const PLAIN_TEXT_REASONS = ['wrong version number', 'packet length too long'];
+
+/** The message of any thrown value. That of a TLS failure is reduced to its reason. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  if (!(error instanceof Error)) return String(error);
+  const reason = OPENSSL_ERROR.exec(error.message)?.[1];
+  if (reason === undefined) return error.message;
+  if (PLAIN_TEXT_REASONS.includes(reason)) return 'the other side does not use TLS';
+  return `TLS failed: ${reason}`;
 }
 
 /** The `code` of a Node or Orlop error (such as `ENOENT`), if it has one. */

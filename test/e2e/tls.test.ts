@@ -403,6 +403,15 @@ describe('the command line', () => {
     expect((await orlop(stats)).stderr).toContain('cannot reach https://localhost');
   });
 
+  it('says in one line that a node has no TLS, over WebSocket and HTTP', async () => {
+    const server = await startServer();
+    servers.push(server);
+    for (const command of ['ping', 'stats']) {
+      const { stderr } = await orlop([command, '--url', `wss://127.0.0.1:${server.port}`]);
+      expect(stderr).toMatch(/^orlop: cannot [\w ]+ \S+: the other side does not use TLS.*\n$/);
+    }
+  });
+
   it.each([['serve'], ['config', '--check']])('%s reports a broken file', async (...command) => {
     const expired = await makeCertificate({ validDays: [-2, -1] });
     const run = await orlop([...command, ...writeCertificate(folder, 'expired', expired)]);

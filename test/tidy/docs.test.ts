@@ -51,7 +51,6 @@ describe('the troubleshooting guide', () => {
   const messagesOfNode = [
     'ECONNREFUSED',
     'socket hang up',
-    'wrong version number',
     'unable to verify the first certificate',
     "does not match certificate's altnames",
   ];
