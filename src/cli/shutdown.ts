@@ -12,7 +12,7 @@ import { isatty } from 'node:tty';
 import { ignore } from '../base/ignore.js';
 import type { Timers } from '../base/timers.js';
 import type { Config } from '../config/config.js';
-import { type Context, type RunningNode, warn } from './context.js';
+import type { Context, RunningNode } from './context.js';
 
 /** The standard descriptors whose terminal has been closed. */
 export function closedTerminals({ stdin, stdout, stderr }: Context): number[] {
@@ -44,6 +44,16 @@ export const SHUTDOWN_SIGNALS = [...FORCE_SIGNALS, 'SIGHUP'] as const;
 const CLOSE_TIMEOUT_MS = 6_000;
 
 type Signal = (typeof SHUTDOWN_SIGNALS)[number];
+
+/** A node to serve with, and what its shutdown needs. */
+export interface Service {
+  readonly start: () => Promise<RunningNode>;
+  /** Reads the configuration again, for a reload. */
+  readonly load: () => Config;
+  readonly drainMs: number;
+  /** Tells the user about the shutdown at once, even if the node's log is off or stuck. */
+  readonly notify: (node: RunningNode, level: 'info' | 'error', message: string) => void;
+}
 
 /** The listeners are never removed: without one, even briefly, a signal would kill the process. */
 function nextSignal(signals: readonly Signal[]): Promise<Signal> {
@@ -85,12 +95,12 @@ export function beforeExitBySignal(report: (signal: Signal) => void, context: Co
 /** Closes the node, and kills the process if that takes too long. */
 async function close(
   node: RunningNode,
-  drainMs: number,
+  { drainMs, notify }: Service,
   timers: Timers,
   context: Context,
 ): Promise<void> {
   const watchdog = timers.after(drainMs + CLOSE_TIMEOUT_MS, () => {
-    warn(context, 'shutdown timed out: exiting immediately');
+    notify(node, 'error', 'shutdown timed out: exiting immediately');
     exitBySignal('SIGKILL', context);
   });
   await node.close();
@@ -123,12 +133,11 @@ function shutdownMessage(cause: Exclude<ShutdownCause, Error>): string {
  * reload waits for the end of the startup.
  */
 export async function serveUntilSignal(
-  start: () => Promise<RunningNode>,
-  load: () => Config,
-  drainMs: number,
+  service: Service,
   timers: Timers,
   context: Context,
 ): Promise<void> {
+  const { start, load, notify } = service;
   // Listen before starting: PID 1 in a container ignores signals that have no handler.
   const reload = (): void => void starting.then((node) => node.reload(load), ignore);
   const signal = Promise.race([nextSignal(FORCE_SIGNALS), nextHangUp(reload, context)]);
@@ -139,10 +148,10 @@ export async function serveUntilSignal(
   const cause: ShutdownCause = await Promise.race([signal, parentExit(), left, node.failure]);
   void nextSignal(FORCE_SIGNALS).then((signal) => exitBySignal(signal, context));
   let failure = cause instanceof Error ? cause : undefined;
-  if (!(cause instanceof Error)) warn(context, shutdownMessage(cause));
+  if (!(cause instanceof Error)) notify(node, 'info', shutdownMessage(cause));
   if (cause === 'SIGTERM') {
     failure = await Promise.race([node.leaveIfScaledDown().then(() => undefined), node.failure]);
   }
-  await close(node, drainMs, timers, context);
+  await close(node, service, timers, context);
   if (failure !== undefined) throw failure;
 }

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { tryParseJson } from '../../src/base/json.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
 import { type CliResult, orlop } from './support/cli.js';
@@ -25,6 +26,19 @@ describe('orlop serve', () => {
     expect(await server.stop(signal)).toEqual({ code: 0, signal: null });
     expect(performance.now() - startMs).toBeLessThan(10_000);
     expect(server.output()).toContain(`${signal}: draining in-flight requests`);
+  });
+
+  it('announces its shutdown as a JSON line if the log is JSON', async () => {
+    const server = await startServer({ flags: ['--name', 'a'] });
+    await server.stop();
+    const lines = server.output().trimEnd().split('\n');
+    expect(lines.map((line) => tryParseJson(line) ?? line)).toContainEqual({
+      level: 'info',
+      time: expect.any(Number),
+      node: 'a',
+      cluster: 'orlop',
+      msg: expect.stringContaining('SIGTERM: draining'),
+    });
   });
 
   it('exits immediately on a second signal', async () => {

@@ -7,7 +7,7 @@ import { systemTimers } from '../../base/timers.js';
 import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
-import { type Context, print, type RunningNode, type Shell } from '../context.js';
+import { type Context, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { runLocalCluster } from '../localCluster.js';
@@ -17,7 +17,7 @@ import {
   loadCliConfig,
   type SettingFlags,
 } from '../settingFlags.js';
-import { serveUntilSignal } from '../shutdown.js';
+import { type Service, serveUntilSignal } from '../shutdown.js';
 
 const EXAMPLES = `
 Examples:
@@ -67,6 +67,12 @@ function isPerNode(name: string): boolean {
   return PER_NODE_SETTINGS.includes(name as SettingName);
 }
 
+/** A line in the format of the node's JSON log. */
+function jsonLogLine(config: Config, node: RunningNode, level: string, fields: object): string {
+  const time = systemClock.nowMs();
+  return jsonText({ level, time, node: node.name, cluster: config.cluster.cluster, ...fields });
+}
+
 /** Prints the startup line, as text or as a JSON log line depending on the log format. */
 function announce(config: Config, node: RunningNode, context: Context): void {
   const url = nodeUrl(config, node.port);
@@ -82,17 +88,13 @@ function announce(config: Config, node: RunningNode, context: Context): void {
       print(context, `${name}: port ${port}`);
     return;
   }
-  const time = systemClock.nowMs();
   const fields = { version: VERSION, url, port: node.port, threads, memory, policy };
-  const line = { level: 'info', time, node: node.name, cluster: config.cluster.cluster, ...fields };
   const ports = Object.entries(protocolPorts).map(([name, port]) => [
     `${name.replace('-cluster', 'Cluster')}Port`,
     port,
   ]);
-  print(
-    context,
-    jsonText({ ...line, ...Object.fromEntries(ports), console: consoleUrl, msg: 'listening' }),
-  );
+  const line = { ...fields, ...Object.fromEntries(ports), console: consoleUrl, msg: 'listening' };
+  print(context, jsonLogLine(config, node, 'info', line));
 }
 
 export function addNodesFlag(command: Command, defaultValue?: string): Command {
@@ -143,7 +145,10 @@ async function serve(options: SettingFlags, context: Shell): Promise<void> {
     announce(config, node, context);
     return node;
   };
-  await serveUntilSignal(start, load, config.drainMs, systemTimers, context);
+  // Container runtimes and journald mix standard error into the log, so it gets the same format.
+  const notify: Service['notify'] = (node, level, msg) =>
+    warn(context, isTextLog(config, context) ? msg : jsonLogLine(config, node, level, { msg }));
+  await serveUntilSignal({ start, load, drainMs: config.drainMs, notify }, systemTimers, context);
 }
 
 export function define(command: Command, context: Shell): void {
