@@ -22,6 +22,8 @@ const DATA_LOG_BYTES = 32 * MIB;
 const CURVE_BYTES = 8 * MIB;
 /** Below this limit, they may not fit beside a data log. */
 const CURVE_MIN_LIMIT_BYTES = 300 * MIB;
+/** Room for what a busy node's heaps and allocator keep by default: about 300 MiB in the soak. */
+const GARBAGE_BYTES = 384 * MIB;
 /** Leaves a quarter of an arena for items. */
 const MAX_LANES_BYTES = 3 * GIB;
 
@@ -119,7 +121,7 @@ export function requestHeapBytes({ limitBytes }: ProcessBudget): number {
 
 /** Whether so little memory is spare that garbage should be freed early, at a cost in CPU time. */
 export function isMemoryShort({ limitBytes, requiredBytes }: ProcessBudget): boolean {
-  return limitBytes - requiredBytes < 128 * MIB;
+  return limitBytes - requiredBytes < GARBAGE_BYTES;
 }
 
 interface BudgetedConfig {

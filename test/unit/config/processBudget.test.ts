@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Flags } from '../../../src/config/layers.js';
 import { loadConfig } from '../../../src/config/load.js';
-import { budgetWarning } from '../../../src/config/processBudget.js';
+import { budgetWarning, isMemoryShort } from '../../../src/config/processBudget.js';
 import { computeGeometry } from '../../../src/store/geometry.js';
 
 const MIB = 1024 * 1024;
@@ -43,6 +43,17 @@ test.each<Flags>([{ memory: '200mb' }, { threads: 8 }, { maxValue: '16mb' }])(
     );
   },
 );
+
+test.each<[number, string, boolean]>([
+  [512, '128mb', true],
+  // The default of the Helm chart.
+  [1024, '554mb', true],
+  [1024, '256mb', false],
+  [12_288, '8gb', false],
+])('with %i MiB and %s of items, garbage is freed early: %s', (limit, memory, isShort) => {
+  const { budget } = configIn(limit, { memory, threads: 1, maxValue: '1mb', dataDir: '/data' });
+  expect(isMemoryShort(budget)).toBe(isShort);
+});
 
 test('connection limits that cannot fit get a warning', () => {
   expect(budgetWarning(configIn(256, { maxPipelined: '200mb' }))).toMatch(/lower max-pipelined/);
