@@ -1,6 +1,7 @@
 /** Limits on the time, memory and connections that a misbehaving client can consume. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
@@ -33,11 +34,12 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
 }
 
 /** Whether the node still has the socket open. The kernel may keep sending after it is closed. */
-function isOpenOnServer(server: TestServer, { localPort = 0 }: Socket): boolean {
+async function isOpenOnServer(server: TestServer, { localPort = 0 }: Socket): Promise<boolean> {
   const [serverPort, clientPort] = [server.port, localPort].map((port) =>
     port.toString(16).toUpperCase().padStart(4, '0'),
   );
-  const rows = readFileSync('/proc/net/tcp', 'utf8').split('\n');
+  // The table can be long. Concurrent tests that block on it would starve each other's sockets.
+  const rows = (await readFile('/proc/net/tcp', 'utf8')).split('\n');
   const row = rows.find((row) => row.includes(`:${serverPort} 0100007F:${clientPort} `));
   return row !== undefined && row.trim().split(/\s+/)[9] !== '0';
 }
@@ -139,7 +141,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     const enough = stalled.stream.bytesRead + 3 * MIB;
     stalled.stream.on('data', () => stalled.stream.bytesRead > enough && stalled.stream.pause());
     stalled.stream.resume();
-    await until(async () => !isOpenOnServer(node, stalled.stream));
+    await until(async () => !(await isOpenOnServer(node, stalled.stream)));
     expect((await idle.request(get(1, 'k'))).status).toBe(1);
     stalled.socket.terminate();
     await idle.close();
@@ -274,8 +276,8 @@ describe.concurrent('an HTTP connection', () => {
       const stalled = connect(server.port, '127.0.0.1').pause();
       stalled.on('error', () => {});
       stalled.write('GET /v1/keys/big HTTP/1.1\r\nhost: localhost\r\n\r\n');
-      await until(async () => isOpenOnServer(server, stalled));
-      await until(async () => !isOpenOnServer(server, stalled));
+      await until(() => isOpenOnServer(server, stalled));
+      await until(async () => !(await isOpenOnServer(server, stalled)));
       stalled.destroy();
       await server.stop();
     },
