@@ -431,7 +431,7 @@ describe.each(SLOW_SUITE_LISTENERS)('mixed responses ($name)', ({ flags }) => {
     }
     await send(server, '/metrics');
     await server.stop();
-    expect(server.output().slice(before.length)).toMatch(/^SIGTERM: [^\n]*\n$/);
+    expect(server.output().slice(before.length)).toMatch(/^\{.*"msg":"SIGTERM: .*\n$/);
   });
 });
 

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { tempDir } from '../support/tempDir.js';
-import { LokiServer, SyslogServer } from './support/logServers.js';
+import { LokiServer, loggedLines, SyslogServer } from './support/logServers.js';
 import { startServer } from './support/server.js';
 
 const SOURCE = ['"node":"a"', '"cluster":"shop"'];
@@ -40,7 +40,7 @@ describe('the log of a node', () => {
     expect((await server.stop(signal)).code === 0).toBe(isClean);
     const printed = jsonLines(server.output());
     for (const line of printed) expect(line.match(/"(node|cluster)":"\w*"/g)).toEqual(SOURCE);
-    const lines = printed.filter((line) => !line.includes('"msg":"listening"'));
+    const lines = loggedLines(server.output());
     expect(lines.join()).toContain(`"msg":"${message}"`);
     expect(jsonLines(readFileSync(file, 'utf8'))).toEqual(lines);
     expect(loki.lines.sort()).toEqual([...lines].sort());

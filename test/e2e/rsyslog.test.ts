@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { tempDir } from '../support/tempDir.js';
+import { loggedLines } from './support/logServers.js';
 import { freePort } from './support/ports.js';
 import { startServer } from './support/server.js';
 
@@ -44,7 +45,7 @@ it.each(['udp', 'tcp'])('rsyslog receives every line over %s', async (protocol) 
   const received = await startRsyslog(protocol, port);
   const server = await startServer({ flags: ['--log-syslog', `${protocol}://127.0.0.1:${port}`] });
   await server.stop();
-  const lines = server.output().match(/^\{(?!.*"listening").*/gm) ?? [];
+  const lines = loggedLines(server.output());
   expect(lines.at(-1)).toContain('"msg":"stopped"');
   const expected = lines.map((line) => {
     const { level, time } = JSON.parse(line);

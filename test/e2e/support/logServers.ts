@@ -5,6 +5,11 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished } from 'vitest';
 
+/** The JSON lines of a node, without those that the command prints itself at the start and stop. */
+export function loggedLines(output: string): string[] {
+  return output.match(/^\{(?!.*"msg":"(listening"|SIGTERM: draining)).*/gm) ?? [];
+}
+
 abstract class LogServer {
   /** The JSON lines that have arrived. */
   readonly lines: string[] = [];
