@@ -5,9 +5,9 @@ export class InputError extends Error {
   override readonly name = 'InputError';
 }
 
-/** How OpenSSL prints an error: thread, code, library, function, reason, and source location. */
+/** An OpenSSL error message: thread, code, library, function, reason, and source location. */
 const OPENSSL_ERROR = /^(?:write EPROTO )?[0-9A-F]+:error:[0-9A-F]+:SSL routines:\w*:([^:]+):/;
-/** What OpenSSL makes of plain text where it expects the header of a TLS record. */
+/** The reasons that OpenSSL gives if it reads plain text instead of a TLS record's header. */
 const PLAIN_TEXT_REASONS = ['wrong version number', 'packet length too long'];
 
 /** The message of any thrown value. That of a TLS failure is reduced to its reason. */
