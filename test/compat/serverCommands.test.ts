@@ -9,7 +9,8 @@ let orlop: TestServer;
 let redis: RedisServer;
 
 beforeAll(async () => {
-  redis = await startRedis();
+  // Redis 8.8 adds fields to the statistics of a command once a call has entered the slow log.
+  redis = await startRedis(['--slowlog-log-slower-than', '-1']);
   const flags = ['--resp-port', '0', '--threads', '2', '--slowlog-threshold', '0ms'];
   orlop = await startServer({ flags });
 });
