@@ -61,7 +61,11 @@ const SMOKE = filesIn(
 const REAL_PROCESSES = ['test/{e2e,faults,monitoring}/**/*.test.ts', 'test/compat/*.test.ts'];
 const TAGS = [{ name: 'slow', description: 'left out of npm test', skip: tier === 'quick' }];
 
-function project(name: string, timeoutMs: number, include: string[], exclude: string[] = []) {
+/** Nightly tests do many times the work, so the timeouts of the other tiers are too short. */
+const TIMEOUT_FACTOR = tier === 'nightly' ? 4 : 1;
+
+function project(name: string, baseTimeoutMs: number, include: string[], exclude: string[] = []) {
+  const timeoutMs = baseTimeoutMs * TIMEOUT_FACTOR;
   const pool = 'forks' as const;
   // The simulator's files share a process too, so that its code is loaded and optimized once.
   const isolate = name !== 'unit' && name !== 'sim';
