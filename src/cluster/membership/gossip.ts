@@ -5,7 +5,7 @@
  *   member, memberList             member states and the precedence of updates
  *   prober, awareness              failure detection and local health
  *   suspects, suspicion            timeouts from suspect to dead
- *   broadcastQueue, packetWriter   dissemination, piggybacked on other datagrams
+ *   broadcastQueue, packetWriter   dissemination, piggybacked on probes
  *   joiner                         joining through seeds, and healing partitions
  *   pushPull, udpRpc               full state sync
  *   appStates                      small versioned values for other subsystems

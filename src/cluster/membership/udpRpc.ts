@@ -13,13 +13,7 @@
 
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import {
-  RPC_BODY_MAX,
-  RPC_TOPICS,
-  type Rpc,
-  type RpcCallback,
-  type RpcHandler,
-} from '../transport/rpc.js';
+import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
 import { Fragmenter, Reassembler, SEND_TIMEOUT_MS } from './fragmentation.js';
 import {
   FRAGMENT_BYTES,
@@ -52,7 +46,6 @@ export interface UdpRpcDeps extends Runtime {
 }
 
 interface OutboundCall {
-  readonly topic?: number;
   readonly callback: RpcCallback;
   readonly fragmenter: Fragmenter | undefined;
   readonly timer: Timer;
@@ -61,7 +54,6 @@ interface OutboundCall {
 
 /** A request from another node. */
 interface InboundRequest {
-  readonly topic: number;
   readonly reassembler: Reassembler;
   readonly timer: Timer;
   response: Fragmenter | undefined;
@@ -123,7 +115,7 @@ export class UdpRpc implements Rpc {
     const { self } = this.#deps;
     const { call, topic, endpoint, callback, timer } = outbound;
     const fragmenter = new Fragmenter(outbound.body, this.#deps, (part, parts, bytes) => {
-      this.#send(topic, endpoint, {
+      this.#send(endpoint, {
         kind: 'request',
         call,
         part,
@@ -133,14 +125,16 @@ export class UdpRpc implements Rpc {
         bytes,
       });
     });
-    this.#calls.set(call, { topic, callback, fragmenter, timer, reassembler: undefined });
+    this.#calls.set(call, { callback, fragmenter, timer, reassembler: undefined });
     fragmenter.start();
   }
 
-  /** An admin call may go to a node of another cluster, whose gossip must not meet this one's. */
-  #send(topic: number | undefined, endpoint: string, message: Message): void {
-    if (topic === RPC_TOPICS.admin) this.#deps.packets.sendAlone(endpoint, message);
-    else this.#deps.packets.send(endpoint, message);
+  /**
+   * Adds no broadcasts. Retries to a frozen node would use up their transmissions before a live
+   * node has heard them, and an admin call may go to a node of another cluster.
+   */
+  #send(endpoint: string, message: Message): void {
+    this.#deps.packets.sendAlone(endpoint, message);
   }
 
   #callSelf(call: number, topic: number, body: Uint8Array): void {
@@ -165,12 +159,7 @@ export class UdpRpc implements Rpc {
     const inbound = this.#inbound.get(key) ?? this.#beginRequest(key, bootId, part);
     if (inbound === undefined || !inbound.reassembler.add(part)) return;
     const { call } = part;
-    this.#send(part.topic, endpoint, {
-      kind: 'fragmentAck',
-      call,
-      part: part.part,
-      of: 'request',
-    });
+    this.#send(endpoint, { kind: 'fragmentAck', call, part: part.part, of: 'request' });
     if (!inbound.reassembler.complete || inbound.handled) return;
     inbound.handled = true;
     const body = inbound.reassembler.assemble();
@@ -180,7 +169,7 @@ export class UdpRpc implements Rpc {
   #beginRequest(
     key: string,
     bootId: string,
-    { call, parts, topic }: RequestFragment,
+    { call, parts }: RequestFragment,
   ): InboundRequest | undefined {
     if (call <= (this.#floors.get(bootId) ?? -1)) return undefined;
     const bytes = parts * FRAGMENT_BYTES;
@@ -191,13 +180,7 @@ export class UdpRpc implements Rpc {
     const timer = this.#deps.timers.after(RETENTION_MS, () => {
       this.#expire(key, bootId, call, bytes);
     });
-    const inbound: InboundRequest = {
-      topic,
-      reassembler,
-      timer,
-      response: undefined,
-      handled: false,
-    };
+    const inbound: InboundRequest = { reassembler, timer, response: undefined, handled: false };
     this.#inbound.set(key, inbound);
     return inbound;
   }
@@ -222,7 +205,7 @@ export class UdpRpc implements Rpc {
       Uint8Array.from(response),
       this.#deps,
       (part, parts, bytes) => {
-        this.#send(inbound.topic, endpoint, { kind: 'response', call, part, parts, bytes });
+        this.#send(endpoint, { kind: 'response', call, part, parts, bytes });
       },
     );
     inbound.response.start();
@@ -238,12 +221,7 @@ export class UdpRpc implements Rpc {
       pending.reassembler ??= new Reassembler(part.parts);
       if (!pending.reassembler.add(part)) return;
     }
-    this.#send(pending?.topic, endpoint, {
-      kind: 'fragmentAck',
-      call,
-      part: part.part,
-      of: 'response',
-    });
+    this.#send(endpoint, { kind: 'fragmentAck', call, part: part.part, of: 'response' });
     if (pending?.reassembler?.complete) this.#complete(call, pending.reassembler.assemble());
   }
 

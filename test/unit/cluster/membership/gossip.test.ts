@@ -1,4 +1,6 @@
 import { expect, test, vi } from 'vitest';
+import { GOSSIP_INTERVAL_MS } from '../../../../src/cluster/membership/gossip.js';
+import { RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
 import { addressOf, createMemberNode } from '../../../sim/memberNode.js';
 import { World } from '../../../sim/world.js';
 
@@ -23,4 +25,29 @@ test('a node that is alone neither probes nor gossips, until another joins', () 
   other.stop();
   world.run(10_000);
   expect(alone.member(other.self.id)?.state).toBe('dead');
+});
+
+test('requests to a frozen member do not keep the others from hearing of its death', () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const world = new World(seed);
+    const first = world.addHost();
+    const start = (host = world.addHost()) => {
+      const node = createMemberNode(host, { join: [addressOf(first)] });
+      host.start(() => node);
+      node.gossip.start();
+      return node.gossip;
+    };
+    const [leader, follower, frozen] = [start(first), start(), start()];
+    world.run(5_000);
+    frozen.stop();
+    // The leader of a Raft group keeps calling its followers.
+    first.timers.every(50, () => {
+      leader.rpc.request(frozen.self.id, RPC_TOPICS.members, new Uint8Array(0), 1_000, () => {});
+    });
+
+    const states = () => [leader, follower].map((node) => node.member(frozen.self.id)?.state);
+    for (let ms = 0; ms < 10_000 && !states().includes('dead'); ms += 10) world.run(10);
+    world.run(2 * GOSSIP_INTERVAL_MS);
+    expect(states(), `seed ${seed}`).toEqual(['dead', 'dead']);
+  }
 });
