@@ -13,7 +13,6 @@ import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
 import { PendingProposals, type ProposalOutcome } from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
-import { DISCOVERY_MS } from '../cluster/repair/rejoin/recoveryGate.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
 import type {
   CommittedChange,
@@ -92,11 +91,9 @@ function requireConsent(to: string, refusal: string | undefined): void {
 export class ClusterAdmin {
   readonly #deps: AdminDeps;
   readonly #proposals: PendingProposals;
-  readonly #startMs: number;
 
   constructor(deps: AdminDeps) {
     this.#deps = deps;
-    this.#startMs = deps.clock.monotonicMs();
     const { node, timers } = deps;
     const propose = (change: Change): void => node.metadata.propose(change);
     this.#proposals = new PendingProposals({ view: node.view, timers, propose });
@@ -192,6 +189,16 @@ export class ClusterAdmin {
     return resultOf(await this.#proposals.submit(change));
   }
 
+  /**
+   * The view has a member as down until gossip meets it, although it may just have joined, or this
+   * node just started. Without `ids`, all members are checked.
+   */
+  #refuseUndiscovered(ids?: readonly string[]): void {
+    const id = this.#deps.node.undiscoveredMembers().find((it) => ids?.includes(it) ?? true);
+    if (id === undefined) return;
+    throw new ChangeError(`this node has not heard from ${id} yet: try again in a few seconds`);
+  }
+
   /** Adds a node, sets its weight, or replaces it with a standby. */
   changeNode(request: unknown): Promise<ChangeResult> {
     const change = NodeChangeRequest.safeParse(request).data;
@@ -220,6 +227,7 @@ export class ClusterAdmin {
     const standby = target && memberOf(target, by);
     if (lost === undefined) throw notAMember(id);
     if (standby === undefined) throw notAMember(by);
+    this.#refuseUndiscovered([id, by]);
     if (view.isAlive(id)) throw new ChangeError(cannotReplaceLiveMessage(id, lost, by));
     if (standby.weight > 0) throw new ChangeError(`${by} is not a standby`);
     if (!view.isAlive(by)) throw new ChangeError(`${by} is down`);
@@ -234,6 +242,7 @@ export class ClusterAdmin {
     const { target } = node.view.topology ?? {};
     if (target === undefined) throw noCluster();
     if (memberOf(target, id) === undefined) throw notAMember(id);
+    this.#refuseUndiscovered([id]);
     if (!node.view.isAlive(id)) return this.#submit({ kind: 'remove', id });
     if (target.members.length === 1)
       throw new ChangeError('the last member cannot leave; stop it instead');
@@ -260,7 +269,7 @@ export class ClusterAdmin {
     const request = RecoverRequest.safeParse(body ?? {}).data;
     if (request === undefined) throw badRequest('expected {"lost": ["<node name>", …]}');
     const { lost: confirmed = [] } = request;
-    const { node, clock } = this.#deps;
+    const { node } = this.#deps;
     const { view, metadata } = node;
     const { self } = view;
     const others = view.topology?.target.members.filter(({ id }) => id !== self) ?? [];
@@ -269,9 +278,7 @@ export class ClusterAdmin {
     const { topology } = view;
     if (topology === undefined || !metadata.isMember)
       throw new ChangeError('this node is not a member: use a surviving member');
-    const isUnseen = others.some(({ id }) => node.gossip.member(id) === undefined);
-    if (isUnseen && clock.monotonicMs() - this.#startMs < DISCOVERY_MS)
-      throw new ChangeError('this node is still looking for its peers: try again');
+    this.#refuseUndiscovered();
     const recovered = recoveredTopology({ self, topology, isAlive, reports, confirmed });
     const stats = new Map([...reports, [self, this.#deps.stats()]]);
     const details = recoveryDetails(shardViews(topology, stats));
@@ -286,6 +293,7 @@ export class ClusterAdmin {
     const request = parseResetRequest(body);
     if (request === undefined)
       throw badRequest('expected {"shard": <number> or "all", "confirm": [<number>, …]}');
+    this.#refuseUndiscovered();
     const reports = await this.#collectStats();
     const { view, metadata } = this.#deps.node;
     const { topology, instanceId: founder } = view;

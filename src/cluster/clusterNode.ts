@@ -63,6 +63,8 @@ export interface ClusterNode {
   readonly waitReason: () => string | undefined;
   /** See `Controller`. */
   readonly foreignNodes: () => readonly string[];
+  /** See `Controller`. */
+  readonly undiscoveredMembers: () => readonly string[];
   /** Whether the node has neither seeds nor a data directory to find its cluster again. */
   readonly mayForgetCluster: () => boolean;
   readonly view: ClusterView;
@@ -478,6 +480,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     metadata,
     waitReason: () => controller.waitReason,
     foreignNodes: () => controller.foreignNodes,
+    undiscoveredMembers: () => controller.undiscoveredMembers,
     mayForgetCluster: () => !controller.hasSeeds && options.config.dataDir === undefined,
     leave: (done) => announceShutdown(gossip, controller, options, done),
     close,

@@ -1,5 +1,6 @@
 /** Replacing, restarting and losing members, with all cluster modules and default settings. */
 import { afterEach, describe, expect, it } from 'vitest';
+import { type AdminDeps, ClusterAdmin } from '../../src/admin/admin.js';
 import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
@@ -175,6 +176,19 @@ class Fleet {
     this.#keys = this.#keys.filter((key) => kept.has(key));
   }
 
+  /** The admin API of a node, for changes of the members. They need none of its reports. */
+  adminOn(id: string): ClusterAdmin {
+    const { clock, timers } = this.world.host(id);
+    return new ClusterAdmin({ node: this.node(id).cluster, clock, timers } as AdminDeps);
+  }
+
+  /** Runs the cluster for `ms` while an admin request is under way. */
+  async during<T>(ms: number, send: () => Promise<T>): Promise<T> {
+    const result = send();
+    this.world.run(ms);
+    return result;
+  }
+
   /** Continues with `id` alone. */
   recover(id: string, lost: string): void {
     const { view, cluster } = this.node(id);
@@ -243,6 +257,44 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     fleet.forgetKeysExcept(kept);
     fleet.expectHealthy('abcde');
     expect(fleet.node('a').view.topology?.cluster).toBe(cluster);
+  });
+});
+
+describe('a member that gossip has not met yet', () => {
+  const refusal = (id: string): string => `this node has not heard from ${id} yet`;
+
+  it('is not taken for dead just after it was added', async () => {
+    const fleet = new Fleet('a');
+    fleet.start('b', 'b');
+    fleet.untilReady('b');
+    const { gossip, joinService } = fleet.node('a').cluster;
+    void joinService.addNode(addressOf(fleet.world.host('b')));
+    fleet.until('b is a member', () => fleet.membersOn('a') === 'ab');
+    expect(gossip.member('b')).toBeUndefined();
+    const admin = fleet.adminOn('a');
+    const remove = () => fleet.during(5_000, () => admin.removeNode('b', true));
+    await expect(remove()).rejects.toThrow(refusal('b'));
+
+    await remove();
+    fleet.until('b has left', () => fleet.membersOn('a') === 'a');
+  });
+
+  it('can be given up once a restarted node has had time to find it', async () => {
+    const fleet = new Fleet('abc', { hasDataDir: true });
+    for (const id of 'abc') fleet.kill(id);
+    for (const id of 'ab') fleet.start(id, 'abc');
+    fleet.world.run(3_000);
+    const admin = fleet.adminOn('a');
+    const remove = () => admin.removeNode('c', true);
+    const replace = () => admin.changeNode({ id: 'b', replaces: 'c' });
+    const recover = () => admin.recover({ lost: ['c'] });
+    const reset = () => admin.resetShards({ shard: 'all' });
+    for (const giveUp of [remove, replace, recover, reset])
+      await expect(fleet.during(2_000, giveUp)).rejects.toThrow(refusal('c'));
+
+    fleet.world.run(15_000);
+    expect(await fleet.during(5_000, remove)).toMatchObject({ isDone: true });
+    expect(fleet.membersOn('b')).toBe('ab');
   });
 });
 

@@ -77,6 +77,8 @@ export interface Controller {
   readonly isSeedOfMember: boolean;
   /** The ids of the running nodes of other established clusters, if this one is established. */
   readonly foreignNodes: readonly string[];
+  /** The ids of the members that gossip has not seen yet, and that do not count as down yet. */
+  readonly undiscoveredMembers: readonly string[];
   /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
   dissolve(targets: readonly string[]): void;
   /** Stops sending join requests, so that a decommissioned node is not readmitted. */
@@ -133,7 +135,7 @@ class GossipController implements Controller {
   /** Its `self` is set once this node has found itself among the seeds. */
   #bootstrap: Bootstrap;
   /** When each member unknown to gossip was first missed, in monotonic milliseconds. */
-  readonly #missingSinceMs = new Map<string, number>();
+  #missingSinceMs = new Map<string, number>();
   readonly #successors: Successors;
   readonly #timer;
   #joiningSuspended = false;
@@ -370,16 +372,20 @@ class GossipController implements Controller {
     const liveness = new Map<string, Liveness>();
     for (const { id, state, sinceMs } of gossip.members())
       liveness.set(id, { state, sinceMs, isReadOnly: policy.isReadOnly?.(id) ?? false });
-    for (const { id } of target.members) {
-      if (liveness.has(id)) {
-        this.#missingSinceMs.delete(id);
-        continue;
-      }
-      const sinceMs = this.#missingSinceMs.get(id) ?? nowMs;
-      this.#missingSinceMs.set(id, sinceMs);
+    const missing = target.members.filter(({ id }) => !liveness.has(id));
+    this.#missingSinceMs = new Map(
+      missing.map(({ id }) => [id, this.#missingSinceMs.get(id) ?? nowMs]),
+    );
+    for (const [id, sinceMs] of this.#missingSinceMs)
       if (nowMs - sinceMs >= FIRST_CONTACT_GRACE_MS) liveness.set(id, { state: 'dead', sinceMs });
-    }
     return liveness;
+  }
+
+  get undiscoveredMembers(): string[] {
+    const { topology } = this.metadata;
+    if (topology === undefined) return [];
+    const liveness = this.#liveness(topology, this.#deps.clock.monotonicMs());
+    return topology.target.members.map(({ id }) => id).filter((id) => !liveness.has(id));
   }
 
   get waitReason(): string | undefined {
