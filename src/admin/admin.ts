@@ -237,12 +237,12 @@ export class ClusterAdmin {
 
   /** Decommissions a live node, or removes one that is down. Losing a copy needs `force`. */
   async removeNode(id: string, force: boolean): Promise<ChangeResult> {
+    this.#refuseUndiscovered([id]);
     if (!force) await this.#refuseLossOfCopies(id);
     const { node } = this.#deps;
     const { target } = node.view.topology ?? {};
     if (target === undefined) throw noCluster();
     if (memberOf(target, id) === undefined) throw notAMember(id);
-    this.#refuseUndiscovered([id]);
     if (!node.view.isAlive(id)) return this.#submit({ kind: 'remove', id });
     if (target.members.length === 1)
       throw new ChangeError('the last member cannot leave; stop it instead');

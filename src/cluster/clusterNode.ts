@@ -197,6 +197,8 @@ export interface ClusterOptions {
   readonly minThreadVersion: () => number;
   /** Whether node `id` has all writes made here before topology `version` was known. */
   readonly hasDelivered: (id: string, version: number) => boolean;
+  /** See `Cleanup`. */
+  readonly hasHandedOver: () => boolean;
   /** Tracks the recovery of writes that this node may have lost. */
   readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
   /** Absent in simulations without the strong keyspace. */
@@ -276,6 +278,7 @@ function createDecommission(
     view,
     controller,
     hasDelivered,
+    hasHandedOver: options.hasHandedOver,
     isRecovering,
     isRaftVoter: () => strong?.isVoter === true,
     timers,

@@ -520,6 +520,7 @@ class RunningNode implements Node {
       onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
+      hasHandedOver: () => replicator.cleanup.hasHandedOver(),
       recoveryGate: replicator.repairs.recoveryGate,
       strong: this.#strong.groups,
       isSilent: () => this.#isStuck,

@@ -195,6 +195,7 @@ export class FullNode implements Process {
       onEmptyState: () => repairs.recoveryGate.beginRecovery(),
       rekey: () => undefined,
       hasDelivered: (id, version) => failover.hasDelivered(id, version),
+      hasHandedOver: () => this.#replicator.cleanup.hasHandedOver(),
       recoveryGate: repairs.recoveryGate,
       strong: this.strongGroups,
     });

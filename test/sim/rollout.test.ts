@@ -125,9 +125,8 @@ class Fleet {
     return status;
   }
 
-  /** Writes new keys at `quorum`. */
-  write(): void {
-    const [id = ''] = this.nodes.keys();
+  /** Writes new keys at `quorum`, by default through the oldest node. */
+  write(id = [...this.nodes.keys()][0] ?? ''): void {
     for (let n = 0; n < KEYS_PER_WRITE; n++) {
       const key = `key ${this.#keys.length}`;
       const request = { opcode: OP_SET, key, value: key, level: LEVEL_QUORUM };
@@ -260,6 +259,37 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   });
 });
 
+describe.each<Strategy>(['multi-master', 'primary-replica', 'chain'])(
+  'the keys that a single node brings reach all their owners: %s',
+  (strategy) => {
+    function addNodeWithKeys(): Fleet {
+      const fleet = new Fleet('abc', { hasDataDir: true, strategy });
+      fleet.start('d', 'd');
+      for (let n = 0; n < 4; n++) fleet.write('d');
+      void fleet.node('a').cluster.joinService.addNode(addressOf(fleet.world.host('d')));
+      fleet.until('d is a member', () => fleet.membersOn('d') === 'abcd');
+      return fleet;
+    }
+    const missingOn = (fleet: Fleet, ids: string) => [...ids].flatMap((id) => fleet.missingOn(id));
+
+    it('without waiting for the cleanup', () => {
+      const fleet = addNodeWithKeys();
+      fleet.world.run(20_000);
+      expect(missingOn(fleet, 'abcd')).toEqual([]);
+    });
+
+    it('if it leaves at once', () => {
+      const fleet = addNodeWithKeys();
+      const { decommission } = fleet.node('d').cluster;
+      fleet.until('d is leaving', () => decommission.start() === undefined);
+      fleet.until('d has left', () => fleet.membersOn('a') === 'abc');
+      fleet.kill('d');
+      fleet.world.run(10_000);
+      expect(missingOn(fleet, 'abc')).toEqual([]);
+    });
+  },
+);
+
 describe('a member that gossip has not met yet', () => {
   const refusal = (id: string): string => `this node has not heard from ${id} yet`;
 
@@ -286,10 +316,11 @@ describe('a member that gossip has not met yet', () => {
     fleet.world.run(3_000);
     const admin = fleet.adminOn('a');
     const remove = () => admin.removeNode('c', true);
+    const forget = () => admin.removeNode('c', false);
     const replace = () => admin.changeNode({ id: 'b', replaces: 'c' });
     const recover = () => admin.recover({ lost: ['c'] });
     const reset = () => admin.resetShards({ shard: 'all' });
-    for (const giveUp of [remove, replace, recover, reset])
+    for (const giveUp of [remove, forget, replace, recover, reset])
       await expect(fleet.during(2_000, giveUp)).rejects.toThrow(refusal('c'));
 
     fleet.world.run(15_000);

@@ -26,6 +26,8 @@ export interface DecommissionDeps {
   readonly timers: Timers;
   /** Whether node `id` has all writes made here before topology `version` was known. */
   readonly hasDelivered: (id: string, version: number) => boolean;
+  /** Whether the owners have been offered this node's keys. Absent if nodes have no data. */
+  readonly hasHandedOver?: () => boolean;
   /** Whether node `id` may have lost writes. Absent if nodes never lose data. */
   readonly isRecovering?: (id: string) => boolean;
   /** Whether a Raft group still counts on this node's vote. */
@@ -94,10 +96,10 @@ export class Decommission {
     if (member === undefined) return undefined;
     if (member.weight > 0)
       return this.#isNeededForRecovery(target) ? undefined : { kind: 'setWeight', id, weight: 0 };
+    // No migration covers the keys that this node has brought from another cluster.
+    if (previous !== undefined || this.#deps.hasHandedOver?.() === false) return undefined;
     if (this.#deps.isRaftVoter?.()) return undefined;
-    return previous === undefined && this.#isReplicated(version)
-      ? { kind: 'remove', id }
-      : undefined;
+    return this.#isReplicated(version) ? { kind: 'remove', id } : undefined;
   }
 
   /** An owner that stays streams nothing, so it can get its lost writes only from an owner. */

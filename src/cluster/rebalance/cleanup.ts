@@ -11,7 +11,9 @@
  * pass. Strategies with primaries accept only epoch-fenced writes, so there the key goes through
  * the replication stream and is dropped in a later pass.
  *
- * Cleanup starts after a delay, because other nodes may still use an older topology.
+ * Cleanup starts after a delay, because other nodes may still use an older topology. A *hand-over
+ * pass* drops nothing, and so starts at once. It runs when the node has come from another cluster,
+ * whose keys no migration covers, and before the node leaves.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
@@ -61,7 +63,7 @@ export interface CleanupDeps {
 export interface CleanupStats {
   /** Items and tombstones dropped. */
   readonly dropped: number;
-  /** Dropped items that first had to be sent to an owner. */
+  /** Items that an owner lacked, and was sent. */
   readonly handedOver: number;
   /** Items kept because no owner confirmed that it has them. */
   readonly kept: number;
@@ -75,6 +77,9 @@ const PAGE_PAUSE_MS = 10;
 /** Keys are handed over one by one, which is rare: at most this many at once, then a pause. */
 const HAND_OVER_KEYS = 64;
 const HAND_OVER_PAUSE_MS = 10;
+/** Limited, because an owner may refuse a key for good, for example under a quota. */
+const HAND_OVER_PASSES = 8;
+const HAND_OVER_RETRY_MS = 1_000;
 
 function keyOf({ body }: Page, entry: number): Uint8Array {
   return body.subarray(entry, keyEndOf(body, entry));
@@ -88,14 +93,39 @@ export class Cleanup {
   /** The topology version of the current or next pass. */
   #version = -1;
   #dueMs = 0;
+  #cluster: string | undefined;
+  #needsHandOver = false;
+  /** The hand-over passes under the current topology. */
+  #handOverState = { passes: 0, dueMs: 0, isDone: false };
   /** The owner to ask for each partition, in the current pass. */
   readonly #owners = new Map<number, Member>();
-  #running = false;
+  #running: 'cleanup' | 'hand-over' | undefined;
   #stopped = false;
 
   constructor(deps: CleanupDeps) {
     this.#deps = deps;
     this.#delayMs = deps.delayMs ?? DEFAULT_DELAY_MS;
+    this.#watchCluster();
+    deps.view.onTopology(() => this.#watchCluster());
+  }
+
+  #watchCluster(): void {
+    const { cluster } = this.#deps.view.topology ?? {};
+    if (this.#cluster !== undefined && cluster !== this.#cluster) {
+      this.#needsHandOver = true;
+      this.#version = -1;
+    }
+    this.#cluster = cluster;
+  }
+
+  /**
+   * Whether the owners under the current topology have been offered every key that this node has
+   * and does not own. If not, it starts to offer them.
+   */
+  hasHandedOver(): boolean {
+    const isCurrent = this.#deps.view.topology?.version === this.#version;
+    this.#needsHandOver = !(isCurrent && this.#handOverState.isDone);
+    return !this.#needsHandOver;
   }
 
   get stats(): CleanupStats {
@@ -105,14 +135,40 @@ export class Cleanup {
   /** Starts a pass if one is due. */
   tick(nowMs: number): void {
     const { topology } = this.#deps.view;
-    if (this.#running || this.#stopped || topology === undefined) return;
+    if (this.#running !== undefined || this.#stopped || topology === undefined) return;
     if (topology.version !== this.#version) {
       this.#version = topology.version;
       this.#dueMs = nowMs + this.#delayMs;
+      this.#handOverState = { passes: 0, dueMs: nowMs, isDone: false };
     }
-    if (nowMs < this.#dueMs || !this.#mayRun()) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    this.#runPass();
+    if (!this.#mayRun()) return;
+    if (this.#needsHandOver && nowMs >= this.#handOverState.dueMs) this.#runHandOver();
+    else if (nowMs >= this.#dueMs) this.#runCleanup();
+  }
+
+  #runCleanup(): void {
+    const { clock, log } = this.#deps;
+    const before = this.#stats.dropped;
+    this.#runPass('cleanup', (complete) => {
+      // Always repeat: a node with an older topology may have sent more keys in the meantime.
+      this.#dueMs = clock.monotonicMs() + (complete ? REPEAT_MS : this.#delayMs);
+      const items = this.#stats.dropped - before;
+      if (items > 0) log.info({ items, complete }, 'cleanup finished');
+    });
+  }
+
+  #runHandOver(): void {
+    const { clock, log } = this.#deps;
+    const before = this.#stats.kept;
+    this.#runPass('hand-over', (complete) => {
+      if (!this.#mayRun()) return;
+      const passes = this.#handOverState.passes + 1;
+      const isDone = complete || passes >= HAND_OVER_PASSES;
+      this.#handOverState = { passes, dueMs: clock.monotonicMs() + HAND_OVER_RETRY_MS, isDone };
+      this.#needsHandOver = !isDone;
+      if (isDone && !complete)
+        log.warn({ items: this.#stats.kept - before }, 'no owner has confirmed some of the keys');
+    });
   }
 
   /** Whether the topology is unchanged, has no migration, and includes this node. */
@@ -122,13 +178,17 @@ export class Cleanup {
     return isStable && selfIndex >= 0 && !this.#stopped;
   }
 
-  #runPass(): void {
-    const { timers, requestLocal, clock, log } = this.#deps;
-    const before = this.#stats;
+  /** `complete`: every key was scanned, and an owner has each of those that are not owned. */
+  #runPass(kind: 'cleanup' | 'hand-over', done: (complete: boolean) => void): void {
+    const { timers, requestLocal } = this.#deps;
+    const before = this.#stats.kept;
     const isUnowned = this.#unownedFilter();
-    if (isUnowned === undefined) return;
+    if (isUnowned === undefined) {
+      done(true);
+      return;
+    }
     this.#owners.clear();
-    this.#running = true;
+    this.#running = kind;
     scanPages({
       timers,
       send: requestLocal,
@@ -138,13 +198,8 @@ export class Cleanup {
       onPage: (page, next) =>
         this.#cleanPage(page, selectEntries(page, isUnowned), () => next(PAGE_PAUSE_MS)),
       done: (complete) => {
-        this.#running = false;
-        const { dropped, kept } = this.#stats;
-        const needsRetry = !complete || kept > before.kept;
-        // Always repeat: a node with an older topology may have sent more keys in the meantime.
-        this.#dueMs = clock.monotonicMs() + (needsRetry ? this.#delayMs : REPEAT_MS);
-        const count = dropped - before.dropped;
-        if (count > 0) log.info({ items: count, complete: !needsRetry }, 'cleanup finished');
+        this.#running = undefined;
+        done(complete && this.#stats.kept === before);
       },
     });
   }
@@ -207,10 +262,8 @@ export class Cleanup {
     const next = (): void => this.#handOver(owner, page, entries.slice(group.length), done);
     mapConcurrently(group, send, (isAccepted) => {
       const accepted = group.filter((_, n) => isAccepted[n]);
-      this.#drop(page, accepted, (dropped) => {
-        this.#count('handedOver', dropped);
-        this.#deps.timers.after(HAND_OVER_PAUSE_MS, next);
-      });
+      this.#count('handedOver', accepted.length);
+      this.#drop(page, accepted, () => this.#deps.timers.after(HAND_OVER_PAUSE_MS, next));
     });
   }
 
@@ -227,18 +280,23 @@ export class Cleanup {
         return;
       }
       const change = mergeRequest(key, replica, clock.nowMs());
+      // An owner passes no merge on, and the others would otherwise wait for the next repair.
+      const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
       if (view.hasPrimaries) {
-        if (!view.isDemoted) replicate(owner, change);
+        if (!view.isDemoted) for (const member of owners) replicate(member, change);
         finish(false);
-      } else request(owner, change, (merged) => finish(isMerged(merged)));
+        return;
+      }
+      for (const member of owners) if (member.id !== owner.id) request(member, change, () => {});
+      request(owner, change, (merged) => finish(isMerged(merged)));
     });
   }
 
   /** Drops the listed versions. A key that has been written since the scan stays. */
-  #drop(page: Page, entries: readonly number[], done: (dropped: number) => void): void {
+  #drop(page: Page, entries: readonly number[], done: () => void): void {
     // This node may have become an owner again while it waited for the response.
-    if (entries.length === 0 || !this.#mayRun()) {
-      done(0);
+    if (entries.length === 0 || !this.#mayRun() || this.#running === 'hand-over') {
+      done();
       return;
     }
     let dropped = 0;
@@ -249,7 +307,7 @@ export class Cleanup {
       },
       done: () => {
         this.#count('dropped', dropped);
-        done(dropped);
+        done();
       },
     });
   }

@@ -16,6 +16,8 @@ import { firstTopology, layout, member } from '../support/clusters.js';
 
 const SILENT = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 
+const LONG_DELAY_MS = 3_600_000;
+
 function topologyOf(version: number, ids: readonly string[], leaving?: string[]): Topology {
   const layoutOf = (all: readonly string[]) =>
     layout(
@@ -54,7 +56,7 @@ class Pair {
   readonly cleanup: Cleanup;
   readonly keys = Array.from({ length: 400 }, (_, n) => `key ${n}`);
 
-  constructor() {
+  constructor(delayMs = 20) {
     this.view.identify('a');
     this.view.setTopology(topologyOf(1, ['a']));
     const requestOwner = requesterFor(this.b);
@@ -63,7 +65,7 @@ class Pair {
       clock: systemClock,
       timers: systemTimers,
       log: SILENT,
-      delayMs: 20,
+      delayMs,
       requestLocal: requesterFor(this.a),
       request: (_, request, callback) => {
         this.onRequest();
@@ -105,9 +107,10 @@ class Pair {
     return this.keys.filter((key) => this.owner(key) === 'a');
   }
 
-  async until(done: () => boolean): Promise<void> {
+  /** The ticks pretend that it is `aheadMs` later, which skips shorter delays. */
+  async until(done: () => boolean, aheadMs = 0): Promise<void> {
     for (let n = 0; n < 2000 && !done(); n++) {
-      this.cleanup.tick(systemClock.monotonicMs());
+      this.cleanup.tick(systemClock.monotonicMs() + aheadMs);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
     expect(done()).toBe(true);
@@ -187,6 +190,24 @@ describe('Cleanup', () => {
     pair.onRequest = () => pair.a.set(key, 'newer');
     await pair.until(() => pair.cleanup.stats.dropped >= others.length);
     expect(pair.a.get(key)).toBe('newer');
+  });
+
+  test('a hand-over drops nothing, and holds only for its topology', async () => {
+    const pair = new Pair(LONG_DELAY_MS);
+    pair.view.setTopology(topologyOf(2, ['a', 'b']));
+    await pair.until(() => pair.cleanup.hasHandedOver());
+    expect(pair.held(pair.a).size).toBe(pair.keys.length);
+    expect(pair.held(pair.b).size).toBe(pair.keys.length - pair.owned.length);
+    pair.view.setTopology(topologyOf(3, ['a', 'b']));
+    expect(pair.cleanup.hasHandedOver()).toBe(false);
+  });
+
+  test('a hand-over ends although the owner confirms nothing', async () => {
+    const pair = new Pair(LONG_DELAY_MS);
+    pair.reachable = false;
+    pair.view.setTopology(topologyOf(2, ['a', 'b']));
+    await pair.until(() => pair.cleanup.hasHandedOver(), 10_000);
+    expect(pair.cleanup.stats.kept).toBe(8 * (pair.keys.length - pair.owned.length));
   });
 
   test('replicates to a primary, and drops the key once the primary has it', async () => {
