@@ -38,6 +38,9 @@ export class PacketWriter {
 
   /** Sends one message and no broadcasts. */
   sendAlone(endpoint: string, message: Message): void {
-    this.#channel.send(endpoint, encodeMessage(message));
+    const writer = this.#writer;
+    writer.clear();
+    writeMessage(writer, message);
+    this.#channel.send(endpoint, writer.view());
   }
 }
