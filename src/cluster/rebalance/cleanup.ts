@@ -80,6 +80,8 @@ const HAND_OVER_PAUSE_MS = 10;
 /** Limited, because an owner may refuse a key for good, for example under a quota. */
 const HAND_OVER_PASSES = 8;
 const HAND_OVER_RETRY_MS = 1_000;
+/** Longer, because an owner may be down for a long time, and each pass scans all keys. */
+const UNANSWERED_RETRY_MS = 5_000;
 
 function keyOf({ body }: Page, entry: number): Uint8Array {
   return body.subarray(entry, keyEndOf(body, entry));
@@ -99,6 +101,8 @@ export class Cleanup {
   #handOverState = { passes: 0, dueMs: 0, isDone: false };
   /** The owner to ask for each partition, in the current pass. */
   readonly #owners = new Map<number, Member>();
+  /** Whether the current pass has met a key about which no owner has answered. */
+  #hasUnansweredKey = false;
   #running: 'cleanup' | 'hand-over' | undefined;
   #stopped = false;
 
@@ -162,6 +166,11 @@ export class Cleanup {
     const before = this.#stats.kept;
     this.#runPass('hand-over', (complete) => {
       if (!this.#mayRun()) return;
+      // Such a pass does not count: this node may have the only copy, and the owner may return.
+      if (!complete && this.#hasUnansweredKey) {
+        this.#handOverState.dueMs = clock.monotonicMs() + UNANSWERED_RETRY_MS;
+        return;
+      }
       const passes = this.#handOverState.passes + 1;
       const isDone = complete || passes >= HAND_OVER_PASSES;
       this.#handOverState = { passes, dueMs: clock.monotonicMs() + HAND_OVER_RETRY_MS, isDone };
@@ -188,6 +197,7 @@ export class Cleanup {
       return;
     }
     this.#owners.clear();
+    this.#hasUnansweredKey = false;
     this.#running = kind;
     scanPages({
       timers,
@@ -220,19 +230,24 @@ export class Cleanup {
     this.#stats = { ...this.#stats, [name]: this.#stats[name] + keys };
   }
 
+  #keepUnanswered(keys: number): void {
+    this.#count('kept', keys);
+    if (keys > 0) this.#hasUnansweredKey = true;
+  }
+
   /** Asks the owners about the `unowned` entries, with one batch for each owner. */
   #cleanPage(page: Page, unowned: readonly number[], done: () => void): void {
     const byOwner = new Map<Member, number[]>();
     for (const entry of this.#mayRun() ? unowned : []) {
       const owner = this.#liveOwnerOf(keyOf(page, entry));
-      if (owner === undefined) this.#count('kept', 1);
+      if (owner === undefined) this.#keepUnanswered(1);
       else if (byOwner.has(owner)) byOwner.get(owner)?.push(entry);
       else byOwner.set(owner, [entry]);
     }
     const clean = ([owner, entries]: [Member, number[]], callback: (_: null) => void): void => {
       const send: SendBatch = (batch) => this.#deps.sendBatch(owner, batch);
       compareVersions(send, page, entries, false, ({ missing, known }) => {
-        this.#count('kept', entries.length - missing.length - known.length);
+        this.#keepUnanswered(entries.length - missing.length - known.length);
         this.#drop(page, known, () => this.#handOver(owner, page, missing, () => callback(null)));
       });
     };

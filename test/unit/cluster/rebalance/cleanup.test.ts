@@ -1,5 +1,5 @@
 /** Cleanup of unowned keys, against the release build of the core. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { slotOf } from '../../../../src/base/slot.js';
 import { systemTimers } from '../../../../src/base/timers.js';
@@ -51,6 +51,7 @@ class Pair {
   readonly b = this.#rig();
   readonly view = new ClusterView();
   reachable = true;
+  refusesMerges = false;
   /** Runs between a request to the owner and its response. */
   onRequest = (): void => {};
   readonly cleanup: Cleanup;
@@ -70,7 +71,8 @@ class Pair {
       request: (_, request, callback) => {
         this.onRequest();
         // With primaries, owners accept only epoch-fenced writes.
-        const isRefused = this.view.hasPrimaries && request[REQUEST_OPCODE_AT] === OP.MERGE;
+        const isMerge = request[REQUEST_OPCODE_AT] === OP.MERGE;
+        const isRefused = isMerge && (this.view.hasPrimaries || this.refusesMerges);
         if (this.reachable && !isRefused) requestOwner(request, callback);
         else systemTimers.soon(() => callback(undefined));
       },
@@ -202,13 +204,33 @@ describe('Cleanup', () => {
     expect(pair.cleanup.hasHandedOver()).toBe(false);
   });
 
-  test('a hand-over ends although the owner confirms nothing', async () => {
+  test('a hand-over ends although the owner refuses every key', async () => {
     const pair = new Pair(LONG_DELAY_MS);
-    pair.reachable = false;
+    pair.refusesMerges = true;
     pair.view.setTopology(topologyOf(2, ['a', 'b']));
     await pair.until(() => pair.cleanup.hasHandedOver(), 10_000);
     expect(pair.cleanup.stats.kept).toBe(8 * (pair.keys.length - pair.owned.length));
   });
+
+  test.each(['is down', 'does not answer'])(
+    'a hand-over waits for an owner that %s',
+    async (why) => {
+      const pair = new Pair(LONG_DELAY_MS);
+      pair.view.setTopology(topologyOf(2, ['a', 'b']));
+      const isAlive = vi.spyOn(pair.view, 'isAlive');
+      if (why === 'is down') isAlive.mockImplementation((id) => id !== 'b');
+      else pair.reachable = false;
+      const unowned = pair.keys.length - pair.owned.length;
+      const { cleanup } = pair;
+      await pair.until(() => cleanup.hasHandedOver() || cleanup.stats.kept > 10 * unowned, 10_000);
+      expect(cleanup.hasHandedOver()).toBe(false);
+
+      isAlive.mockRestore();
+      pair.reachable = true;
+      await pair.until(() => cleanup.hasHandedOver(), 10_000);
+      expect(pair.held(pair.b).size).toBe(unowned);
+    },
+  );
 
   test('replicates to a primary, and drops the key once the primary has it', async () => {
     const pair = new Pair();
