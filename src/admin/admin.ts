@@ -96,7 +96,8 @@ export class ClusterAdmin {
     this.#deps = deps;
     const { node, timers } = deps;
     const propose = (change: Change): void => node.metadata.propose(change);
-    this.#proposals = new PendingProposals({ view: node.view, timers, propose });
+    const isProposing = (change: Change): boolean => node.metadata.isProposing(change);
+    this.#proposals = new PendingProposals({ view: node.view, timers, propose, isProposing });
     peerRpcOf(node).serve('stats', () => ({
       ...this.#ownStats(),
       cluster: node.view.topology?.cluster ?? '',
@@ -109,6 +110,7 @@ export class ClusterAdmin {
     return {
       ...stats(),
       mayForgetCluster: node.mayForgetCluster(),
+      leaveWaitsFor: node.decommission.waitsFor,
       consistency: this.#defaultLevel,
       unsavedSettings: Object.keys(settings.current.unsaved),
     };
@@ -246,8 +248,10 @@ export class ClusterAdmin {
     if (!node.view.isAlive(id)) return this.#submit({ kind: 'remove', id });
     if (target.members.length === 1)
       throw new ChangeError('the last member cannot leave; stop it instead');
-    requireConsent(id, await this.#decommission(id));
-    return pending(`${id} will leave once its data has been migrated`);
+    const { refusal, waitsFor } = (await this.#decommission(id)) ?? {};
+    requireConsent(id, typeof refusal === 'string' ? refusal : undefined);
+    const now = typeof waitsFor === 'string' ? `; it now waits for ${waitsFor}` : '';
+    return pending(`${id} will leave once its data has been migrated${now}`);
   }
 
   async #refuseLossOfCopies(id: string): Promise<void> {
@@ -256,12 +260,11 @@ export class ClusterAdmin {
     throw new ChangeError(`${warning}; to accept that, use --force, or "force" in the API`);
   }
 
-  /** Resolves to an empty string on success, the reason on refusal, or undefined on timeout. */
-  async #decommission(id: string): Promise<string | undefined> {
+  /** Resolves to undefined on timeout. */
+  async #decommission(id: string) {
     const { view, decommission, rpc } = this.#deps.node;
-    if (id === view.self) return decommission.start() ?? '';
-    const { refusal } = (await rpc.call(id, 'leave', null)) ?? {};
-    return typeof refusal === 'string' ? refusal : undefined;
+    if (id !== view.self) return rpc.call(id, 'leave', null);
+    return { refusal: decommission.start() ?? '', waitsFor: decommission.waitsFor };
   }
 
   /** Removes the lost majority without its votes. */

@@ -42,6 +42,8 @@ export interface NodeStats {
   readonly recovering?: boolean;
   /** Whether the node has neither seeds nor a data directory. */
   readonly mayForgetCluster?: boolean | undefined;
+  /** What the node waits for, while it is being decommissioned. */
+  readonly leaveWaitsFor?: string | undefined;
   /** The node's default level. */
   readonly consistency?: ConsistencyLevel | undefined;
   /** The safety settings whose values a restart would change. */
@@ -100,6 +102,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),
     ...(typeof clockIssue === 'string' && { clockIssue }),
+    ...(typeof stats.leaveWaitsFor === 'string' && { leaveWaitsFor: stats.leaveWaitsFor }),
     ...(typeof diskIssue === 'string' && { diskIssue }),
     ...(Array.isArray(remotes) && { remotes: remotes.filter(isRemoteReport) }),
   };

@@ -296,18 +296,25 @@ function joinIssues({ topology, stats, shards = [] }: StatusSources): string[] {
   ];
 }
 
+function leaveIssues({ stats }: StatusSources): string[] {
+  return [...stats].flatMap(([id, { leaveWaitsFor }]) =>
+    leaveWaitsFor === undefined ? [] : [`${id} is leaving, and waits for ${leaveWaitsFor}`],
+  );
+}
+
 function healthOf(
   sources: StatusSources,
   availability: Availability | undefined,
 ): Pick<StatusDocument['health'], 'overall' | 'issues'> {
-  const issues = issuesOf(sources, availability);
+  const faults = issuesOf(sources, availability);
+  const issues = [...faults, ...leaveIssues(sources)];
   if (availability === undefined || availability.unavailable > 0)
     return { overall: 'unavailable', issues };
-  const isOnlyMigrating = sources.migrated !== undefined && issues.length === 1;
-  if (issues.length > 0) return { overall: isOnlyMigrating ? 'rebalancing' : 'degraded', issues };
+  const isOnlyMigrating = sources.migrated !== undefined && faults.length === 1;
+  if (faults.length > 0) return { overall: isOnlyMigrating ? 'rebalancing' : 'degraded', issues };
   // Only now, because any other issue may be their cause.
-  const joins = joinIssues(sources);
-  return { overall: joins.length > 0 ? 'rebalancing' : 'healthy', issues: joins };
+  issues.push(...joinIssues(sources));
+  return { overall: issues.length > 0 ? 'rebalancing' : 'healthy', issues };
 }
 
 function syncStatus(

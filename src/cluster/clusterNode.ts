@@ -282,8 +282,12 @@ function createDecommission(
     isRecovering,
     isRaftVoter: () => strong?.isVoter === true,
     timers,
+    log: options.log,
   });
-  rpc.serve('leave', () => ({ refusal: decommission.start() ?? '' }));
+  rpc.serve('leave', () => ({
+    refusal: decommission.start() ?? '',
+    waitsFor: decommission.waitsFor,
+  }));
   return decommission;
 }
 

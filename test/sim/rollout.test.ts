@@ -329,6 +329,39 @@ describe('a member that gossip has not met yet', () => {
   });
 });
 
+it('refuses to remove a member that turns out to be alive', async () => {
+  const fleet = new Fleet('abc');
+  const { network } = fleet.world;
+  const { view } = fleet.node('a');
+  const [a = '', ...others] = [...'abc'].map((id) => addressOf(fleet.world.host(id)));
+  for (const other of others) {
+    network.cut(a, other);
+    network.cut(other, a);
+  }
+  fleet.until('a takes c for dead', () => !view.isAlive('c') && !view.isAlive('b'));
+  const removal = fleet.during(5_000, () => {
+    const result = fleet.adminOn('a').removeNode('c', true);
+    fleet.kill('b');
+    network.heal();
+    return result;
+  });
+  await expect(removal).rejects.toThrow('c has turned out to be alive');
+  expect(fleet.membersOn('a')).toBe('abc');
+});
+
+it('a node that cannot finish leaving says what it waits for', async () => {
+  const fleet = new Fleet('abcde', { hasDataDir: true });
+  const leave = () => fleet.during(2_000, () => fleet.adminOn('a').removeNode('b', true));
+  fleet.kill('e');
+  fleet.until('e is down', () => !fleet.node('b').view.isAlive('e'));
+  await leave();
+  fleet.world.run(20_000);
+  const message = expect.stringMatching(/; it now waits for .* \(down: e\)$/);
+  expect(await leave()).toMatchObject({ isDone: false, document: { message } });
+  fleet.start('e');
+  fleet.until('b has left', () => fleet.membersOn('a') === 'acde');
+});
+
 it('a restart with a data directory does not change the topology', () => {
   const fleet = new Fleet('abcd', { hasDataDir: true, hasStrongKeys: true });
   const { topology } = fleet.node('b').view;

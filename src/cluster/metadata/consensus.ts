@@ -49,6 +49,7 @@ import {
   type Event,
   excludingSelf,
   hasLostMajority,
+  includesChange,
   isAlone,
   isJoinTarget,
   isValidRequest,
@@ -312,9 +313,7 @@ class MetadataConsensus {
 
   propose(change: Change): void {
     const { proposals } = this.state;
-    const key = JSON.stringify(change);
-    const known = proposals.some((other) => JSON.stringify(other) === key);
-    if (!known && proposals.length < MAX_PROPOSALS) {
+    if (!includesChange(proposals, change) && proposals.length < MAX_PROPOSALS) {
       this.state = { ...this.state, proposals: [...proposals, change] };
     }
     this.proposeNext();

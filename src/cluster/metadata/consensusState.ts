@@ -136,6 +136,11 @@ export function proposalsAfter({ proposals, hardState }: ConsensusState, next: T
   return cluster === next.cluster ? proposals.filter(({ kind }) => kind !== 'admit') : [];
 }
 
+export function includesChange(changes: readonly Change[], change: Change): boolean {
+  const key = JSON.stringify(change);
+  return changes.some((other) => JSON.stringify(other) === key);
+}
+
 /** Drops pending changes that remove or replace one of `ids`, except this node's own removal. */
 export function withoutRemovalsOf(state: ConsensusState, ids: readonly string[]): ConsensusState {
   const isKept = (change: Change): boolean => {

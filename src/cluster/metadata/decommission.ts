@@ -7,9 +7,10 @@
  * A decommissioning node sends no join requests. Decommissioning is cancelled if the other members
  * leave first or cannot take over its data.
  */
+import type { Logger } from '../../base/logger.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { type Change, validateChange } from '../../topology/change.js';
-import { type Layout, memberOf, type Topology } from '../../topology/topology.js';
+import { type Member, memberOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Controller } from './controller.js';
 import type { MetadataService } from './metadataService.js';
@@ -24,6 +25,7 @@ export interface DecommissionDeps {
     readonly metadata: Pick<MetadataService, 'propose'>;
   };
   readonly timers: Timers;
+  readonly log?: Logger;
   /** Whether node `id` has all writes made here before topology `version` was known. */
   readonly hasDelivered: (id: string, version: number) => boolean;
   /** Whether the owners have been offered this node's keys. Absent if nodes have no data. */
@@ -40,6 +42,7 @@ export class Decommission {
   readonly #deps: DecommissionDeps;
   /** Set while decommissioning is in progress. */
   #timer: Timer | undefined;
+  #waitsFor: string | undefined;
   #finish: () => void = () => {};
 
   constructor(deps: DecommissionDeps) {
@@ -51,6 +54,11 @@ export class Decommission {
 
   get started(): boolean {
     return this.#timer !== undefined;
+  }
+
+  /** What the next step needs, as the object of "waits for". Undefined unless it is leaving. */
+  get waitsFor(): string | undefined {
+    return this.#waitsFor;
   }
 
   /** Starts decommissioning, or returns the reason why the node cannot leave. */
@@ -73,9 +81,11 @@ export class Decommission {
   }
 
   #advance(): void {
-    const { view, controller, timers } = this.#deps;
+    const { view, controller, timers, log } = this.#deps;
     const { topology, self } = view;
     if (topology === undefined) return;
+    const before = this.#waitsFor;
+    this.#waitsFor = undefined;
     if (this.#rejection !== undefined) {
       this.#timer?.cancel();
       this.#timer = undefined;
@@ -84,34 +94,34 @@ export class Decommission {
       this.#timer?.cancel();
       timers.after(LINGER_MS, () => this.#finish());
     } else {
-      const change = this.#nextChange(topology);
-      if (change !== undefined) controller.metadata.propose(change);
+      const step = this.#nextStep(topology);
+      const waitsFor = typeof step === 'string' ? step : 'a majority to accept the next step';
+      this.#waitsFor = waitsFor;
+      if (waitsFor !== before) log?.info({ waitsFor }, 'decommissioning is waiting');
+      if (typeof step !== 'string') controller.metadata.propose(step);
     }
   }
 
-  /** The next change to propose, if any. */
-  #nextChange({ target, previous, version }: Topology): Change | undefined {
-    const id = this.#deps.view.self;
-    const member = memberOf(target, id);
-    if (member === undefined) return undefined;
-    if (member.weight > 0)
-      return this.#isNeededForRecovery(target) ? undefined : { kind: 'setWeight', id, weight: 0 };
+  /** The next change to propose, or what it waits for. */
+  #nextStep({ target, previous, version }: Topology): Change | string {
+    const { view, isRecovering, hasHandedOver, isRaftVoter, hasDelivered } = this.#deps;
+    const id = view.self;
+    const livePeers = (members: readonly Member[]): string[] =>
+      members.map((member) => member.id).filter((peer) => peer !== id && view.isAlive(peer));
+    if ((memberOf(target, id)?.weight ?? 0) > 0) {
+      // An owner that stays streams nothing, so it can get its lost writes only from an owner.
+      const recovering = livePeers(target.members).filter((peer) => isRecovering?.(peer));
+      if (recovering.length > 0) return `${recovering.join(', ')} to recover`;
+      return { kind: 'setWeight', id, weight: 0 };
+    }
+    const down = target.members.map((member) => member.id).filter((peer) => !view.isAlive(peer));
+    const cause = down.length > 0 ? ` (down: ${down.join(', ')})` : '';
+    if (previous !== undefined) return `the migration to end${cause}`;
     // No migration covers the keys that this node has brought from another cluster.
-    if (previous !== undefined || this.#deps.hasHandedOver?.() === false) return undefined;
-    if (this.#deps.isRaftVoter?.()) return undefined;
-    return this.#isReplicated(version) ? { kind: 'remove', id } : undefined;
-  }
-
-  /** An owner that stays streams nothing, so it can get its lost writes only from an owner. */
-  #isNeededForRecovery({ members }: Layout): boolean {
-    const { view, isRecovering } = this.#deps;
-    return members.some(({ id }) => id !== view.self && view.isAlive(id) && isRecovering?.(id));
-  }
-
-  /** Whether all live peers have this node's writes. They would reject them after removal. */
-  #isReplicated(version: number): boolean {
-    const { view, hasDelivered } = this.#deps;
-    const others = view.inSyncMembers.filter(({ id }) => id !== view.self && view.isAlive(id));
-    return others.every(({ id }) => hasDelivered(id, version));
+    if (hasHandedOver?.() === false) return `the owners to confirm its keys${cause}`;
+    if (isRaftVoter?.()) return `other nodes to take over its strong shards${cause}`;
+    // The peers would reject its writes after the removal.
+    const behind = livePeers(view.inSyncMembers).filter((peer) => !hasDelivered(peer, version));
+    return behind.length > 0 ? `${behind.join(', ')} to get its writes` : { kind: 'remove', id };
   }
 }

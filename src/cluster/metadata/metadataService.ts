@@ -20,6 +20,7 @@ import {
   type ConsensusState,
   type Effects,
   type Event,
+  includesChange,
   initialState,
   isAlone,
   isVoter,
@@ -147,6 +148,12 @@ export class MetadataService {
   /** Proposes a change and retries until it is applied or rejected. */
   propose(change: Change): void {
     this.#enqueue({ event: { kind: 'propose', change } });
+  }
+
+  /** Whether a proposed change may still be applied. During a save that is not known yet. */
+  isProposing(change: Change): boolean {
+    const { proposals } = this.#state;
+    return this.#saving || this.#deferred.length > 0 || includesChange(proposals, change);
   }
 
   /** Sets the automatic changes to propose, until the next call or topology change. */

@@ -17,10 +17,20 @@ export interface PendingProposalsDeps {
   readonly view: ClusterView;
   readonly timers: Timers;
   readonly propose: (change: Change) => void;
+  /** False once a change has been dropped. Without it, a change that times out is pending. */
+  readonly isProposing?: (change: Change) => boolean;
 }
 
 /** Shorter than the request timeout of the command line. */
 const TIMEOUT_MS = 4_000;
+
+function droppedOutcome(change: Change): ProposalOutcome {
+  const reason =
+    change.kind === 'remove' || change.kind === 'replace'
+      ? `${change.id} has turned out to be alive: to retire it, use "orlop cluster leave --url …"`
+      : 'too many changes are pending: try again later';
+  return { kind: 'rejected', reason };
+}
 
 export class PendingProposals {
   readonly #deps: PendingProposalsDeps;
@@ -31,7 +41,7 @@ export class PendingProposals {
 
   /** Proposes a change and waits for its outcome. */
   submit(change: Change): Promise<ProposalOutcome> {
-    const { view, timers, propose } = this.#deps;
+    const { view, timers, propose, isProposing = () => true } = this.#deps;
     const known = this.#outcomeOf(change);
     if (known !== undefined) return Promise.resolve(known);
     return new Promise((resolve) => {
@@ -44,7 +54,10 @@ export class PendingProposals {
         const outcome = this.#outcomeOf(change);
         if (outcome !== undefined) finish(outcome);
       });
-      const timer = timers.after(TIMEOUT_MS, () => finish({ kind: 'pending' }));
+      // A change that was dropped can still be chosen in a round that had begun, so it waits too.
+      const timer = timers.after(TIMEOUT_MS, () =>
+        finish(isProposing(change) ? { kind: 'pending' } : droppedOutcome(change)),
+      );
       propose(change);
     });
   }

@@ -26,7 +26,7 @@ export interface ClusterMethods {
     };
     result: Consent;
   };
-  leave: { args: null; result: Consent };
+  leave: { args: null; result: Consent & { readonly waitsFor?: string | undefined } };
   /** The output of `encodeLoads`. */
   ranges: { args: null; result: object };
   /** In milliseconds, if the process has the given boot id. */

@@ -377,3 +377,13 @@ describe('ownerRunsOf', () => {
     expect(runs.length).toBeLessThan(1000);
   });
 });
+
+test('says what a leaving node waits for, which is no fault', () => {
+  const report = { keys: 0, memoryBytes: 0, uptimeMs: 0, leaveWaitsFor: 'b to recover' };
+  const stats = new Map([['a', parseNodeStats(report) as NodeStats]]);
+  for (const migrated of [undefined, 0.5]) {
+    const { health } = statusDocument(sourcesOf(three, all, { stats, migrated }));
+    expect(health.overall).toBe('rebalancing');
+    expect(health.issues).toContain('a is leaving, and waits for b to recover');
+  }
+});

@@ -59,8 +59,10 @@ describe('a decommissioning node', () => {
     expect(nodes[0].decommission.start()).toBeUndefined();
     world.run(5_000);
     expect(membersOf(nodes[1])).toBe('n1 n2');
+    expect(nodes[0].decommission.waitsFor).toBe('n2 to recover');
     recovering.clear();
     world.run(5_000);
+    expect(nodes[0].decommission.waitsFor).toBeUndefined();
     expect(membersOf(nodes[1])).toBe('n2');
   });
 
