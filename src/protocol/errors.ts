@@ -300,8 +300,8 @@ export class UnavailableError extends StatusError {
 }
 
 /**
- * `OUTCOME_UNKNOWN`: the write started, but fewer owners acknowledged it than the consistency level
- * requires. It may persist or be lost.
+ * `OUTCOME_UNKNOWN`: the write may have started, but the node that ran it did not respond, or fewer
+ * owners acknowledged it than the consistency level requires. It may persist or be lost.
  */
 export class OutcomeUnknownError extends StatusError {
   override readonly name = 'OutcomeUnknownError';

@@ -175,7 +175,7 @@ export const STATUSES = [
   {
     code: 31,
     name: 'OUTCOME_UNKNOWN',
-    message: 'too few owners acknowledged the write; it may or may not persist',
+    message: 'the write was not confirmed; it may or may not persist',
     http: 504,
     grpc: 'UNKNOWN',
   },
