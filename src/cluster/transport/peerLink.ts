@@ -78,7 +78,10 @@ export interface PeerLinkDeps {
   ) => void;
   /** The connection was lost or could not be established. */
   readonly onDown: () => void;
-  /** Receives a frame of responses. The reader is valid only during the call. */
+  /**
+   * Receives a frame of responses. The reader is valid only during the call. A `ProtocolError`
+   * from it closes the connection.
+   */
   readonly onResponses: (responses: ResponseReader) => void;
 }
 
@@ -228,21 +231,27 @@ export class PeerLink implements Link {
   #onFrame(socket: WebSocket, frame: Uint8Array): void {
     const reader = this.#reader;
     reader.reset(frame);
-    if (this.#up) this.#deps.onResponses(reader);
-    else if (reader.next() && reader.status === STATUS.OK) this.#onHello(socket, reader);
-    else socket.terminate();
+    try {
+      if (this.#up) this.#deps.onResponses(reader);
+      else if (reader.next() && reader.status === STATUS.OK) this.#onHello(socket, reader);
+      else socket.terminate();
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      // Messages that have already arrived must not be taken for the successors of the lost ones.
+      socket.removeAllListeners('message').terminate();
+    }
     reader.release();
   }
 
   #onHello(socket: WebSocket, { bytes, bodyAt, bodyEnd }: ResponseReader): void {
-    const hello = parseHello(readText(bytes, bodyAt, bodyEnd));
+    const hello = decodeHelloResponse(readText(bytes, bodyAt, bodyEnd));
     const expected = this.#deps.expected?.();
     const isExpected =
       expected === undefined
         ? this.#deps.expected === undefined
-        : hello?.node === expected.id && hello.boot === expected.instanceId;
-    if (hello === undefined || !isExpected) {
-      if (hello !== undefined) this.#deps.onWrongPeer?.(hello);
+        : hello.node === expected.id && hello.boot === expected.instanceId;
+    if (!isExpected) {
+      this.#deps.onWrongPeer?.(hello);
       socket.terminate();
       return;
     }
@@ -291,15 +300,6 @@ export class PeerLink implements Link {
     this.#unsubscribe?.();
     this.#timer?.cancel();
     this.#socket?.terminate();
-  }
-}
-
-function parseHello(text: string): HelloResponse | undefined {
-  try {
-    return decodeHelloResponse(text);
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
   }
 }
 

@@ -3,17 +3,29 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { seededRandom } from '../../../../src/base/random.js';
+import { systemRuntime } from '../../../../src/base/runtime.js';
 import { sleep, systemTimers } from '../../../../src/base/timers.js';
+import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { encodeReply } from '../../../../src/cluster/transport/handshakeCodec.js';
 import { NO_FRAME, ResponderCipher } from '../../../../src/cluster/transport/linkCipher.js';
 import { LinkKeyring } from '../../../../src/cluster/transport/linkKeyring.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import { PeerLink } from '../../../../src/cluster/transport/peerLink.js';
 import type { HelloResponse } from '../../../../src/protocol/hello.js';
+import { requestFrame } from '../../../../src/protocol/request.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { ENCODING_UTF8, OP_HELLO, RESPONSE_HAS_VALUE } from '../../../../src/protocol/wire.js';
+import {
+  ENCODING_UTF8,
+  OP_GET,
+  OP_HELLO,
+  REQUEST_OPCODE_AT,
+  RESPONSE_FLAGS_AT,
+  RESPONSE_HAS_VALUE,
+  RESPONSE_VERSION,
+} from '../../../../src/protocol/wire.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { member } from '../support/clusters.js';
 
 const BOOT = '00000000000000b0';
 const RUN = '00000000000000c0';
@@ -103,6 +115,48 @@ test('a link stays down if the HELLO response is malformed', async () => {
   link.start();
   await expect.poll(() => attempts, { timeout: 5000 }).toBeGreaterThan(1);
   expect(link.up).toBe(false);
+});
+
+const responseTo = (id: number): Uint8Array =>
+  responseMessage({ id, opcode: OP_GET, status: STATUS.OK });
+
+test.each([
+  ['half a header', responseTo(2).subarray(0, 6)],
+  ['no size', responseTo(2).fill(0, 0, 4)],
+  ['a size beyond the message', responseTo(2).fill(99, 0, 1)],
+  ['no room for its fields', responseTo(2).with(RESPONSE_FLAGS_AT, RESPONSE_VERSION)],
+])('a response with %s closes only its connection', async (_, malformed) => {
+  const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+  closing.push(() => server.close());
+  let connections = 0;
+  server.on('connection', (socket) => {
+    const connection = ++connections;
+    socket.on('message', (request: Buffer) => {
+      if (request[REQUEST_OPCODE_AT] === OP_HELLO)
+        socket.send(connection === 2 ? malformed : HELLO_RESPONSE);
+      else if (connection > 1) socket.send(responseTo(4));
+      else {
+        socket.send(Buffer.concat([responseTo(1), malformed]));
+        socket.send(responseTo(3));
+      }
+    });
+  });
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const peer = { ...member('b'), instanceId: BOOT, host: '127.0.0.1', port };
+  const sender = new Forwarder({ ...systemRuntime, self: () => 'a', credentials: NO_CREDENTIALS });
+  closing.push(() => sender.stop());
+  const frame = requestFrame({ id: 0, opcode: OP_GET, key: 'k' });
+  const send = () =>
+    new Promise((resolve) =>
+      sender.request(peer, frame, Number.POSITIVE_INFINITY, (it) => resolve(it?.status)),
+    );
+  let messages = 0;
+  sender.afterResponses = () => messages++;
+  expect(await Promise.all([send(), send(), send()])).toEqual([STATUS.OK, undefined, undefined]);
+  expect(messages).toBe(1);
+  await expect.poll(() => sender.canReach(peer)).toBe(true);
+  expect([await send(), connections]).toEqual([STATUS.OK, 3]);
 });
 
 test('a silent connection is reset, discarding unsent data', async () => {
