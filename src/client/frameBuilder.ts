@@ -82,7 +82,7 @@ export class FrameBuilder {
     const size = encodeRequest(this.#writer, request, this.#database);
     const error = this.#limitError(request, start, size);
     if (error !== undefined) {
-      this.#writer.at = start;
+      this.#writer.truncate(start);
       throw error;
     }
     if (start > 0 && start + size > this.#frameBytes) this.#sendBefore(start, size);
@@ -110,7 +110,7 @@ export class FrameBuilder {
     const { bytes } = this.#writer;
     this.#send(bytes.subarray(0, start));
     bytes.copyWithin(0, start, start + size);
-    this.#writer.at = size;
+    this.#writer.truncate(size);
   }
 
   /** Sends the current frame. */

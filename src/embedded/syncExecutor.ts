@@ -101,7 +101,7 @@ export class SyncExecutor {
     const start = this.#writer.at;
     const bytes = encodeRequest(this.#writer, request, 0);
     if (bytes <= this.#maxFrameBytes) return;
-    this.#writer.at = start;
+    this.#writer.truncate(start);
     throw new TooLargeError(STATUS.TOO_LARGE);
   }
 

@@ -31,7 +31,7 @@ export function writeChange(
   version: bigint,
   key: Uint8Array,
 ): void {
-  writer.data(Uint8Array.of(kind));
+  writer.u8(kind);
   writer.u16(key.length);
   writer.bigU64(version);
   writer.data(key);

@@ -89,29 +89,9 @@ const MAX_VARINT_BYTES = 5;
 /** V8 keeps a typed array of this size on its heap, which is much faster to allocate. */
 const INITIAL_BYTES = 64;
 
-function writeByte(writer: FrameWriter, byte: number): void {
-  writer.reserve(1);
-  writer.bytes[writer.at++] = byte;
-}
-
-/** Also writes an i32. */
-function writeU32(writer: FrameWriter, value: number): void {
-  writer.reserve(COUNT_BYTES);
-  writer.view.setUint32(writer.at, value, true);
-  writer.at += COUNT_BYTES;
-}
-
-function writeScore(writer: FrameWriter, score: number): void {
-  writer.reserve(SCORE_BYTES);
-  writer.view.setFloat64(writer.at, score, true);
-  writer.at += SCORE_BYTES;
-}
-
 function writeString(writer: FrameWriter, bytes: Uint8Array, score?: number): void {
-  let rest = bytes.length + (score === undefined ? 0 : SCORE_BYTES);
-  for (; rest >= 0x80; rest >>>= 7) writeByte(writer, (rest & 0x7f) | 0x80);
-  writeByte(writer, rest);
-  if (score !== undefined) writeScore(writer, score);
+  writer.varint(bytes.length + (score === undefined ? 0 : SCORE_BYTES));
+  if (score !== undefined) writer.f64(score);
   writer.data(bytes);
 }
 
@@ -123,26 +103,23 @@ export function writeElement(writer: FrameWriter, { member, value, score }: Elem
 
 /** Appends the value of an ELEMENTS request. `start` must fit an i32, and `limit` a u32. */
 export function writeQuery(writer: FrameWriter, query: Query): void {
-  writeByte(writer, QUERY_CODES[query.kind]);
-  if ('score' in query) writeScore(writer, query.score);
+  writer.u8(QUERY_CODES[query.kind]);
+  if ('score' in query) writer.f64(query.score);
   if ('member' in query && query.member !== undefined) writer.data(query.member);
-  if (query.kind === 'range') writeU32(writer, query.start);
-  if (query.kind === 'scan') {
-    writer.reserve(wire.FIELD_BYTES);
-    writer.u64(query.cursor);
-  }
-  if ('limit' in query) writeU32(writer, query.limit);
+  if (query.kind === 'range') writer.u32(query.start);
+  if (query.kind === 'scan') writer.u64(query.cursor);
+  if ('limit' in query) writer.u32(query.limit);
 }
 
 /** Appends one operation to the value of an EDIT request. Its numbers must fit 32 bits. */
 export function writeOperation(writer: FrameWriter, operation: Operation): void {
-  writeByte(writer, OPERATION_CODES[operation.kind]);
+  writer.u8(OPERATION_CODES[operation.kind]);
   if (operation.kind === 'limit') {
-    writeU32(writer, operation.bytes);
-    writeU32(writer, operation.work ?? MAX_U32);
-  } else if ('count' in operation) writeU32(writer, operation.count);
+    writer.u32(operation.bytes);
+    writer.u32(operation.work ?? MAX_U32);
+  } else if ('count' in operation) writer.u32(operation.count);
   else {
-    if (operation.kind === 'set') writeU32(writer, operation.index);
+    if (operation.kind === 'set') writer.u32(operation.index);
     if (operation.kind === 'remove') writeString(writer, operation.member);
     else writeElement(writer, operation);
   }

@@ -70,8 +70,7 @@ export function readMessage(response: ResponseReader): Message & { pattern?: Uin
 export function encodeReceivers(writer: FrameWriter, id: number, count: number): void {
   const start = writer.at;
   encodeResponse(writer, { id, opcode: OP_PUBLISH, status: STATUS.OK });
-  writer.u16(count & 0xffff);
-  writer.u16(count >>> 16);
+  writer.u32(count);
   writer.view.setUint32(start + SIZE_AT, writer.at - start, true);
 }
 

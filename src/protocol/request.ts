@@ -66,14 +66,13 @@ function writeFields(writer: FrameWriter, request: Request, flags: number): void
 
 /** Writes the header as 32-bit words. Size and key length are filled in once they are known. */
 function writeHeader(writer: FrameWriter, request: Request, flags: number): void {
+  const at = writer.extend(REQUEST_HEADER_BYTES);
   const view = writer.view;
-  const at = writer.at;
   view.setUint32(at + 4, request.id, true);
   const { opcode, level = 0, namespace = 0 } = request;
   view.setUint32(at + 8, opcode | (level << 8) | (namespace << 16), true);
   view.setUint32(at + 12, flags, true);
   view.setUint32(at + 16, (request.deadlineMs ?? 0) | ((request.encoding ?? 0) << 16), true);
-  writer.at = at + REQUEST_HEADER_BYTES;
 }
 
 function throwKeyTooLong(keyBytes: number, prefixBytes: number): never {
@@ -127,11 +126,10 @@ const FIXED_BYTES = REQUEST_HEADER_BYTES + 8 * 8;
  */
 export function encodeRequest(writer: FrameWriter, request: Request, database?: number): number {
   const start = writer.at;
-  writer.reserve(FIXED_BYTES);
   try {
     writeRequest(writer, request, start, database);
   } catch (error) {
-    writer.at = start;
+    writer.truncate(start);
     throw error;
   }
   return writer.at - start;

@@ -61,16 +61,14 @@ const FIXED_BYTES = RESPONSE_HEADER_BYTES + 4 * FIELD_BYTES;
 
 /** Appends a response and returns its size in bytes. */
 export function encodeResponse(writer: FrameWriter, response: Response): number {
-  const start = writer.at;
+  const start = writer.extend(RESPONSE_HEADER_BYTES);
   const flags = response.flags ?? 0;
-  writer.reserve(FIXED_BYTES);
   const view = writer.view;
   view.setUint32(start + ID_AT, response.id, true);
   view.setUint8(start + RESPONSE_STATUS_AT, response.status);
   view.setUint8(start + RESPONSE_FLAGS_AT, flags);
   view.setUint8(start + RESPONSE_ENCODING_AT, response.encoding ?? 0);
   view.setUint8(start + RESPONSE_OPCODE_AT, response.opcode);
-  writer.at = start + RESPONSE_HEADER_BYTES;
   if (flags & RESPONSE_FIELD_FLAGS) writeFields(writer, response, flags);
   if (response.body !== undefined) writer.data(response.body);
   writer.view.setUint32(start + SIZE_AT, writer.at - start, true);

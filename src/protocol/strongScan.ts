@@ -76,13 +76,10 @@ export function strongScanRequest(
 
 export function writeStrongEntry(writer: FrameWriter, entry: StrongEntry): void {
   const { key, names } = entry;
-  writer.reserve(ENTRY_HEADER_BYTES);
-  const { view, at } = writer;
-  view.setUint16(at, key.length, true);
-  view.setUint8(at + 2, entry.encoding);
-  view.setUint8(at + 3, names.length);
-  view.setUint32(at + 4, entry.size, true);
-  writer.at += 8;
+  writer.u16(key.length);
+  writer.u8(entry.encoding);
+  writer.u8(names.length);
+  writer.u32(entry.size);
   writer.bigU64(entry.version);
   writer.u64(entry.ttlMs ?? 0);
   writer.data(key);

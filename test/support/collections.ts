@@ -60,8 +60,7 @@ export function mergeOf(feed: FeedReader): Request {
 
 export function pack(type: number, elements: readonly Element[]): Uint8Array {
   const writer = new FrameWriter();
-  writer.view.setUint32(0, elements.length * (type === TYPE_HASH ? 2 : 1), true);
-  writer.at = 4;
+  writer.u32(elements.length * (type === TYPE_HASH ? 2 : 1));
   for (const element of elements) writeElement(writer, element);
   return writer.frame();
 }

@@ -44,19 +44,19 @@ export function appendPeek(
   keyEnd: number,
 ): void {
   const size = PEEK_KEY_AT + keyEnd - keyAt;
-  writer.reserve(size);
-  const { at, view, bytes: target } = writer;
+  const at = writer.extend(REQUEST_HEADER_BYTES);
+  const { view } = writer;
   view.setUint32(at + SIZE_AT, size, true);
   view.setUint32(at + ID_AT, id, true);
-  target[at + REQUEST_OPCODE_AT] = OP_GET;
-  target[at + REQUEST_LEVEL_AT] = header.level;
+  view.setUint8(at + REQUEST_OPCODE_AT, OP_GET);
+  view.setUint8(at + REQUEST_LEVEL_AT, header.level);
   view.setUint16(at + REQUEST_FLAGS_AT, header.flags, true);
   view.setUint16(at + REQUEST_KEY_LENGTH_AT, keyEnd - keyAt, true);
-  writer.at += REQUEST_HEADER_BYTES;
   writer.u64(header.topologyVersion);
+  let to = writer.extend(keyEnd - keyAt);
+  const target = writer.bytes;
   // Keys are short, and `set` would need a new view for each.
-  for (let from = keyAt, to = writer.at; from < keyEnd; ) target[to++] = bytes[from++] as number;
-  writer.at = at + size;
+  for (let from = keyAt; from < keyEnd; ) target[to++] = bytes[from++] as number;
 }
 
 /**

@@ -60,8 +60,8 @@ export function encodeReplicatedWrite(
   const dataBytes = isClear ? 0 : record.keyLength + record.valueLength;
   const fieldBytes = hasExpiry ? 2 * FIELD_BYTES : FIELD_BYTES;
   const size = REQUEST_HEADER_BYTES + fieldBytes + dataBytes;
-  writer.reserve(size);
-  const { at, view, bytes } = writer;
+  const at = writer.extend(size);
+  const { view, bytes } = writer;
   view.setUint32(at, size, true);
   view.setUint32(at + ID_AT, id, true);
   view.setUint32(at + REQUEST_OPCODE_AT, isClear ? OP_CLEAR : OP_MERGE, true);
@@ -76,7 +76,6 @@ export function encodeReplicatedWrite(
   }
   // Key and value are contiguous in both the record and the request.
   copyShared(bytes, keyAt, record.memory.subarray(record.keyAt, record.keyAt + dataBytes));
-  writer.at = at + size;
 }
 
 /** Overwrites the id of the request at offset `at`. */

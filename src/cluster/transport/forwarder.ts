@@ -193,7 +193,6 @@ export class Forwarder {
       this.#rejectSoon(sender, rejection);
       return false;
     }
-    frame.reserve(length);
     this.#flushSoon();
     this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, this.#expireRequests);
     return true;
@@ -281,12 +280,15 @@ export class Forwarder {
 
   #onResponses(peer: PeerConnection, responses: ResponseReader): void {
     const { pending } = peer;
-    while (responses.next()) {
-      const request = pending.take(responses.id);
-      if (request === undefined) acceptInBatch(peer, responses);
-      else request.callback(responses);
+    try {
+      while (responses.next()) {
+        const request = pending.take(responses.id);
+        if (request === undefined) acceptInBatch(peer, responses);
+        else request.callback(responses);
+      }
+    } finally {
+      this.afterResponses();
     }
-    this.afterResponses();
   }
 
   #failPending(peer: PeerConnection): void {

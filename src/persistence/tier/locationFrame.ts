@@ -63,18 +63,16 @@ export class LocationFrame {
     const size = REQUEST_HEADER_BYTES + 2 * FIELD_BYTES + key.length + value.length;
     const flags = modifiers | FLAG_VERSION | FLAG_LOCATION;
     const writer = this.#writer;
-    writer.reserve(size);
-    const { at, view } = writer;
+    const at = writer.extend(REQUEST_HEADER_BYTES);
+    const { view } = writer;
     view.setUint32(at, size, true);
     view.setUint32(at + 4, 0, true);
     view.setUint32(at + 8, OP_MERGE, true);
     view.setUint32(at + 12, flags | (key.length << 16), true);
     view.setUint32(at + 16, 0, true);
-    writer.at += REQUEST_HEADER_BYTES;
     writer.bigU64(version);
-    view.setUint32(writer.at, offset / 8, true);
-    view.setUint32(writer.at + 4, file, true);
-    writer.at += FIELD_BYTES;
+    writer.u32(offset / 8);
+    writer.u32(file);
     writer.data(key);
     writer.data(value);
   }

@@ -24,6 +24,7 @@ import {
   withoutCharge,
   withTemporaryObjects,
 } from '../../base/workBudget.js';
+import { writeChange } from '../../protocol/changes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { maxNameBytes, requestFrame } from '../../protocol/request.js';
 import { NOTHING_STORED, writeLookups } from '../../protocol/resp/call.js';
@@ -63,6 +64,7 @@ import {
   itemOf,
   MUST_WAIT,
   StoreAccess,
+  type StoredChange,
 } from './storeAccess.js';
 
 export interface CallRunnerDeps {
@@ -139,6 +141,8 @@ export class CallRunner {
   #isPausing = false;
   /** The end of the current `run`. */
   #endMs = 0;
+  /** The end of the last complete response in the output. */
+  #completeBytes = 0;
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;
@@ -164,12 +168,15 @@ export class CallRunner {
    */
   run(queue: CallQueue): Uint8Array {
     this.#output.clear(KEEP_BYTES);
+    this.#completeBytes = 0;
     const hasRun = this.#deps.executor.lendLane(() => {
       this.#endMs = this.#deps.clock.monotonicMs() + SLICE_MS;
       while (this.#runFrame(queue) && queue.calls.length > 0);
       return true;
     });
     if (hasRun === undefined) this.#deps.timers.soon(beginWait(queue));
+    // A call that has thrown has left the start of its response.
+    this.#output.truncate(this.#completeBytes);
     return this.#output.frame();
   }
 
@@ -206,6 +213,7 @@ export class CallRunner {
         queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
         return false;
       }
+      this.#completeBytes = this.#output.at;
       hasTime = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
     }
     queue.calls.skip(request.end);
@@ -220,21 +228,22 @@ export class CallRunner {
     const flags = wire.RESPONSE_CURSOR | (prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0);
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
     const bodyAt = output.at;
-    const changes = listsWrites || awaitsReplicas ? new FrameWriter(CHANGES_BYTES) : undefined;
-    this.#access.changes = changes;
+    const stored = listsWrites || awaitsReplicas ? [] : undefined;
+    this.#access.changes = stored;
     const status = this.#advance(queue, prepared);
+    // Only now, so that nothing but storing can fail between the writes of a call.
+    const changes = stored && encodeChanges(stored, prepared.database);
     if (changes !== undefined && listsWrites) {
-      output.data(changes.frame());
-      output.reserve(wire.FIELD_BYTES);
-      output.u64(changes.at);
+      output.data(changes);
+      output.u64(changes.length);
     }
     if (status === STATUS.OK) {
       output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
       writeLookups(output.view, bodyAt, prepared);
-    } else output.at = start;
+    } else output.truncate(start);
     if (status === undefined) return false;
     if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
-    if (changes && awaitsReplicas) this.#deps.onCalled(queue.session, id, changes.frame());
+    if (changes && awaitsReplicas) this.#deps.onCalled(queue.session, id, changes);
     this.#report(prepared);
     return true;
   }
@@ -265,7 +274,7 @@ export class CallRunner {
     const start = this.#output.at;
     let outcome: Outcome = 'again';
     while (outcome === 'again') {
-      this.#output.at = start;
+      this.#output.truncate(start);
       this.#messages = NO_MESSAGES;
       if (prepared.isExclusive) outcome = this.#attemptExclusively(prepared);
       else
@@ -356,7 +365,7 @@ export class CallRunner {
       result = prepared.newBudget().run(() => this.#evaluate(prepared, keyspace));
     } catch (thrown) {
       if (thrown instanceof LaneTrap) throw thrown;
-      this.#output.at = start;
+      this.#output.truncate(start);
       prepared.isOverBudget = thrown instanceof OverBudgetError;
       return this.#refuse(prepared, errorTextOf(thrown));
     }
@@ -500,6 +509,13 @@ export class CallRunner {
       executor.submit(fetcher, frame);
     });
   }
+}
+
+function encodeChanges(changes: readonly StoredChange[], database: number): Uint8Array {
+  const writer = new FrameWriter(CHANGES_BYTES);
+  for (const { kind, version, key } of changes)
+    writeChange(writer, kind, version, storedKey(database, key));
+  return writer.frame();
 }
 
 function onConflict(prepared: PreparedCall): Outcome {

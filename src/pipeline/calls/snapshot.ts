@@ -73,12 +73,11 @@ class KeyList {
     const at = this.replyBytes(this.#copied);
     this.#copied += count;
     const end = this.replyBytes(this.#copied);
-    output.reserve(end - at);
     if (end - at <= SHORT_BYTES) copyRange(this.#outbox, at, end, output);
     else {
       const replies = new Uint8Array(this.lane.buffer, this.#outboxAt + at, end - at);
-      copyShared(output.bytes, output.at, replies);
-      output.at += end - at;
+      const to = output.extend(end - at);
+      copyShared(output.bytes, to, replies);
     }
   }
 }

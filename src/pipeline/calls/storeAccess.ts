@@ -2,7 +2,7 @@
 import { nameOf, needsPrefix, PREFIX_BYTES, storedKey } from '../../base/databases.js';
 import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
-import { CHANGE_DELETE, CHANGE_SET, writeChange } from '../../protocol/changes.js';
+import { CHANGE_DELETE, CHANGE_SET } from '../../protocol/changes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import {
   decodeElementsResult,
@@ -23,6 +23,14 @@ import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Store } from '../../store/store.js';
 import { DirectLane, type KeyedRequest, READ } from './directLane.js';
+
+export interface StoredChange {
+  /** A `CHANGE_…` constant. */
+  readonly kind: number;
+  /** 0n for a delete. */
+  readonly version: bigint;
+  readonly key: Buffer;
+}
 
 export type AccessedStore = Pick<
   Store,
@@ -95,8 +103,8 @@ function keyedRequest(opcode: number, database: number, key: Buffer): KeyedReque
 export class StoreAccess {
   /** The size of the largest element that a tree can have. */
   readonly maxElementBytes: number;
-  /** If set, each successful write is appended to it. A delete has the version 0. */
-  changes: FrameWriter | undefined;
+  /** If set, each successful write is appended to it. */
+  changes: StoredChange[] | undefined;
   readonly #lanes: readonly DirectLane[];
   readonly #store: AccessedStore;
   readonly #itemCharge: number;
@@ -224,7 +232,7 @@ export class StoreAccess {
     const { status } = response;
     if (changes && (status === STATUS.OK || (status === STATUS.NOT_FOUND && !version && !item))) {
       const written = item ? (response.version() ?? request.version) : 0n;
-      writeChange(changes, item ? CHANGE_SET : CHANGE_DELETE, written, storedKey(database, key));
+      changes.push({ kind: item ? CHANGE_SET : CHANGE_DELETE, version: written, key });
     }
     if (status === STATUS.NOT_FOUND) return version ? STATUS.VERSION_MISMATCH : STATUS.OK;
     return status === STATUS.EXISTS ? STATUS.VERSION_MISMATCH : status;
@@ -254,7 +262,7 @@ export class StoreAccess {
     }
     const { status } = response;
     if (status === STATUS.OK && changes)
-      writeChange(changes, CHANGE_SET, response.version() ?? 0n, storedKey(database, key));
+      changes.push({ kind: CHANGE_SET, version: response.version() ?? 0n, key });
     if (status === STATUS.TOO_LARGE) return this.#writeWhole(write, overlay, nowMs);
     // The statuses below the errors say that the key is absent or has another value.
     return status !== STATUS.OK && status < FIRST_ERROR ? STATUS.VERSION_MISMATCH : status;

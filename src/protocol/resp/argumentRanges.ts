@@ -13,9 +13,8 @@ export interface ArgumentRanges extends CommandBytes {
 }
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { REQUEST_HEADER_BYTES, FIELD_BYTES, FIELD_FLAGS } = wire;
+const { REQUEST_HEADER_BYTES, FIELD_FLAGS } = wire;
 const MAX_NAME_BYTES = wire.MAX_KEY_BYTES - PREFIX_BYTES;
-const MAX_BYTES_BEFORE_NAME = REQUEST_HEADER_BYTES + FIELD_BYTES + PREFIX_BYTES;
 const TWO_32 = 2 ** 32;
 
 export const startOf = ({ bounds }: CommandBytes, n: number): number => bounds[2 * n] as number;
@@ -52,7 +51,6 @@ export function rangesOf(args: readonly Uint8Array[]): ArgumentRanges {
 }
 
 export function appendArgument(frame: FrameWriter, args: ArgumentRanges, n: number): void {
-  frame.reserve(lengthOf(args, n));
   copyRange(args.view, startOf(args, n), endOf(args, n), frame);
 }
 
@@ -72,19 +70,16 @@ export function beginRequest(
   const keyAt = startOf(args, n);
   const keyEnd = endOf(args, n);
   const prefixBytes = needsPrefix(database, args.bytes, keyAt, keyEnd) ? PREFIX_BYTES : 0;
-  frame.reserve(MAX_BYTES_BEFORE_NAME + keyEnd - keyAt);
-  const { view, at: start } = frame;
+  const start = frame.extend(REQUEST_HEADER_BYTES);
+  const { view } = frame;
   view.setInt32(start + 8, opcode, true);
   view.setInt32(start + 12, flags | ((prefixBytes + keyEnd - keyAt) << 16), true);
   view.setInt32(start + 16, 0, true);
-  let at = start + REQUEST_HEADER_BYTES;
   if ((flags & FIELD_FLAGS) !== 0) {
-    view.setInt32(at, field | 0, true);
-    view.setInt32(at + 4, Math.floor(field / TWO_32), true);
-    at += FIELD_BYTES;
+    frame.u32(field | 0);
+    frame.u32(Math.floor(field / TWO_32));
   }
-  if (prefixBytes !== 0) view.setUint16(at, PREFIX_MARK | (database << 8), true);
-  frame.at = at + prefixBytes;
+  if (prefixBytes !== 0) frame.u16(PREFIX_MARK | (database << 8));
   copyRange(args.view, keyAt, keyEnd, frame);
 }
 

@@ -81,20 +81,9 @@ const VERSION_BYTES = 8;
 const HITS_BEFORE_BODY = 8;
 const MISSES_BEFORE_BODY = 4;
 
-function writeLength(writer: FrameWriter, length: number): void {
-  writer.reserve(LENGTH_BYTES);
-  writer.view.setUint32(writer.at, length, true);
-  writer.at += LENGTH_BYTES;
-}
-
 function writeBytes(writer: FrameWriter, bytes: Uint8Array): void {
-  writeLength(writer, bytes.length);
+  writer.u32(bytes.length);
   writer.data(bytes);
-}
-
-function writeByte(writer: FrameWriter, byte: number): void {
-  writer.reserve(1);
-  writer.bytes[writer.at++] = byte;
 }
 
 /** The size of the value of a CALL without limits. */
@@ -119,10 +108,9 @@ export function writeCallHead(
   writer: FrameWriter,
   { version, watched }: Omit<Call, 'commands'>,
 ): void {
-  writeByte(writer, version);
-  writeLength(writer, watched.length);
+  writer.u8(version);
+  writer.u32(watched.length);
   for (const { key, version } of watched) {
-    writer.reserve(VERSION_BYTES);
     writer.bigU64(version);
     writeBytes(writer, key);
   }
@@ -130,7 +118,7 @@ export function writeCallHead(
 
 export function writeCommands(writer: FrameWriter, commands: Call['commands']): void {
   for (const args of commands) {
-    writeLength(writer, args.length);
+    writer.u32(args.length);
     for (const argument of args) writeBytes(writer, argument);
   }
 }
@@ -155,13 +143,12 @@ export function writeCommand(
   { view, bounds, count }: CommandBytes & { readonly view: DataView },
   leading: readonly Uint8Array[],
 ): void {
-  writeLength(writer, count);
+  writer.u32(count);
   for (const argument of leading) writeBytes(writer, argument);
   for (let n = leading.length; n < count; n++) {
     const at = bounds[2 * n] as number;
     const end = bounds[2 * n + 1] as number;
-    writeLength(writer, end - at);
-    writer.reserve(end - at);
+    writer.u32(end - at);
     copyRange(view, at, end, writer);
   }
 }
@@ -188,7 +175,7 @@ export function encodeCall(call: Call): Uint8Array<ArrayBuffer> {
 /** The bytes that go in front of a CALL's value to restrict it. */
 export function encodeLimits(json: Uint8Array, origin: Uint8Array): Uint8Array {
   const writer = new FrameWriter(1 + 2 * LENGTH_BYTES + json.length + origin.length);
-  writeByte(writer, LIMITS_TAG);
+  writer.u8(LIMITS_TAG);
   writeBytes(writer, json);
   writeBytes(writer, origin);
   return writer.frame();

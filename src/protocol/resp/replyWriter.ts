@@ -196,7 +196,7 @@ export class ReplyWriter extends FrameWriter {
     else {
       // The length's line ends with the byte that the second line starts with.
       this.#header(BULK, digitsOf(value | 0));
-      this.at--;
+      this.truncate(this.at - 1);
       this.#header(LF, value | 0);
     }
   }
@@ -237,35 +237,33 @@ export class ReplyWriter extends FrameWriter {
   }
 
   #endLine(): void {
-    this.view.setUint16(this.at, CRLF);
-    this.at += 2;
+    const at = this.extend(2);
+    this.view.setUint16(at, CRLF);
   }
 
   /** Appends text that is already encoded. */
   ascii(text: string): void {
-    this.reserve(text.length);
-    const { bytes, at } = this;
+    const at = this.extend(text.length);
+    const { bytes } = this;
     for (let n = 0; n < text.length; n++) bytes[at + n] = text.charCodeAt(n);
-    this.at = at + text.length;
   }
 
   #header(type: number, value: number): void {
-    this.reserve(MAX_HEADER_BYTES);
-    const { view, at } = this;
-    const end = at + 1 + digitsOf(value);
+    const at = this.extend(1 + digitsOf(value) + 2);
+    const { view } = this;
+    const end = this.at - 2;
     view.setUint8(at, type);
     for (let to = end - 1, rest = value | 0; to > at; to--, rest = (rest / 10) | 0)
       view.setUint8(to, ZERO + (rest % 10));
     view.setUint16(end, CRLF);
-    this.at = end + 2;
   }
 }
 
-/** Appends `source[at, end)` to `target`, whose caller has reserved the space. */
+/** Appends `source[at, end)` to `target`. */
 export function copyRange(source: DataView, at: number, end: number, target: FrameWriter): void {
   const length = end - at;
-  const { view, at: to } = target;
-  target.at = to + length;
+  const to = target.extend(length);
+  const { view } = target;
   if (length > SHORT_BYTES) {
     target.bytes.set(new Uint8Array(source.buffer, source.byteOffset + at, length), to);
     return;

@@ -67,7 +67,7 @@ const RETRYABLE: Readonly<Record<number, string>> = {
   [STATUS.BUSY]: 'the node has no free memory',
   [STATUS.UNAVAILABLE]: 'too few owners are reachable for some items',
   // The write may have been applied, but repeating it is harmless.
-  [STATUS.OUTCOME_UNKNOWN]: 'too few owners acknowledged some items',
+  [STATUS.OUTCOME_UNKNOWN]: 'the writes of some items were not confirmed',
 };
 
 /** Statuses that end the restore of strong keys. `UNAVAILABLE` comes after a wait for a leader. */
@@ -246,7 +246,7 @@ export class Restore extends Session {
     request.level = LEVEL_ONE;
     encodeRequest(this.#writer, request);
     if (this.#writer.at - at > this.#deps.maxFrameBytes) {
-      this.#writer.at = at;
+      this.#writer.truncate(at);
       this.#refused++;
       return;
     }

@@ -170,7 +170,7 @@ export class OperationSession extends Session {
       return { status: STATUS.BAD_REQUEST, message: error.message };
     }
     if (writer.at > this.#limits.maxFrameBytes) {
-      writer.at = start;
+      writer.truncate(start);
       return REQUESTS_TOO_LARGE;
     }
     this.#batches.set(batch.firstId + index, batch);

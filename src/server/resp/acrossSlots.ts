@@ -212,7 +212,6 @@ class SlotReplies implements PartCollector {
     for (let at = 2; at < bounds.length; at += 2) {
       const start = bounds[at] as number;
       const end = bounds[at + 1] as number;
-      writer.reserve(end - start);
       if (start === end) writer.null();
       else copyRange(values.view, start, end, writer);
     }

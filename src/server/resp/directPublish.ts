@@ -67,13 +67,12 @@ export function hasRoomForPublish({ replies, session }: Publisher): boolean {
 /** Appends the request for a command that `isDirectPublish` has accepted. */
 export function encodePublish(frame: FrameWriter, parser: CommandParser, id: number): void {
   const { flags = 0 } = commandOf(parser) ?? {};
-  frame.reserve(REQUEST_HEADER_BYTES);
-  const { view, at } = frame;
+  const at = frame.extend(REQUEST_HEADER_BYTES);
+  const { view } = frame;
   // Not `beginRequest`: a channel belongs to no database, so it never gets a prefix.
   view.setInt32(at + 8, OP_PUBLISH, true);
   view.setInt32(at + 12, flags | (lengthOf(parser, 1) << 16), true);
   view.setInt32(at + 16, 0, true);
-  frame.at = at + REQUEST_HEADER_BYTES;
   appendArgument(frame, parser, 1);
   appendArgument(frame, parser, 2);
   endRequest(frame, at, id);

@@ -203,7 +203,6 @@ function execReplier({ replies }: ConnectionState, sequence: number, count: numb
     const writer = replies.begin(sequence);
     if (status === STATUS.OK) {
       writer.arrayHeader(count);
-      writer.reserve(bodyEnd - bodyAt);
       copyRange(view, bodyAt, bodyEnd, writer);
     } else if (status === STATUS.VERSION_MISMATCH) writer.write(NULL_ARRAY);
     else {

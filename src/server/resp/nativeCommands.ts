@@ -23,11 +23,9 @@ import { NameTable } from '../../redis/datatypes/nameTable.js';
 import { MAX_ELEMENTS } from './elementReplies.js';
 import {
   type AppendElement,
-  appendCode,
   appendField,
   appendIndex,
   appendMember,
-  appendNumber,
   appendScored,
   positiveArgument,
 } from './nativeOperands.js';
@@ -305,7 +303,7 @@ export class NativeRequest {
     this.#database = database;
     this.#flags = command.flags;
     if (command.shape(this, args)) return true;
-    frame.at = start;
+    frame.truncate(start);
     return false;
   }
 
@@ -346,12 +344,12 @@ export class NativeRequest {
   }
 
   addCode(code: number): true {
-    appendCode(this.frame, code);
+    this.frame.u8(code);
     return true;
   }
 
   addNumber(value: number): true {
-    appendNumber(this.frame, value);
+    this.frame.u32(value);
     return true;
   }
 

@@ -10,8 +10,6 @@ const MAX_INDEX_DIGITS = 9;
 /** It keeps the power of ten that divides a score exact. */
 const MAX_SCORE_BYTES = 22;
 const SCORE_BYTES = 8;
-const NUMBER_BYTES = 4;
-const MAX_VARINT_BYTES = 5;
 const ZERO = 0x30;
 const MINUS = 0x2d;
 const POINT = 0x2e;
@@ -32,18 +30,6 @@ export function positiveArgument(args: ArgumentRanges, n: number): number {
   return positiveInteger(args.bytes, startOf(args, n), endOf(args, n));
 }
 
-/** Appends the code of a query or an operation. */
-export function appendCode(frame: FrameWriter, code: number): void {
-  frame.reserve(1);
-  frame.bytes[frame.at++] = code;
-}
-
-export function appendNumber(frame: FrameWriter, value: number): void {
-  frame.reserve(NUMBER_BYTES);
-  frame.view.setInt32(frame.at, value, true);
-  frame.at += NUMBER_BYTES;
-}
-
 /** Returns false unless the argument is a small integer in its shortest form. */
 export function appendIndex(frame: FrameWriter, args: ArgumentRanges, n: number): boolean {
   const { bytes } = args;
@@ -52,17 +38,8 @@ export function appendIndex(frame: FrameWriter, args: ArgumentRanges, n: number)
   if (end - at > MAX_INDEX_DIGITS) return false;
   const isNegative = bytes[at] === MINUS;
   const magnitude = positiveInteger(bytes, isNegative ? at + 1 : at, end);
-  appendNumber(frame, isNegative ? 0 - magnitude : magnitude);
+  frame.u32(isNegative ? 0 - magnitude : magnitude);
   return magnitude !== 0 || (end - at === 1 && bytes[at] === ZERO);
-}
-
-/** Also reserves the space for the string. */
-function appendLength(frame: FrameWriter, length: number): void {
-  frame.reserve(MAX_VARINT_BYTES + length);
-  const { bytes } = frame;
-  let rest = length;
-  for (; rest >= 0x80; rest >>>= 7) bytes[frame.at++] = (rest & 0x7f) | 0x80;
-  bytes[frame.at++] = rest;
 }
 
 /** Appends an element in packed form, from argument `n` on. False if it is not translated. */
@@ -72,7 +49,7 @@ export type AppendElement = (frame: FrameWriter, args: ArgumentRanges, n: number
 export const appendMember: AppendElement = (frame, args, n) => {
   const at = startOf(args, n);
   const end = endOf(args, n);
-  appendLength(frame, end - at);
+  frame.varint(end - at);
   copyRange(args.view, at, end, frame);
   return true;
 };
@@ -85,7 +62,7 @@ export const appendField: AppendElement = (frame, args, n) =>
 export const appendScored: AppendElement = (frame, args, n) => {
   const at = startOf(args, n + 1);
   const end = endOf(args, n + 1);
-  appendLength(frame, SCORE_BYTES + end - at);
+  frame.varint(SCORE_BYTES + end - at);
   if (!appendScore(frame, args.bytes, startOf(args, n), endOf(args, n))) return false;
   copyRange(args.view, at, end, frame);
   return true;
@@ -110,7 +87,6 @@ function appendScore(frame: FrameWriter, bytes: Uint8Array, at: number, end: num
     } else if (byte === POINT && divisor === 0 && index > first) divisor = 1;
     else return false;
   }
-  frame.view.setFloat64(frame.at, (isNegative ? -digits : digits) / (divisor || 1), true);
-  frame.at += SCORE_BYTES;
+  frame.f64((isNegative ? -digits : digits) / (divisor || 1));
   return digits <= Number.MAX_SAFE_INTEGER && !(isNegative && digits === 0);
 }

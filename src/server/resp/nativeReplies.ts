@@ -15,7 +15,6 @@ type ReplyEncoder = (writer: ReplyWriter, response: ResponseReader) => void;
 const { OK, NOT_FOUND, EXISTS } = STATUS;
 
 function copyBody(writer: ReplyWriter, { view, bodyAt, bodyEnd }: ResponseReader): void {
-  writer.reserve(bodyEnd - bodyAt);
   copyRange(view, bodyAt, bodyEnd, writer);
 }
 

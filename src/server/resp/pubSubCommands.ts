@@ -59,7 +59,7 @@ function send(client: RespClient, message: Message, pattern?: Uint8Array): void 
     const writer = writers[client.version];
     writer.clear(KEEP_BYTES);
     writer.write(push([...head, channel, isSplit ? NO_PAYLOAD : payload]));
-    if (isSplit) writer.at -= NO_PAYLOAD_BYTES;
+    if (isSplit) writer.truncate(writer.at - NO_PAYLOAD_BYTES);
     encoded = new EncodedReplies(writer.frame());
     last.byVersion[client.version] = encoded;
   }

@@ -172,7 +172,7 @@ export class ReplyQueue {
   /** `hits` and `misses` are the keys that the command has found and not found. */
   commit(sequence: number, writer: ReplyWriter, hits = 0, misses = 0): void {
     this.recorder.onReply(sequence, writer, this.#begunAt, hits, misses);
-    if (this.#muted?.delete(sequence)) writer.at = this.#begunAt;
+    if (this.#muted?.delete(sequence)) writer.truncate(this.#begunAt);
     if (writer === earlyWriter) {
       this.#keepEarly(sequence);
       return;
@@ -206,7 +206,6 @@ export class ReplyQueue {
       const { view, at, end } = reply;
       this.earlyBytes -= end - at + EARLY_OVERHEAD_BYTES;
       this.#nextToWrite = (this.#nextToWrite + 1) & SEQUENCE_MASK;
-      writer.reserve(end - at);
       copyRange(view, at, end, writer);
     }
   }

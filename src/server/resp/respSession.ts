@@ -5,6 +5,7 @@ import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js'
 import { type KillFilter, Session } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
+import { ProtocolError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import {
@@ -265,7 +266,8 @@ export class RespSession extends Session {
     callObserver?.onCall(id);
     const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
     frame.reserve(size);
-    const { view, at: start } = frame;
+    const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
+    const { view } = frame;
     view.setInt32(start + SIZE_AT, size, true);
     view.setInt32(start + ID_AT, id, true);
     view.setInt32(start + REQUEST_OPCODE_AT, OP_CALL, true);
@@ -273,7 +275,7 @@ export class RespSession extends Session {
     view.setInt32(start + REQUEST_DEADLINE_AT, 0, true);
     const keyAt = start + REQUEST_HEADER_BYTES;
     if (prefixBytes !== 0) view.setUint16(keyAt, PREFIX_MARK | (database << 8), true);
-    frame.at = copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
+    copyInto(frame.bytes, keyAt + prefixBytes, bytes, at, end);
     writeCallHead(frame, head);
     return frame;
   }
@@ -326,7 +328,7 @@ export class RespSession extends Session {
     const { limits } = this.#thread;
     reader.reset(responses);
     while (reader.next()) {
-      this.callObserver?.onResponse(reader);
+      if (this.callObserver !== undefined && !this.#observe(reader)) return false;
       const kind = reader.id & KIND_MASK;
       const sequence = reader.id >>> KIND_BITS;
       if (kind === PART) {
@@ -351,6 +353,18 @@ export class RespSession extends Session {
     this.#owner.onProgress();
     if (closeCode !== 0) this.overflow();
     return this.isBackpressured;
+  }
+
+  /** Closes the connection and returns false if a peer has sent a malformed list of writes. */
+  #observe(response: ResponseReader): boolean {
+    try {
+      this.callObserver?.onResponse(response);
+      return true;
+    } catch (thrown) {
+      if (!(thrown instanceof ProtocolError)) throw thrown;
+      this.#owner.destroy();
+      return false;
+    }
   }
 
   override resumeIfWritable(): void {

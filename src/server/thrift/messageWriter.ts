@@ -9,16 +9,10 @@ import { TBinaryProtocol, TCompactProtocol, TYPE } from './library.js';
 import type { MessageHeader } from './messageReader.js';
 
 const KEEP_BYTES = 64 * 1024;
-const MAX_VARINT_BYTES = 10;
 
 /** Shared by a thread's connections, because a message is written in one go. */
 const output = new FrameWriter();
 const transport = { setCurrSeqId: () => {} };
-
-function appendByte(value: number): void {
-  output.reserve(1);
-  output.bytes[output.at++] = value;
-}
 
 /** For the name in a header, which the library would copy with the slow `new Buffer`. */
 function appendName(protocol: { writeLength(length: number): void }, name: string): void {
@@ -28,25 +22,22 @@ function appendName(protocol: { writeLength(length: number): void }, name: strin
 
 class BinaryWriter extends TBinaryProtocol {
   override writeByte(value: number): void {
-    appendByte(value);
+    output.u8(value);
   }
 
   override writeI16(value: number): void {
-    output.reserve(2);
-    output.view.setInt16(output.at, value);
-    output.at += 2;
+    const at = output.extend(2);
+    output.view.setInt16(at, value);
   }
 
   override writeI32(value: number): void {
-    output.reserve(4);
-    output.view.setInt32(output.at, value);
-    output.at += 4;
+    const at = output.extend(4);
+    output.view.setInt32(at, value);
   }
 
   writeBigInt(value: bigint): void {
-    output.reserve(8);
-    output.view.setBigInt64(output.at, value);
-    output.at += 8;
+    const at = output.extend(8);
+    output.view.setBigInt64(at, value);
   }
 
   writeLength(length: number): void {
@@ -60,23 +51,21 @@ class BinaryWriter extends TBinaryProtocol {
 
 /** Appends an unsigned integer, given as its upper and lower 32 bits, in groups of 7 bits. */
 function appendVarint(upper: number, lower: number): void {
-  output.reserve(MAX_VARINT_BYTES);
-  const { bytes } = output;
   let high = upper;
   let low = lower;
   while (high !== 0 || (low & ~0x7f) !== 0) {
-    bytes[output.at++] = (low & 0x7f) | 0x80;
+    output.u8((low & 0x7f) | 0x80);
     low = (low >>> 7) | (high << 25);
     high >>>= 7;
   }
-  bytes[output.at++] = low;
+  output.u8(low);
 }
 
 const halves = new DataView(new ArrayBuffer(8));
 
 class CompactWriter extends TCompactProtocol {
   override writeByte(value: number): void {
-    appendByte(value);
+    output.u8(value);
   }
 
   /** Overrides the library's method, through which it writes all integers of up to 32 bits. */
@@ -109,7 +98,8 @@ export class MessageWriter {
   /** Writes the header, and begins the struct that is the body of every message. */
   constructor({ isCompact, name, sequenceId }: MessageHeader, messageType: number) {
     this.#protocol = isCompact ? new CompactWriter(transport) : new BinaryWriter(transport);
-    output.at = SIZE_BYTES;
+    output.clear();
+    output.extend(SIZE_BYTES);
     this.#protocol.writeMessageBegin(name, messageType, sequenceId);
     this.beginStruct();
   }

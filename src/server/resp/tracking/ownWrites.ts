@@ -4,6 +4,7 @@
  * are in progress. Beyond the limits on memory, a change counts as another client's.
  */
 import { binaryName, CHANGE_DELETE, ChangeReader } from '../../../protocol/changes.js';
+import { ProtocolError } from '../../../protocol/errors.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';
 import type { CallObserver } from '../respSession.js';
@@ -51,6 +52,7 @@ export class OwnWrites implements CallObserver {
     if (response.status === STATUS.OK) {
       const end = response.bodyEnd - LENGTH_BYTES;
       response.bodyEnd = end - response.view.getUint32(end, true);
+      if (response.bodyEnd < response.bodyAt) throw new ProtocolError('malformed list of writes');
       const change = new ChangeReader(response.bytes.subarray(response.bodyEnd, end));
       // See `onRead`.
       const isReadAgain = ownSerial <= this.#readSerial;

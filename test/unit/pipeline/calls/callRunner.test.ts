@@ -6,6 +6,7 @@ import { ITEM_AT, READ } from '../../../../src/pipeline/calls/directLane.js';
 import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
+import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import type { Request } from '../../../../src/protocol/request.js';
 import { encodeLimits } from '../../../../src/protocol/resp/call.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -14,7 +15,7 @@ import { PEER } from '../../../../src/security/principal.js';
 import { frameOf, get, set } from '../../../e2e/support/rawSocket.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { call, CallFixture as Fixture } from '../../../support/callFixture.js';
-import { callRequest } from '../../../support/calls.js';
+import { callRequest, outcomeOf } from '../../../support/calls.js';
 import { SLOW_MS } from '../../../support/pipelineHarness.js';
 
 const MIB = 1024 * 1024;
@@ -36,6 +37,26 @@ test('a slow call is in the slow log, and the call that was answered with it is 
     // It has waited for the slow one.
     { command: 'call', key: 'after', batch: 1 },
   ]);
+});
+
+test('a call that throws passes on no part of its response, and is stored whole', async () => {
+  const f = await Fixture.start();
+  const defect = new Error('a defect');
+  const { bigU64 } = FrameWriter.prototype;
+  const transaction = { ...call('set a 1', 'set b 2', 'set c 3'), flags: wire.FLAG_WITH_META };
+  f.pipeline.submit(f.client, frameOf(call('incr n'), transaction));
+  const spy = vi.spyOn(FrameWriter.prototype, 'bigU64');
+  const write = vi.spyOn(StoreAccess.prototype, 'write');
+  onTestFinished(() => void vi.restoreAllMocks());
+  // Fails in the list of the transaction's writes, which has their versions.
+  spy.mockImplementation(function (this: FrameWriter, value) {
+    if (value !== 0n) throw defect;
+    bigU64.call(this, value);
+  });
+  for (let n = 0; n < 20; n++) f.timers.tick();
+  expect(f.failures).toEqual([defect]);
+  expect(f.client.responses.map(outcomeOf)).toEqual([':1']);
+  expect(write.mock.calls.map(([{ key }]) => `${key}`)).toEqual(['n', 'a', 'b', 'c']);
 });
 
 test('calls and native requests of one frame run in order', async () => {
