@@ -1,10 +1,17 @@
 /** Sends the same random commands to Orlop and to Redis 8.8, and compares every reply. */
-import { expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
 import { startServer } from '../e2e/support/server.js';
+import { TestCluster } from '../e2e/support/testCluster.js';
 import { startRedis } from '../support/redisServer.js';
-import { RespClient, type RespCommand, type RespFrame } from '../support/respClient.js';
+import {
+  encodeCommand,
+  RespClient,
+  type RespCommand,
+  type RespFrame,
+} from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { Comparison, nameOf } from './differential/comparison.js';
@@ -27,29 +34,46 @@ function show(command: RespCommand): string {
   return JSON.stringify(command.map(text)).replace(/x{20,}/g, ({ length }) => `<${length} x>`);
 }
 
-const RUNS = [
-  { version: 2, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 4 },
-] as const;
+/** Like `RespClient.pipeline`, without invalidations. */
+async function repliesOf(client: RespClient, commands: RespCommand[]): Promise<RespFrame[]> {
+  client.socket.write(Buffer.concat(commands.map(encodeCommand)));
+  const replies: RespFrame[] = [];
+  while (replies.length < commands.length) {
+    const frame = await client.read();
+    if (frame.type !== '>') replies.push(frame);
+  }
+  return replies;
+}
 
-it.each(RUNS)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
-  const { version, sizes, count } = run;
-  const hasTrees = sizes !== 'small';
+interface Run {
+  readonly version: 2 | 3;
+  readonly count: number;
+  readonly hasTrees: boolean;
+  /** With NOLOOP, the response to a call also lists its writes. */
+  readonly isTracking?: boolean;
+  /** In a cluster, the keys share a hash tag that starts with this number, which is unique to the run. */
+  readonly tag?: string;
+}
+
+/** Returns the names of the commands that have succeeded. */
+async function compare(port: number, run: Run): Promise<Set<string>> {
+  const { version, count, hasTrees, isTracking, tag } = run;
   const redis = await startRedis(COMPACT);
   onTestFinished(() => redis.stop());
-  const node = await startServer({ flags: ['--resp-port', '0'] });
-  onTestFinished(async () => void (await node.stop('SIGKILL')));
-  const orlop = await RespClient.connect(node.respPort, version);
+  const orlop = await RespClient.connect(port, version);
+  onTestFinished(() => orlop.close());
   const reference = await RespClient.connect(redis.port, version);
-  const draw = new (hasTrees ? LargeDraw : Draw)(seededRandom(seed + version));
+  if (isTracking) expect(await orlop.call('CLIENT', 'TRACKING', 'ON', 'NOLOOP')).toBe('OK');
+  const draw = new (hasTrees ? LargeDraw : Draw)(seededRandom(seed + version + Number(tag ?? 0)));
   const comparison = new Comparison(hasTrees);
   const succeeded = new Set<string>();
   for (let sent = 0; sent < count; ) {
-    const commands = drawCommands(draw, draw.between(1, MAX_PIPELINE));
+    // Another tag also means another master, which may be the node of the connection.
+    if (sent === 0 || draw.chance(tag ? 0.5 : 0.1)) draw.renewKeys(tag && `{${tag}.${sent}}`);
+    const commands = drawCommands(draw, draw.between(1, tag ? MAX_PIPELINE / 4 : MAX_PIPELINE));
     const startMs = Date.now();
     const [actual, expected] = await Promise.all([
-      orlop.pipeline(commands),
+      repliesOf(orlop, commands),
       reference.pipeline(commands),
     ]);
     comparison.skewMs = Math.max(comparison.skewMs, Date.now() - startMs);
@@ -63,6 +87,37 @@ it.each(RUNS)('replies like Redis in RESP$version, with collections $sizes', asy
     }
     sent += commands.length;
   }
+  return succeeded;
+}
+
+it.each([
+  { version: 2, sizes: 'small', count: COMMANDS },
+  { version: 3, sizes: 'small', count: COMMANDS },
+  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 4 },
+] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
+  const node = await startServer({ flags: ['--resp-port', '0'] });
+  onTestFinished(async () => void (await node.stop('SIGKILL')));
+  const succeeded = await compare(node.respPort, { ...run, hasTrees: run.sizes !== 'small' });
   const names = KEYSPACE_COMMANDS.map(({ name }) => name.split('|')[0] as string);
   expect(names.filter((name) => !succeeded.has(name))).toEqual([]);
+});
+
+describe('a cluster', () => {
+  const cluster = TestCluster.shared(['--resp-port', '0']);
+  beforeAll(() => cluster.waitUntilReady());
+  const runs = CONSISTENCY_LEVELS.flatMap((level) =>
+    [false, true].map((isTracking) => ({ level, isTracking })),
+  ).map((run, n) => ({ ...run, n }));
+
+  it.each(runs)('replies like Redis at $level, tracking: $isTracking', async (run) => {
+    const { level, isTracking, n } = run;
+    const { httpUrl, respPort } = cluster.at(n % 3);
+    const body = JSON.stringify({ settings: { consistency: level } });
+    const headers = { 'content-type': 'application/json' };
+    const changed = await fetch(`${httpUrl}/v1/settings`, { method: 'POST', headers, body });
+    expect(changed.status).toBe(200);
+    const common = { version: 3, isTracking } as const;
+    await compare(respPort, { ...common, count: COMMANDS / 100, hasTrees: false, tag: `${n}0` });
+    await compare(respPort, { ...common, count: COMMANDS / 500, hasTrees: true, tag: `${n}1` });
+  });
 });

@@ -11,7 +11,8 @@ export type Nested = RespArgument | readonly Nested[];
 /** By command name in lower case. */
 export type Generators = Readonly<Record<string, Generator>>;
 
-const KEYS_PER_TYPE = 4;
+/** Buffers start small and double, so short keys meet most of their limits. */
+const MAX_PADDINGS = [0, 8, 8, 40, 40, 150, 1000];
 
 const ELEMENTS: readonly RespArgument[] = [
   ...['a', 'b', 'c', 'd', 'e', 'f', 'aa', 'ab', 'B', '', '0', '1', '-7', '007', '2.5', 'é'],
@@ -26,9 +27,28 @@ const PATTERNS = ['*', 'a*', '?', '[a-c]', '[^a]*', '*b', '\\a', '', '[', 'x*x',
 
 export class Draw {
   readonly random: Random;
+  /** The start of every key: a hash tag, or nothing. */
+  tag = '';
+  #keys = new Map<string, readonly string[]>();
 
   constructor(random: Random) {
     this.random = random;
+    this.renewKeys();
+  }
+
+  /** Replaces the pools of keys with ones of other sizes, whose keys have other lengths. */
+  renewKeys(tag = ''): void {
+    const maxPadding = this.pick(MAX_PADDINGS);
+    const pool = (name: string, length: number): [string, string[]] => [
+      name,
+      Array.from(
+        { length },
+        (_, n) => `${tag}${name}:${n}${'x'.repeat(this.between(0, maxPadding))}`,
+      ),
+    ];
+    const size = this.pick([2, 4, 4, 4, 8, 16]);
+    this.tag = tag;
+    this.#keys = new Map([...KEY_TYPES.map((type) => pool(type, size)), pool('lex', 2)]);
   }
 
   chance(probability: number): boolean {
@@ -49,6 +69,11 @@ export class Draw {
     return Array.from({ length: this.between(min, max) }, make);
   }
 
+  /** Like `some`, and sometimes many more. */
+  several<T>(make: () => T, min = 1, usualMax = 3): T[] {
+    return this.some(make, min, this.chance(0.2) ? 24 : usualMax);
+  }
+
   /** Each option with this probability, in any order. */
   options(choices: readonly Nested[], probability = 0.3): Nested[] {
     const chosen: Nested[] = [];
@@ -61,7 +86,12 @@ export class Draw {
   /** Mostly a key that is meant for `type`; without one, any key. */
   key(type?: KeyType): string {
     const chosen = type === undefined || this.chance(0.04) ? this.pick(KEY_TYPES) : type;
-    return `${chosen}:${this.random.below(KEYS_PER_TYPE)}`;
+    return this.keyFor(chosen);
+  }
+
+  /** Always a key that is meant for `type`. The members of a `lex` key have equal scores. */
+  keyFor(type: KeyType | 'lex'): string {
+    return this.pick(this.#keys.get(type) as readonly string[]);
   }
 
   /** A member, field or value. */
@@ -124,7 +154,7 @@ export class LargeDraw extends Draw {
         ['rpush', this.key('list'), members],
         ['sadd', this.key('set'), members],
         ['zadd', this.key('zset'), scored(() => this.between(-8, 8) / 2)],
-        ['zadd', `lex:${this.between(0, 1)}`, scored(() => 0)],
+        ['zadd', this.keyFor('lex'), scored(() => 0)],
       ]),
     );
   }

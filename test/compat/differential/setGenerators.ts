@@ -2,7 +2,7 @@
 import type { Draw, Generator, Generators, Nested } from './draw.js';
 
 /** Lexicographical ranges are defined only if all scores are equal, so they have their own keys. */
-const lexKey = (draw: Draw): string => `lex:${draw.between(0, 1)}`;
+const lexKey = (draw: Draw): string => draw.keyFor('lex');
 
 const ODD_SCORES = [
   ...['inf', '-inf', '+Infinity', '-0', '0.1', '.5', '5.', '1e3', '1e21', '-1.5e-7', '1e308'],
@@ -39,7 +39,7 @@ const rankRange = (draw: Draw): Nested[] => [draw.integer(), draw.integer()];
 const limit = (draw: Draw): Nested => ['LIMIT', draw.integer(-1, 3), draw.integer(-2, 5)];
 const rangeOptions = (draw: Draw): Nested => draw.options([limit(draw), 'WITHSCORES'], 0.4);
 const members = (draw: Draw, max = 4): Nested => draw.some(() => draw.element(), 1, max);
-const setKeys = (draw: Draw): string[] => draw.some(() => draw.key('set'), 1, 3);
+const setKeys = (draw: Draw): string[] => draw.several(() => draw.key('set'));
 
 function scoredKeys(draw: Draw): string[] {
   return draw.some(() => draw.key(draw.chance(0.2) ? 'set' : 'zset'), 1, 3);

@@ -1,6 +1,6 @@
 /** Random commands on strings, counters, keys and expiry. No key expires while the test runs. */
 import type { RespArgument } from '../../support/respClient.js';
-import type { Draw, Generator, Generators, Nested } from './draw.js';
+import { type Draw, type Generator, type Generators, KEY_TYPES, type Nested } from './draw.js';
 
 const HOUR_MS = 3_600_000;
 /**
@@ -61,9 +61,9 @@ const key = (draw: Draw): string => draw.key('string');
 const presence = (draw: Draw): string => draw.pick(['NX', 'xx']);
 const oneKey: Generator = (draw) => [key(draw)];
 const keyAndValue: Generator = (draw) => [key(draw), value(draw)];
-const entries = (draw: Draw): Nested[] => draw.some(() => keyAndValue(draw), 1, 3);
+const entries = (draw: Draw): Nested[] => draw.several(() => keyAndValue(draw));
 const anyKey: Generator = (draw) => [draw.key()];
-const anyKeys: Generator = (draw) => draw.some(() => draw.key(), 1, 3);
+const anyKeys: Generator = (draw) => draw.several(() => draw.key());
 const range: Generator = (draw) => [key(draw), draw.integer(), draw.integer()];
 const bitOffset = (draw: Draw): Nested => (draw.chance(0.05) ? 2 ** 32 : draw.smallInteger(-1, 70));
 const delta: Generator = (draw) => [key(draw), draw.integer()];
@@ -113,8 +113,8 @@ export function afterRelativeExpiry(name: RespArgument): RespArgument[][] {
 
 /** Mostly of one type, or else few keys would hold the type that they are meant for. */
 function twoKeys(draw: Draw): Nested[] {
-  const source = draw.key();
-  return [source, draw.chance(0.1) ? draw.key() : source.replace(/\d$/, `${draw.between(0, 3)}`)];
+  const type = draw.pick(KEY_TYPES);
+  return [draw.keyFor(type), draw.chance(0.1) ? draw.key() : draw.keyFor(type)];
 }
 
 export const STRING_GENERATORS: Generators = {
@@ -128,7 +128,7 @@ export const STRING_GENERATORS: Generators = {
   getex: (draw) => [key(draw), options(draw, [expiry(draw), 'PERSIST'], [expiry(draw), 'NX'])],
   delex: (draw) => [key(draw), draw.options([comparison(draw)], 0.8)],
   digest: oneKey,
-  mget: (draw) => draw.some(() => key(draw)),
+  mget: (draw) => draw.several(() => key(draw)),
   mset: entries,
   msetnx: entries,
   msetex,

@@ -17,7 +17,7 @@ const GENERATORS: Generators = {
 /** These are drawn more often, so that collections are seldom empty. */
 const FILLERS = ['set', 'set', 'hset', 'rpush', 'sadd', 'zadd', 'zadd'];
 const NAMES = Object.keys(GENERATORS);
-const JUNK = 'junk';
+const junkOf = ({ tag }: Draw): string => `${tag}junk`;
 
 /** Scripts that run the command in `ARGV`. */
 export const RELAY_SCRIPTS = [
@@ -29,7 +29,7 @@ export const RELAY_SCRIPTS = [
 function corrupt(draw: Draw, command: RespCommand): RespCommand {
   const at = draw.between(1, command.length);
   if (draw.chance(0.5)) return command.slice(0, at);
-  return at === 1 ? [...command, JUNK] : command.toSpliced(at, 1, JUNK);
+  return at === 1 ? [...command, junkOf(draw)] : command.toSpliced(at, 1, junkOf(draw));
 }
 
 function keysIn(command: RespCommand): readonly Uint8Array[] {
@@ -52,16 +52,18 @@ export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   // Without its COUNT, the scan of a tree would have several pages.
   const needsCount = draw instanceof LargeDraw && name.endsWith('scan');
   const command = mayCorrupt && !needsCount && draw.chance(0.06) ? corrupt(draw, valid) : valid;
-  const [, key = JUNK] = command;
+  // A cluster would refuse a command in which another argument has become a key.
+  if (!keysIn(command).every((it) => Buffer.from(it).includes(draw.tag))) return drawCommand(draw);
+  const [, key = junkOf(draw)] = command;
   if (name === 'spop') return [command, ['scard', key], ['del', key]];
   if (name === 'expire' || name === 'pexpire') return [command, ...afterRelativeExpiry(key)];
   // Redis stores keys whose time has passed, and MEMORY USAGE finds them until they are read.
   const reads = name === 'msetex' ? keysIn(command).map((it) => ['exists', it]) : [];
-  return [command, ...reads, ...(command.includes(JUNK) ? [['del', JUNK]] : [])];
+  return [command, ...reads, ...(command.includes(junkOf(draw)) ? [['del', junkOf(draw)]] : [])];
 }
 
 function drawTransaction(draw: Draw): RespCommand[] {
-  const body = draw.some(() => drawCommand(draw), 0, 5).flat();
+  const body = draw.several(() => drawCommand(draw), 0, 5).flat();
   const watch = draw.chance(0.3) ? [['watch', draw.key()]] : [];
   // Whether a write that changes nothing counts for WATCH is not specified, so this one changes.
   const write = watch.flatMap(([, key = '']) =>

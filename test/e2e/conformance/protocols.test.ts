@@ -1,6 +1,9 @@
 /** Every protocol behaves alike, and reads what the others wrote, on one secured cluster. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { seededRandom } from '../../../src/base/random.js';
 import type { TypedValue } from '../../../src/protocol/typedValue.js';
+import { plainValue } from '../../support/respClient.js';
+import { replayLine, seed } from '../../support/seed.js';
 import { waitFor } from '../../support/waitFor.js';
 import { keyOf, untilLogged } from '../support/security.js';
 import type { TestServer } from '../support/server.js';
@@ -13,7 +16,7 @@ import type {
   Target,
 } from './adapter.js';
 import { ADAPTERS } from './adapters.js';
-import { respAdapter } from './respAdapter.js';
+import { connectResp, respAdapter } from './respAdapter.js';
 import { MAX_VALUE_BYTES, PASSWORD, SecureCluster } from './secureCluster.js';
 
 const text = (data: string): TypedValue => ({ encoding: 'text', data: Buffer.from(data) });
@@ -284,6 +287,59 @@ describe.each(WITH_RESP)('$name', (adapter) => {
     const slow = await open(adapter, 'slow');
     const outcomes = await slow.batch(range(500).map(() => get('settled:0')));
     expect(statuses(outcomes)).toContain('RATE_LIMITED');
+  });
+});
+
+describe.each(['one', 'quorum', 'all'] as const)('keys of any length and number at %s', (level) => {
+  const replay = replayLine('test/e2e/conformance/protocols.test.ts');
+  const random = seededRandom(seed);
+  let draws = 0;
+  /** Mostly few and short ones, because buffers start small and double. */
+  const drawKeys = (hasTag: boolean): string[] => {
+    const prefix = `${level[0]}${draws++}`;
+    const [maxCount, maxPadding] = [2 << random.below(6), 1 << random.below(9)];
+    return range(1 + random.below(maxCount)).map(
+      (n) => `${hasTag ? `{${prefix}}` : prefix}:${n}${'x'.repeat(random.below(maxPadding))}`,
+    );
+  };
+  /** In RESP2 it is sent no invalidations, but its node follows all writes. */
+  const connect = async (node: number, isTracking: boolean) => {
+    const credentials = { token: keyOf('app') };
+    const client = await connectResp({ ...cluster.target(respAdapter, node), credentials });
+    onTestFinished(() => client.close());
+    if (isTracking) expect(await client.call('CLIENT', 'TRACKING', 'ON', 'NOLOOP')).toBe('OK');
+    return client;
+  };
+  beforeAll(() => cluster.setLevel(level));
+  afterAll(() => cluster.setLevel('one'));
+
+  it.each([false, true])('pass through the batches of each protocol, tracking: %s', async (on) => {
+    for (const node of range(3)) await connect(node, on);
+    for (const adapter of WITH_RESP) {
+      const client = await open(adapter);
+      for (const keys of range(2).map(() => drawKeys(false))) {
+        const [context, ok] = [`${adapter.name}; ${replay}`, keys.map(() => 'OK')];
+        const writes = await client.batch(keys.map((key) => set(key, text(key))));
+        expect(statuses(writes), context).toEqual(ok);
+        // At `one`, another owner may not have the write yet.
+        const reads = await client.batch(keys.map(get), level === 'one' ? 'all' : undefined);
+        const values = reads.map(({ value }) => describeValue(value));
+        expect(values, context).toEqual(keys.map(text).map(describeValue));
+        expect(statuses(await client.batch(keys.map(remove))), context).toEqual(ok);
+      }
+    }
+  });
+
+  it.each([false, true])('pass through transactions, tracking: %s', async (isTracking) => {
+    for (const node of range(3)) {
+      const client = await connect(node, isTracking);
+      for (const keys of range(8).map(() => drawKeys(true))) {
+        const sets = keys.map((key) => ['SET', key, key]);
+        const commands = [['MULTI'], ...sets, ['EXEC'], ['MGET', ...keys], ['DEL', ...keys]];
+        const replies = (await client.pipeline(commands)).slice(-3).map(plainValue);
+        expect(replies, replay).toEqual([keys.map(() => 'OK'), keys, keys.length]);
+      }
+    }
   });
 });
 

@@ -16,7 +16,7 @@ import type { NodesJson } from '../support/cluster.js';
 import { freePorts } from '../support/ports.js';
 import { keyOf, SecretFolder, usersFile } from '../support/security.js';
 import { RPC_PORT_FLAGS, startServer, type TestServer } from '../support/server.js';
-import type { ProtocolAdapter, Target } from './adapter.js';
+import type { Consistency, ProtocolAdapter, Target } from './adapter.js';
 
 export const MAX_VALUE_BYTES = 64 * 1024;
 export const PASSWORD = 'correct horse';
@@ -104,6 +104,21 @@ export class SecureCluster {
   async fetch({ httpUrl }: TestServer, path: string): Promise<string> {
     const headers = { authorization: `Bearer ${keyOf('root')}` };
     return (await fetchTls(`${httpUrl}${path}`, this.#tls, { headers })).body;
+  }
+
+  /** Sets the default level on every node. */
+  async setLevel(consistency: Consistency): Promise<void> {
+    const headers = {
+      authorization: `Bearer ${keyOf('root')}`,
+      'content-type': 'application/json',
+    };
+    const request = {
+      method: 'POST',
+      headers,
+      body: JSON.stringify({ settings: { consistency } }),
+    };
+    const url = `${this.servers[0]?.httpUrl}/v1/settings`;
+    expect((await fetchTls(url, this.#tls, request)).status).toBe(200);
   }
 
   /** Writes the users file with these users' roles replaced, and returns its path. */
