@@ -68,9 +68,12 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
   const comparison = new Comparison(hasTrees);
   const succeeded = new Set<string>();
   for (let sent = 0; sent < count; ) {
+    const renews = sent === 0 || draw.chance(tag ? 0.5 : 0.1);
+    // Abandoned keys would fill the node, which would then evict others.
+    const commands: RespCommand[] = renews && sent > 0 ? [['del', ...draw.keys]] : [];
     // Another tag also means another master, which may be the node of the connection.
-    if (sent === 0 || draw.chance(tag ? 0.5 : 0.1)) draw.renewKeys(tag && `{${tag}.${sent}}`);
-    const commands = drawCommands(draw, draw.between(1, tag ? MAX_PIPELINE / 4 : MAX_PIPELINE));
+    if (renews) draw.renewKeys(tag && `{${tag}.${sent}}`);
+    commands.push(...drawCommands(draw, draw.between(1, tag ? MAX_PIPELINE / 4 : MAX_PIPELINE)));
     const startMs = Date.now();
     const [actual, expected] = await Promise.all([
       repliesOf(orlop, commands),

@@ -371,7 +371,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'removed-before-handoff': {
     scenario: 'failover',
     file: 'src/cluster/metadata/decommission.js',
-    find: 'if (member.weight > 0)',
+    find: 'if (weight > 0)',
     replace: 'if (false)',
     description: 'a leaving node is removed before it has handed over its data',
   },
@@ -573,7 +573,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'decommission-before-raft': {
     scenario: 'strong-cases',
     file: 'src/cluster/metadata/decommission.js',
-    find: 'this.#deps.isRaftVoter?.()',
+    find: 'isRaftVoter?.()',
     replace: 'false',
     description: 'a node is decommissioned while Raft groups need its vote',
   },

@@ -108,7 +108,8 @@ export class Decommission {
     const id = view.self;
     const livePeers = (members: readonly Member[]): string[] =>
       members.map((member) => member.id).filter((peer) => peer !== id && view.isAlive(peer));
-    if ((memberOf(target, id)?.weight ?? 0) > 0) {
+    const weight = memberOf(target, id)?.weight ?? 0;
+    if (weight > 0) {
       // An owner that stays streams nothing, so it can get its lost writes only from an owner.
       const recovering = livePeers(target.members).filter((peer) => isRecovering?.(peer));
       if (recovering.length > 0) return `${recovering.join(', ')} to recover`;

@@ -36,6 +36,10 @@ export class Draw {
     this.renewKeys();
   }
 
+  get keys(): string[] {
+    return [...this.#keys.values()].flat();
+  }
+
   /** Replaces the pools of keys with ones of other sizes, whose keys have other lengths. */
   renewKeys(tag = ''): void {
     const maxPadding = this.pick(MAX_PADDINGS);
