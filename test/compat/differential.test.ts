@@ -14,6 +14,7 @@ import {
 } from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
+import { waitFor } from '../support/waitFor.js';
 import { Comparison, nameOf } from './differential/comparison.js';
 import { Draw, LargeDraw } from './differential/draw.js';
 import { drawCommands } from './differential/workload.js';
@@ -107,7 +108,15 @@ it.each([
 
 describe('a cluster', () => {
   const cluster = TestCluster.shared(['--resp-port', '0']);
-  beforeAll(() => cluster.waitUntilReady());
+  beforeAll(async () => {
+    await cluster.waitUntilReady();
+    // On a busy machine, a forwarded script could time out while its node loads the interpreter.
+    for (const { respPort } of cluster.servers) {
+      const client = await RespClient.connect(respPort);
+      await waitFor(async () => expect(await client.call('EVAL', 'return 1', 0)).toBe(1));
+      await client.close();
+    }
+  });
   const runs = CONSISTENCY_LEVELS.flatMap((level) =>
     [false, true].map((isTracking) => ({ level, isTracking })),
   ).map((run, n) => ({ ...run, n }));

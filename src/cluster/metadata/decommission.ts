@@ -56,7 +56,7 @@ export class Decommission {
     return this.#timer !== undefined;
   }
 
-  /** What the next step needs, as the object of "waits for". Undefined unless it is leaving. */
+  /** The words that follow "waits for" in a report. Undefined unless it is leaving. */
   get waitsFor(): string | undefined {
     return this.#waitsFor;
   }
