@@ -22,6 +22,8 @@ import { drawCommands } from './differential/workload.js';
 const FILE = 'test/compat/differential.test.ts';
 const COMMANDS = effort * byTier({ quick: 100_000, nightly: 500_000 });
 const MAX_PIPELINE = 400;
+/** Commands of one slot can take a round trip each, which counts towards the later deadlines. */
+const MAX_CLUSTER_PIPELINE = 12;
 
 /** Orlop behaves like Redis' compact encodings: a scan has one page, and -0 is stored as 0. */
 const COMPACT = ['hash', 'set', 'zset'].flatMap((type) => [
@@ -69,12 +71,14 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
   const comparison = new Comparison(hasTrees);
   const succeeded = new Set<string>();
   for (let sent = 0; sent < count; ) {
-    const renews = sent === 0 || draw.chance(tag ? 0.5 : 0.1);
+    const renews = sent === 0 || draw.chance(0.1);
     // Abandoned keys would fill the node, which would then evict others.
     const commands: RespCommand[] = renews && sent > 0 ? [['del', ...draw.keys]] : [];
     // Another tag also means another master, which may be the node of the connection.
     if (renews) draw.renewKeys(tag && `{${tag}.${sent}}`);
-    commands.push(...drawCommands(draw, draw.between(1, tag ? MAX_PIPELINE / 4 : MAX_PIPELINE)));
+    commands.push(
+      ...drawCommands(draw, draw.between(1, tag ? MAX_CLUSTER_PIPELINE : MAX_PIPELINE)),
+    );
     const startMs = Date.now();
     const [actual, expected] = await Promise.all([
       repliesOf(orlop, commands),
