@@ -54,7 +54,7 @@ interface Run {
   readonly hasTrees: boolean;
   /** With NOLOOP, the response to a call also lists its writes. */
   readonly isTracking?: boolean;
-  /** In a cluster, the keys share a hash tag that starts with this number, which is unique to the run. */
+  /** In a cluster, the hash tags start with this number, which is unique to the run. */
   readonly tag?: string;
 }
 

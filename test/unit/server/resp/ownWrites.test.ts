@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { OwnWrites } from '../../../../src/server/resp/tracking/ownWrites.js';
 import { connect, newNode } from './support/localNode.js';
 
-test('a response without its list of writes closes only the connection that it is for', async () => {
+test('a response without its list of writes closes only its own connection', async () => {
   const node = newNode();
   const other = await connect(node);
   const send = await connect(node, {
