@@ -36,6 +36,7 @@ import { JoinService } from './metadata/join.js';
 import type { HardStateStore, MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
+import { type MasterHandover, NO_HANDOVER_MESSAGE } from './rebalance/masterHandover.js';
 import { startRangeServices } from './rebalance/rangeSetup.js';
 import type { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
@@ -75,6 +76,8 @@ export interface ClusterNode {
   readonly splitter: RangeSplitter;
   /** The bound UDP port. */
   readonly gossipPort: number;
+  /** Hands this node's keys to their next masters, within `timeoutMs`. Call it before `leave`. */
+  stepDown(timeoutMs: number, done: () => void): void;
   /** Resigns if the node has no data directory, and announces the shutdown. Call `close` next. */
   leave(done: () => void): void;
   /** Closes the socket without notifying peers. */
@@ -195,8 +198,7 @@ export interface ClusterOptions {
   readonly rollBack: (request: RollbackRequest) => void;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
-  /** Whether node `id` has all writes made here before topology `version` was known. */
-  readonly hasDelivered: (id: string, version: number) => boolean;
+  readonly handover: MasterHandover;
   /** See `Cleanup`. */
   readonly hasHandedOver: () => boolean;
   /** Tracks the recovery of writes that this node may have lost. */
@@ -244,21 +246,19 @@ function createRebalancer(
   });
 }
 
-function createFailover(gossip: Gossip, controller: Controller, options: ClusterOptions): Failover {
-  const { log, view, stream, rollBack, minThreadVersion, hasDelivered, recoveryGate } = options;
+function createFailover(controller: Controller, options: ClusterOptions): Failover {
+  const { log, view, stream, rollBack, minThreadVersion, handover, recoveryGate } = options;
   return new Failover({
     view,
     stream,
     rollBack,
     minThreadVersion,
-    hasDelivered,
+    handover,
     mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
     timers: options.runtime.timers,
-    rpc: gossip.rpc,
-    topic: RPC_TOPICS.failover,
     isMember: () => controller.metadata.isMember,
-    isReadOnly: () => options.progress.replicaState.isReadOnly,
-    isController: () => controller.isActive,
+    mustStayDemoted: () => options.progress.replicaState.isReadOnly || handover.isStopping,
+    onFailover: (previous) => log.warn({ previous }, NO_HANDOVER_MESSAGE),
     onEvent: (event, version, rolledBack) => log.info({ version, rolledBack }, event),
   });
 }
@@ -269,15 +269,13 @@ function createDecommission(
   controller: Controller,
   rpc: AdminRpc,
 ): Decommission {
-  const { view, minThreadVersion, strong } = options;
-  const hasDelivered = (id: string, version: number): boolean =>
-    minThreadVersion() >= version && options.hasDelivered(id, version);
+  const { view, handover, strong } = options;
   const isRecovering = (id: string): boolean => options.progress.isPeerRecovering(id);
   const { timers } = options.runtime;
   const decommission = new Decommission({
     view,
     controller,
-    hasDelivered,
+    hasDelivered: (id) => handover.hasDeliveredTo(id),
     hasHandedOver: options.hasHandedOver,
     isRecovering,
     isRaftVoter: () => strong?.isVoter === true,
@@ -460,7 +458,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   });
   const decommission = createDecommission(options, controller, rpc);
   const rebalancer = createRebalancer(gossip, controller, options);
-  failover = createFailover(gossip, controller, options);
+  failover = createFailover(controller, options);
+  options.handover.start(gossip.rpc, () => hasCaughtUp(view.self));
   gossip.start();
   rebalancer.start();
   failover.start();
@@ -468,6 +467,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { host: address, gossipPort } = gossip.self;
   const encrypted = config.keys !== undefined;
   log.info({ address, gossipPort, encrypted }, 'gossiping');
+  const demote = (): void => metadata.propose({ kind: 'setDemoted', id: view.self, demoted: true });
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     rebalancer.stop();
@@ -489,6 +489,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     foreignNodes: () => controller.foreignNodes,
     undiscoveredMembers: () => controller.undiscoveredMembers,
     mayForgetCluster: () => !controller.hasSeeds && options.config.dataDir === undefined,
+    stepDown: (timeoutMs, done) => options.handover.stepDown(timeoutMs, demote, done),
     leave: (done) => announceShutdown(gossip, controller, options, done),
     close,
     rpc,

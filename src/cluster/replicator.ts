@@ -17,6 +17,7 @@ import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import { type Member, membersOf } from '../topology/topology.js';
 import { Cleanup } from './rebalance/cleanup.js';
+import { MasterHandover } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
@@ -39,6 +40,8 @@ export interface ReplicatorDeps
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
   readonly callLocalFrame: CallLocalFrame;
+  /** The lowest `ClusterView.generation` that any thread of this node routes by. */
+  readonly minThreadGeneration: () => number;
   /** Called before the records of a feed are freed, for the change stream. */
   readonly beforeRelease?: (feedIndex: number) => void;
   /** The hints' share of the process budget. */
@@ -84,6 +87,7 @@ export class Replicator {
   readonly #hints: HintBuffer;
   readonly #peers = new Map<string, PeerState>();
   readonly failover: ReplicationFailover;
+  readonly handover: MasterHandover;
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
   readonly #clusterClear: ClusterClear;
@@ -158,6 +162,7 @@ export class Replicator {
     this.cleanup = this.#createCleanup(sendLocalBatch);
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
     this.#syncWithTopology();
+    this.handover = this.#createHandover();
     view.onLiveness(() => this.#endSleep());
     this.#listenForWakeups();
   }
@@ -168,6 +173,15 @@ export class Replicator {
       requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
       onSkewResolved: () => this.repairs.scheduleAll(),
       onLimitRaised: () => this.repairs.scheduleAll(),
+    });
+  }
+
+  #createHandover(): MasterHandover {
+    const { clock } = this.#deps;
+    return new MasterHandover({
+      ...this.#deps,
+      hasDelivered: (id, generation) => this.failover.hasDelivered(id, generation),
+      onDeclaredDead: () => this.repairs.catchUpGate.restart(clock.monotonicMs()),
     });
   }
 
@@ -315,6 +329,7 @@ export class Replicator {
     for (const peer of this.#peers.values()) peer.checkTimeouts(nowMs);
     this.#hintStore.flush();
     this.repairs.tick(nowMs);
+    this.handover.refresh();
     this.cleanup.tick(nowMs);
     this.remotes?.tick(nowMs);
   }
@@ -399,6 +414,7 @@ export class Replicator {
     this.#stopped = true;
     this.#unsubscribe();
     this.#timer?.cancel();
+    this.handover.stop();
     this.repairs.stop();
     this.cleanup.stop();
     this.remotes?.stop();

@@ -1,10 +1,10 @@
 /**
  * Graceful shutdown. Each thread closes its client connections as soon as it has responded to them,
- * but peer connections stay open until all threads have done so. Peers consider this node alive
- * until gossip reports that it left, and until then no other owner takes over its
- * read-modify-writes.
+ * but peer connections stay open until gossip has reported that the node left. Until then, peers
+ * consider it alive, and their clears, scans and messages would fail without it.
  */
 import type { Clock } from '../base/clock.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { DrainScope } from '../server/serverThread.js';
 
 /** One server thread, or the supervisor on behalf of all I/O threads. */
@@ -18,23 +18,29 @@ export interface DrainDeps {
   readonly threads: readonly (Drainable | undefined)[];
   /** Flushes pending replication to other nodes. */
   readonly replicator: { drain(drainMs: number): Promise<void> } | undefined;
+  readonly cluster: Pick<ClusterNode, 'stepDown' | 'leave'> | undefined;
 }
 
-/** Minimum time for peers to get their responses, even if clients used up the deadline. */
-const MIN_PEER_DRAIN_MS = 200;
+/** Minimum time for connections to get their responses, even if the deadline has passed. */
+const MIN_DRAIN_MS = 200;
 /** Minimum time to flush replication. Both minimums are capped at `drainMs`. */
 const MIN_REPLICATION_DRAIN_MS = 1_000;
 
-/** Drains clients for at most `drainMs`, then peer connections, then replication. */
+/** Hands the keys over and drains clients within `drainMs`, leaves, and then drains peers. */
 export async function drainNode(
-  { clock, threads, replicator }: DrainDeps,
+  { clock, threads, replicator, cluster }: DrainDeps,
   drainMs: number,
 ): Promise<void> {
   const deadlineMs = clock.monotonicMs() + drainMs;
   const remainingMs = (minMs: number): number =>
     Math.max(deadlineMs - clock.monotonicMs(), Math.min(drainMs, minMs));
-  await Promise.all(threads.map((thread) => thread?.drain(drainMs, 'clients')));
-  const peerDrainMs = remainingMs(MIN_PEER_DRAIN_MS);
-  await Promise.all(threads.map((thread) => thread?.drain(peerDrainMs, 'all')));
+  const drain = (scope: DrainScope) =>
+    Promise.all(threads.map((thread) => thread?.drain(remainingMs(MIN_DRAIN_MS), scope)));
+  if (cluster !== undefined) await new Promise<void>((done) => cluster.stepDown(drainMs, done));
+  await drain('clients');
+  // The peers may reject this node's writes once it has left.
+  await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));
+  if (cluster !== undefined) await new Promise<void>((done) => cluster.leave(done));
+  await drain('all');
   await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));
 }

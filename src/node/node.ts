@@ -519,7 +519,7 @@ class RunningNode implements Node {
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
-      hasDelivered: (id, version) => replicator.failover.hasDelivered(id, version),
+      handover: replicator.handover,
       hasHandedOver: () => replicator.cleanup.hasHandedOver(),
       recoveryGate: replicator.repairs.recoveryGate,
       strong: this.#strong.groups,
@@ -557,6 +557,7 @@ class RunningNode implements Node {
       random: systemRandom,
       log: this.#log,
       topologyVersion: () => this.#sharedState.minTopologyVersion,
+      minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
@@ -656,10 +657,9 @@ class RunningNode implements Node {
     this.#listener?.stop();
     this.#ports?.stop();
     await this.#strong.handOver();
+    const [cluster, replicator] = [this.#cluster, this.#replicator];
     const threads = [this.#thread, this.#supervisor];
-    await drainNode({ clock: this.#clock, threads, replicator: this.#replicator }, drainMs);
-    const cluster = this.#cluster;
-    if (cluster !== undefined) await new Promise<void>((done) => cluster.leave(done));
+    await drainNode({ clock: this.#clock, threads, replicator, cluster }, drainMs);
     await cluster?.close();
     await sleep(this.#timers, LINGER_MS);
     await this.destroy();

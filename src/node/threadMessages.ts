@@ -53,16 +53,11 @@ export interface IoThreadData {
 }
 
 /** Brings an I/O thread's `ClusterView` up to date with the main thread's. */
-export interface ViewUpdate {
-  readonly self: string;
-  readonly instanceId: string;
+export interface ViewUpdate
+  extends Pick<ClusterView, 'self' | 'instanceId' | 'down' | 'respPorts'>,
+    Pick<ClusterView, 'ranks' | 'generation' | 'isConfirmed' | 'isSettled'> {
   /** The encoded topology. Omitted if only liveness changed. */
   readonly topology: Uint8Array | undefined;
-  /** Ids of the unreachable members. */
-  readonly down: readonly string[];
-  readonly respPorts: ReadonlyMap<string, number>;
-  /** The topology version under which the node took up its roles, or 0. */
-  readonly confirmedVersion: number;
 }
 
 /** From an I/O thread to the main thread. */
@@ -116,17 +111,18 @@ export type ToIoThread =
 
 /** Captures the main thread's view for an I/O thread. */
 export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {
-  const { self, instanceId, topology, down, respPorts, confirmedVersion } = view;
-  const include = withTopology && topology !== undefined;
-  const encoded = include ? encodeTopology(topology) : undefined;
-  return { self, instanceId, topology: encoded, down, respPorts, confirmedVersion };
+  const { self, instanceId, down, respPorts, ranks, generation, isConfirmed, isSettled } = view;
+  const topology = withTopology && view.topology ? encodeTopology(view.topology) : undefined;
+  return { self, instanceId, topology, down, respPorts, ranks, generation, isConfirmed, isSettled };
 }
 
 export function applyViewUpdate(view: ClusterView, update: ViewUpdate): void {
-  const { self, instanceId, topology, down, confirmedVersion } = update;
+  const { self, instanceId, topology, down } = update;
   view.identify(self, instanceId);
   if (topology !== undefined) view.setTopology(decodeTopology(topology));
   view.setRespPorts(update.respPorts);
   view.setDown(down);
-  if (confirmedVersion > 0) view.confirm(confirmedVersion);
+  view.setRanks(update.ranks, update.generation);
+  if (update.isConfirmed) view.confirm();
+  if (update.isSettled) view.settle();
 }

@@ -11,7 +11,7 @@
  */
 import { clearVersionOf, databaseOf } from '../base/databases.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
-import { requiredPermissions } from '../protocol/commands.js';
+import { isWrite, requiredPermissions } from '../protocol/commands.js';
 import { isWellFramed, RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
@@ -149,6 +149,17 @@ export class ComputedWrites implements Stage {
   /** See `CallRunner.keysOf`. Undefined until the commands are loaded. */
   keysOf(call: Uint8Array): Uint8Array[] | undefined {
     return this.#calls?.keysOf(call);
+  }
+
+  /** Whether a request is known to change nothing, so that it may be sent twice. */
+  isRepeatable(request: Uint8Array): boolean {
+    const opcode = request[OPCODE_AT] as number;
+    return opcode === OP_CALL ? this.#calls?.isReadOnly(request) === true : !isWrite(opcode);
+  }
+
+  /** Advances the waiting requests now instead of at the end of the tick. */
+  flush(): void {
+    if (this.#ready.size > 0) this.#tick();
   }
 
   /** Loads the commands, and then calls back. */

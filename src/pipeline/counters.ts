@@ -64,6 +64,7 @@ export const COUNTER_NAMES = [
   'tierFailed',
   'tierReads',
   'topologyVersion',
+  'viewGeneration',
   'trackingClients',
   'trackedKeys',
   'trackedItems',
@@ -207,8 +208,17 @@ export class SharedState {
 
   /** The lowest topology version that any thread routes by. */
   get minTopologyVersion(): number {
+    return this.#minOf(COUNTER.topologyVersion);
+  }
+
+  /** The lowest `ClusterView.generation` that any thread routes by. */
+  get minViewGeneration(): number {
+    return this.#minOf(COUNTER.viewGeneration);
+  }
+
+  #minOf(counter: number): number {
     const lanes = Array.from({ length: this.lanes }, (_, lane) => lane);
-    return Math.min(...lanes.map((lane) => this.counters(lane)[COUNTER.topologyVersion] ?? 0));
+    return Math.min(...lanes.map((lane) => this.counters(lane)[counter] ?? 0));
   }
 
   counters(lane: number): ThreadCounters {

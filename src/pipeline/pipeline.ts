@@ -119,8 +119,8 @@ export class Pipeline {
       (path[index] as Deliver)(session, responses, closeCode);
   }
 
-  /** Tells a stage which keys a CALL names. */
-  get calls(): Pick<ComputedWrites, 'keysOf' | 'whenLoaded'> {
+  /** Tells a stage what a CALL does. */
+  get calls(): Pick<ComputedWrites, 'keysOf' | 'isRepeatable' | 'whenLoaded'> {
     return this.#computed;
   }
 
@@ -288,13 +288,19 @@ export class Pipeline {
     this.#executor.run();
   }
 
+  /** Like `flush`, and also runs a tick's share of the queued calls. */
+  runQueued(): void {
+    this.#computed.flush();
+    if (!this.idle) this.flush();
+  }
+
   resume(session: Session): void {
     this.#executor.resume(session);
   }
 
   /**
    * Routes the frames of paused sessions and of the stage for computed writes again after a
-   * topology change: they may have waited for long, and their keys may have other owners now.
+   * change of the cluster: they may have waited for long, and belong on other nodes now.
    */
   reroute(): void {
     for (const session of [...this.sessions]) {

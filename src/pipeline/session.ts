@@ -46,7 +46,7 @@ export abstract class Session {
   /** Set when the client has asked for read-your-writes consistency. */
   tokenState: TokenState | undefined;
   /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
-  routesToLeader = false;
+  routesToMaster = false;
   /** The frame being submitted is part of a batch that the rate limits have admitted whole. */
   isRateCounted = false;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */

@@ -360,6 +360,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   DISK_FULL: DiskFullError,
   DISK_FAILED: DiskFailedError,
   UNAVAILABLE: UnavailableError,
+  NOT_MASTER: UnavailableError,
   OUTCOME_UNKNOWN: OutcomeUnknownError,
   FUTURE_TIMESTAMP: FutureTimestampError,
   RATE_LIMITED: RateLimitedError,

@@ -221,6 +221,13 @@ export const STATUSES = [
     http: 500,
     grpc: 'DATA_LOSS',
   },
+  {
+    code: 40,
+    name: 'NOT_MASTER',
+    message: 'the node is not, or not yet, the master of the key',
+    http: 503,
+    grpc: 'UNAVAILABLE',
+  },
 ] as const satisfies readonly StatusRow[];
 
 /** The stable name of a status, such as `NOT_FOUND`. */

@@ -122,6 +122,10 @@ export const OP_FENCE = 0x35;
 export const OP_RAFT = 0x36;
 /** For backups, in the strong namespace: returns all keys of one shard. */
 export const OP_DUMP_SHARD = 0x37;
+/** Node to node: the rest of the frame must run on the masters of its keys. It has no response. */
+export const OP_FOR_MASTER = 0x38;
+/** Node to node: its value is a request to pass on to the node that its key names. */
+export const OP_INDIRECT = 0x39;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
 export const OP_RESYNC = 0x48;
 

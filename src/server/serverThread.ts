@@ -182,7 +182,10 @@ export class ServerThread implements ExchangeHost {
     this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));
     this.#timeoutTimer.unref();
     clusterState?.credentials.keys?.onChange(() => this.#rekey());
-    cluster.onTopology(() => this.#onTopologyChange());
+    cluster.onTopology(() => this.#onViewChange());
+    cluster.onLiveness(() => {
+      if (cluster.generation !== this.counters[COUNTER.viewGeneration]) this.#onViewChange();
+    });
   }
 
   #createPubSub(): PubSub {
@@ -278,16 +281,18 @@ export class ServerThread implements ExchangeHost {
   }
 
   /**
-   * Publishes this thread's topology version, but only after the requests routed under the previous
-   * topology have executed.
+   * Publishes this thread's topology version and view generation, but only after the requests
+   * routed under the previous ones have executed.
    */
-  #onTopologyChange(): void {
+  #onViewChange(): void {
+    this.pipeline.runQueued();
     if (!this.pipeline.idle) {
-      this.timers.after(TOPOLOGY_POLL_MS, () => this.#onTopologyChange()).unref();
+      this.timers.after(TOPOLOGY_POLL_MS, () => this.#onViewChange()).unref();
       return;
     }
     this.pipeline.reroute();
     this.counters[COUNTER.topologyVersion] = this.#deps.cluster.topology?.version ?? 0;
+    this.counters[COUNTER.viewGeneration] = this.#deps.cluster.generation;
   }
 
   /** Applies changed settings, also to open connections. */

@@ -4,9 +4,11 @@
  *
  * Liveness affects the order in which owners are tried, never ownership. Under a strategy with
  * primaries, a node assumes a new role only after confirmation: every other in-sync member has
- * learned the topology and has sent this node its pending writes.
+ * learned the topology and has sent this node its pending writes. Under multi-master, the same
+ * holds for the keys of which it becomes the master (`masters.ts`).
  */
 
+import { Masters, RANK } from './masters.js';
 import { partitionOf } from './partition.js';
 import { ownersOf, type Placement, placementOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
@@ -20,14 +22,15 @@ import {
   type Topology,
 } from './topology.js';
 
-/** After this many unconfirmed topology changes, all roles need confirmation again. */
-const MAX_UNCONFIRMED = 8;
-
 const ROLES_KNOWN = 1;
 const ROLE_BITS = { read: 2, write: 4, hold: 8 } as const;
 
 /** Removes a listener. */
 export type Unsubscribe = () => void;
+
+function rankIn(ranks: ReadonlyMap<string, number>, down: ReadonlySet<string>, id: string): number {
+  return down.has(id) ? RANK.down : (ranks.get(id) ?? RANK.eligible);
+}
 
 /** The owners under one layout. Per-partition lists are built lazily. */
 class Owners {
@@ -101,13 +104,13 @@ export class ClusterView {
   #topology: Topology | undefined;
   #target: Owners | undefined;
   #previous: Owners | undefined;
-  /** The owners under which this node's roles were last confirmed. */
-  #confirmed: Owners | undefined;
-  /** The layouts since then. A role lost in any of them needs confirmation again. */
-  #unconfirmed: Owners[] = [];
   #down: ReadonlySet<string> = new Set();
   #respPorts: ReadonlyMap<string, number> = new Map();
   #isInMinority = false;
+  #ranks: ReadonlyMap<string, number> = new Map();
+  #generation = 0;
+  readonly #masters = new Masters<Owners>();
+  #isSettled = false;
   readonly #onTopology = new Set<() => void>();
   readonly #onLiveness = new Set<() => void>();
 
@@ -126,6 +129,10 @@ export class ClusterView {
     if (self === this.#self && instanceId === this.#instanceId) return;
     this.#self = self;
     this.#instanceId = instanceId;
+    this.#notifyLiveness();
+  }
+
+  #notifyLiveness(): void {
     for (const listener of [...this.#onLiveness]) listener();
   }
 
@@ -209,7 +216,7 @@ export class ClusterView {
 
   /** Whether the strategy has primaries and this node is demoted or not yet confirmed. */
   get isRejoining(): boolean {
-    return this.hasPrimaries && (this.isDemoted || this.#confirmed === undefined);
+    return this.hasPrimaries && (this.isDemoted || !this.#masters.wasConfirmed);
   }
 
   /** Finds a member in either layout. */
@@ -250,7 +257,7 @@ export class ClusterView {
   /**
    * Whether this node may serve a role for the key in `bytes[at, end)`, under a strategy with
    * primaries. In a minority partition it refuses writes and chain reads, because the majority may
-   * have failed over.
+   * have failed over. So does a node that is stopping, because its successor needs all its writes.
    */
   canServe(role: Role, bytes: Uint8Array, at = 0, end = bytes.length): boolean {
     const holders = this.#holders;
@@ -259,14 +266,75 @@ export class ClusterView {
     if (!holders.has(role, partition, this.#self)) return false;
     const isExclusive = role === 'write' || this.#topology?.strategy === 'chain';
     if (isExclusive && this.isInMinority) return false;
-    if (this.#confirmed === holders) return true;
-    if (this.#confirmed === undefined) return false;
-    const range = holders.layout.ranges[partition]?.id;
-    return [this.#confirmed, ...this.#unconfirmed].every((owners) => {
-      // A range keeps its id when split, so it can only have shrunk since.
-      const before = owners.partitionOf(bytes, at, end);
-      return range === owners.layout.ranges[before]?.id && owners.has(role, before, this.#self);
-    });
+    if (role === 'write' && this.#ranks.get(this.#self) === RANK.stopping) return false;
+    if (this.#masters.isConfirmed) return true;
+    return this.#masters.heldThroughout(({ holders: owners }) =>
+      owners.has(role, owners.partitionOf(bytes, at, end), this.#self),
+    );
+  }
+
+  /** The master of a key under multi-master. It is down only if all owners are. */
+  masterOf(key: Uint8Array): Member | undefined {
+    return this.#masters.masterOf(key);
+  }
+
+  /** Whether this node is the master of a key, and needs no hand-over for it. */
+  canServeAsMaster(key: Uint8Array): boolean {
+    return this.#masters.canServe(this.#self, key);
+  }
+
+  /** See `Masters.predecessorsOf`. */
+  predecessors(): Set<string> {
+    return this.#masters.predecessorsOf(this.#self);
+  }
+
+  /** The `RANK` of a member. */
+  rankOf(id: string): number {
+    return rankIn(this.#ranks, this.#down, id);
+  }
+
+  /** The ranks as they were last set, whether or not their members are down by now. */
+  get ranks(): ReadonlyMap<string, number> {
+    return this.#ranks;
+  }
+
+  /** Numbers the views of a node. It increases right after each change that may move a master. */
+  get generation(): number {
+    return this.#generation;
+  }
+
+  /** Replaces the ranks, if `generation` is new, and notifies liveness listeners. */
+  setRanks(ranks: ReadonlyMap<string, number>, generation: number): void {
+    if (generation === this.#generation) return;
+    this.#ranks = ranks;
+    this.#generation = generation;
+    this.#reassign();
+    this.#notifyLiveness();
+  }
+
+  /** With primaries, only the topology moves a role. */
+  #reassign(movesRoles = !this.hasPrimaries): void {
+    const [holders, ranks, down] = [this.#holders, this.#ranks, this.#down];
+    if (holders && movesRoles)
+      this.#masters.assign({ holders, rankOf: (id) => rankIn(ranks, down, id) });
+    this.#isSettled = false;
+  }
+
+  /** Whether the other members have taken up their roles since the last change. */
+  get isSettled(): boolean {
+    return this.#isSettled;
+  }
+
+  settle(): void {
+    if (this.#isSettled) return;
+    this.#isSettled = true;
+    this.#notifyLiveness();
+  }
+
+  /** Whether most members are reachable, so that they can demote the others. */
+  get hasMajority(): boolean {
+    const voters = this.#topology?.target.members ?? [];
+    return 2 * voters.filter(({ id }) => this.isAlive(id)).length > voters.length;
   }
 
   /** Whether a majority of members is unreachable, and so may proceed without this node. */
@@ -295,20 +363,14 @@ export class ClusterView {
 
   /** Whether this node's roles under the latest topology are confirmed. */
   get isConfirmed(): boolean {
-    return this.#confirmed !== undefined && this.#confirmed === this.#holders;
-  }
-
-  /** The latest topology version if it is confirmed, otherwise 0. */
-  get confirmedVersion(): number {
-    return this.isConfirmed ? (this.#topology?.version ?? 0) : 0;
+    return this.#masters.isConfirmed;
   }
 
   /** Records that all other in-sync members know `version` and have sent their pending writes. */
-  confirm(version: number): void {
+  confirm(version = this.#topology?.version): void {
     if (this.isConfirmed || this.#topology?.version !== version) return;
-    this.#confirmed = this.#holders;
-    this.#unconfirmed = [];
-    for (const listener of [...this.#onLiveness]) listener();
+    this.#masters.confirm();
+    this.#notifyLiveness();
   }
 
   /** Whether a member is believed to be reachable. */
@@ -327,7 +389,7 @@ export class ClusterView {
     return () => this.#onTopology.delete(listener);
   }
 
-  /** Subscribes to changes of liveness, of this node's identity and of role confirmation. */
+  /** Subscribes to changes of liveness, of ranks, of this node's identity and of confirmation. */
   onLiveness(listener: () => void): Unsubscribe {
     this.#onLiveness.add(listener);
     return () => this.#onLiveness.delete(listener);
@@ -336,23 +398,15 @@ export class ClusterView {
   /** Installs a topology and notifies listeners. */
   setTopology(topology: Topology): void {
     const { target, previous, cluster } = topology;
-    this.#carryOverRoles(cluster, topology.version);
+    // A role may have been lost in a version that this node has not seen.
+    if (this.#topology?.cluster !== cluster || this.#topology.version + 1 !== topology.version)
+      this.#masters.reset();
     this.#topology = topology;
     this.#target = new Owners(target, topology, this.self);
     this.#previous = previous && new Owners(previous, topology, this.self);
     this.#updateMinority();
+    this.#reassign(true);
     for (const listener of [...this.#onTopology]) listener();
-  }
-
-  /** Carries confirmed roles over to a consecutive version; a gap in versions resets them. */
-  #carryOverRoles(cluster: string, version: number): void {
-    const before = this.#topology;
-    const follows = before?.cluster === cluster && version === before.version + 1;
-    const last = this.#holders;
-    if (!follows || this.#unconfirmed.length >= MAX_UNCONFIRMED) {
-      this.#confirmed = undefined;
-      this.#unconfirmed = [];
-    } else if (!this.isConfirmed && last !== undefined) this.#unconfirmed.push(last);
   }
 
   /** Replaces the set of unreachable members. */
@@ -360,7 +414,8 @@ export class ClusterView {
     if (ids.length === this.#down.size && ids.every((id) => this.#down.has(id))) return;
     this.#down = new Set(ids);
     this.#updateMinority();
-    for (const listener of [...this.#onLiveness]) listener();
+    this.#reassign();
+    this.#notifyLiveness();
   }
 
   /** By node id, the ports for Redis Cluster clients. A change replaces the map. */
@@ -374,7 +429,7 @@ export class ClusterView {
     if (ports.size === known.size && [...ports].every(([id, port]) => known.get(id) === port))
       return;
     this.#respPorts = ports;
-    for (const listener of [...this.#onLiveness]) listener();
+    this.#notifyLiveness();
   }
 
   /** The owners that hold the data: the previous ones during a migration. */

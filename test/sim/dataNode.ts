@@ -166,12 +166,14 @@ export class DataNode implements Process {
         save: (baseline) => CLEAR_BASELINES.set(store, baseline),
       },
       topologyVersion: () => view.topology?.version ?? 0,
+      minThreadGeneration: () => view.generation,
       forwarder: () => forwarder,
       sendLocal: (request, callback) => this.#pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#pipeline.callLocalFrame(frame, callback),
     });
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
     if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
+    this.#replicator.handover.start(this.#transport.createRpc(addressOf));
     this.#sweepTimer = timers.every(SWEEP_EVERY_MS, () => {
       lane.sweep(clock.nowMs(), lane.sweepLines());
     });
@@ -288,7 +290,8 @@ export class DataNode implements Process {
 
   /** Whether peer `id` has every write made here before topology `version` was learned. */
   hasDelivered(id: string, version: number): boolean {
-    return this.#replicator.failover.hasDelivered(id, version);
+    const isKnown = (this.view.topology?.version ?? 0) >= version;
+    return isKnown && this.#replicator.handover.hasDeliveredTo(id);
   }
 
   /** Whether the node lost its data and does not count toward quorums yet. */

@@ -269,6 +269,8 @@ it('a request without a level gets the default of the node where it arrives', ()
     expect(statuses).toEqual([STATUS.UNAVAILABLE, STATUS.NOT_FOUND, STATUS.UNAVAILABLE]);
   }
   cluster.node('d').defaultLevel = 'one';
+  // Nothing is relayed until the masters have taken over the keys of c.
+  cluster.world.run(200);
   const { relayed } = cluster.node('d');
   for (const { status } of cluster.callAll('d', [get, one])) expect(status).toBe(STATUS.NOT_FOUND);
   expect(cluster.node('d').relayed).toBe(relayed + 2);

@@ -218,7 +218,7 @@ class FailoverScenario {
       view: node.view,
       timers,
       controller: { metadata, suspendJoining: () => undefined, resumeJoining: () => undefined },
-      hasDelivered: (other, version) => node.hasDelivered(other, version),
+      hasDelivered: (other) => node.hasDelivered(other, 0),
     });
     decommission.start();
     this.#world.run(20_000);

@@ -63,6 +63,8 @@ export interface FullNodeDeps {
   readonly volume: Volume;
   /** Where the node keeps its Raft groups. Without this, it has no strong keyspace. */
   readonly raft?: RaftDisk | 'memory' | undefined;
+  /** Slows down its replication to an address, but not the requests that it forwards. */
+  readonly replicationDelayMs?: (address: string) => number;
   /** Sees each frame that the pipeline gives to the core. */
   readonly onExecute?: (frame: Uint8Array) => void;
 }
@@ -113,9 +115,12 @@ export class FullNode implements Process {
     this.#replicator = new Replicator({
       ...shared,
       ...this.#clusterState,
+      makeLink: (linkDeps) =>
+        network.link(host, linkDeps, () => deps.replicationDelayMs?.(linkDeps.host) ?? 0),
       view: this.view,
       log: SILENT_LOG,
       topologyVersion: () => this.#sharedState.minTopologyVersion,
+      minThreadGeneration: () => this.#sharedState.minViewGeneration,
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
@@ -166,14 +171,16 @@ export class FullNode implements Process {
   /** The steps of an orderly shutdown that involve other nodes. */
   leave(done: () => void): void {
     const leaveCluster = (): void => this.#cluster.leave(done);
-    if (this.#strong === undefined) leaveCluster();
-    else this.#strong.groups.handOver(this.#deps.raft === 'memory', leaveCluster);
+    this.#cluster.stepDown(this.#deps.config.drainMs, () => {
+      if (this.#strong === undefined) leaveCluster();
+      else this.#strong.groups.handOver(this.#deps.raft === 'memory', leaveCluster);
+    });
   }
 
   #startCluster(): ClusterNode {
     const { host, config, volume } = this.#deps;
     const { clock, timers, random } = host;
-    const { repairs, failover } = this.#replicator;
+    const { repairs } = this.#replicator;
     const member = createMemberNode(host, { join: config.cluster.join });
     this.view.identify(host.id);
     const network = { ...member, close: () => Promise.resolve() };
@@ -194,7 +201,7 @@ export class FullNode implements Process {
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
       onEmptyState: () => repairs.recoveryGate.beginRecovery(),
       rekey: () => undefined,
-      hasDelivered: (id, version) => failover.hasDelivered(id, version),
+      handover: this.#replicator.handover,
       hasHandedOver: () => this.#replicator.cleanup.hasHandedOver(),
       recoveryGate: repairs.recoveryGate,
       strong: this.strongGroups,
@@ -235,21 +242,21 @@ export class FullNode implements Process {
     });
   }
 
-  /** Opens a client connection. With `routesToLeader`, it is routed like a Redis client's. */
-  connect(respond: (responses: Uint8Array) => void, routesToLeader = false): AcceptedConnection {
-    return this.#accept(CLIENT, respond, routesToLeader);
+  /** Opens a client connection. With `routesToMaster`, it is routed like a Redis client's. */
+  connect(respond: (responses: Uint8Array) => void, routesToMaster = false): AcceptedConnection {
+    return this.#accept(CLIENT, respond, routesToMaster);
   }
 
   #accept(
     principal: Principal,
     respond: (responses: Uint8Array) => void,
-    routesToLeader = false,
+    routesToMaster = false,
   ): AcceptedConnection {
     const { pipeline } = this.#thread;
     const session = new CallbackSession(principal, (responses) => {
       if (this.#isRunning) respond(responses);
     });
-    session.routesToLeader = routesToLeader;
+    session.routesToMaster = routesToMaster;
     pipeline.open(session);
     return {
       receive: (frame) => {

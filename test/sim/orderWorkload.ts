@@ -100,9 +100,9 @@ export class OrderWorkload {
   #clientsOf(node: FullNode): readonly Client[] {
     const clients =
       this.#clients.get(node) ??
-      [false, true].map((routesToLeader, n) => ({
+      [false, true].map((routesToMaster, n) => ({
         name: 2 * this.#clients.size + n,
-        connection: node.connect((responses) => this.#onResponses(responses), routesToLeader),
+        connection: node.connect((responses) => this.#onResponses(responses), routesToMaster),
       }));
     this.#clients.set(node, clients);
     return clients;

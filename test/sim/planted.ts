@@ -401,7 +401,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'chain-acknowledged-early': {
     scenario: 'failover',
     file: 'src/cluster/coordinator/routing.js',
-    find: '[view.chainOf(key).map(({ id }) => id)]',
+    find: '[chain().map(({ id }) => id)]',
     replace: '[[view.self]]',
     description: 'the head of a chain acknowledges a write before the tail has it',
   },
@@ -425,6 +425,20 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     find: 'index < lastWrite',
     replace: 'false',
     description: 'a relayed request is retried after a later write of its key has run',
+  },
+  'master-without-handover': {
+    scenario: 'handover',
+    file: 'src/cluster/rebalance/masterHandover.js',
+    find: 'if (this.hasDeliveredTo(id))',
+    replace: 'if (true)',
+    description: "a key's master changes before the writes of the previous one have arrived",
+  },
+  'dead-master-resumes': {
+    scenario: 'handover',
+    file: 'src/cluster/rebalance/masterHandover.js',
+    find: 'this.#declaredDead.set(id, view.generation);',
+    replace: ';',
+    description: 'a node that was declared dead returns as master without catching up',
   },
   'old-term-committed': {
     scenario: 'strong-cases',

@@ -86,7 +86,7 @@ describe('a write supersedes an earlier one from a faster clock', () => {
   });
 });
 
-describe('a new counter leader that missed writes at quorum', () => {
+describe('a new master that missed writes at quorum', () => {
   /** Runs `request` on the leader `a`, which `b` cannot see, and then lets `b` take over. */
   function afterTakeover(request: { opcode: number; flags?: number; value?: string }) {
     const cluster = skewedAndCut();

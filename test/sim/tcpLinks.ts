@@ -32,9 +32,11 @@ export interface PeerListener {
 class Pipe {
   readonly #world: World;
   readonly #isCut: () => boolean;
+  readonly #extraDelayMs: () => number;
   readonly #queue: { readonly dueMs: number; readonly arrive: () => void }[] = [];
 
-  constructor(world: World, isCut: () => boolean) {
+  constructor(world: World, isCut: () => boolean, extraDelayMs = () => 0) {
+    this.#extraDelayMs = extraDelayMs;
     this.#world = world;
     this.#isCut = isCut;
   }
@@ -42,7 +44,8 @@ class Pipe {
   send(arrive: () => void): void {
     const { network, random, scheduler, nowMs } = this.#world;
     const { delayMs, jitterMs } = network.conditions;
-    const dueMs = nowMs + delayMs - jitterMs * Math.log(1 - random.fraction());
+    const dueMs =
+      nowMs + this.#extraDelayMs() + delayMs - jitterMs * Math.log(1 - random.fraction());
     if (this.#queue.push({ dueMs, arrive }) === 1) scheduler.at(dueMs, this.#deliver);
   }
 
@@ -95,8 +98,9 @@ export class TcpNetwork {
     return network.isCut(addressOf(a), addressOf(b)) || network.isCut(addressOf(b), addressOf(a));
   }
 
-  link(host: Host, deps: PeerLinkDeps): Link {
-    const link = new TcpLink(this, host, deps);
+  /** `extraDelayMs` applies to the link's requests. */
+  link(host: Host, deps: PeerLinkDeps, extraDelayMs = () => 0): Link {
+    const link = new TcpLink(this, host, deps, extraDelayMs);
     this.#links.add(link);
     return link;
   }
@@ -125,12 +129,14 @@ class TcpLink implements Link {
   failed = false;
   readonly #network: TcpNetwork;
   readonly #deps: PeerLinkDeps;
+  readonly #extraDelayMs: () => number;
   #connection: Connection | undefined;
   #backoffMs = RECONNECT_MS.min;
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(network: TcpNetwork, host: Host, deps: PeerLinkDeps) {
+  constructor(network: TcpNetwork, host: Host, deps: PeerLinkDeps, extraDelayMs: () => number) {
+    this.#extraDelayMs = extraDelayMs;
     this.#network = network;
     this.host = host;
     this.#deps = deps;
@@ -146,7 +152,8 @@ class TcpLink implements Link {
       return;
     }
     const isCut = (): boolean => network.isCut(this.host, listener.host);
-    const [requests, responses] = [new Pipe(network.world, isCut), new Pipe(network.world, isCut)];
+    const requests = new Pipe(network.world, isCut, this.#extraDelayMs);
+    const responses = new Pipe(network.world, isCut);
     const accepted = listener.accept((bytes) =>
       responses.send(() => this.#receive(connection, bytes)),
     );

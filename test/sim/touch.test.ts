@@ -39,7 +39,7 @@ async function run(cluster: ScriptedCluster, id: string, command: Command): Prom
   expect(outcome).toMatch(/^0 (?!-|:0)/);
 }
 
-/** Node a is the counter leader of the key. */
+/** Node a is the master of the key. */
 function start() {
   const cluster = new ScriptedCluster(...IDS);
   cluster.world.run(CONVERGE_MS);

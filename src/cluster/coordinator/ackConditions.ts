@@ -50,8 +50,9 @@ export class AckConditions {
 
   #atPrimary(request: KeyRequest, { topology, groups }: OwnerSet): AckCondition {
     const { view } = this.#deps;
-    const current = (): OwnerGroups =>
-      view.topology === topology ? groups : countedOwners(view, view.groupsOf(request.key));
+    // The new owners of a migration that begins later stream this write.
+    const latest = () => view.groupsOf(request.key).slice(0, groups.length);
+    const current = () => (view.topology === topology ? groups : countedOwners(view, latest()));
     return this.following(current, request.level);
   }
 

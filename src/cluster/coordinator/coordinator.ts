@@ -1,7 +1,7 @@
 /**
  * The pipeline stage that routes requests and applies their consistency level, like the coordinator
  * in Dynamo and Cassandra. A request for a key that this node does not own is forwarded to an
- * owner, and a read-modify-write goes to the key's counter leader. Above level `one`, a request
+ * owner, and a read-modify-write goes to the key's master. Above level `one`, a request
  * involves several owners.
  *
  *   frame ─▶ give requests without a level the default (`defaultLevel.ts`)
@@ -15,7 +15,7 @@
  *              ├─ a client's clear ─▶ `coordinatedClear.ts`, and hold the rest of the session
  *              └─ any other request for a key ─▶ `dispatcher.ts`
  *
- * A peer's request is never forwarded again: the peer has already chosen this node, and two nodes
+ * A peer's request is never routed to another node: the peer has already chosen this one, and two
  * with different topologies could bounce it between them. On a single node, frames pass through
  * without being parsed.
  */
@@ -39,9 +39,13 @@ import {
   LEVEL_QUORUM,
   OP_CHECK_WATERMARK,
   OP_CLEAR,
+  OP_FOR_MASTER,
+  OP_INDIRECT,
   OP_SCAN,
+  REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
+import { RANK } from '../../topology/masters.js';
 import { membersOf } from '../../topology/topology.js';
 import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
@@ -52,6 +56,7 @@ import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { FenceCheck, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { isCurrentPeekFrame } from './peekFrame.js';
+import { FOR_MASTER, handleIndirect } from './peerRequests.js';
 import { ReadYourWrites, type ReadYourWritesDeps } from './readYourWrites.js';
 import { Relay } from './relay.js';
 
@@ -72,6 +77,9 @@ export interface CoordinatorDeps
 const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
 
+/** The request that a peer has put in front of a frame. */
+type Prefix = 'fence' | 'forMaster' | undefined;
+
 export class Coordinator implements Stage {
   readonly #deps: CoordinatorDeps;
   readonly readYourWrites: ReadYourWrites;
@@ -81,7 +89,8 @@ export class Coordinator implements Stage {
   readonly #clears: CoordinatedClear;
   /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
-  readonly #unsubscribe: () => void;
+  readonly #unsubscribes: readonly (() => void)[];
+  #down: readonly string[] = [];
   #hasTopology = false;
   #hasPeers = false;
   /** Set only under range partitioning. */
@@ -108,7 +117,10 @@ export class Coordinator implements Stage {
       onFinished: (session) => this.#unblock(session),
     });
     this.#fenceCheck = new FenceCheck(deps);
-    this.#unsubscribe = deps.view.onTopology(() => this.#applyTopology());
+    this.#unsubscribes = [
+      deps.view.onTopology(() => this.#applyTopology()),
+      deps.view.onLiveness(() => this.#applyLiveness()),
+    ];
     this.#applyTopology();
   }
 
@@ -127,16 +139,36 @@ export class Coordinator implements Stage {
     for (const member of others) forwarder.canReach(member);
   }
 
+  /**
+   * The requests to a member that is declared dead end at once, and must not run there later on old
+   * values. One that stops in order responds to its own. One that returns need not await a backoff.
+   */
+  #applyLiveness(): void {
+    const { view, forwarder } = this.#deps;
+    const before = this.#down;
+    this.#down = view.down;
+    for (const id of this.#down)
+      if (!before.includes(id) && view.ranks.get(id) !== RANK.stopping) forwarder.reconnect(id);
+    for (const id of before) {
+      const member = view.isAlive(id) ? view.memberOf(id) : undefined;
+      if (member && id !== view.self && !forwarder.canReach(member)) forwarder.reconnect(id);
+    }
+  }
+
   /** Returns the requests of the frame that are to be executed locally, if any. */
   request(session: Session, frame: Uint8Array): Uint8Array | undefined {
     if (session.isPeer && isFenced(frame)) {
       const rest = this.#fenceCheck.check(session, frame);
       if (rest === undefined || !this.#hasPeers) return rest;
       return this.#deps.view.hasPrimaries
-        ? this.#routeEach(session, rest, true)
+        ? this.#routeEach(session, rest, 'fence')
         : this.#routeFrame(session, rest);
     }
     const { progress, store, deliver } = this.#deps;
+    // The main thread may take half a second to notice.
+    if (this.#hasPeers && store.isRejectingWrites) progress.replicaState.setReadOnly(true);
+    if (session.isPeer && frame[REQUEST_OPCODE_AT] === OP_FOR_MASTER)
+      return this.#routeEach(session, frame.subarray(FOR_MASTER.length), 'forMaster');
     if (!this.#hasTopology && !session.isPeer) return rejectBeforeJoin(session, frame, deliver);
     // A peer may learn of the cluster before this thread does.
     const isAlone = !this.#hasPeers && !(session.isPeer && progress.replicaState.isRecovering);
@@ -145,8 +177,6 @@ export class Coordinator implements Stage {
     if (isAlone && !session.isPeer && progress.replicaState.isUnconfirmed)
       return this.#awaitConfirmation(session, this.#withLevels(session, frame));
     if (isAlone && this.#hasNoWaitingRequests) return frame;
-    // The main thread may take half a second to notice.
-    if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
     const { tokenState } = session;
     const resolved = this.#withLevels(session, frame);
@@ -201,13 +231,14 @@ export class Coordinator implements Stage {
   }
 
   /** Routes each request separately and returns the local ones. */
-  #routeEach(session: Session, frame: Uint8Array, fenced = false): Uint8Array | undefined {
+  #routeEach(session: Session, frame: Uint8Array, prefix?: Prefix): Uint8Array | undefined {
     const reader = new RequestReader(frame);
     const local: number[] = [];
     const copier = new FrameCopier(frame);
     const nowMs = this.#deps.clock.monotonicMs();
     detectTimeJumps(this.#deps);
     const relay = this.#relay.beginFrame(session);
+    const routesToMaster = session.routesToMaster || prefix === 'forMaster';
     while (reader.next()) {
       const { opcode, at, end } = reader;
       const isOrdered = mustFollow(session, reader);
@@ -217,14 +248,21 @@ export class Coordinator implements Stage {
         break;
       }
       let isLocal: boolean;
-      if (isRouted(opcode) && !fenced) {
-        const path = relay.route(frame, reader, copier, nowMs);
+      if (isRouted(opcode) && prefix !== 'fence') {
+        const path = relay.route(frame, reader, copier, nowMs, routesToMaster);
         isLocal = path === 'local';
         if (path === 'dispatcher') {
           relay.lockKeys();
-          isLocal = this.#routeKeyed(session, copier, reader, nowMs, local.length > 0);
+          isLocal = this.#routeKeyed(
+            session,
+            copier,
+            reader,
+            nowMs,
+            local.length > 0,
+            routesToMaster,
+          );
         }
-      } else isLocal = this.#routeOther(session, frame, reader, fenced);
+      } else isLocal = this.#routeOther(session, frame, reader, prefix);
       if (isLocal) addRange(local, at, end);
       else if (opcode === OP_CLEAR && this.#clears.isRunning(session)) {
         if (end < frame.length) this.#block(session, frame.subarray(end));
@@ -237,12 +275,11 @@ export class Coordinator implements Stage {
   }
 
   /** Returns true to execute the request locally. */
-  #routeOther(
-    session: Session,
-    frame: Uint8Array,
-    reader: RequestReader,
-    fenced: boolean,
-  ): boolean {
+  #routeOther(session: Session, frame: Uint8Array, reader: RequestReader, prefix: Prefix): boolean {
+    if (reader.opcode === OP_INDIRECT && session.isPeer) {
+      handleIndirect(this.#deps, session, reader, prefix === 'forMaster');
+      return false;
+    }
     if (reader.opcode === OP_CHECK_WATERMARK) {
       this.readYourWrites.handleCheck(session, reader, frame);
       return false;
@@ -253,7 +290,7 @@ export class Coordinator implements Stage {
       this.#clears.start(session, reader, frame);
       return false;
     }
-    return fenced || this.#fenceCheck.allowUnfenced(session, reader);
+    return prefix === 'fence' || this.#fenceCheck.allowUnfenced(session, reader);
   }
 
   /** Routes a request for a key. Returns true to execute it locally. */
@@ -263,6 +300,7 @@ export class Coordinator implements Stage {
     reader: RequestReader,
     nowMs: number,
     hasLocalBefore: boolean,
+    routesToMaster: boolean,
   ): boolean {
     const level = decodeLevel(reader.level);
     // The core rejects invalid requests, and peeks from clients.
@@ -270,6 +308,7 @@ export class Coordinator implements Stage {
     if ((reader.flags & FLAG_PEEK) !== 0)
       return !session.isPeer || this.#checkPeek(session, reader);
     const request = new KeyRequest(session, copier, reader, level, nowMs);
+    request.routesToMaster = routesToMaster;
     // It has been through the dispatcher, which would now queue it behind later requests.
     if (session.isReroutingEarlierFrames && this.#dispatcher.isRoutedHere(request)) return true;
     request.followsLocalRequests = !hasLocalBefore && !session.hasUnexecutedFrames;
@@ -324,7 +363,7 @@ export class Coordinator implements Stage {
   }
 
   stop(): void {
-    this.#unsubscribe();
+    for (const unsubscribe of this.#unsubscribes) unsubscribe();
     this.#confirmationPoll?.cancel();
     this.#relay.routes.stop();
     this.readYourWrites.stop();

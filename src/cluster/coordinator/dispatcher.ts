@@ -3,12 +3,13 @@
  *
  *   earlier requests of the session hold the key? ─▶ queue (`keyOrder.ts`)
  *   route (`routing.ts`) ─┬─ another node ─▶ `forwarding.ts`
+ *                         ├─ its master is changing ─▶ wait
  *                         ├─ read above `one` ─▶ `readBatch.ts`, or `quorumRead.ts`
  *                         ├─ write above `one` ─▶ `versionCheck.ts` ─▶ execute ─▶ `writeAcks.ts`
  *                         └─ otherwise ─▶ execute
  *
  * After a wait, `#resume` routes the request again from the start, because the topology or the
- * counter leader may have changed. `KeyRequest` records the steps that it has completed. `accept`,
+ * key's master may have changed. `KeyRequest` records the steps that it has completed. `accept`,
  * `#dispatch`, `#applyLevel` and `#write` return true if it is to be executed locally now.
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
@@ -32,6 +33,7 @@ import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import type { KeyRequest } from './keyRequest.js';
 import { OwnerSets } from './ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
+import { intermediaryFor } from './peerRequests.js';
 import {
   canReach,
   type QuorumReadRequest,
@@ -41,6 +43,7 @@ import {
 import { ReadComparison } from './readBatch.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
 import {
+  awaitsDemotion,
   countedOwners,
   LOCAL_WITH_LEVEL,
   type Route,
@@ -75,6 +78,8 @@ const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
  * memory for that long, and too many at once would overflow the replication queues.
  */
 const LARGE_WRITE_BYTES = 4096;
+/** A request that waits for a hand-over is routed again after this share of its age. */
+const RETRY = { share: 0.25, minMs: 5, maxMs: 100 };
 
 /**
  * Invariants:
@@ -133,6 +138,7 @@ export class Dispatcher {
       ...deps,
       respond: (request, response) => this.#respond(request, response),
       reject: (request, status) => this.#reject(request, status),
+      retry: (request) => this.#awaitHandover(request),
       runLocally: (request) => {
         if (this.#applyLevel(request)) this.#execute(request);
       },
@@ -197,7 +203,7 @@ export class Dispatcher {
   /** Whether this node would execute the request itself. */
   isRoutedHere(request: KeyRequest): boolean {
     const { kind } = this.#routeOf(request);
-    return kind !== 'forward' && kind !== 'unavailable';
+    return kind !== 'forward' && kind !== 'unavailable' && kind !== 'handover';
   }
 
   /** Reserves memory for a request that has to wait, or responds BUSY. */
@@ -332,7 +338,7 @@ export class Dispatcher {
     // The common case of `routeMultiMaster`, without hashing the key again after each wait.
     const { level, isRead, opcode, flags } = request;
     const isPlain = isRead || !(isReadModifyWrite(opcode, flags) || progress.cannotWrite);
-    const mayRunOnAnyOwner = isPlain && !request.session.routesToLeader;
+    const mayRunOnAnyOwner = isPlain && !request.routesToMaster;
     if (level !== 'one' && mayRunOnAnyOwner && this.#ownerSets.ofRequest(request).isHeld)
       return LOCAL_WITH_LEVEL;
     return routeMultiMaster({ view, progress, reachable: this.#reachable }, request);
@@ -349,13 +355,37 @@ export class Dispatcher {
     if (route.kind === 'localWithLevel') return this.#applyLevel(request);
     if (route.kind === 'chain')
       return this.#awaitAcks(request, this.#conditions.following(route.owners, 'all'));
-    const targets = route.kind === 'forward' ? this.#reachable(route.targets) : [];
-    if (targets.length === 0) return this.#reject(request, STATUS.UNAVAILABLE);
+    if (route.kind === 'handover') return this.#awaitHandover(request);
+    const targets = route.kind === 'forward' ? this.#usable(request, route.targets) : [];
+    if (targets.length === 0) {
+      const { view, calls } = this.#deps;
+      const mayWait = awaitsDemotion(view, request.key) && calls.isRepeatable(request.bytes);
+      return mayWait ? this.#awaitHandover(request) : this.#reject(request, STATUS.UNAVAILABLE);
+    }
     const hasLocalCopy = this.#deps.view.holds(request.key);
     if (!this.#beginWait(request) || (hasLocalCopy && this.#awaitLocalRequests(request)))
       return false;
     if (this.#awaitEarlierWrites(request)) return false;
     this.#forwarding.start(request, targets);
+    return false;
+  }
+
+  /** The reachable targets or, without any, the first that can be reached through another node. */
+  #usable({ session }: KeyRequest, targets: readonly Member[]): Member[] {
+    const reachable = this.#reachable(targets);
+    // The watermarks of a token need a link of their own.
+    if (reachable.length > 0 || session.tokenState !== undefined) return reachable;
+    return targets.filter((target) => intermediaryFor(this.#deps, target)).slice(0, 1);
+  }
+
+  /** Requests wait on the node where they arrived, which keeps their order and finds the master. */
+  #awaitHandover(request: KeyRequest): false {
+    if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
+    const leftMs = request.deadlineMs - this.#deps.clock.monotonicMs();
+    const shareMs = Math.ceil(RETRY.share * (request.timeoutMs - leftMs));
+    const delayMs = Math.min(RETRY.maxMs, Math.max(RETRY.minMs, shareMs));
+    if (delayMs >= leftMs) return this.#reject(request, STATUS.UNAVAILABLE);
+    if (this.#beginWait(request)) this.#resumeAfter(request, delayMs);
     return false;
   }
 

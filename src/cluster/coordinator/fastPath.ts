@@ -17,6 +17,7 @@ import {
   OP_CLEAR,
   OP_CLOCK,
   OP_GET,
+  OP_INDIRECT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
@@ -51,12 +52,12 @@ export function detectTimeJumps({ view, clock, progress }: FastPathDeps): number
 /** `ownsAll` means that this node is a replica of every key. */
 export function isLocalFrame(
   deps: FastPathDeps,
-  { isPeer, tokenState, routesToLeader }: Session,
+  { isPeer, tokenState, routesToMaster }: Session,
   frame: Uint8Array,
   ownsAll: boolean,
 ): boolean {
   const { view, progress } = deps;
-  if (routesToLeader || progress.replicaState.isReadOnly) return false;
+  if (routesToMaster || progress.replicaState.isReadOnly) return false;
   const hasUnmetWatermarks = tokenState !== undefined && tokenState.unmet.length > 0;
   const { hasPrimaries } = view;
   // Reads do not depend on the time, and reading the clock costs more than all the rest.
@@ -74,9 +75,9 @@ export function isLocalFrame(
     if (isRouted(opcode)) {
       if (!isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
       if (hasUnmetWatermarks) return false;
-      if (!isBlind(frame, at, opcode) && (!isPeer || progress.replicaState.isCatchingUp))
-        return false;
-    } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK) return false;
+      if (!isBlind(frame, at, opcode)) return false;
+    } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK || opcode === OP_INDIRECT)
+      return false;
     else if (isPeer ? isFutureWrite(frame, at, limitMs) : opcode === OP_CLEAR) return false;
     if (isSkewExceeded && isRoutedWrite(opcode)) return false;
     const size = u32At(frame, at + SIZE_AT);

@@ -5,15 +5,15 @@
  * The executing node may lack the client's earlier writes, and this node would lack the forwarded
  * one, because replication is asynchronous. So a forwarded write takes up to four steps:
  *
- * 1. If this node is an owner too, it gives the counter leader its copy of the key.
+ * 1. If this node is an owner too, it gives the master its copy of the key.
  * 2. With a read-your-writes token, it waits for the target's clock to pass the token's writes.
  * 3. It forwards the write.
  * 4. If this node is an owner too, it fetches the result, which the client's next read finds here.
  *    The result of an edit may be a large collection, so it first waits for replication.
  */
 import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
-import { isReadModifyWrite } from '../../protocol/commands.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { OP_ELEMENTS } from '../../protocol/wire.js';
@@ -22,14 +22,18 @@ import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import type { KeyRequest } from './keyRequest.js';
 import { mayUseElements, syncKey } from './keySync.js';
+import { forwardRequest } from './peerRequests.js';
 import type { ReplicaAccess } from './quorumRead.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
 
-/** Exactly one of the three callbacks is called for each request. */
+/** Exactly one of the four callbacks is called for each request. */
 export interface ForwardingDeps extends ReplicaAccess {
   readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark' | 'awaitWritesOf'>;
+  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
   readonly respond: (request: KeyRequest, response: Uint8Array) => void;
   readonly reject: (request: KeyRequest, status: number) => void;
+  /** The request has had no effect, and its key may be about to get another master. */
+  readonly retry: (request: KeyRequest) => void;
   /** The next target is this node. */
   readonly runLocally: (request: KeyRequest) => void;
 }
@@ -38,6 +42,11 @@ export interface ForwardingDeps extends ReplicaAccess {
 export const HEDGE_MS = 250;
 /** The longest time for which a response waits for step 4. */
 const FETCH_RESULT_MS = 250;
+
+/** Whether a peer has left a request to other owners. */
+export function isRefusal({ status }: ResponseReader): boolean {
+  return status === STATUS.UNAVAILABLE || status === STATUS.NOT_MASTER;
+}
 
 export class Forwarding {
   readonly #deps: ForwardingDeps;
@@ -48,12 +57,9 @@ export class Forwarding {
 
   /** Forwards to the first target that can respond; reads are hedged. */
   start(request: KeyRequest, targets: readonly Member[]): void {
-    const { clock, timers } = this.#deps;
-    const { isRead, opcode, flags, deadlineMs } = request;
-    // At level `one`, only a node that may not be counter leader rejects a read-modify-write, and
-    // then all coordinators fail over to the same next owner.
-    const mayFailOver = request.level === 'one' || !isReadModifyWrite(opcode, flags);
-    const mayReadAnyOwner = isRead && !request.session.routesToLeader;
+    const { clock, timers, retry } = this.#deps;
+    const { isRead, deadlineMs } = request;
+    const mayReadAnyOwner = isRead && !request.routesToMaster;
     sendWithFailover({
       targets,
       timers,
@@ -61,27 +67,27 @@ export class Forwarding {
       isOverdue: request.isOverdue,
       send: (target, callback) => this.#send(request, target, callback),
       shouldRetry: (response) => {
-        const isRejected = response?.status === STATUS.UNAVAILABLE && mayFailOver;
         const isAwaited = request.session.slot >= 0 && clock.monotonicMs() < deadlineMs;
-        return (response ? isRejected : mayReadAnyOwner) && isAwaited;
+        return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
-        if (response === undefined) this.#failUnanswered(request);
+        if (response === undefined) this.#onUnanswered(request);
+        else if (response.status === STATUS.NOT_MASTER) retry(request);
         else this.#relay(request, target, response);
       },
     });
   }
 
   #send(request: KeyRequest, target: Member, callback: ResponseCallback): void {
-    const { view, forwarder, clock, runLocally, reject } = this.#deps;
-    const { bytes, deadlineMs } = request;
+    const { view, clock, runLocally, reject } = this.#deps;
+    const { deadlineMs } = request;
     if (target.id === view.self) runLocally(request);
-    else if (request.isRead) forwarder.request(target, bytes, deadlineMs, callback);
+    else if (request.isRead) forwardRequest(this.#deps, target, request, callback);
     else {
       this.#shareCopy(request, target, () =>
         this.#awaitTargetClock(request, target, () => {
           if (clock.monotonicMs() >= deadlineMs) reject(request, STATUS.TIMEOUT);
-          else forwarder.request(target, bytes, deadlineMs, callback);
+          else forwardRequest(this.#deps, target, request, callback);
         }),
       );
     }
@@ -138,7 +144,7 @@ export class Forwarding {
     // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
     if (!view.holds(key) || progress.isSkewExceeded) return undefined;
     // Such a session neither writes nor reads this node's copy.
-    return session.routesToLeader ? undefined : view.memberOf(view.self);
+    return session.routesToMaster ? undefined : view.memberOf(view.self);
   }
 
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
@@ -180,10 +186,10 @@ export class Forwarding {
     });
   }
 
-  /** No owner responded, so the outcome of a write is unknown. */
-  #failUnanswered(request: KeyRequest): void {
-    const { clock, reject } = this.#deps;
-    const failed = clock.monotonicMs() >= request.deadlineMs ? STATUS.TIMEOUT : STATUS.UNAVAILABLE;
-    reject(request, request.isRead ? failed : STATUS.OUTCOME_UNKNOWN);
+  #onUnanswered(request: KeyRequest): void {
+    const { clock, calls, reject, retry } = this.#deps;
+    if (!calls.isRepeatable(request.bytes)) reject(request, STATUS.OUTCOME_UNKNOWN);
+    else if (clock.monotonicMs() >= request.deadlineMs) reject(request, STATUS.TIMEOUT);
+    else retry(request);
   }
 }

@@ -44,7 +44,7 @@ export class FrameCopier {
 /** Identifies the key in `bytes[at, end)` for `keyOrder.ts`. */
 export function orderHashOf(session: Session, bytes: Uint8Array, at: number, end: number): number {
   // A CALL can use every key of its slot, so the sessions that send them are ordered by slot.
-  return session.routesToLeader ? slotOf(bytes, at, end) : hashKey(bytes, at, end);
+  return session.routesToMaster ? slotOf(bytes, at, end) : hashKey(bytes, at, end);
 }
 
 export class KeyRequest implements OrderedRequest<KeyRequest> {
@@ -68,6 +68,8 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
 
+  /** See `RoutedRequest`. */
+  routesToMaster: boolean;
   /** `queued`: behind earlier requests for its key. `waiting`: for other nodes or for time. */
   state: 'new' | 'queued' | 'waiting' | 'finished' = 'new';
   next: KeyRequest | undefined;
@@ -98,6 +100,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   ) {
     const { at, end } = reader;
     this.session = session;
+    this.routesToMaster = session.routesToMaster;
     this.id = reader.id;
     this.opcode = reader.opcode;
     this.flags = reader.flags;

@@ -22,15 +22,16 @@ import { FLAG_PEEK, ID_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { PendingRequest } from '../transport/forwarder.js';
 import type { Dispatcher, DispatcherDeps } from './dispatcher.js';
-import { HEDGE_MS } from './forwarding.js';
+import { HEDGE_MS, isRefusal } from './forwarding.js';
 import type { KeyClaim } from './keyOrder.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
+import { prefixFor } from './peerRequests.js';
 import { RouteTable } from './routeTable.js';
 
 export interface RelayDeps
   extends Pick<
     DispatcherDeps,
-    'view' | 'progress' | 'forwarder' | 'clock' | 'acks' | 'deliver' | 'maxWaitingBytes'
+    'view' | 'progress' | 'forwarder' | 'clock' | 'acks' | 'calls' | 'deliver' | 'maxWaitingBytes'
   > {
   readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
 }
@@ -69,6 +70,8 @@ class RelayedRequest implements PendingRequest {
   previous: RelayedRequest | undefined = undefined;
   next: RelayedRequest | undefined = undefined;
   lock: SharedLock | undefined = undefined;
+  /** Its peer responded to a later write of the session before the key was locked. */
+  isOvertaken = false;
 
   constructor(
     owner: SessionRelay,
@@ -101,9 +104,13 @@ class RelayedRequest implements PendingRequest {
     this.owner.hedge(this);
   }
 
+  get bytes(): Uint8Array {
+    return this.buffer.subarray(this.at, this.at + this.length);
+  }
+
   /** The same request for the dispatcher, with the same deadline. */
   toKeyRequest(session: Session, nowMs: number): KeyRequest {
-    const bytes = this.buffer.subarray(this.at, this.at + this.length);
+    const { bytes } = this;
     const reader = new RequestReader(bytes);
     reader.next();
     const arrivalMs = this.deadlineMs - this.timeoutMs;
@@ -120,8 +127,6 @@ export class Relay {
   /** The number of requests whose memory is reserved. */
   unfinished = 0;
   readonly #sessions = new WeakMap<Session, SessionRelay>();
-  /** By peer, the position of the last write that it has responded to. */
-  readonly #lastWrites = new Map<string, number>();
   /** Consecutive responses for one session, which are delivered as one message. */
   #runSession: Session | undefined;
   #runBytes: Uint8Array | undefined;
@@ -157,8 +162,6 @@ export class Relay {
     }
     this.#runEnd = response.bodyEnd;
     response.view.setUint32(at + ID_AT, request.clientId, true);
-    if (!request.isRead && !this.isOvertaken(request))
-      this.#lastWrites.set(request.target.id, request.position);
   }
 
   flush(): void {
@@ -168,11 +171,6 @@ export class Relay {
     this.#runSession = undefined;
     this.#runBytes = undefined;
     this.deps.deliver(session, bytes.subarray(this.#runAt, this.#runEnd));
-  }
-
-  /** Whether its peer has responded to a later write, as it does while it reads from disk. */
-  isOvertaken({ target, position }: RelayedRequest): boolean {
-    return (this.#lastWrites.get(target.id) ?? -1) > position;
   }
 }
 
@@ -192,6 +190,8 @@ export class SessionRelay {
   #isCurrent = false;
   #orderGroup: string | undefined;
   #lastUnlocked: RelayedRequest | undefined;
+  /** By peer, the position of the last write without a lock that it has responded to. */
+  #lastWrites: Map<string, number> | undefined;
 
   constructor(relay: Relay, session: Session) {
     this.#relay = relay;
@@ -214,12 +214,13 @@ export class SessionRelay {
     reader: RequestReader,
     copier: FrameCopier,
     nowMs: number,
+    routesToMaster: boolean,
   ): 'local' | 'relayed' | 'dispatcher' {
     const session = this.#session;
     const isPlain = isLevelOne(reader.level) && (reader.flags & FLAG_PEEK) === 0;
     if (!isPlain || reader.valueAt === reader.keyAt) return 'dispatcher';
     if (session.tokenState !== undefined || session.isReroutingEarlierFrames) return 'dispatcher';
-    const path = this.#relay.routes.pathOf(session, frame, reader);
+    const path = this.#relay.routes.pathOf(session, frame, reader, routesToMaster);
     if (path === 'dispatcher') return path;
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
     const orderGroup = this.#relay.routes.orderGroupOf(reader.opcode);
@@ -253,7 +254,7 @@ export class SessionRelay {
   #send(target: Member, reader: RequestReader, copier: FrameCopier, nowMs: number): void {
     const { forwarder, acks } = this.#deps;
     const request = new RelayedRequest(this, target, forwarder.relayed, copier, reader, nowMs);
-    if (request.isRead && !this.#session.routesToLeader) request.slowAtMs = nowMs + HEDGE_MS;
+    if (request.isRead && !this.#session.routesToMaster) request.slowAtMs = nowMs + HEDGE_MS;
     // It may have been routed locally before; see `Pipeline.reroute`.
     if (!request.isRead) acks.cancel(this.#session, reader.id);
     const last = this.#lastUnlocked;
@@ -261,7 +262,7 @@ export class SessionRelay {
     request.previous = last;
     this.#lastUnlocked = request;
     this.#relay.unfinished++;
-    forwarder.relay(target, reader, request);
+    forwarder.relay(target, reader, request, prefixFor(this.#session.routesToMaster));
   }
 
   #unlink(request: RelayedRequest): void {
@@ -298,21 +299,33 @@ export class SessionRelay {
 
   #lock(keyHash: number, isRead: boolean, requests: readonly RelayedRequest[]): void {
     const lock = { keyHash, isRead, requests, unsettled: requests.length, retryFrom: Infinity };
-    for (const request of requests) request.lock = lock;
+    for (const request of requests) {
+      request.lock = lock;
+      request.isOvertaken = this.#isOvertaken(request);
+    }
     this.#deps.dispatcher.lock(this.#session, lock);
+  }
+
+  /** A peer responds out of order while it reads from disk. */
+  #isOvertaken({ target, position }: RelayedRequest): boolean {
+    return (this.#lastWrites?.get(target.id) ?? -1) > position;
   }
 
   /** Without a response, the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined): void {
     const { lock, isRead, position } = request;
-    if (response === undefined && !isRead) this.#reject(request, STATUS.OUTCOME_UNKNOWN);
-    else if (response === undefined || response.status === STATUS.UNAVAILABLE) this.#fail(request);
+    if (response === undefined && !this.#deps.calls.isRepeatable(request.bytes))
+      this.#reject(request, STATUS.OUTCOME_UNKNOWN);
+    else if (response === undefined || isRefusal(response)) this.#fail(request);
     // It has missed a write that is yet to be retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
       this.#relay.respond(this.#session, request, response);
       if (lock !== undefined) this.#settle(request, 'responded');
       else {
+        this.#lastWrites ??= new Map();
+        if (!isRead && !this.#isOvertaken(request))
+          this.#lastWrites.set(request.target.id, position);
         this.#unlink(request);
         this.#release(request);
       }
@@ -322,7 +335,7 @@ export class SessionRelay {
   /** Leaves a slow read to the dispatcher, unless a write of its key is in flight too. */
   hedge(request: RelayedRequest): void {
     this.lockKeys();
-    if (request.lock?.isRead && !this.#relay.isOvertaken(request)) this.#fail(request);
+    if (request.lock?.isRead && !request.isOvertaken) this.#fail(request);
   }
 
   #reject(request: RelayedRequest, status: number): void {
@@ -341,7 +354,7 @@ export class SessionRelay {
 
   #fail(request: RelayedRequest): void {
     this.lockKeys();
-    if (!this.#relay.isOvertaken(request)) this.#settle(request, 'failed');
+    if (!request.isOvertaken) this.#settle(request, 'failed');
     else this.#reject(request, this.#failureOf(request));
   }
 

@@ -13,7 +13,7 @@ import { OP_GET, OP_INCR, OP_SET } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView, Unsubscribe } from '../../topology/view.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import { type Route, routeMultiMaster, routePrimary } from './routing.js';
+import { type Route, type RoutedRequest, routeMultiMaster, routePrimary } from './routing.js';
 
 /** The peer to relay a request to, this node's executor, or `dispatcher.ts`. */
 export type Path = Member | 'local' | 'dispatcher';
@@ -34,14 +34,9 @@ const DISPATCHED: Paths = {
   write: 'dispatcher',
   readModifyWrite: 'dispatcher',
 };
-/** Routing tells peers, clients that use the counter leader, and other clients apart. */
-const SESSION_KINDS = 3;
+/** Routing tells peers from clients, and for each, the requests that must run on the master. */
+const SESSION_KINDS = 4;
 const OUTDATED = -1;
-
-function kindOf({ isPeer, routesToLeader }: Session): number {
-  if (isPeer) return 2;
-  return routesToLeader ? 1 : 0;
-}
 
 export class RouteTable {
   /** Increases whenever a path may have changed. */
@@ -82,14 +77,20 @@ export class RouteTable {
   }
 
   /** The path of the reader's current request. A link to the peer may be down. */
-  pathOf(session: Session, frame: Uint8Array, request: RequestReader): Path {
+  pathOf(
+    session: Session,
+    frame: Uint8Array,
+    request: RequestReader,
+    routesToMaster: boolean,
+  ): Path {
     if (this.#partitions === 0) return 'dispatcher';
     const { opcode, flags, keyAt, valueAt } = request;
     const partition = this.#deps.view.partitionOf(frame, keyAt, valueAt);
-    const at = kindOf(session) * this.#partitions + partition;
+    const kind = (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
+    const at = kind * this.#partitions + partition;
     const paths =
       this.#paths[this.#indexes[at] as number] ??
-      this.#fill(at, session, frame.subarray(keyAt, valueAt));
+      this.#fill(at, { session, routesToMaster, key: frame.subarray(keyAt, valueAt) });
     if (isRead(opcode)) return paths.read;
     return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
   }
@@ -102,8 +103,8 @@ export class RouteTable {
     return this.#isChain && isRead(opcode) ? 'tail' : commandOf(opcode)?.handler;
   }
 
-  #fill(at: number, session: Session, key: Uint8Array): Paths {
-    const paths = pathsOf(this.#deps, session, key);
+  #fill(at: number, request: Omit<RoutedRequest, 'opcode'>): Paths {
+    const paths = pathsOf(this.#deps, request);
     // The state may change back before the next frame, which would then keep this entry.
     if (this.#deps.progress.routingState !== this.#state) {
       this.#state = OUTDATED;
@@ -124,13 +125,16 @@ export class RouteTable {
   }
 }
 
-function pathsOf({ view, progress }: RouteTableDeps, session: Session, key: Uint8Array): Paths {
+function pathsOf(
+  { view, progress }: RouteTableDeps,
+  request: Omit<RoutedRequest, 'opcode'>,
+): Paths {
   const reachable = (members: readonly Member[]): Member[] =>
     members.filter(({ id }) => id === view.self || view.isAlive(id));
   const routeOf = (opcode: number): Route =>
     view.hasPrimaries
-      ? routePrimary(view, progress, { session, opcode, key })
-      : routeMultiMaster({ view, progress, reachable }, { session, opcode, flags: 0, key });
+      ? routePrimary(view, progress, { ...request, opcode })
+      : routeMultiMaster({ view, progress, reachable }, { ...request, opcode, flags: 0 });
   const targetOf = (route: Route): Member | undefined =>
     route.kind === 'forward' ? reachable(route.targets)[0] : undefined;
   const [read, write, readModifyWrite] = [routeOf(OP_GET), routeOf(OP_SET), routeOf(OP_INCR)];
@@ -140,12 +144,14 @@ function pathsOf({ view, progress }: RouteTableDeps, session: Session, key: Uint
   const pathOf = (route: Route, mayRelay: boolean): Path => {
     if (route.kind === 'local' || route.kind === 'localWithLevel') return 'local';
     const target = targetOf(route);
+    // A new master would refuse a request and, once confirmed, run the next one of its key.
+    if (!view.isSettled) return 'dispatcher';
     if (!isRemote || !mayRelay || target === undefined || target.id === view.self)
       return 'dispatcher';
     return isChain || target === targetOf(read) ? target : 'dispatcher';
   };
   // `forwarding.ts` brings the copy up to date that such a session may read here.
-  const mayRelayWrites = isChain || session.routesToLeader || !view.holds(key);
+  const mayRelayWrites = isChain || request.routesToMaster || !view.holds(request.key);
   return {
     read: pathOf(read, true),
     write: pathOf(write, mayRelayWrites),

@@ -1,10 +1,9 @@
 /**
  * Decides where a request for a key is executed.
  *
- * Multi-master: any owner may execute it, except that counters and conditional writes run on one
- * owner, the counter leader: the first that is alive and not catching up. If gossip reports it
- * alive but this node cannot reach it, the request fails with UNAVAILABLE. Failing over would let
- * two nodes update the key concurrently.
+ * Multi-master: any owner may execute it, except that read-modify-writes and the requests of Redis
+ * clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for a
+ * master that is alive but unreachable, because two nodes would update the key concurrently.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -17,6 +16,8 @@
 
 import type { Session } from '../../pipeline/session.js';
 import { isRead, isReadModifyWrite, isRoutedWrite } from '../../protocol/commands.js';
+import { RANK } from '../../topology/masters.js';
+import { inSyncOwners } from '../../topology/roles.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { OwnerGroups } from '../replication/consistencyLevel.js';
@@ -26,10 +27,14 @@ export interface RoutedRequest {
   readonly session: Session;
   readonly opcode: number;
   readonly key: Uint8Array;
+  /** Like `Session.routesToMaster`, also of the session for which a peer has forwarded it. */
+  readonly routesToMaster: boolean;
 }
 
 export type Route =
   | { readonly kind: 'local' | 'unavailable' }
+  /** The key is changing its master. A client's request waits, and a peer's gets NOT_MASTER. */
+  | { readonly kind: 'handover' }
   /** Execute locally and apply the request's consistency level. */
   | { readonly kind: 'localWithLevel' }
   /** Execute locally and hold the response until all these owners have the write. */
@@ -45,6 +50,7 @@ export interface MultiMasterDeps {
 
 export const LOCAL_WITH_LEVEL: Route = { kind: 'localWithLevel' };
 const UNAVAILABLE: Route = { kind: 'unavailable' };
+const HANDOVER: Route = { kind: 'handover' };
 
 export function routeMultiMaster(
   deps: MultiMasterDeps,
@@ -54,6 +60,10 @@ export function routeMultiMaster(
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
+  if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
+    const route = routeToMaster(deps, request);
+    return route === LOCAL_WITH_LEVEL && isSkewedWrite ? UNAVAILABLE : route;
+  }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
   const hasWritableOwner = (): boolean =>
     deps.reachable(view.candidatesFor('read', key)).some(({ id }) => !isReadOnly(id));
@@ -61,16 +71,12 @@ export function routeMultiMaster(
     !(isSkewedWrite && id === view.self) && !(isReadOnly(id) && hasWritableOwner());
   const mayRunHere = isEligible({ id: view.self });
   if (!mayRunHere && session.isPeer) return UNAVAILABLE;
-  if (session.routesToLeader || isReadModifyWrite(opcode, flags)) {
-    return routeToCounterLeader(
-      deps,
-      session.isPeer,
-      view.candidatesFor('read', key).filter(isEligible),
-    );
-  }
   if (session.isPeer || (mayRunHere && view.holds(key))) return LOCAL_WITH_LEVEL;
   const role = isRead(opcode) ? 'read' : 'write';
-  return { kind: 'forward', targets: view.candidatesFor(role, key).filter(isEligible) };
+  // A request in transit to a node that stops would get no response.
+  const isStopping = ({ id }: Member): number => Number(view.rankOf(id) === RANK.stopping);
+  const targets = view.candidatesFor(role, key).filter(isEligible);
+  return { kind: 'forward', targets: targets.sort((a, b) => isStopping(a) - isStopping(b)) };
 }
 
 /** The owner to which `routeMultiMaster` sends a plain read, if any is reachable. */
@@ -84,27 +90,18 @@ export function readingOwner(
   return eligible.find(({ id }) => id === view.self) ?? eligible[0];
 }
 
-/** Routes a read-modify-write to the first live owner that is not catching up. */
-function routeToCounterLeader(
-  { view, progress, reachable }: MultiMasterDeps,
-  isPeer: boolean,
-  owners: readonly Member[],
+function routeToMaster(
+  { view, progress }: MultiMasterDeps,
+  { session, key }: RoutedRequest,
 ): Route {
-  const { self } = view;
-  const alive = owners.filter(({ id }) => id === self || view.isAlive(id));
-  const caughtUp = alive.filter(({ id }) =>
-    id === self ? !progress.replicaState.isCatchingUp : !progress.isPeerCatchingUp(id),
-  );
-  if (caughtUp.length === 0 && progress.replicaState.isStarting) return UNAVAILABLE;
-  // The forwarding peer chose this node, but may not know yet that it is catching up.
-  if (isPeer) {
-    const mustDefer = progress.replicaState.isCatchingUp && caughtUp.length > 0;
-    return mustDefer ? UNAVAILABLE : LOCAL_WITH_LEVEL;
-  }
-  const candidates = caughtUp.length > 0 ? caughtUp : alive;
-  const [first] = candidates;
-  if (first === undefined || reachable([first]).length === 0) return UNAVAILABLE;
-  return first.id === self ? LOCAL_WITH_LEVEL : { kind: 'forward', targets: candidates };
+  const master = view.masterOf(key);
+  // This thread may have noticed a pause or a full disk that the view does not show yet.
+  if (master?.id === view.self)
+    return view.canServeAsMaster(key) && progress.rank <= view.rankOf(view.self)
+      ? LOCAL_WITH_LEVEL
+      : HANDOVER;
+  if (session.isPeer) return HANDOVER;
+  return master === undefined ? UNAVAILABLE : { kind: 'forward', targets: [master] };
 }
 
 export function routePrimary(
@@ -126,7 +123,7 @@ export function routePrimary(
   const isChain = view.topology?.strategy === 'chain';
   const { token, unmet = [] } = session.tokenState ?? {};
   // The tail of a chain has every acknowledged write, but another replica may not.
-  if (session.routesToLeader && !isChain && !view.canServe('write', key))
+  if (request.routesToMaster && !isChain && !view.canServe('write', key))
     return forwardTo(view, 'write', request);
   if (!view.canServe(role, key)) {
     const hasWritten = token !== undefined && token.watermarks.length > 0;
@@ -146,20 +143,35 @@ function forwardTo(
   role: 'read' | 'write',
   { session, key }: RoutedRequest,
 ): Route {
+  const candidates = view.candidatesFor(role, key);
+  const targets = candidates.filter(({ id }) => id !== view.self);
+  // Without a majority to demote those that are down, this node's role may never be confirmed.
+  const awaitsRole = targets.length < candidates.length;
+  const unserved = awaitsRole && !view.hasMajority ? UNAVAILABLE : HANDOVER;
   // Never forward twice: nodes with different topologies could bounce the request forever.
-  if (session.isPeer) return UNAVAILABLE;
-  return {
-    kind: 'forward',
-    targets: view.candidatesFor(role, key).filter(({ id }) => id !== view.self),
-  };
+  if (session.isPeer || (awaitsRole && !targets.some(({ id }) => view.isAlive(id))))
+    return unserved;
+  return { kind: 'forward', targets };
+}
+
+/** Whether the controller is about to give a key's roles to other owners, because one is down. */
+export function awaitsDemotion(view: ClusterView, key: Uint8Array): boolean {
+  if (!view.hasPrimaries || !view.hasMajority) return false;
+  const areAlive = view.chainOf(key).map(({ id }) => view.isAlive(id));
+  return areAlive.includes(false) && areAlive.includes(true);
 }
 
 function routeChainWrite(view: ClusterView, progress: ReplicationProgress, key: Uint8Array): Route {
-  // Evaluated lazily, so that a node demoted in the meantime is not waited for.
-  const owners = (): OwnerGroups => [view.chainOf(key).map(({ id }) => id)];
+  const wasMigrating = view.previousPlacement !== undefined;
+  // Evaluated lazily, so that a node demoted in the meantime is not waited for. Nor are the new
+  // owners of a migration that begins later, because they stream this write.
+  const chain = (): readonly Member[] =>
+    wasMigrating ? view.chainOf(key) : inSyncOwners(view.groupsOf(key)[0] ?? []);
+  const owners = (): OwnerGroups => [chain().map(({ id }) => id)];
   const canAcknowledge = (id: string): boolean => id === view.self || progress.canAcknowledge(id);
-  const isIntact = owners().flat().every(canAcknowledge);
-  return isIntact ? { kind: 'chain', owners } : UNAVAILABLE;
+  if (owners().flat().every(canAcknowledge)) return { kind: 'chain', owners };
+  // The owner is new or back, and still being connected to; or else it is about to be demoted.
+  return view.hasMajority ? HANDOVER : UNAVAILABLE;
 }
 
 /** Takes a demoted owner's place: it keeps the group's size but never acknowledges. */

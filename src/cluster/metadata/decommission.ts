@@ -26,8 +26,8 @@ export interface DecommissionDeps {
   };
   readonly timers: Timers;
   readonly log?: Logger;
-  /** Whether node `id` has all writes made here before topology `version` was known. */
-  readonly hasDelivered: (id: string, version: number) => boolean;
+  /** Whether node `id` has all writes made here before the latest topology was known. */
+  readonly hasDelivered: (id: string) => boolean;
   /** Whether the owners have been offered this node's keys. Absent if nodes have no data. */
   readonly hasHandedOver?: () => boolean;
   /** Whether node `id` may have lost writes. Absent if nodes never lose data. */
@@ -103,7 +103,7 @@ export class Decommission {
   }
 
   /** The next change to propose, or what it waits for. */
-  #nextStep({ target, previous, version }: Topology): Change | string {
+  #nextStep({ target, previous }: Topology): Change | string {
     const { view, isRecovering, hasHandedOver, isRaftVoter, hasDelivered } = this.#deps;
     const id = view.self;
     const livePeers = (members: readonly Member[]): string[] =>
@@ -122,7 +122,7 @@ export class Decommission {
     if (hasHandedOver?.() === false) return `the owners to confirm its keys${cause}`;
     if (isRaftVoter?.()) return `other nodes to take over its strong shards${cause}`;
     // The peers would reject its writes after the removal.
-    const behind = livePeers(view.inSyncMembers).filter((peer) => !hasDelivered(peer, version));
+    const behind = livePeers(view.inSyncMembers).filter((peer) => !hasDelivered(peer));
     return behind.length > 0 ? `${behind.join(', ')} to get its writes` : { kind: 'remove', id };
   }
 }

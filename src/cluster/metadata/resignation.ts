@@ -29,8 +29,7 @@ function canResign({ view, controller }: ResignationDeps): boolean {
   // A node without seeds is found again as a member, or as a seed of the others. It relies on the
   // second only in a cluster of two, which could not readmit it.
   if (!controller.hasSeeds && (members.length > 2 || !controller.isSeedOfMember)) return false;
-  const hasMajority = 2 * members.filter(({ id }) => view.isAlive(id)).length > members.length;
-  return hasMajority && validateChange(topology, { kind: 'remove', id: self }) === undefined;
+  return view.hasMajority && validateChange(topology, { kind: 'remove', id: self }) === undefined;
 }
 
 /**

@@ -19,35 +19,33 @@
  */
 
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import type { Timers } from '../../base/timers.js';
 import { ownershipKey } from '../../topology/change.js';
 import { inSyncOwners } from '../../topology/roles.js';
-import { type Member, memberOf, type Topology } from '../../topology/topology.js';
+import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { RollbackRequest, StreamRequest } from '../repair/operations.js';
-import type { Rpc } from '../transport/rpc.js';
+import type { MasterHandover } from './masterHandover.js';
 
 export interface FailoverDeps {
   readonly view: ClusterView;
-  readonly rpc: Rpc;
-  readonly topic: number;
+  /** Polls the other members. */
+  readonly handover: Pick<MasterHandover, 'hasWritesOf' | 'hasCaughtUp'>;
   readonly timers: Timers;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
-  /** Whether node `id` has all writes made here before topology `version` was known. */
-  readonly hasDelivered: (id: string, version: number) => boolean;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
   /** Whether this node is a member with its hard state intact. */
   readonly isMember: () => boolean;
-  /** Whether this node's disk keeps it from taking writes. */
-  readonly isReadOnly: () => boolean;
-  readonly isController: () => boolean;
+  /** Whether this node must not get its roles back: it is stopping, or its disk takes no writes. */
+  readonly mustStayDemoted: () => boolean;
   /** Scans another node's keys and pulls those that are missing or older here. */
   readonly stream: (request: StreamRequest) => void;
   /** Scans the local keys and rolls back the writes that no in-sync owner has. */
   readonly rollBack: (request: RollbackRequest) => void;
+  /** These members were demoted because they are down, and not at their own request. */
+  readonly onFailover: (ids: readonly string[]) => void;
   /** Reports progress for logging. */
   readonly onEvent: (
     event: 'became primary' | 'catching up' | 'caught up',
@@ -56,48 +54,9 @@ export interface FailoverDeps {
   ) => void;
 }
 
-/** The message that nodes exchange, as both request and response. */
-interface SyncStatus {
-  readonly cluster: string;
-  /** The topology version that all of the sender's threads know. */
-  readonly version: number;
-  /** Whether the requester has all writes that the sender made before that version. */
-  readonly delivered: boolean;
-  /** The epoch in which the sender caught up, or 0. */
-  readonly caughtUpEpoch: number;
-}
-
 const TICK_MS = 50;
-/** The controller polls demoted members once in this many ticks. */
-const POLL_EVERY_TICKS = 10;
-const RPC_TIMEOUT_MS = 500;
 /** Ticks between catch-up attempts. */
 const RETRY_DELAY_TICKS = 20;
-const NO_CLUSTER = '0'.repeat(16);
-
-export function encodeSyncStatus({
-  cluster,
-  version,
-  delivered,
-  caughtUpEpoch,
-}: SyncStatus): Uint8Array {
-  const writer = new FieldWriter();
-  writer.hex64(cluster);
-  writer.count(version);
-  writer.u8(delivered ? 1 : 0);
-  writer.count(caughtUpEpoch);
-  return writer.toBytes();
-}
-
-export function decodeSyncStatus(body: Uint8Array): SyncStatus | undefined {
-  return tryDecode(() => {
-    const reader = new FieldReader(body);
-    const [cluster, version] = [reader.hex64(), reader.count()];
-    const [delivered, caughtUp] = [reader.u8() === 1, reader.count()];
-    reader.end();
-    return { cluster, version, delivered, caughtUpEpoch: caughtUp };
-  });
-}
 
 /** Whether catch-up progress stays valid: the change at most put other members back in sync. */
 function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {
@@ -116,11 +75,6 @@ function preservesCatchUp(before: Topology | undefined, after: Topology | undefi
 /** Runs one node's part of failover and catch-up. */
 export class Failover {
   readonly #deps: FailoverDeps;
-  /** Peers that know the current topology and have delivered their earlier writes. */
-  readonly #confirmedPeers = new Set<string>();
-  readonly #polling = new Set<string>();
-  /** The latest status of each polled peer. */
-  readonly #statuses = new Map<string, SyncStatus>();
   /** Whether this node has exactly the writes of the in-sync owners. */
   #caughtUp = false;
   /** Whether it has caught up at least once since it started. */
@@ -135,17 +89,16 @@ export class Failover {
 
   constructor(deps: FailoverDeps) {
     this.#deps = deps;
-    deps.rpc.serve(deps.topic, (from, body, reply) => {
-      const request = decodeSyncStatus(body);
-      if (request !== undefined) reply(encodeSyncStatus(this.#statusFor(from, request)));
-    });
     const hasWork = (): boolean => this.#hasWork();
     this.#timer = new ConditionalTimer(deps.timers, TICK_MS, hasWork, () => this.#tick());
     let before = deps.view.topology;
     deps.view.onTopology(() => {
       const { topology } = deps.view;
-      this.#confirmedPeers.clear();
       if (!preservesCatchUp(before, topology)) this.#invalidateCatchUp();
+      const failed = membersOf(before).filter(
+        ({ id, demoted }) => !demoted && deps.view.memberOf(id)?.demoted && !deps.view.isAlive(id),
+      );
+      if (failed.length > 0) deps.onFailover(failed.map(({ id }) => id));
       before = topology;
       this.#timer.resume();
     });
@@ -167,76 +120,36 @@ export class Failover {
 
   /** Whether a demoted member has exactly the writes of the in-sync owners. */
   hasCaughtUp(id: string): boolean {
-    const { topology } = this.#deps.view;
-    if (id === this.#deps.view.self) return this.#caughtUp;
-    const status = this.#statuses.get(id);
-    return status?.cluster === topology?.cluster && status?.caughtUpEpoch === topology?.epoch;
-  }
-
-  #statusFor(from: string, { cluster, version }: SyncStatus): SyncStatus {
-    const { view, minThreadVersion, hasDelivered } = this.#deps;
-    const ownCluster = view.topology?.cluster ?? NO_CLUSTER;
-    const ownVersion = Math.min(minThreadVersion(), view.topology?.version ?? 0);
-    const knowsVersion = ownCluster === cluster && version > 0 && ownVersion >= version;
-    const delivered = knowsVersion && (view.isDemoted || hasDelivered(from, version));
-    const caughtUp = this.#caughtUp ? (view.topology?.epoch ?? 0) : 0;
-    return { cluster: ownCluster, version: ownVersion, delivered, caughtUpEpoch: caughtUp };
+    return id === this.#deps.view.self ? this.#caughtUp : this.#deps.handover.hasCaughtUp(id);
   }
 
   /** Only a topology change makes this true. */
   #hasWork(): boolean {
     const { view } = this.#deps;
-    const hasDemoted = view.topology?.target.members.some(({ demoted }) => demoted) ?? false;
-    return view.hasPrimaries && (!view.isConfirmed || view.isDemoted || hasDemoted);
+    return view.hasPrimaries && (!view.isConfirmed || view.isDemoted);
   }
 
   #tick(): void {
-    const { view, isController, isReadOnly } = this.#deps;
+    const { view, mustStayDemoted } = this.#deps;
     const { topology } = view;
     this.#ticks++;
     if (topology === undefined) return;
     if (!view.isConfirmed) this.#confirm(topology);
-    if (isReadOnly()) this.#invalidateCatchUp();
+    if (mustStayDemoted()) this.#invalidateCatchUp();
     else if (view.isDemoted) this.#startCatchUp(topology);
-    if (this.#ticks % POLL_EVERY_TICKS === 0 && isController()) this.#pollDemoted(topology);
   }
 
   #confirm({ version }: Topology): void {
     const { view, minThreadVersion, isMember, mayBeMissingWritesFrom, onEvent } = this.#deps;
     if (!isMember() || minThreadVersion() < version) return;
     const others = view.inSyncMembers.filter(({ id }) => id !== view.self);
-    const unconfirmed = others.filter(({ id }) => !this.#confirmedPeers.has(id));
-    for (const { id } of unconfirmed) this.#poll(id, version);
-    if (unconfirmed.length > 0) return;
+    if (!others.every(({ id }) => this.#deps.handover.hasWritesOf(id))) return;
     // A node that restarts before it is declared dead is never demoted, so nothing else makes it
     // wait for its lost writes.
     const isUnverified = !view.isDemoted && !this.#hasEverCaughtUp;
     if (isUnverified && others.some(({ id }) => mayBeMissingWritesFrom(id))) return;
     view.confirm(version);
     if (!view.isDemoted) onEvent('became primary', version, 0);
-  }
-
-  #poll(id: string, version: number): void {
-    if (this.#polling.has(id)) return;
-    this.#polling.add(id);
-    const { rpc, topic, view } = this.#deps;
-    const cluster = view.topology?.cluster ?? NO_CLUSTER;
-    const request = encodeSyncStatus({ cluster, version, delivered: false, caughtUpEpoch: 0 });
-    rpc.request(id, topic, request, RPC_TIMEOUT_MS, (response) => {
-      this.#polling.delete(id);
-      const status = response && decodeSyncStatus(response);
-      if (status?.cluster !== cluster) return;
-      this.#statuses.set(id, status);
-      const { topology } = this.#deps.view;
-      if (status.delivered && status.version === topology?.version) this.#confirmedPeers.add(id);
-    });
-  }
-
-  #pollDemoted(topology: Topology): void {
-    const { view } = this.#deps;
-    for (const { id, demoted } of topology.target.members) {
-      if (demoted && id !== view.self && view.isAlive(id)) this.#poll(id, 0);
-    }
   }
 
   /** Starts a catch-up attempt if possible. */

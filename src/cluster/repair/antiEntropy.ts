@@ -106,7 +106,7 @@ export class RepairScheduler {
   readonly client: RepairClient;
   readonly staleCheck: StaleReplicaCheck;
   readonly recoveryGate: RecoveryGate;
-  readonly #catchUpGate: CatchUpGate;
+  readonly catchUpGate: CatchUpGate;
   readonly #commitRepair = new CommitRepair();
   /** The monotonic time of each peer's next repair. */
   readonly #dueMs = new Map<string, number>();
@@ -151,7 +151,7 @@ export class RepairScheduler {
       clearVersions: () => (view.isDemoted ? NO_CLEARS : deps.clearVersions()),
       stateFlags: () => deps.progress.replicaState.flags,
     });
-    this.#catchUpGate = new CatchUpGate(deps);
+    this.catchUpGate = new CatchUpGate(deps);
     this.recoveryGate = new RecoveryGate({ ...deps, repairAll: () => this.scheduleAll() });
     this.#onLivenessChange();
     view.onLiveness(() => this.#onLivenessChange());
@@ -236,12 +236,12 @@ export class RepairScheduler {
   tick(nowMs: number): void {
     this.staleCheck.tick(nowMs);
     this.recoveryGate.tick(nowMs);
-    this.#catchUpGate.tick(nowMs);
+    this.catchUpGate.tick(nowMs);
     if (this.#running || this.client.links === undefined || this.#stopped) return;
     if (this.#deps.isReadOnly()) return;
     for (const [id, dueMs] of this.#dueMs) {
       this.#checkRepairRequest(id);
-      if (this.#catchUpGate.needsRepairFrom(id)) this.schedule(id);
+      if (this.catchUpGate.needsRepairFrom(id)) this.schedule(id);
       if (nowMs < dueMs || this.#deps.connected(id) === undefined) continue;
       if (!this.#deps.view.canRepairFrom(id)) continue;
       this.#dueMs.set(id, nowMs + REPAIR_INTERVAL_MS);
@@ -305,7 +305,7 @@ export class RepairScheduler {
         this.#running = false;
         const counts = report.complete && attempt === this.recoveryGate.attempt;
         if (counts) {
-          this.#catchUpGate.onRepaired(id, beganMs);
+          this.catchUpGate.onRepaired(id, beganMs);
           this.recoveryGate.onFetchedFrom(id);
         }
         if (counts && report.deferredUntilMs === Number.POSITIVE_INFINITY) {

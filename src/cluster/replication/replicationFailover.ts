@@ -1,6 +1,6 @@
 /**
  * The sending side of failover, for the primary-replica and chain strategies. Under multi-master
- * only the fence applies.
+ * only the first and the last point apply.
  *
  * - Every frame is prefixed with an epoch fence, so a peer with a newer topology can reject it (or,
  *   under multi-master, report that it is outdated).
@@ -33,9 +33,9 @@ export interface ReplicationFailoverDeps {
   readonly fanOut: Pick<FanOut, 'pump' | 'isBlocked'>;
 }
 
-/** Tracks delivery to one peer of the writes made before a topology version. */
+/** Tracks delivery to one peer of the writes made before a generation of the view. */
 interface DeliveryBarrier {
-  readonly topologyVersion: number;
+  readonly generation: number;
   /** Versions from here on are not awaited, because new ones keep arriving. */
   readonly endVersion: bigint;
   /** Whether the peer has applied the queued writes, hints aside. Undefined until awaited. */
@@ -75,30 +75,23 @@ export class ReplicationFailover {
   }
 
   /**
-   * Whether a peer has every write made here before this node learned `topologyVersion`. Poll until
-   * true. Writes with future timestamps are not awaited, since that could take as long as the clock
-   * was wrong by.
+   * Whether a peer has every write made here before the view's `generation` was first passed. Poll
+   * until true. Writes with future timestamps are not awaited, since that could take as long as the
+   * clock was wrong by.
    */
-  hasDelivered(id: string, topologyVersion: number): boolean {
-    const { view, peers, hints } = this.#deps;
+  hasDelivered(id: string, generation: number): boolean {
+    const { peers, hints, clocks, progress } = this.#deps;
     const peer = peers.get(id);
-    const known = view.topology?.version ?? 0;
-    if (peer === undefined || known < topologyVersion) return false;
-    const barrier = this.#barrierFor(id, known);
+    if (peer === undefined) return false;
+    let barrier = this.#barriers.get(id);
+    if (barrier?.generation !== generation) {
+      barrier = { generation, endVersion: clocks.minFutureVersion, done: undefined };
+      this.#barriers.set(id, barrier);
+    }
     if (barrier.done === undefined) this.#awaitDelivery(barrier, peer);
-    return barrier.done === true && !hints.hasBelow(id, barrier.endVersion);
-  }
-
-  #barrierFor(id: string, topologyVersion: number): DeliveryBarrier {
-    const known = this.#barriers.get(id);
-    if (known?.topologyVersion === topologyVersion) return known;
-    const barrier = {
-      topologyVersion,
-      endVersion: this.#deps.clocks.minFutureVersion,
-      done: undefined,
-    };
-    this.#barriers.set(id, barrier);
-    return barrier;
+    // A wrong clock does not tell which versions are in the future.
+    const hasHints = !progress.isSkewExceeded && hints.hasBelow(id, barrier.endVersion);
+    return barrier.done === true && !hasHints;
   }
 
   #awaitDelivery(barrier: DeliveryBarrier, { sender }: FailoverPeer): void {

@@ -31,6 +31,7 @@
 import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
+import { RANK } from '../../topology/masters.js';
 import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
 const CHANGE_COUNT = 0;
@@ -223,6 +224,12 @@ export class ReplicationProgress {
   /** Whether this node's clock or disk keeps it from executing writes. */
   get cannotWrite(): boolean {
     return this.isSkewExceeded || this.replicaState.isReadOnly;
+  }
+
+  /** The `RANK` that this node's data, clock and disk give it. */
+  get rank(): number {
+    if (this.cannotWrite) return RANK.unwritable;
+    return this.replicaState.isCatchingUp ? RANK.catchingUp : RANK.eligible;
   }
 
   /** Counts a replicated write rejected for its future timestamp, and wakes the clock monitor. */

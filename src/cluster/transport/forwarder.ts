@@ -53,8 +53,8 @@ interface PeerConnection {
   readonly frame: FrameWriter;
   /** Whether the last request was for pub/sub, so that another such may follow in its frame. */
   endsWithPubSub: boolean;
-  /** The epoch fence of the last request. A fence covers all requests of its frame. */
-  fence: Uint8Array | undefined;
+  /** The prefix of the last request. A prefix covers all requests of its frame. */
+  prefix: Uint8Array | undefined;
   waiting: Uint8Array[];
   waitingBytes: number;
   /** The peer's frame limit, from its last handshake. */
@@ -116,35 +116,34 @@ export class Forwarder {
   }
 
   /**
-   * Sends a request to a member. `deadlineMs` is on the monotonic clock. A request with an epoch
-   * `fence` shares its frame only with those that are given the same array.
+   * Sends a request to a member. `deadlineMs` is on the monotonic clock. A request with a
+   * `prefix`, such as an epoch fence, shares its frame only with those given the same array.
    */
   request(
     member: Member,
     request: Uint8Array,
     deadlineMs: number,
     callback: ResponseCallback,
-    fence?: Uint8Array,
+    prefix?: Uint8Array,
   ): void {
     const peer = this.#peerFor(member);
     const pending = { id: 0, deadlineMs, callback };
-    const length = request.length + (fence?.length ?? 0);
-    if (!this.#makeRoom(peer, request[REQUEST_OPCODE_AT] ?? 0, length, pending, fence)) return;
-    if (fence !== undefined && peer.frame.at === 0) {
-      peer.frame.data(fence);
-      // Its response is ignored: a peer that rejects the fence rejects the requests too.
-      peer.nextId = peer.pending.nextFreeId(peer.nextId);
-      assignId(peer, 0);
-    }
+    const opcode = request[REQUEST_OPCODE_AT] ?? 0;
+    if (!this.#makeRoom(peer, opcode, request.length, pending, prefix)) return;
     peer.frame.data(request);
     addPending(peer, request.length, pending);
   }
 
   /** Like `request`, for the reader's current request, and without allocating. */
-  relay(member: Member, { view, opcode, at, end }: RequestReader, pending: PendingRequest): void {
+  relay(
+    member: Member,
+    { view, opcode, at, end }: RequestReader,
+    pending: PendingRequest,
+    prefix?: Uint8Array,
+  ): void {
     const peer = this.#peerFor(member);
     this.relayed++;
-    if (!this.#makeRoom(peer, opcode, end - at, pending)) return;
+    if (!this.#makeRoom(peer, opcode, end - at, pending, prefix)) return;
     copyRange(view, at, end, peer.frame);
     addPending(peer, end - at, pending);
   }
@@ -170,20 +169,21 @@ export class Forwarder {
     if ((link.unsentBytes ?? 0) <= WAITING_MAX) send?.(frame);
   }
 
-  /** Prepares the current frame for requests of `length` bytes, or else calls back later. */
+  /** Prepares the current frame for requests of `bytes` in all, or else calls back later. */
   #makeRoom(
     peer: PeerConnection,
     opcode: number,
-    length: number,
+    bytes: number,
     sender: Pick<PendingRequest, 'callback'>,
-    fence?: Uint8Array,
+    prefix?: Uint8Array,
   ): boolean {
     const { frame } = peer;
+    const length = bytes + (prefix?.length ?? 0);
     const isPubSubRequest = isPubSub(opcode);
-    const needsOwnFrame = fence !== peer.fence || (isPubSubRequest && !peer.endsWithPubSub);
+    const needsOwnFrame = prefix !== peer.prefix || (isPubSubRequest && !peer.endsWithPubSub);
     if (needsOwnFrame || frame.at + length > FRAME_BYTES) this.#finishFrame(peer);
     peer.endsWithPubSub = isPubSubRequest;
-    peer.fence = fence;
+    peer.prefix = prefix;
     const heldBytes = peer.waitingBytes + frame.at;
     const shareBytes = (this.#deps.maxBufferedBytes ?? Number.POSITIVE_INFINITY) / this.#peers.size;
     const maxBytes = Math.min(UNSENT_MAX, Math.max(2 * FRAME_BYTES, shareBytes));
@@ -192,6 +192,12 @@ export class Forwarder {
     if (rejection !== undefined || isFull) {
       this.#rejectSoon(sender, rejection);
       return false;
+    }
+    if (prefix !== undefined && frame.at === 0) {
+      frame.data(prefix);
+      // Its response is ignored: a peer that rejects the prefix rejects the requests too.
+      peer.nextId = peer.pending.nextFreeId(peer.nextId);
+      assignId(peer, 0);
     }
     this.#flushSoon();
     this.#timer ??= this.#deps.timers.every(TIMEOUT_CHECK_MS, this.#expireRequests);
@@ -239,7 +245,7 @@ export class Forwarder {
       }),
       frame: new FrameWriter(),
       endsWithPubSub: false,
-      fence: undefined,
+      prefix: undefined,
       waiting: [],
       waitingBytes: 0,
       maxFrameBytes: Number.POSITIVE_INFINITY,
@@ -326,6 +332,18 @@ export class Forwarder {
     this.#timer?.cancel();
     this.#timer = undefined;
   };
+
+  /**
+   * Replaces the link to a member. Its requests fail, and a TCP reset keeps those that are still in
+   * transit from arriving later.
+   */
+  reconnect(id: string): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined) return;
+    peer.link.drop();
+    this.#close(peer);
+    this.#open(peer.member).run = peer.run;
+  }
 
   /** Closes the links to all members not in `ids`. */
   retain(ids: ReadonlySet<string>): void {

@@ -11,7 +11,7 @@ export const RPC_TOPICS = {
   replication: 3,
   rebalance: 4,
   admin: 5,
-  failover: 6,
+  handover: 6,
   bootstrap: 7,
 } as const;
 

@@ -183,8 +183,7 @@ export class CallRunner {
   /** The distinct stored keys that a CALL request names. An invalid one has only its own. */
   keysOf(request: Uint8Array): Uint8Array[] {
     const frame = new CallFrame(request);
-    frame.request.next();
-    const prepared = new PreparedCall(frame, this.#deps.view, this.#deps.work);
+    const prepared = this.#prepareFirst(frame);
     if (prepared.failure !== undefined) return [frame.request.key()];
     const { database } = prepared;
     const keys = new Map<string, Uint8Array>();
@@ -192,6 +191,17 @@ export class CallRunner {
       if (key.length > 0 && key.length <= maxNameBytes(database, key))
         keys.set(mapKeyOf(key), storedKey(database, key));
     return [...keys.values()];
+  }
+
+  /** Whether a CALL request is valid, and all its commands only read. */
+  isReadOnly(request: Uint8Array): boolean {
+    const { failure, isReadOnly } = this.#prepareFirst(new CallFrame(request));
+    return failure === undefined && isReadOnly;
+  }
+
+  #prepareFirst(frame: CallFrame): PreparedCall {
+    frame.request.next();
+    return new PreparedCall(frame, this.#deps.view, this.#deps.work);
   }
 
   /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */

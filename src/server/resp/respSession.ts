@@ -135,7 +135,7 @@ export class RespSession extends Session {
     this.#thread = thread;
     this.#replies = replies;
     this.#owner = owner;
-    this.routesToLeader = true;
+    this.routesToMaster = true;
     thread.pipeline.open(this);
   }
 

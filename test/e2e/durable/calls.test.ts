@@ -95,7 +95,7 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
   await cluster.at(leader).stop('SIGKILL');
   target = acknowledged.length + 100;
   await Promise.all(writers);
-  // This survivor may still take the dead node for the counter leader.
+  // This survivor may still take the dead node for the master.
   const reader = await survivor(0);
   const stored = await waitFor(async () => {
     const list = await atQuorum(reader, 'lrange list 0 -1');

@@ -231,7 +231,7 @@ it('replicates, restores, streams and repairs them in a cluster', async () => {
   const file = join(temp.root, 'cluster.orlop');
   const backup = ['backup', '--cluster', file, '--url', cluster.at(0).url, '--timeout', '30s'];
   expect(await orlop(backup)).toMatchObject({ code: 0, stderr: '' });
-  // Each key is restored once by its counter leader, and once through the other node.
+  // Each key is restored once by its master, and once through the other node.
   for (const { url } of cluster.servers) {
     for (const type of NAMES) expect(await add(redis, type, type, 'later')).toBeTypeOf('number');
     const { stdout } = await orlop(['restore', file, '--url', url, '--json']);

@@ -106,6 +106,7 @@ function open(
     progress,
     log: QUIET,
     topologyVersion: () => 1,
+    minThreadGeneration: () => view.generation,
     forwarder: () => forwarder,
     sendLocal: () => {},
     callLocalFrame: () => () => {},

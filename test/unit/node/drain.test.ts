@@ -5,7 +5,7 @@ import { createSampleBuffer } from '../../../src/cluster/rebalance/requestSample
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import type { SharedClusterState } from '../../../src/cluster/sharedClusterState.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
-import { type Drainable, drainNode } from '../../../src/node/drain.js';
+import { type Drainable, type DrainDeps, drainNode } from '../../../src/node/drain.js';
 import { SERVING, SharedState } from '../../../src/pipeline/counters.js';
 import { CLOSE_GOING_AWAY } from '../../../src/protocol/wire.js';
 import { PEER } from '../../../src/security/principal.js';
@@ -16,7 +16,7 @@ import { FakeSocket, LIMITS } from '../../support/connectionHarness.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 
-test('peer connections stay open until every thread has drained its clients', async () => {
+test('peer connections stay open until the clients are drained and the node has left', async () => {
   const events: string[] = [];
   let finish = (): void => {};
   const fakeThread = (name: string, busy: Promise<void>): Drainable => ({
@@ -30,12 +30,22 @@ test('peer connections stay open until every thread has drained its clients', as
   });
   const threads = [fakeThread('quiet', Promise.resolve()), undefined, fakeThread('busy', busy)];
   const peers = { drain: async () => void events.push('changes') };
-  const end = drainNode({ clock: new ManualTimers(), threads, replicator: peers }, 5_000);
+  const step = (name: string, done: () => void): void => {
+    events.push(name);
+    done();
+  };
+  const cluster: DrainDeps['cluster'] = {
+    stepDown: (_, done) => step('stepped down', done),
+    leave: (done) => step('left', done),
+  };
+  const deps = { clock: new ManualTimers(), threads, replicator: peers, cluster };
+  const end = drainNode(deps, 5_000);
   await new Promise((resolve) => setImmediate(resolve));
-  expect(events).toEqual(['quiet: clients']);
+  expect(events).toEqual(['stepped down', 'quiet: clients']);
   finish();
   await end;
-  expect(events.slice(1)).toEqual(['busy: clients', 'quiet: all', 'busy: all', 'changes']);
+  expect(events.slice(2, 5)).toEqual(['busy: clients', 'changes', 'left']);
+  expect(events.slice(5)).toEqual(['quiet: all', 'busy: all', 'changes']);
 });
 
 function createThread(clusterState?: SharedClusterState) {

@@ -4,10 +4,8 @@
  * overwrite those results.
  *
  * The node is catching up after startup, after a process pause, after being cut off from most of
- * the cluster, and after its disk has made it read-only, until it has repaired from every live
- * member. Meanwhile the next owner runs read-modify-writes. If all owners are catching up the
- * coordinator ignores the flag, so requests are delayed only just after startup, while the live
- * members are unknown.
+ * the cluster or declared dead, and after its disk has made it read-only, until it has repaired
+ * from every live member. Meanwhile the next owner is the master, unless all are catching up.
  */
 import type { Clock } from '../../../base/clock.js';
 import { membersOf } from '../../../topology/topology.js';
@@ -73,14 +71,17 @@ export class CatchUpGate {
     const wasPaused = this.#state.detectPause(clock.nowMs()) || nowMs - this.#tickMs > MAX_PAUSE_MS;
     this.#tickMs = nowMs;
     const wasReadOnly = this.#state.isReadOnly;
-    if (wasPaused || wasReadOnly || view.isInMinority) {
-      this.#sinceMs = nowMs;
-      this.#repairedFrom.clear();
-      this.#state.setCatchingUp(true);
-    }
+    if (wasPaused || wasReadOnly || view.isInMinority) this.restart(nowMs);
     this.#checkDisk();
     this.#state.heartbeat(clock.nowMs());
     if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
+  }
+
+  /** Starts catching up, whatever was repaired before the monotonic time `nowMs`. */
+  restart(nowMs: number): void {
+    this.#sinceMs = nowMs;
+    this.#repairedFrom.clear();
+    this.#state.setCatchingUp(true);
   }
 
   /** Runs after CATCHING_UP is set, so that no thread finds both flags clear in between. */

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { parseHostPort } from '../../../base/hosts.js';
 import { SLOTS } from '../../../base/slot.js';
-import type { ReplicationProgress } from '../../../cluster/replication/replicationProgress.js';
+import { masterAmong } from '../../../topology/masters.js';
 import { ownersFor } from '../../../topology/roles.js';
 import { type Member, membersOf } from '../../../topology/topology.js';
 import type { ClusterView } from '../../../topology/view.js';
@@ -76,7 +76,7 @@ function mastersOf(view: ClusterView): Map<string, Master> {
  * Prefers the owners as `routing.ts` does. If none is alive and has a Redis port, any other node
  * stands in for them and forwards. Undefined until this node is a member.
  */
-function buildSlotMap(view: ClusterView, catchingUp: readonly string[]): SlotMap | undefined {
+function buildSlotMap(view: ClusterView): SlotMap | undefined {
   const masters = mastersOf(view);
   const self = masters.get(view.self);
   if (self === undefined || view.topology === undefined) return undefined;
@@ -87,7 +87,7 @@ function buildSlotMap(view: ClusterView, catchingUp: readonly string[]): SlotMap
   let failedSlots = 0;
   for (const holders of view.holders()) {
     const owners = ownersFor('write', strategy, holders).filter(isListed);
-    const leader = owners.find(({ id }) => !catchingUp.includes(id)) ?? owners[0];
+    const leader = masterAmong(owners, (id) => view.rankOf(id));
     bySlot.push(masters.get(leader?.id ?? '') ?? substitute);
     if (!holders.some(({ id }) => view.isAlive(id))) failedSlots++;
   }
@@ -98,18 +98,12 @@ function buildSlotMap(view: ClusterView, catchingUp: readonly string[]): SlotMap
 /** Rebuilds one thread's slot map only after one of its inputs has changed. */
 export class SlotMapCache {
   readonly #view: ClusterView;
-  readonly #progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerCatchingUp'>;
   #map: SlotMap | undefined;
-  #catchingUp: string | undefined;
 
-  constructor(
-    view: ClusterView,
-    progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerCatchingUp'>,
-  ) {
+  constructor(view: ClusterView) {
     this.#view = view;
-    this.#progress = progress;
     const invalidate = (): void => {
-      this.#catchingUp = undefined;
+      this.#map = undefined;
     };
     view.onTopology(invalidate);
     view.onLiveness(invalidate);
@@ -117,14 +111,8 @@ export class SlotMapCache {
 
   /** Undefined until this node is a member, and under the range partitioner. */
   current(): SlotMap | undefined {
-    const [view, progress] = [this.#view, this.#progress];
-    if (view.topology?.partitioner !== 'hash') return undefined;
-    const isCatchingUp = (id: string): boolean =>
-      id === view.self ? progress.replicaState.isCatchingUp : progress.isPeerCatchingUp(id);
-    const ids = membersOf(view.topology).map(({ id }) => id);
-    const catchingUp = ids.filter(isCatchingUp);
-    if (catchingUp.join() !== this.#catchingUp) this.#map = buildSlotMap(view, catchingUp);
-    this.#catchingUp = catchingUp.join();
+    if (this.#view.topology?.partitioner !== 'hash') return undefined;
+    this.#map ??= buildSlotMap(this.#view);
     return this.#map;
   }
 }

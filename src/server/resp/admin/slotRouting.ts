@@ -53,7 +53,7 @@ export class SlotRouting {
 
   private constructor(thread: ProtocolHost) {
     this.#thread = thread;
-    this.#cache = thread.progress && new SlotMapCache(thread.view, thread.progress);
+    this.#cache = thread.progress && new SlotMapCache(thread.view);
   }
 
   /** Throws `ReplyError` if there is none. */
@@ -106,7 +106,6 @@ export class SlotRouting {
     }
   }
 
-  /** Polls, because no event reports that a peer has caught up. */
   #startRefreshing(): void {
     if (this.#isRefreshing) return;
     this.#isRefreshing = true;

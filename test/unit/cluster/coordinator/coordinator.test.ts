@@ -20,7 +20,11 @@ import { type Response, responseMessage } from '../../../../src/protocol/respons
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { OP_CHECK_WATERMARK, RESPONSE_VERSION } from '../../../../src/protocol/wire.js';
+import {
+  OP_CHECK_WATERMARK,
+  REQUEST_OPCODE_AT,
+  RESPONSE_VERSION,
+} from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -28,6 +32,7 @@ import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { encodeRequest, FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
+import { skipHandovers } from '../support/skipHandovers.js';
 
 const [RUN, NEXT_RUN] = ['0000000000000001', '0000000000000002'];
 
@@ -103,7 +108,11 @@ function withoutStore(timers: ManualTimers) {
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     clearVersion: () => 0n,
     defaultLevel: () => 'one' as const,
-    calls: { keysOf: () => expect.fail('unexpected call'), whenLoaded: () => {} },
+    calls: {
+      keysOf: () => expect.fail('unexpected call'),
+      isRepeatable: (request: Uint8Array) => request[REQUEST_OPCODE_AT] === OP.GET,
+      whenLoaded: () => {},
+    },
     store: {
       highestVersion: 0n,
       clearVersions: NO_CLEARS,
@@ -119,6 +128,7 @@ function rig(strategy: Strategy = 'multi-master') {
   const progress = ReplicationProgress.create(1);
   const view = new ClusterView();
   view.identify('d');
+  skipHandovers(view);
   const members = [...['a', 'b', 'c'].map((id) => member(id)), member('d', { weight: 0 })];
   view.setTopology({ ...firstTopology(members), strategy });
   progress.allocateRow('a');
@@ -220,17 +230,18 @@ test('a write rerouted to a new primary waits for no local acknowledgements', ()
   expect(acks.ids.size).toBe(0);
 });
 
-describe('a node that cannot reach the counter leader', () => {
-  /** Node b, which owns all keys together with a and c, and whose link to a has failed. */
+describe('a node that cannot reach the master', () => {
+  /** Node b, which owns all keys together with a and c, and whose links have failed. */
   const partitioned = () => {
     const timers = new ManualTimers();
     const view = new ClusterView();
     view.identify('b');
+    skipHandovers(view);
     view.setTopology(firstTopology(['a', 'b', 'c'].map((id) => member(id, { host: id }))));
     const shared = { clock: timers, timers, credentials: NO_CREDENTIALS, random: seededRandom(1) };
     const links = { start() {}, drop() {}, stop() {} };
     const makeLink = ({ host }: PeerLinkDeps): Link => {
-      const failed = host === 'a';
+      const failed = host !== 'b';
       return { ...links, up: !failed, failed };
     };
     const executed: number[] = [];

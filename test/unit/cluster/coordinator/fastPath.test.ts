@@ -33,7 +33,12 @@ function rig(strategy: Strategy, hasRanges: boolean) {
   const deps = { view, progress, clock: new ManualTimers() };
   const isFast = (frame: Uint8Array): boolean => isLocalFrame(deps, session, frame, true);
   const routesLocally = (opcode: number, key: string): boolean => {
-    const route = routePrimary(view, progress, { session, opcode, key: bytesOf(key) });
+    const route = routePrimary(view, progress, {
+      session,
+      opcode,
+      key: bytesOf(key),
+      routesToMaster: false,
+    });
     return route.kind === 'local' || route.kind === 'localWithLevel';
   };
   return { view, session, isFast, routesLocally };

@@ -12,8 +12,11 @@ import {
   OP_CALL,
   OP_EDIT,
   OP_ELEMENTS,
+  OP_FOR_MASTER,
+  OP_INDIRECT,
   TYPE_LIST,
 } from '../../../../src/protocol/wire.js';
+import { RANK } from '../../../../src/topology/masters.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
 import { concat, encodeRequest, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
@@ -24,16 +27,16 @@ const { OK, NOT_FOUND, UNAVAILABLE, OUTCOME_UNKNOWN, TIMEOUT } = STATUS;
 
 interface RigOptions extends NodeOptions {
   readonly strategy?: Strategy;
-  readonly routesToLeader?: boolean;
+  readonly routesToMaster?: boolean;
 }
 
 /** A client of node d. Each key has two copies, and those of `key` are on a and b. */
-function rig({ strategy = 'multi-master', routesToLeader = false, ...options }: RigOptions = {}) {
+function rig({ strategy = 'multi-master', routesToMaster = false, ...options }: RigOptions = {}) {
   const members = [...'abcd'].map((id) => member(id, { host: id }));
   const cluster = new LinkedPipelines({ ...firstTopology(members, 2), strategy }, options);
   const node = cluster.node('d');
   const client = node.openClient();
-  client.routesToLeader = routesToLeader;
+  client.routesToMaster = routesToMaster;
   const keyOf = (owners: string): string =>
     KEYS.find((key) => {
       const ids = node.view.route(Buffer.from(key)).map(({ id }) => id);
@@ -53,14 +56,19 @@ function rig({ strategy = 'multi-master', routesToLeader = false, ...options }: 
     client.responses
       .toSorted((a, b) => a.id - b.id)
       .map(({ status, body }) => (body.length > 0 ? `${Buffer.from(body)}` : status));
-  /** The opcodes of each frame that a node has received. */
+  /** Makes all nodes pass a member over as master. */
+  const passOver = (id: string): void => {
+    for (const { view } of cluster.nodes.values())
+      view.setRanks(new Map([[id, RANK.catchingUp]]), view.generation + 1);
+  };
+  /** The opcodes of the requests in each frame that a node has received. */
   const framesAt = (id: string): number[][] =>
     cluster.node(id).received.map((frame) => {
       const opcodes: number[] = [];
       for (const reader = new RequestReader(frame); reader.next(); ) opcodes.push(reader.opcode);
-      return opcodes;
+      return opcodes.filter((opcode) => opcode !== OP_FOR_MASTER);
     });
-  return { cluster, node, client, keyOf, key, submit, send, results, framesAt };
+  return { cluster, node, client, keyOf, key, submit, send, results, framesAt, passOver };
 }
 
 const GET = { op: OP.GET };
@@ -75,8 +83,8 @@ function call(...args: string[]): Request {
 afterEach(() => vi.restoreAllMocks());
 
 describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strategy) => {
-  test.each([false, true])('relays one frame per peer (to the leader: %s)', (routesToLeader) => {
-    const { cluster, client, keyOf, submit, results, framesAt } = rig({ strategy, routesToLeader });
+  test.each([false, true])('relays one frame per peer (to the master: %s)', (routesToMaster) => {
+    const { cluster, client, keyOf, submit, results, framesAt } = rig({ strategy, routesToMaster });
     const accept = vi.spyOn(Dispatcher.prototype, 'accept');
     const keys = [keyOf('ab'), keyOf('bc'), keyOf('d')];
     for (const request of [set('5'), INCR, INCR, GET])
@@ -89,7 +97,7 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
   });
 
   test('relays the requests on a collection and its expiry in one frame, in order', () => {
-    const { send, framesAt, client } = rig({ strategy, routesToLeader: true });
+    const { send, framesAt, client } = rig({ strategy, routesToMaster: true });
     const value = encodeOperations([{ kind: 'pushLeft', member: Buffer.from('a') }]);
     const push = { op: OP_EDIT, encoding: TYPE_LIST, value };
     const count = { op: OP_ELEMENTS, encoding: TYPE_LIST, value: encodeQuery({ kind: 'count' }) };
@@ -104,7 +112,7 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
   test('relays every routed opcode, and responds as the dispatcher does', async () => {
     const routed = COMMANDS.filter((command) => command.routed);
     const run = async (isRelayed: boolean) => {
-      const { cluster, node, client, key, send } = rig({ strategy, routesToLeader: true });
+      const { cluster, node, client, key, send } = rig({ strategy, routesToMaster: true });
       // Such frames are never relayed.
       client.isReroutingEarlierFrames = !isRelayed;
       for (const [n, { opcode }] of routed.entries()) {
@@ -153,31 +161,31 @@ describe('a request waits for relayed ones of its key, and for no others,', () =
   });
 
   test('if the table has changed', () => {
-    const { cluster, node, send, results, framesAt } = rig();
+    const { cluster, send, results, framesAt, passOver } = rig();
     cluster.node('a').stalled = [];
     send(INCR, INCR);
-    node.progress.setPeerState(node.progress.allocateRow('a') ?? 0, 4);
+    passOver('a');
     send(INCR);
     expect(framesAt('b')).toEqual([]);
     cluster.node('a').resume();
     cluster.run();
-    // The nodes do not replicate.
-    expect([results(), framesAt('b')]).toEqual([['1', '2', '1'], [[OP.INCR]]]);
+    expect(results()).toEqual(['1', '2', '3']);
+    expect(framesAt('b')).toEqual([[OP.INCR], [OP.INCR], [OP.INCR]]);
   });
 
   test('if its key has become local', () => {
-    const { cluster, node, keyOf, send, results } = rig({ routesToLeader: true });
+    const { cluster, keyOf, send, results, passOver } = rig({ routesToMaster: true });
     const key = keyOf('ad');
     cluster.node('a').stalled = [];
     send({ ...INCR, key });
-    node.view.setDown(['a']);
+    passOver('a');
     send({ ...INCR, key }, { ...GET, key: keyOf('d') });
     expect(results()).toEqual([NOT_FOUND]);
   });
 });
 
 test('a request is not relayed ahead of a local one from before the table changed', () => {
-  const { cluster, node, client, keyOf, send, framesAt } = rig({ routesToLeader: true });
+  const { cluster, node, client, keyOf, send, framesAt } = rig({ routesToMaster: true });
   const key = keyOf('ad');
   node.view.setDown(['a']);
   client.pause();
@@ -209,13 +217,21 @@ test('a scan waits for all relayed requests', () => {
 });
 
 describe('when the peer refuses counters', () => {
-  function refusing() {
-    const made = rig();
-    made.cluster.node('a').progress.replicaState.setCatchingUp(true);
-    return made;
+  /** Node a has noticed that it must catch up, and the others learn of that 50 ms later. */
+  function refusing(options?: RigOptions) {
+    const made = rig(options);
+    const { cluster, passOver } = made;
+    cluster.node('a').progress.replicaState.setCatchingUp(true);
+    const send = (...requests: Request[]): void => {
+      made.send(...requests);
+      cluster.run(50);
+      passOver('a');
+      cluster.run(50);
+    };
+    return { ...made, send };
   }
 
-  test('they run on the next owner in their order', () => {
+  test('they wait for the next master, and run there in their order', () => {
     const { send, results } = refusing();
     send(INCR, INCR, INCR);
     expect(results()).toEqual(['1', '2', '3']);
@@ -230,7 +246,64 @@ describe('when the peer refuses counters', () => {
   test('a later read is repeated behind them', () => {
     const { send, framesAt } = refusing();
     send(INCR, GET);
-    expect(framesAt('a')).toEqual([[OP.INCR, OP.GET], [OP.INCR], [OP.GET]]);
+    const frames = framesAt('a');
+    expect([frames[0], frames.at(-2), frames.at(-1)]).toEqual([
+      [OP.INCR, OP.GET],
+      [OP.INCR],
+      [OP.GET],
+    ]);
+  });
+
+  test("it refuses a Redis client's plain writes and reads too", () => {
+    const { send, results } = refusing({ routesToMaster: true });
+    send(set('5'), INCR, GET);
+    expect(results()).toEqual([OK, '6', '6']);
+  });
+
+  test('they fail before their deadline if no other node takes over', () => {
+    const { cluster, send, results } = rig();
+    cluster.node('a').progress.replicaState.setCatchingUp(true);
+    send({ ...INCR, deadlineMs: 300 });
+    cluster.run(200);
+    expect(results()).toEqual([]);
+    cluster.run(100);
+    expect(results()).toEqual([UNAVAILABLE]);
+  });
+});
+
+test('once the master is declared dead, its reads are repeated and its writes fail', async () => {
+  const { cluster, node, keyOf, send, results } = rig({ routesToMaster: true });
+  await Promise.all(
+    [...cluster.nodes.values()].map(
+      ({ pipeline }) => new Promise<void>((done) => pipeline.calls.whenLoaded(done)),
+    ),
+  );
+  cluster.node('a').stalled = [];
+  const [hash, list] = [keyOf('ac'), keyOf('ad')];
+  send(GET);
+  send({ ...call('HLEN', hash), key: hash }, { ...call('RPUSH', list, 'x'), key: list });
+  expect(results()).toEqual([]);
+  for (const { view } of cluster.nodes.values()) view.setDown(['a']);
+  cluster.run();
+  expect(results()).toEqual([NOT_FOUND, ':0\r\n', OUTCOME_UNKNOWN]);
+  expect(node.pipeline.done).toBe(true);
+});
+
+describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strategy) => {
+  test('requests reach a live master through another node if the link to it has failed', () => {
+    const { cluster, send, results, framesAt } = rig({ strategy, routesToMaster: true });
+    cluster.node('a').disconnects.at(-1)?.();
+    send(set('5'), INCR, GET);
+    expect(results()).toEqual([OK, '6', '6']);
+    expect(framesAt('a')).toEqual([[OP.SET], [OP.INCR], [OP.GET]]);
+    expect(framesAt('b').flat()).toEqual([OP_INDIRECT, OP_INDIRECT, OP_INDIRECT]);
+  });
+
+  test('no other owner stands in for a live master that no node reaches', () => {
+    const { cluster, send, results } = rig({ strategy, routesToMaster: true });
+    for (const disconnect of cluster.node('a').disconnects) disconnect();
+    send(INCR);
+    expect(results()).toEqual([UNAVAILABLE]);
   });
 });
 
@@ -256,7 +329,7 @@ test('a slow read is hedged, unless a write of its key is in flight', () => {
 });
 
 test('each request ends at its own deadline', () => {
-  const { cluster, keyOf, send, results } = rig({ routesToLeader: true });
+  const { cluster, keyOf, send, results } = rig({ routesToMaster: true });
   cluster.node('a').stalled = [];
   send({ ...GET, key: keyOf('ac'), deadlineMs: 50 }, { ...INCR, deadlineMs: 150 }, INCR);
   cluster.run(100);

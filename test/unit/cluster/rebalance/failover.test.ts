@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { Failover, type FailoverDeps } from '../../../../src/cluster/rebalance/failover.js';
 import type { RollbackRequest } from '../../../../src/cluster/repair/operations.js';
-import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -9,7 +8,6 @@ import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const KEYS = Array.from({ length: 100 }, (_, n) => Buffer.from(`k${n}`));
-const noPeers: Rpc = { serve: () => undefined, request: () => undefined };
 
 /** Starts node `a` after `changes`. `known` maps the latest version to that of its threads. */
 function start(
@@ -28,13 +26,11 @@ function start(
   const failover = new Failover({
     view,
     timers,
-    rpc: noPeers,
-    topic: 6,
+    handover: { hasWritesOf: () => false, hasCaughtUp: () => false },
     minThreadVersion: () => known(view.topology?.version ?? 0),
-    hasDelivered: () => true,
     isMember: () => true,
-    isReadOnly: () => false,
-    isController: () => false,
+    onFailover: () => {},
+    mustStayDemoted: () => false,
     stream: ({ source, done }) => {
       streamed.push(source);
       done({ complete: true, cursor: 0n });
@@ -105,17 +101,9 @@ test('without an in-sync owner, catch-up waits for co-owners only', () => {
 });
 
 test('a node that may have lost writes confirms no role until repaired', () => {
-  let response: RpcHandler | undefined;
   let mayMissWrites = true;
-  // The peer responds exactly as this node would.
-  const links: Rpc = {
-    serve: (_, handler) => {
-      response = handler;
-    },
-    request: (to, _, body, __, callback) => response?.(to, body, callback),
-  };
   const { timers, view } = start([], (version) => version, {
-    rpc: links,
+    handover: { hasWritesOf: () => true, hasCaughtUp: () => false },
     mayBeMissingWritesFrom: () => mayMissWrites,
   });
   const isConfirmedSoon = (): boolean => {

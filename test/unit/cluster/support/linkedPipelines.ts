@@ -20,6 +20,7 @@ import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { RecordingSession } from '../../../support/pipelineHarness.js';
 import { HASH_KEY } from '../../../support/rig.js';
+import { skipHandovers } from './skipHandovers.js';
 
 const MIB = 1024 * 1024;
 
@@ -57,6 +58,7 @@ export class LinkedNode {
     const counters = SharedState.create(1).counters(0);
     const shared = { clock: timers, timers };
     view.identify(id);
+    skipHandovers(view);
     this.forwarder = new Forwarder({
       ...shared,
       self: () => id,

@@ -6,7 +6,10 @@ import {
   encodeAnnouncement,
 } from '../../../../src/cluster/metadata/controller.js';
 import * as metadata from '../../../../src/cluster/metadata/message.js';
-import { decodeSyncStatus, encodeSyncStatus } from '../../../../src/cluster/rebalance/failover.js';
+import {
+  decodeHandoverStatus,
+  encodeHandoverStatus,
+} from '../../../../src/cluster/rebalance/masterHandover.js';
 import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/rebalancer.js';
 import { HashTree } from '../../../../src/cluster/repair/hashTree.js';
 import * as repair from '../../../../src/cluster/repair/repairMessage.js';
@@ -144,11 +147,13 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         'a complete migration': { ...PROGRESS, complete: true, recovering: false },
         'a recovering node': { ...PROGRESS, complete: false, recovering: true },
       }),
-      'failover status': sample(encodeSyncStatus, decodeSyncStatus, {
+      'hand-over status': sample(encodeHandoverStatus, decodeHandoverStatus, {
         cluster: CLUSTER,
         version: 7,
-        delivered: true,
-        caughtUpEpoch: 6,
+        down: BOOT_A,
+        rank: 1,
+        peerRank: 2,
+        flags: 6,
       }),
     },
   },

@@ -2,6 +2,7 @@
  * The native protocol: its numbers, a request for each opcode, and the bodies that are not plain
  * values. The vectors in `docs/internals/protocol.md` cover the framing and the common responses.
  */
+import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator/peerRequests.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
 import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
@@ -195,6 +196,19 @@ const PEER_REQUESTS: Samples = {
     meaning: { id: 1, from: 'a', epoch: 6, end: 29 },
   },
   OP_CLOCK: { write: () => CLOCK_REQUEST, read: keyOf, meaning: [wire.OP_CLOCK, bytesOf('')] },
+  OP_FOR_MASTER: {
+    write: () => FOR_MASTER,
+    read: keyOf,
+    meaning: [wire.OP_FOR_MASTER, bytesOf('')],
+  },
+  OP_INDIRECT: {
+    write: () => indirectRequest('a', requestFrame({ id: 1, opcode: wire.OP_INCR, key })),
+    read: (bytes) => [keyOf(bytes), keyOf(requestIn(bytes).value())],
+    meaning: [
+      [wire.OP_INDIRECT, bytesOf('a')],
+      [wire.OP_INCR, key],
+    ],
+  },
   OP_RESYNC: {
     write: () => resyncRequest('west', 'a'),
     read: keyOf,

@@ -1,4 +1,4 @@
-/** Counters and conditional writes while the counter leader is down and after it returns. */
+/** Counters and conditional writes while the master is down and after it returns. */
 import { expect, it } from 'vitest';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_IF_ABSENT, LEVEL_ONE, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
@@ -8,7 +8,7 @@ import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 const IDS = ['a', 'b', 'c'];
 const STEP_MS = 20;
 
-/** Three owners of a counter and a lock, with `a` as the counter leader of both. */
+/** Three owners of a counter and a lock, with `a` as the master of both. */
 class CounterFixture {
   readonly cluster = new ScriptedCluster(...IDS);
   readonly counter = this.#keyOf('counter');
@@ -86,7 +86,7 @@ class CounterFixture {
 }
 
 it.each(['was stopped', 'was paused', 'was partitioned'])(
-  "a counter leader that %s continues from its successor's state",
+  "a master that %s continues from its successor's state",
   (how) => {
     const fixture = new CounterFixture();
     const { cluster } = fixture;
@@ -104,7 +104,6 @@ it.each(['was stopped', 'was paused', 'was partitioned'])(
     cluster.world.run(5 * SECOND_MS);
     const [value = 0] = fixture.values;
     expect(fixture.values).toEqual([value, value, value]);
-    // Two nodes may briefly act as counter leader during the handover.
-    expect(value).toBeGreaterThan(0.99 * fixture.acknowledged);
+    expect(value).toBeGreaterThanOrEqual(fixture.acknowledged);
   },
 );

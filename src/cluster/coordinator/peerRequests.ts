@@ -1,0 +1,83 @@
+/**
+ * Two requests with which nodes forward their clients' requests.
+ *
+ * FOR_MASTER starts a frame whose requests must all run on the masters of their keys, as those of a
+ * Redis client do. INDIRECT carries a request for a third node, to which the sender's own link has
+ * failed, like an indirect ping in SWIM. No other owner could stand in for a master that is alive.
+ */
+import type { ResponseCallback } from '../../pipeline/localClient.js';
+import { responseWithId } from '../../pipeline/responses.js';
+import type { Session } from '../../pipeline/session.js';
+import { isRouted, isWrite } from '../../protocol/commands.js';
+import { requestFrame } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
+import { OP_FOR_MASTER, OP_INDIRECT } from '../../protocol/wire.js';
+import { RANK } from '../../topology/masters.js';
+import { type Member, membersOf } from '../../topology/topology.js';
+import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
+import { canReach, type ReplicaAccess } from './quorumRead.js';
+
+type Deps = Pick<ReplicaAccess, 'view' | 'forwarder' | 'clock'>;
+
+export const FOR_MASTER = requestFrame({ id: 0, opcode: OP_FOR_MASTER });
+
+/** The prefix of the frames in which requests are forwarded. */
+export function prefixFor(routesToMaster: boolean): Uint8Array | undefined {
+  return routesToMaster ? FOR_MASTER : undefined;
+}
+
+export function indirectRequest(target: string, request: Uint8Array): Uint8Array {
+  return requestFrame({ id: 0, opcode: OP_INDIRECT, key: target, value: request });
+}
+
+/** A member that may still reach `target`, if that is alive. */
+export function intermediaryFor(deps: Deps, target: Member): Member | undefined {
+  const { view } = deps;
+  const isUsable = (member: Member): boolean =>
+    member.id !== view.self && view.rankOf(member.id) !== RANK.stopping && canReach(deps, member);
+  return view.isAlive(target.id) ? membersOf(view.topology).find(isUsable) : undefined;
+}
+
+/** Like `Forwarder.request`, through an intermediary if the link to `target` has failed. */
+export function forwardRequest(
+  deps: Deps,
+  target: Member,
+  request: { bytes: Uint8Array; deadlineMs: number; routesToMaster: boolean },
+  callback: ResponseCallback,
+): void {
+  const intermediary = canReach(deps, target) ? undefined : intermediaryFor(deps, target);
+  const bytes = intermediary ? indirectRequest(target.id, request.bytes) : request.bytes;
+  const prefix = prefixFor(request.routesToMaster);
+  deps.forwarder.request(intermediary ?? target, bytes, request.deadlineMs, callback, prefix);
+}
+
+/** Passes on the request in a peer's INDIRECT, and responds with the target's response. */
+export function handleIndirect(
+  deps: Deps & { readonly deliver: (session: Session, responses: Uint8Array) => void },
+  session: Session,
+  reader: RequestReader,
+  routesToMaster: boolean,
+): void {
+  const { view, forwarder, clock, deliver } = deps;
+  const { id } = reader;
+  const bytes = reader.value();
+  const inner = new RequestReader(bytes);
+  const isValid = inner.next() && inner.end === bytes.length && isRouted(inner.opcode);
+  const { opcode, deadlineMs } = inner;
+  const reject = (status: number): void =>
+    deliver(session, responseMessage({ id, opcode, status }));
+  const target = view.memberOf(Buffer.from(reader.key()).toString('latin1'));
+  if (!isValid) reject(STATUS.BAD_REQUEST);
+  else if (!target || target.id === view.self || !canReach(deps, target))
+    reject(STATUS.UNAVAILABLE);
+  else {
+    const respond: ResponseCallback = (response) => {
+      if (response !== undefined) deliver(session, responseWithId(id, response));
+      else reject(isWrite(opcode) ? STATUS.OUTCOME_UNKNOWN : STATUS.UNAVAILABLE);
+    };
+    const untilMs = clock.monotonicMs() + (deadlineMs || DEFAULT_TIMEOUT_MS);
+    forwarder.request(target, bytes, untilMs, respond, prefixFor(routesToMaster));
+  }
+}

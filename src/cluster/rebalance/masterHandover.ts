@@ -1,0 +1,350 @@
+/**
+ * Hands keys over from one master to the next (`topology/masters.ts`), so that no two nodes update
+ * a key concurrently, and none continues from an old value. After each change of its view of the
+ * cluster, a node polls the live members until they agree with it:
+ *
+ *   a, the master        b: "my rank is now eligible" ─▶ a: routes the keys to b on all threads
+ *   b, its successor     b: "and your writes?"        ─▶ a: b has acknowledged them all
+ *                        b confirms its view, and serves the requests that have waited
+ *
+ * A member that was declared dead may not know that, or that its keys had another master. Its
+ * peers therefore pass it over until they have told it, and it then catches up.
+ *
+ * With primaries, the topology names the masters, and `failover.ts` acts on the polls' results.
+ * See docs/adr/0070-masters-hand-their-keys-over.md.
+ */
+import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import type { Logger } from '../../base/logger.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
+import { RANK } from '../../topology/masters.js';
+import { digestOf } from '../../topology/murmur.js';
+import { membersOf, type Topology } from '../../topology/topology.js';
+import type { ClusterView } from '../../topology/view.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+
+export interface MasterHandoverDeps extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly view: ClusterView;
+  readonly progress: Pick<ReplicationProgress, 'rank' | 'replicaState'>;
+  readonly log: Logger;
+  /** The lowest `ClusterView.generation` that any thread of this node routes by. */
+  readonly minThreadGeneration: () => number;
+  /** See `ReplicationFailover.hasDelivered`. */
+  readonly hasDelivered: (id: string, generation: number) => boolean;
+  /** A peer has declared this node dead. */
+  readonly onDeclaredDead: () => void;
+}
+
+/** The message that nodes exchange, as both request and response. */
+export interface HandoverStatus {
+  readonly cluster: string;
+  readonly version: number;
+  /** The digest of the members that the sender takes for down. */
+  readonly down: string;
+  readonly rank: number;
+  /** The rank that the sender gives the receiver. */
+  readonly peerRank: number;
+  /** A sum of `FLAG`. */
+  readonly flags: number;
+}
+
+const FLAG = {
+  /** The sender has declared the receiver dead. */
+  declaredDead: 1,
+  /** All threads of the sender route by the view that it reports. */
+  applied: 2,
+  /** The receiver has all writes that the sender made before. */
+  delivered: 4,
+  /** The sender serves all keys of which it is the master. */
+  confirmed: 8,
+  /** The sender is demoted, and has exactly the writes of the in-sync owners. */
+  caughtUp: 16,
+} as const;
+
+const RPC_TIMEOUT_MS = 500;
+/** Polls slow down as a hand-over ages, and start slower with more members, who all poll all. */
+const POLL_MS = { min: 10, perMember: 2, perAgeMs: 0.25, max: 500 };
+/** The wait for a member that does not agree, if it was not the master of any key in question. */
+const AGREEMENT_TIMEOUT_MS = 2_000;
+/** The wait for the writes of a previous master. It outlasts the reset of a silent link. */
+const DELIVERY_TIMEOUT_MS = 10_000;
+
+export const NO_HANDOVER_MESSAGE =
+  'keys changed their master without a hand-over; recent writes at level one may be lost';
+
+export function encodeHandoverStatus(status: HandoverStatus): Uint8Array {
+  const writer = new FieldWriter();
+  writer.hex64(status.cluster);
+  writer.count(status.version);
+  writer.hex64(status.down);
+  for (const byte of [status.rank, status.peerRank, status.flags]) writer.u8(byte);
+  return writer.toBytes();
+}
+
+export function decodeHandoverStatus(body: Uint8Array): HandoverStatus | undefined {
+  return tryDecode(() => {
+    const reader = new FieldReader(body);
+    const [cluster, version, down] = [reader.hex64(), reader.count(), reader.hex64()];
+    const [rank, peerRank, flags] = [reader.u8(), reader.u8(), reader.u8()];
+    reader.end();
+    return { cluster, version, down, rank, peerRank, flags };
+  });
+}
+
+interface StepDown {
+  /** Proposes this node's demotion. Cleared once it has been called. */
+  demote: (() => void) | undefined;
+  readonly done: () => void;
+}
+
+export class MasterHandover {
+  readonly #deps: MasterHandoverDeps;
+  #rpc: Rpc | undefined;
+  #hasCaughtUp = (): boolean => false;
+  /** This node's own, and those that the live peers have reported. */
+  readonly #ranks = new Map<string, number>();
+  /** The members that have yet to be told, and the generation in which they were declared dead. */
+  readonly #declaredDead = new Map<string, number>();
+  /** The topology and the live peers of the current generation. */
+  #topology: Topology | undefined;
+  #peers: readonly string[] = [];
+  #changedMs = 0;
+  /** Computed once per generation. */
+  #predecessors: ReadonlySet<string> | undefined;
+  /** The latest flags of each peer that agrees with the current generation. */
+  readonly #agreed = new Map<string, number>();
+  readonly #polling = new Set<string>();
+  #isStopping = false;
+  #stepDown: StepDown | undefined;
+  #timer: Timer | undefined;
+
+  constructor(deps: MasterHandoverDeps) {
+    this.#deps = deps;
+    deps.view.onTopology(() => this.refresh());
+    deps.view.onLiveness(() => this.refresh());
+  }
+
+  /** `hasCaughtUp`: whether this node is demoted, and may be restored. */
+  start(rpc: Rpc, hasCaughtUp = this.#hasCaughtUp): void {
+    this.#rpc = rpc;
+    this.#hasCaughtUp = hasCaughtUp;
+    rpc.serve(RPC_TOPICS.handover, (from, body, reply) => {
+      const request = decodeHandoverStatus(body);
+      if (request === undefined || request.cluster !== this.#topology?.cluster) return;
+      const wasDead = (request.flags & FLAG.declaredDead) !== 0;
+      if (wasDead) this.#deps.onDeclaredDead();
+      this.#record(from, request, wasDead);
+      reply(this.#statusFor(from));
+    });
+    this.refresh(true);
+  }
+
+  stop(): void {
+    this.#rpc = undefined;
+    this.#timer?.cancel();
+  }
+
+  /** Starts a new generation if the view or a rank has changed. This node's own is not watched. */
+  refresh(force = false): void {
+    const { view, progress, clock } = this.#deps;
+    const { topology, self } = view;
+    if (topology === undefined) return;
+    const ids = membersOf(topology).map(({ id }) => id);
+    const peers = ids.filter((id) => id !== self && view.isAlive(id));
+    for (const id of this.#peers.filter((it) => !peers.includes(it))) {
+      this.#ranks.delete(id);
+      // With primaries, its demotion makes it catch up.
+      if (!view.hasPrimaries) this.#declaredDead.set(id, view.generation);
+    }
+    // The declarations of a minority took no keys from the others.
+    for (const id of this.#declaredDead.keys())
+      if (view.isInMinority || !view.memberOf(id)) this.#declaredDead.delete(id);
+    this.#ranks.set(self, Math.max(progress.rank, this.#isStopping ? RANK.stopping : 0));
+    // Those that are down are listed, so that they stay passed over at the moment of their return.
+    const rankOf = (id: string): number =>
+      view.isAlive(id) ? (this.#ranks.get(id) ?? RANK.unknown) : RANK.down;
+    const ranks = new Map([...ids, self].map((id) => [id, rankOf(id)]));
+    if (!force && topology === this.#topology && `${[...ranks]}` === `${[...view.ranks]}`) return;
+    this.#topology = topology;
+    this.#peers = peers;
+    this.#changedMs = clock.monotonicMs();
+    this.#predecessors = undefined;
+    this.#agreed.clear();
+    view.setRanks(ranks, view.generation + 1);
+    this.#schedule(this.#minPollMs);
+  }
+
+  #record(id: string, { rank }: HandoverStatus, force = false): void {
+    if (this.#peers.includes(id) && !this.#declaredDead.has(id)) this.#ranks.set(id, rank);
+    this.refresh(force);
+  }
+
+  get #down(): string {
+    return digestOf(Buffer.from(this.#deps.view.down.toSorted().join()));
+  }
+
+  get #isApplied(): boolean {
+    return this.#deps.minThreadGeneration() >= this.#deps.view.generation;
+  }
+
+  /** Whether a member has all writes that this node made under earlier views. Poll until true. */
+  hasDeliveredTo(id: string): boolean {
+    return this.#isApplied && this.#deps.hasDelivered(id, this.#deps.view.generation);
+  }
+
+  #statusFor(id: string): Uint8Array {
+    const { view } = this.#deps;
+    const { cluster, version } = this.#topology as Topology;
+    let flags = this.#declaredDead.has(id) ? FLAG.declaredDead : 0;
+    if (this.#isApplied) flags |= FLAG.applied;
+    if (this.hasDeliveredTo(id)) flags |= FLAG.delivered;
+    if (view.isConfirmed) flags |= FLAG.confirmed;
+    if (this.#hasCaughtUp()) flags |= FLAG.caughtUp;
+    const [rank, peerRank] = [view.rankOf(view.self), view.rankOf(id)];
+    return encodeHandoverStatus({ cluster, version, down: this.#down, rank, peerRank, flags });
+  }
+
+  #poll(id: string): void {
+    const { view } = this.#deps;
+    const { generation } = view;
+    this.#polling.add(id);
+    this.#rpc?.request(id, RPC_TOPICS.handover, this.#statusFor(id), RPC_TIMEOUT_MS, (body) => {
+      this.#polling.delete(id);
+      const status = body && decodeHandoverStatus(body);
+      if (status === undefined || status.cluster !== this.#topology?.cluster) return;
+      if (generation > (this.#declaredDead.get(id) ?? generation)) this.#declaredDead.delete(id);
+      this.#record(id, status);
+      if (generation === view.generation) this.#onResponse(id, status);
+    });
+  }
+
+  #onResponse(id: string, { version, down, rank, peerRank, flags }: HandoverStatus): void {
+    const { view } = this.#deps;
+    // A full disk may keep a member on an old topology, but it then executes no writes.
+    const hasTopology =
+      version === view.topology?.version || (rank === RANK.unwritable && !view.hasPrimaries);
+    if (!hasTopology || peerRank !== view.rankOf(view.self) || !(flags & FLAG.applied)) return;
+    // Until a peer knows of a death, its requests may reach that node and overwrite newer values.
+    this.#agreed.set(id, down === this.#down ? flags : flags & ~FLAG.delivered);
+    this.#advance();
+  }
+
+  /** Whether a member agrees with this node's view, and has delivered its earlier writes. */
+  hasWritesOf(id: string): boolean {
+    return this.#has(id, FLAG.delivered);
+  }
+
+  /** Whether a demoted member has caught up under the current topology. */
+  hasCaughtUp(id: string): boolean {
+    return this.#has(id, FLAG.caughtUp);
+  }
+
+  #has(id: string, flag: number): boolean {
+    return ((this.#agreed.get(id) ?? 0) & flag) !== 0;
+  }
+
+  get #ageMs(): number {
+    return this.#deps.clock.monotonicMs() - this.#changedMs;
+  }
+
+  get #minPollMs(): number {
+    return Math.max(POLL_MS.min, POLL_MS.perMember * this.#peers.length);
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel();
+    if (this.#rpc) this.#timer = this.#deps.timers.after(delayMs, () => this.#tick()).unref();
+  }
+
+  #tick(): void {
+    const { view } = this.#deps;
+    this.#advance();
+    const isOpen = (id: string): boolean =>
+      !view.isConfirmed || !view.isInSync(id) || !this.#has(id, FLAG.confirmed);
+    const open = this.#peers.filter(isOpen);
+    for (const id of open) if (!this.#polling.has(id)) this.#poll(id);
+    if (open.length === 0 && view.isSettled && this.#stepDown === undefined) return;
+    const delayMs = Math.min(POLL_MS.max, Math.ceil(POLL_MS.perAgeMs * this.#ageMs));
+    this.#schedule(Math.max(this.#minPollMs, delayMs));
+  }
+
+  #advance(): void {
+    const { view } = this.#deps;
+    if (!view.hasPrimaries && !view.isConfirmed) this.#confirm();
+    const isAwaited = (id: string): boolean =>
+      !this.#has(id, FLAG.confirmed) &&
+      this.#ageMs < (this.#agreed.has(id) ? DELIVERY_TIMEOUT_MS : AGREEMENT_TIMEOUT_MS);
+    if (!this.#peers.some(isAwaited)) view.settle();
+    if (this.#stepDown !== undefined && view.isSettled) this.#continueStepDown(this.#stepDown);
+  }
+
+  #confirm(): void {
+    const { view, progress, log } = this.#deps;
+    const isAlone = membersOf(view.topology).length === 1;
+    // Gossip may not have found the members that are alive yet.
+    if (progress.replicaState.isStarting && !isAlone) return;
+    this.#predecessors ??= isAlone ? new Set() : view.predecessors();
+    const predecessors = this.#predecessors;
+    const isAwaited = (id: string): boolean => {
+      if (!predecessors.has(id)) return predecessors.size > 0 && this.#ageMs < AGREEMENT_TIMEOUT_MS;
+      // One that is alive and does not agree may still be acting as the master.
+      return !this.#agreed.has(id) || this.#ageMs < DELIVERY_TIMEOUT_MS;
+    };
+    if (this.#peers.some((id) => !this.hasWritesOf(id) && isAwaited(id))) return;
+    // A member delivers its writes before it leaves the topology.
+    const previous = [...predecessors].filter((id) => !this.hasWritesOf(id) && view.memberOf(id));
+    if (previous.length > 0) log.warn({ previous }, NO_HANDOVER_MESSAGE);
+    view.confirm();
+  }
+
+  /** Whether this node is stopping, and must not get its keys back. */
+  get isStopping(): boolean {
+    return this.#isStopping;
+  }
+
+  /**
+   * Hands this node's keys over before it stops. Calls `done` once the other members serve them,
+   * if they can, or after `timeoutMs`. With primaries, it calls `demote` when they have its writes.
+   */
+  stepDown(timeoutMs: number, demote: () => void, done: () => void): void {
+    const { view, timers } = this.#deps;
+    if (view.memberOf(view.self) === undefined || this.#peers.length === 0) {
+      done();
+      return;
+    }
+    const finish = (): void => {
+      timeout.cancel();
+      this.#stepDown = undefined;
+      done();
+    };
+    const timeout = timers.after(timeoutMs, finish);
+    this.#isStopping = true;
+    this.#stepDown = { demote, done: finish };
+    this.refresh(true);
+  }
+
+  #continueStepDown(stepDown: StepDown): void {
+    const { view } = this.#deps;
+    if (!view.hasPrimaries || view.isDemoted) stepDown.done();
+    else if (stepDown.demote === undefined) return;
+    else if (!this.#hasSuccessors()) {
+      this.#isStopping = false;
+      this.refresh();
+      stepDown.done();
+    } else if (this.#peers.every((id) => this.hasDeliveredTo(id))) {
+      // Not earlier, because the others reject the writes of a demoted member.
+      stepDown.demote();
+      stepDown.demote = undefined;
+    }
+  }
+
+  /** Whether half of the members keep running, with an owner in sync for each key. */
+  #hasSuccessors(): boolean {
+    const { view } = this.#deps;
+    const { members = [], copies = 0 } = view.previousPlacement ?? view.placement ?? {};
+    const impaired = members.filter((it) => it.demoted || view.rankOf(it.id) >= RANK.stopping);
+    const owners = impaired.filter(({ weight }) => weight > 0);
+    return 2 * impaired.length <= members.length && owners.length < copies;
+  }
+}
