@@ -1,5 +1,5 @@
 /**
- * The planted bugs that `npm run test:ci` runs, one per scenario, each with a seed that finds it.
+ * The planted bugs that `npm run test:ci` runs for the scenarios, each with a seed that finds it.
  * The nightly tier searches for all of them. A change to the cluster or to a scenario can make a
  * seed miss its bug. Then search for another one, and put the last seed that this prints here:
  *
@@ -16,5 +16,7 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'lower-epoch-accepted': 1,
   'stale-reads': 1,
   'relayed-write-resent': 2,
+  'master-without-handover': 1,
+  'dead-master-resumes': 1,
   'accepted-before-sync': 1,
 };

@@ -3,6 +3,7 @@ import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runEdits } from './editsScenario.js';
 import { runFailover } from './failoverScenario.js';
+import { runHandover } from './handoverScenario.js';
 import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
 import { runRaft } from './raftScenario.js';
@@ -27,6 +28,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   siblings: runSiblings,
   combined: runCombined,
   relay: runRelay,
+  handover: runHandover,
   raft: runRaft,
   strong: runStrong,
   'strong-cases': runStrongCases,

@@ -18,6 +18,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   operator: byTier({ ci: 12, nightly: 200 }),
   combined: byTier({ ci: 2, nightly: 60 }),
   relay: byTier({ ci: 2, nightly: 100 }),
+  handover: byTier({ ci: 4, nightly: 100 }),
   siblings: byTier({ ci: 2, nightly: 30 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });

@@ -21,8 +21,8 @@ export class PortForwarder {
   readonly #connections = new Set<() => void>();
   readonly #closers: (() => void)[] = [];
 
-  /** Returns the port that it listens on; `from.port` may be 0. */
-  async forwardTcp(from: Endpoint, to: Endpoint): Promise<number> {
+  /** Returns the port that it listens on; `from.port` may be 0. `delayMs` applies towards `to`. */
+  async forwardTcp(from: Endpoint, to: Endpoint, delayMs = 0): Promise<number> {
     const server = createServer((client) => {
       if (this.#isCut) {
         client.destroy();
@@ -36,7 +36,9 @@ export class PortForwarder {
         this.#connections.delete(close);
       };
       for (const socket of [client, target]) socket.on('error', close).on('close', close);
-      client.pipe(target).pipe(client);
+      target.pipe(client);
+      if (delayMs === 0) client.pipe(target);
+      else client.on('data', (chunk) => setTimeout(() => target.write(chunk), delayMs));
       for (const socket of [client, target]) socket.on('data', (chunk) => this.onData?.(chunk));
       this.#connections.add(close);
     });

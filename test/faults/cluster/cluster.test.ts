@@ -7,8 +7,19 @@ import { emptyResults, problemsOf } from './results.js';
 import { runScenario, SCENARIOS } from './scenarios/index.js';
 import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 
-/** These repeat another scenario: with a log, more often, without its last step, on two nodes. */
-const VARIANTS = ['kill-logged', 'deaths', 'join', 'strong-rolling-2'];
+/**
+ * These repeat another scenario: with a log, more often, without its last step, on two nodes, or
+ * with settings that the simulator varies too.
+ */
+const VARIANTS = [
+  'kill-logged',
+  'deaths',
+  'join',
+  'strong-rolling-2',
+  'handover-diskless',
+  'handover-primary',
+  'handover-chain',
+];
 const scenarios = byTier({
   ci: SCENARIOS.filter(({ name }) => !VARIANTS.includes(name)),
   nightly: SCENARIOS,

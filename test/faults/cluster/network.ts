@@ -126,6 +126,23 @@ export class Network {
     }
   }
 
+  /** Drops all packets from and to a node, also those of the test process. */
+  isolate(n: number): void {
+    this.#isPartitioned = true;
+    const chains = ['input', 'output'].map(
+      (hook) => `chain ${hook} { type filter hook ${hook} priority 0; counter drop; };`,
+    );
+    ip('netns', 'exec', this.#namespace(n), 'nft', `table inet cut { ${chains.join(' ')} }`);
+  }
+
+  /** Sends the connections that node `n` opens to a port of node `m` to the test process. */
+  redirect(n: number, m: number, port: number, toPort: number): void {
+    const target = `${addressOf(TEST_PROCESS)}:${toPort}`;
+    const rule = `ip daddr ${addressOf(m)} tcp dport ${port} dnat to ${target}`;
+    const chain = `chain output { type nat hook output priority 0; ${rule}; };`;
+    ip('netns', 'exec', this.#namespace(n), 'nft', `table ip redirects { ${chain} }`);
+  }
+
   /** Removes the partition and returns the number of packets it dropped. */
   heal(): number {
     if (!this.#isPartitioned) return 0;

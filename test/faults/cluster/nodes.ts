@@ -13,9 +13,10 @@ import { type Client, type ClientOptions, connect } from '../../../src/client/in
 import { nodeSockets } from '../../../src/client/nodeSocket.js';
 import { nodeTimers } from '../../../src/client/nodeTimers.js';
 import type { SocketFactory } from '../../../src/client/socket.js';
+import { PortForwarder } from '../../e2e/support/portForwarder.js';
 import { type ServerOptions, startServer, type TestServer } from '../../e2e/support/server.js';
 import { ABSENT, type ReadResult } from './history.js';
-import { addressOf, Network } from './network.js';
+import { addressOf, Network, TEST_PROCESS } from './network.js';
 
 const PORT = 7700;
 const GOSSIP_PORT = 7701;
@@ -43,6 +44,8 @@ export interface NodesOptions {
   readonly persistent?: boolean;
   /** Reserves addresses for this many extra nodes. */
   readonly spares?: number;
+  /** Delays what all nodes but the first send to their peers, as a busy machine does. */
+  readonly replicationDelayMs?: number;
   /** How to connect if `flags` turn TLS on. */
   readonly tls?: { readonly ca: string };
   /** Called at each start of a node. Its flags come last. */
@@ -111,6 +114,7 @@ export class Nodes {
   readonly #clients: Client[] = [];
   readonly #seeds: readonly number[];
   readonly #agent: Agent | undefined;
+  readonly #forwarder = new PortForwarder();
 
   private constructor(count: number, options: NodesOptions) {
     this.#options = options;
@@ -127,6 +131,7 @@ export class Nodes {
   ): Promise<T> {
     const nodes = new Nodes(count, options);
     try {
+      await nodes.#delayReplication(count + (options.spares ?? 0));
       await Promise.all(nodes.#seeds.map((n) => nodes.launch(n)));
       await nodes.waitUntilStable(count);
       return await work(nodes);
@@ -135,11 +140,25 @@ export class Nodes {
     }
   }
 
+  /** Their responses to the first node use its connections, and so are not delayed. */
+  async #delayReplication(count: number): Promise<void> {
+    const { replicationDelayMs: delayMs } = this.#options;
+    for (let m = 0; delayMs !== undefined && m < count; m++) {
+      const [from, to] = [
+        { host: addressOf(TEST_PROCESS), port: 0 },
+        { host: addressOf(m), port: PORT },
+      ];
+      const port = await this.#forwarder.forwardTcp(from, to, delayMs);
+      for (let n = 1; n < count; n++) if (n !== m) this.network.redirect(n, m, PORT, port);
+    }
+  }
+
   async #close(): Promise<void> {
     await Promise.all(this.#clients.map((client) => client.close({ drainMs: 100 })));
     for (const server of this.#servers.values()) server.process.kill('SIGCONT');
     await Promise.all([...this.#servers.keys()].map((n) => this.stop(n, 'SIGKILL')));
     this.#agent?.destroy();
+    this.#forwarder.close();
     this.network.close();
     rmSync(this.#folder, { recursive: true, force: true });
   }

@@ -7,6 +7,7 @@ import { networkProblem } from '../network.js';
 import { Nodes, type NodesOptions } from '../nodes.js';
 import { emptyResults, problemsOf, type Results } from '../results.js';
 import { Skew, skewProblem } from '../skew.js';
+import { breakLink, changeMasters, cutOff, LAGGING } from './handover.js';
 import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
 import { contendForLock } from './lock.js';
 import { clockJump, partition, pauseOne } from './partialFailure.js';
@@ -16,7 +17,7 @@ import { joinAndLeave, joinOne, rollingRestart, TWO_REPLICAS } from './topologyC
 
 export interface RunOptions extends Pick<ScenarioContext, 'onHistory'> {
   readonly seed: number;
-  /** Duration of the load. For `deaths`, the number of kills. */
+  /** Duration of the load. For `deaths`, `handover` and `short-cut`, the number of rounds. */
   readonly seconds: number;
   /** True if the machine is otherwise idle. */
   readonly idleMachine: boolean;
@@ -61,6 +62,12 @@ async function skewed(results: Results, amount: NamedRunOptions): Promise<void> 
 const withDataDir = (...flags: string[]): NodesOptions => ({ persistent: true, flags });
 const problem = networkProblem;
 
+function handover(name: string, large: number, options: NodesOptions): Scenario {
+  const flags = [...LAGGING.flags, ...(options.flags ?? [])];
+  const run = onCluster({ ...LAGGING, spares: 1, ...options, flags }, changeMasters);
+  return { name, small: 1, large, problem, run };
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   { name: 'kill', small: 18, large: 60, problem, run: onCluster({}, killOne(false)) },
   {
@@ -96,6 +103,12 @@ export const SCENARIOS: readonly Scenario[] = [
     problem,
     run: onCluster(withDataDir(...DURABLE_FLAGS), killAll),
   },
+  handover('handover', 20, withDataDir()),
+  handover('handover-diskless', 3, { flags: TWO_REPLICAS }),
+  handover('handover-primary', 3, withDataDir('--strategy', 'primary-replica')),
+  handover('handover-chain', 3, withDataDir('--strategy', 'chain')),
+  { name: 'short-cut', small: 1, large: 20, problem, run: onCluster(LAGGING, cutOff) },
+  { name: 'broken-link', small: 2, large: 20, problem, run: onCluster(LAGGING, breakLink) },
   // These repeat a round of faults until the time has passed, so `small` is one round.
   { name: 'strong', small: 1, large: 120, problem, run: onCluster(withDataDir(), failNodes) },
   { name: 'lock', small: 1, large: 90, problem, run: onCluster({}, contendForLock) },

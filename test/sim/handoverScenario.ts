@@ -1,0 +1,297 @@
+/**
+ * The `handover` scenario. A client of one node pipelines counters, writes, reads and edits of sets
+ * at level `one`, routed like a Redis client's, while replication lags as on a busy machine. The
+ * seed selects the strategy, the number of copies, and whether the nodes have data directories.
+ *
+ * - While a node joins, one restarts in order and one leaves, no request fails, each sees the
+ *   client's earlier writes, and no acknowledged write is lost.
+ * - Nor does a request fail once a link between two live nodes is known to be broken.
+ * - When a node is cut off for 2 to 12 s, nothing is lost that another node has executed.
+ */
+import { type Random, seededRandom } from '../../src/base/random.js';
+import type { Config } from '../../src/config/config.js';
+import { type Request, requestFrame } from '../../src/protocol/request.js';
+import { RequestReader } from '../../src/protocol/requestReader.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { FIRST_ERROR, statusName } from '../../src/protocol/status.js';
+import { OP_EDIT, OP_GET, OP_INCR, OP_SET, TYPE_SET } from '../../src/protocol/wire.js';
+import type { Strategy } from '../../src/topology/topology.js';
+import { simulatedConfig } from './config.js';
+import { editRequest } from './editWorkload.js';
+import { FullNode, Volume } from './fullNode.js';
+import type { Host } from './host.js';
+import { addressOf } from './memberNode.js';
+import type { Report } from './report.js';
+import { type AcceptedConnection, TcpNetwork } from './tcpLinks.js';
+import { World } from './world.js';
+
+const STRATEGIES: readonly Strategy[] = [
+  'chain',
+  'multi-master',
+  'primary-replica',
+  'multi-master',
+];
+const NETWORK = { delayMs: 1, jitterMs: 2 };
+const REPLICATION_DELAY_MS = { min: 50, max: 300 };
+const STEP_MS = 25;
+const KEYS = 12;
+const PIPELINE_MAX = 4;
+/** A client that waits for replies sends no more than this. */
+const IN_FLIGHT_MAX = 48;
+const SETTLE_MAX_MS = 60_000;
+/** A silent link is reset after this time. */
+const LINK_TIMEOUT_MS = 7_000;
+/** After a cut, a connection may wait this long for its next retransmission. */
+const TCP_BACKOFF_MAX_MS = 4_000;
+const CUT_MS = { min: 2_000, max: 12_000 };
+
+/** The keys of one phase, and what the client knows about them. */
+class Phase {
+  readonly name: string;
+  /** Whether requests may fail. Only the sets are checked then. */
+  readonly hasFault: boolean;
+  /** The value of each counter after the writes that were sent. */
+  readonly counters = new Map<string, number>();
+  /** The key of each member whose edit was acknowledged. */
+  readonly members = new Map<string, string>();
+
+  constructor(name: string, hasFault = false) {
+    this.name = name;
+    this.hasFault = hasFault;
+  }
+}
+
+class HandoverScenario {
+  readonly #seed: number;
+  readonly #world: World;
+  readonly #random: Random;
+  readonly #network: TcpNetwork;
+  readonly #config: Config;
+  readonly #nodes = new Map<Host, FullNode>();
+  readonly #volumes = new Map<Host, Volume>();
+  readonly #violations = new Set<string>();
+  readonly #faults: Record<string, number> = {};
+  readonly #pending = new Map<number, (response: ResponseReader) => void>();
+  /** The node that has executed the edit of each member. */
+  readonly #executors = new Map<string, Host>();
+  /** By address, the time before which no replicated write arrives there. */
+  readonly #stalledUntilMs = new Map<string, number>();
+  #client: AcceptedConnection | undefined;
+  #phase = new Phase('start');
+  #nextId = 0;
+  #acked = 0;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#world = new World(seed);
+    this.#random = seededRandom(seed ^ 0x2545f491);
+    this.#network = new TcpNetwork(this.#world);
+    const join = Array.from({ length: 3 }, () => addressOf(this.#world.addHost())).join(',');
+    const strategy = STRATEGIES[seed % STRATEGIES.length];
+    const replicas = 2 + this.#random.below(2);
+    const disk = this.#random.below(3) > 0 && { 'data-dir': '/simulated' };
+    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas, ...disk });
+  }
+
+  #between({ min, max }: { min: number; max: number }): number {
+    return min + this.#random.below(max - min);
+  }
+
+  #start(host: Host): void {
+    const onExecute = (frame: Uint8Array): void => {
+      for (const request = new RequestReader(frame); request.next(); ) {
+        const member =
+          request.opcode === OP_EDIT && /<\d+>/.exec(`${Buffer.from(request.value())}`);
+        if (member) this.#executors.set(member[0], host);
+      }
+    };
+    // A chain waits for its slowest link on each write.
+    const isChain = this.#config.cluster.strategy === 'chain';
+    const lagMs = isChain ? 0 : this.#between(REPLICATION_DELAY_MS);
+    const replicationDelayMs = (address: string): number =>
+      Math.max(lagMs, (this.#stalledUntilMs.get(address) ?? 0) - this.#world.nowMs);
+    host.start(() => {
+      const volume = this.#volumes.get(host) ?? new Volume(host);
+      this.#volumes.set(host, volume);
+      const [config, network] = [this.#config, this.#network];
+      const node = new FullNode({ host, volume, config, network, onExecute, replicationDelayMs });
+      this.#nodes.set(host, node);
+      return node;
+    });
+  }
+
+  #exit(host: Host): void {
+    const isDiskless = this.#config.dataDir === undefined;
+    host.crash(isDiskless);
+    if (isDiskless) this.#volumes.delete(host);
+    this.#nodes.delete(host);
+  }
+
+  #nextRequest(): Request {
+    const [phase, random, id] = [this.#phase, this.#random, this.#nextId++];
+    const opcode = [OP_INCR, OP_INCR, OP_SET, OP_GET, OP_EDIT, OP_EDIT][random.below(6)] as number;
+    const key = `${phase.name} ${opcode === OP_EDIT ? 'set' : 'counter'} ${random.below(KEYS)}`;
+    const before = phase.counters.get(key);
+    if (opcode === OP_INCR) phase.counters.set(key, (before ?? 0) + 1);
+    if (opcode === OP_SET) phase.counters.set(key, 1000 * id);
+    const expected = opcode === OP_SET ? '' : `${phase.counters.get(key) ?? ''}`;
+    this.#pending.set(id, (response) => {
+      const found = `${Buffer.from(response.body())}`;
+      if (response.status >= FIRST_ERROR) {
+        if (!phase.hasFault) this.#report(phase, `got ${statusName(response.status)}`);
+        return;
+      }
+      this.#acked++;
+      if (opcode === OP_EDIT) phase.members.set(`<${id}>`, key);
+      else if (found !== expected && !phase.hasFault) this.#report(phase, 'missed a write');
+    });
+    if (opcode !== OP_EDIT)
+      return { id, opcode, key, value: opcode === OP_SET ? `${1000 * id}` : '' };
+    return { id, ...editRequest(key, TYPE_SET, [{ kind: 'put', member: Buffer.from(`<${id}>`) }]) };
+  }
+
+  #report({ name }: Phase, what: string): void {
+    this.#violations.add(`${name}: a request ${what}`);
+  }
+
+  readonly #onResponses = (responses: Uint8Array): void => {
+    const response = new ResponseReader();
+    for (response.reset(responses); response.next(); ) {
+      this.#pending.get(response.id)?.(response);
+      this.#pending.delete(response.id);
+    }
+  };
+
+  /** Sends requests until the condition holds. */
+  #workUntil(what: string, isDone: () => boolean): void {
+    const [world, random] = [this.#world, this.#random];
+    for (const endMs = world.nowMs + SETTLE_MAX_MS; !isDone(); ) {
+      if (world.nowMs > endMs) {
+        this.#violations.add(`${this.#phase.name}: timed out until ${what}`);
+        return;
+      }
+      const length = this.#pending.size < IN_FLIGHT_MAX ? 1 + random.below(PIPELINE_MAX) : 0;
+      const frames = Array.from({ length }, () => requestFrame(this.#nextRequest()));
+      if (length > 0) this.#client?.receive(Uint8Array.from(Buffer.concat(frames)));
+      world.run(2 * STEP_MS * random.fraction());
+    }
+  }
+
+  #work(forMs: number): void {
+    const endMs = this.#world.nowMs + forMs;
+    this.#workUntil('the time is over', () => this.#world.nowMs >= endMs);
+  }
+
+  #isStable(): boolean {
+    const isEligible = ({ view }: FullNode): boolean =>
+      view.hasPrimaries || [...view.ranks.values()].every((rank) => rank === 0);
+    return [...this.#nodes.values()].every(
+      (node) =>
+        node.isReady &&
+        node.view.topology?.target.members.length === this.#nodes.size &&
+        node.view.topology.previous === undefined &&
+        node.view.isConfirmed &&
+        node.view.inSyncMembers.length === this.#nodes.size &&
+        isEligible(node),
+    );
+  }
+
+  /** Runs a change or a fault under load, and checks that all owners have the edits. */
+  #runPhase(phase: Phase, change: () => void, mayLose?: Host): void {
+    this.#phase = phase;
+    this.#faults[phase.name] = 1;
+    this.#work(500);
+    change();
+    this.#workUntil('the cluster is stable', () => this.#isStable());
+    this.#work(1_000);
+    this.#world.run(6_000);
+    for (const [member, key] of phase.members) {
+      if (this.#executors.get(member) === mayLose) continue;
+      const owners = [...this.#nodes.values()].filter(({ view }) => view.holds(Buffer.from(key)));
+      if (owners.some((owner) => !owner.peek(key).value.includes(member)))
+        this.#violations.add(`${phase.name}: an acknowledged edit was lost`);
+    }
+    if (this.#pending.size > 0) this.#report(phase, 'got no response');
+  }
+
+  /** Any node but the client's. */
+  #pickHost(): Host {
+    const [, ...hosts] = this.#nodes.keys();
+    return hosts[this.#random.below(hosts.length)] as Host;
+  }
+
+  #restart(host: Host): void {
+    this.#nodes.get(host)?.leave(() => this.#exit(host));
+    this.#workUntil('the node has stopped', () => !this.#nodes.has(host));
+    this.#work(this.#random.below(3_000));
+    this.#start(host);
+  }
+
+  #leave(host: Host): void {
+    const { cluster, view } = this.#nodes.get(host) as FullNode;
+    cluster.decommission.start();
+    this.#workUntil('the node has left', () => view.memberOf(view.self) === undefined);
+    this.#work(1_000);
+    this.#exit(host);
+  }
+
+  #cut(host: Host, others: readonly Host[]): void {
+    for (const other of others) {
+      this.#world.network.cut(addressOf(host), addressOf(other));
+      this.#world.network.cut(addressOf(other), addressOf(host));
+    }
+  }
+
+  #cutOff(host: Host, forMs: number): void {
+    const others = [...this.#nodes.keys()].filter((other) => other !== host);
+    this.#cut(host, others);
+    const backoffMs = this.#random.below(TCP_BACKOFF_MAX_MS);
+    this.#stalledUntilMs.set(host.address, this.#world.nowMs + forMs + backoffMs);
+    this.#work(forMs);
+    this.#world.network.heal();
+    this.#work(3_000);
+  }
+
+  #breakLink(own: Host): void {
+    this.#world.run(1_000);
+    this.#cut(own, [this.#pickHost()]);
+    this.#world.run(LINK_TIMEOUT_MS);
+    this.#work(2_000);
+    this.#world.network.heal();
+  }
+
+  run(): Report {
+    const world = this.#world;
+    for (const host of world.hosts.values()) this.#start(host);
+    for (let ms = 0; ms < SETTLE_MAX_MS && !this.#isStable(); ms += 100) world.run(100);
+    Object.assign(world.network.conditions, NETWORK);
+    const [[own, node]] = [...this.#nodes] as [[Host, FullNode]];
+    this.#client = node.connect(this.#onResponses, true);
+    this.#runPhase(new Phase('join'), () => this.#start(world.addHost()));
+    this.#runPhase(new Phase('restart'), () => this.#restart(this.#pickHost()));
+    this.#runPhase(new Phase('leave'), () => this.#leave(this.#pickHost()));
+    // A chain acknowledges no write while one of its links is broken.
+    if (this.#config.cluster.strategy !== 'chain')
+      this.#runPhase(new Phase('broken link'), () => this.#breakLink(own));
+    // Most of all between the time when it is declared dead and the time when it notices.
+    for (const maxMs of [5_000, CUT_MS.max]) {
+      const [victim, forMs] = [this.#pickHost(), this.#between({ ...CUT_MS, max: maxMs })];
+      this.#runPhase(new Phase(`cut ${maxMs}`, true), () => this.#cutOff(victim, forMs), victim);
+    }
+    for (const host of world.hosts.values()) host.crash(false);
+    return {
+      seed: this.#seed,
+      nodes: world.hosts.size,
+      acked: this.#acked,
+      faultsFired: this.#faults,
+      simulatedMs: world.nowMs,
+      events: world.scheduler.count,
+      hash: world.trace.hash,
+      violations: [...this.#violations],
+    };
+  }
+}
+
+export function runHandover(seed: number): Report {
+  return new HandoverScenario(seed).run();
+}
