@@ -194,6 +194,9 @@ export const L_REMOVING: u32 = 48;
 export const L_EDITED: u32 = 52;
 export const L_FEED_HEAD: u32 = 64;
 export const L_FEED_PREPARED: u32 = 68;
+/** The last clear version that the lane has read, and its L_VERSION_MAX then: see `version.ts`. */
+export const L_CLEAR_SEEN: u32 = 72;
+export const L_VERSION_BEFORE_CLEAR: u32 = 80;
 /** The tails of the two feed consumers: the data log and replication. */
 export const L_FEED_TAIL: u32 = 128;
 export const L_FEED_PEERS_TAIL: u32 = 160;

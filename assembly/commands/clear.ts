@@ -3,8 +3,8 @@
  *
  * With a version, the request replays a clear from the data log, a peer or another arena, and has
  * no effect unless it is newer than the last clear. The response then carries the highest version
- * of any lane's clock or of another target's clear. While that is below the clear's version, no
- * thread can be about to overwrite a cleared item with a version above the clear.
+ * that a thread may write without having seen the clear. While that is below the clear's version,
+ * no thread can be about to overwrite a cleared item with a version above the clear.
  */
 import { COUNTER_CLEAR_MISS, COUNTER_CLEAR_OK, count } from "../base/counters";
 import { CLEAR_ALL } from "../base/database";
@@ -19,8 +19,8 @@ import { respond, respondStatus } from "./response";
 export function clear(): u32 {
   if (!prepareClear()) return DEFERRED;
   if (has(FLAG_VERSION)) return mergeClear(field(FLAG_VERSION));
-  while (true) {
-    const version = versionOfClear();
+  for (let retries: u32 = 0; ; retries++) {
+    const version = versionOfClear(retries);
     writeClear(kind(), version);
     if (clearUpTo(kind(), version)) break;
   }
@@ -33,12 +33,12 @@ function mergeClear(version: u64): u32 {
   if (version <= max<u64>(targetVersion(CLEAR_ALL), targetVersion(kind()))) {
     dropRecord();
     count(COUNTER_CLEAR_MISS);
-    return respondClock(STATUS_EXISTS);
+    return respondClock(STATUS_EXISTS, version);
   }
   writeClear(kind(), version);
   clearUpTo(kind(), version);
   finishClear();
-  return respondClock(STATUS_OK);
+  return respondClock(STATUS_OK, version);
 }
 
 /** Also wakes the host's sweeper, so that the memory is free before the store fills again. */
@@ -49,7 +49,7 @@ function finishClear(): void {
   atomic.notify(H_CLEAR_COUNT, -1);
 }
 
-function respondClock(status: u32): u32 {
-  store<u64>(respond(status, RESPONSE_VERSION, 0, 0), latestBesides(kind()));
+function respondClock(status: u32, version: u64): u32 {
+  store<u64>(respond(status, RESPONSE_VERSION, 0, 0), latestBesides(kind(), version));
   return DONE;
 }

@@ -21,8 +21,8 @@
  */
 import { CLEAR_ALL, CLEAR_TARGETS } from "../base/database";
 import {
-  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_OBSERVED_VERSION, L_NOW, L_VERSION_MAX,
-  VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
+  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_OBSERVED_VERSION, L_CLEAR_SEEN, L_NOW,
+  L_VERSION_BEFORE_CLEAR, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
 } from "../base/layout";
 import { ITEM_MERGED, itemFlags, itemVersion } from "./item";
 
@@ -39,6 +39,10 @@ const FLOOR_SPAN: u64 = (1 << (22 + 6)) - 1;
  * that it replaces. It leaves 4096 writes of a key per millisecond, more than can be replicated.
  */
 const REPLICATED_STEP: u64 = 1024;
+
+/** The least by which a clear exceeds the highest version, and how often that may double. */
+const CLEAR_MARGIN_MIN: u64 = 256;
+const CLEAR_DOUBLINGS_MAX: u32 = 16;
 
 /** The current time in Unix ms, supplied by the host. */
 export let nowMs: u64 = 0;
@@ -66,7 +70,15 @@ export function setClock(now: u64): void {
 /** Refreshes `clearVersion`; call after pinning. */
 @inline
 export function readClearVersion(): void {
-  clearVersion = atomic.load<u64>(H_CLEAR_VERSION);
+  const version = atomic.load<u64>(H_CLEAR_VERSION);
+  if (version != clearVersion) adoptClearVersion(version);
+}
+
+/** Lets a clear tell the versions that this lane issued before it saw the clear from later ones. */
+function adoptClearVersion(version: u64): void {
+  clearVersion = version;
+  store<u64>(laneAt, load<u64>(laneAt, L_VERSION_MAX), L_VERSION_BEFORE_CLEAR);
+  atomic.store<u64>(laneAt, version, L_CLEAR_SEEN);
 }
 
 @inline
@@ -133,12 +145,12 @@ function recordIssued(version: u64): u64 {
  * Call before checking whether an item to be overwritten is alive. A merged item may be older than
  * an earlier removal that only the floor records. The floor may in turn be above a clear that this
  * batch has not seen, and a successor above it would survive the clear that removed its
- * predecessor. So the clear version is re-read after the floor.
+ * predecessor. So the clear version is re-read after the floor. For any item, that also leaves a
+ * lane at most one write that is unaware of a clear, which `latestBesides` relies on.
  */
 @inline
 export function readFloor(item: u32, hash: u64): void {
-  if ((itemFlags(item) & ITEM_MERGED) == 0) return;
-  mergedFloor = floorVersion(hash);
+  if (itemFlags(item) & ITEM_MERGED) mergedFloor = floorVersion(hash);
   readClearVersion();
 }
 
@@ -199,37 +211,48 @@ export function highestVersion(): u64 {
 }
 
 /**
- * The version for a clear that starts now.
+ * The version for a clear that starts now, after `retries` attempts.
  *
- * A thread in mid-batch may still hold the old clear version, read an item that this clear removes,
- * and write its successor. That successor must be cleared too. So a clear is placed one millisecond
- * above every published clock, and is retried until no published clock reaches it. A thread that
- * publishes its clock later reads the clear afterwards and writes above it.
+ * A thread in mid-write may still hold the old clear version, read an item that this clear removes,
+ * and write its successor. That successor must be cleared too. So a clear is placed above every
+ * published clock and some writes above every version, and is retried until no such successor can
+ * reach it. A thread that reads the clear afterwards writes above it.
+ *
+ * Each clear exceeds the one before, so the margin must be small: a thousand of them fit into a
+ * millisecond. It doubles with each retry, so that the clear overtakes the writes of a hot key.
  */
-export function versionOfClear(): u64 {
-  const highest = max<u64>(latestClock(), highestVersion());
-  return ((highest >> VERSION_COUNTER_BITS) + 1) << VERSION_COUNTER_BITS;
+export function versionOfClear(retries: u32): u64 {
+  const margin = max<u64>(4 * step, CLEAR_MARGIN_MIN) << min<u32>(retries, CLEAR_DOUBLINGS_MAX);
+  return max<u64>(latestClock() + 1, highestVersion() + margin);
 }
 
 /**
- * The highest version that a thread may write above without having seen the clear of `target`: it
- * follows its clock, and the clears of other targets.
+ * The highest version that a thread may write without having seen the clear of `target` at
+ * `version`: it follows its clock, or is one step above the clear of another target or above what
+ * was written before the clear.
  */
-export function latestBesides(target: u32): u64 {
-  let top = latestClock();
+export function latestBesides(target: u32, version: u64): u64 {
+  let top: u64 = 0;
   for (let other: u32 = 0; other < CLEAR_TARGETS; other++) {
     if (other != target) top = max<u64>(top, targetVersion(other));
   }
-  return top;
+  for (let n: u32 = 0; n < lanes; n++) {
+    const block = laneBlock(n);
+    // In this order: a lane that has not seen the clear by now had not when it issued the version.
+    const issued = atomic.load<u64>(block, L_VERSION_MAX);
+    const hasSeen = atomic.load<u64>(block, L_CLEAR_SEEN) >= version;
+    top = max<u64>(top, hasSeen ? atomic.load<u64>(block, L_VERSION_BEFORE_CLEAR) : issued);
+  }
+  return max<u64>(latestClock(), top + step);
 }
 
 /**
- * Clears `target` up to `version`. Returns false if a clock or another clear has reached it
- * meanwhile; the caller retries with a higher one. Versions issued above it come from threads that
- * saw the clear, and survive.
+ * Clears `target` up to `version`. Returns false if a clock, a write or another clear has reached
+ * it meanwhile; the caller retries with a higher one. Versions issued above it come from threads
+ * that saw the clear, and survive.
  */
 export function clearUpTo(target: u32, version: u64): bool {
   raise(H_CLEAR_VERSIONS + (target << 3), version);
   raiseClearVersion(version);
-  return latestBesides(target) < version;
+  return latestBesides(target, version) < version;
 }

@@ -70,7 +70,7 @@ export interface CoreFunctions {
   collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */
-  versionOfClear(): bigint;
+  versionOfClear(retries: number): bigint;
   /** As a signed 64-bit integer. */
   highestVersion(): bigint;
   splitFormat(frameBytes: number): number;

@@ -379,8 +379,8 @@ export class Lane implements StoreLane {
   }
 
   /** The version a CLEAR would get now: higher than any version known to any lane. */
-  clearVersion(): bigint {
-    return BigInt.asUintN(64, this.#core.versionOfClear());
+  clearVersion(retries = 0): bigint {
+    return BigInt.asUintN(64, this.#core.versionOfClear(retries));
   }
 
   /** Removes expired items from the next `lines` table lines and returns their number. */

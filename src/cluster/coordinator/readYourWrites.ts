@@ -137,7 +137,8 @@ export class ReadYourWrites {
   /** The watermark that covers every write this node has acknowledged so far. */
   get currentWatermark(): Watermark {
     const { progress, view, clock, clearVersion } = this.#deps;
-    const [highestMs, nextMs] = [versionTimeMs(clearVersion()), clock.nowMs() + 1];
+    // Rounded up, because a clear may be in the same millisecond as the highest version.
+    const [highestMs, nextMs] = [versionTimeMs(clearVersion() - 1n) + 1, clock.nowMs() + 1];
     // Versions beyond the maximum skew are left by a wrong clock, and no write can wait for them.
     const timeMs = highestMs <= nextMs + progress.maxSkewMs ? highestMs : nextMs;
     return { id: view.self, run: progress.runId, round: progress.round + 1, timeMs };

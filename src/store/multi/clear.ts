@@ -9,7 +9,7 @@
  * Within an arena, a clear takes a version that no thread's clock has reached, so a thread that
  * read an older item cannot write a successor above the clear. Here the version must stay ahead of
  * all clocks in all arenas until the last arena is cleared. It is therefore chosen a few
- * milliseconds above the highest clock, and each arena reports its clock when it is cleared.
+ * milliseconds above the clock, and each arena reports its clock when it is cleared.
  *
  *   version   above 5, 7, 6   → 11
  *   arena 0   clear at 11     → clock is 7
@@ -23,6 +23,7 @@
  * The clear is not atomic across arenas. If an arena rejects it partway (its feed is not being
  * read), only some arenas are cleared, and the response is INTERNAL: the outcome is unknown.
  */
+import { higherVersion } from '../../base/databases.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { Lane } from '../lane.js';
 import {
@@ -37,7 +38,7 @@ import {
 } from './barrierRequest.js';
 import { DEADLINE_AT, FIELD_BYTES, FLAGS_AT, HEADER_BYTES, SIZE_AT } from './placement.js';
 
-/** How far the clear version leads the highest clock. A clear takes about 0.01 ms. */
+/** How far the clear version leads this thread's clock. A clear takes about 0.01 ms. */
 const LEAD_MS = 4n;
 
 /** The highest version the arena's clocks allow, as reported in its response. */
@@ -74,6 +75,7 @@ export class MultiArenaClear {
   /** The versioned request sent to each arena. */
   readonly #bytes: Uint8Array;
   #version = 0n;
+  #attempts = 0;
   /** The first arena's response, into which later ones are merged. */
   #merged: LaneResponse | undefined;
   #arena = 0;
@@ -94,25 +96,25 @@ export class MultiArenaClear {
 
   /** Resumes the clear. Returns its response, or undefined while an arena makes it wait. */
   execute(nowMs: number): LaneResponse | undefined {
-    if (this.#isLocal && this.#version === 0n) this.#advanceVersion(BigInt(Math.floor(nowMs)));
+    if (this.#isLocal && this.#version === 0n) this.#advanceVersion(nowMs);
     while (this.#cleared < this.#lanes.length) {
       const response = executeOne(this.#lanes[this.#arena] as Lane, this.#nextRequest(), nowMs);
       if (response === undefined) return undefined;
       if (!this.#isCleared(response)) return this.#rejection(response);
       this.#merged ??= response;
-      this.#merge(this.#merged, response);
+      this.#merge(this.#merged, response, nowMs);
       this.#nextArena(nowMs);
     }
     const result = this.#merged as LaneResponse;
     return this.#isLocal ? withoutVersion(result) : result;
   }
 
-  /** Picks a version above both `nowMs` and every arena's own next clear version. */
-  #advanceVersion(nowMs: bigint): void {
-    const bits = BigInt(this.#codes.counterBits);
-    const versions = this.#lanes.map((lane) => lane.clearVersion());
-    const highest = versions.reduce((a, b) => (a > b ? a : b), nowMs << bits);
-    this.#version = ((highest >> bits) + LEAD_MS) << bits;
+  /** The lead is over the clock only: over the last clear, it would add up from clear to clear. */
+  #advanceVersion(nowMs: number): void {
+    const lead = (BigInt(Math.floor(nowMs)) + LEAD_MS) << BigInt(this.#codes.counterBits);
+    const retries = this.#attempts++;
+    const versions = this.#lanes.map((lane) => lane.clearVersion(retries));
+    this.#version = versions.reduce(higherVersion, lead);
     viewOf(this.#bytes).setBigUint64(HEADER_BYTES, this.#version, true);
   }
 
@@ -142,13 +144,13 @@ export class MultiArenaClear {
   }
 
   /** Merges an arena's status and clock, and restarts the pass if the clock has caught up. */
-  #merge(result: LaneResponse, response: LaneResponse): void {
+  #merge(result: LaneResponse, response: LaneResponse, nowMs: number): void {
     const clock = reportedClock(response);
     if (isOk(response)) result.bytes[RESPONSE_STATUS_AT] = 0;
     if (clock > reportedClock(result))
       viewOf(result.bytes).setBigUint64(RESPONSE_FIELDS_AT, clock, true);
     if (!this.#isLocal || clock < this.#version) return;
-    this.#advanceVersion(clock >> BigInt(this.#codes.counterBits));
+    this.#advanceVersion(nowMs);
     this.#cleared = -1;
   }
 

@@ -47,6 +47,33 @@ describeStores('clear', (open) => {
     }
   });
 
+  test.each([0, 1, 6])('of target %i takes far less than a millisecond of versions', (encoding) => {
+    const rig = open();
+    const versionAfterClears = (count: number): bigint => {
+      for (let n = 0; n < count; n++) {
+        rig.set(`key ${n % 7}`, 'v');
+        expect(rig.call({ op: OP.CLEAR, encoding }).status).toBe(STATUS.OK);
+      }
+      return rig.set('key', 'v').version ?? 0n;
+    };
+    const first = versionAfterClears(1);
+    expect(versionAfterClears(500) >> 22n).toBe(first >> 22n);
+  });
+
+  test('reports a write that passed its version unaware of it, and no later one', () => {
+    const rig = open({ lanes: 2 });
+    const other = rig.onLane(1);
+    const ahead = BigInt(rig.nowMs + 1000) << 22n;
+    const reported = (version: bigint) => rig.call({ op: OP.CLEAR, version }).version ?? 0n;
+    other.call({ op: OP.MERGE, key: 'n', value: '1', version: ahead });
+    other.incr('n');
+    expect(reported(ahead)).toBeGreaterThan(ahead);
+    const clear = ahead + 256n;
+    expect(reported(clear)).toBeLessThan(clear);
+    expect(other.set('n', '2').version).toBeGreaterThan(clear);
+    expect(reported(clear)).toBeLessThan(clear);
+  });
+
   test('makes cleared keys absent for every command', () => {
     const rig = open();
     for (const key of ['a', 'b', 'c', 'd', 'e']) rig.set(key, '7', { ttlMs: 1000 });
