@@ -4,8 +4,8 @@
  * version of the write that created it is the fencing token (Kleppmann, "How to do distributed
  * locking", 2016). Acquiring, renewing and releasing check the owner id, so each can be retried.
  *
- * A waiter is queued by the node, which holds its response until the lock is granted, or for a
- * second. The waiter then asks again, which shows that it is still there.
+ * A waiter is queued by the node, which holds its response until it is the waiter's turn, or for a
+ * second. The waiter then asks again, which shows that it is still there, and takes the lock.
  */
 
 import { backoffMs } from '../base/backoff.js';

@@ -85,17 +85,29 @@ class Contention extends Script {
   }
 }
 
-it('waiters get a lock in order of arrival, each in the entry that releases it', async () => {
+it('waiters get a lock in order of arrival, each in two entries', async () => {
   const script = new Contention(1, 'abc');
   await script.arrive('pqrs');
   const before = script.status?.commitIndex ?? 0;
   await script.handOver();
   // The leader may also have logged the time.
-  expect((script.status?.commitIndex ?? 0) - before).toBeLessThanOrEqual(2);
+  expect((script.status?.commitIndex ?? 0) - before).toBeLessThanOrEqual(3);
   await script.arrive('p');
   await script.advance(12_000);
   for (let n = 0; n < 3; n++) await script.handOver();
   expect(script.order.join('')).toBe('pqrsp');
+});
+
+it('a grant that its waiter does not take ends soon, and one that it takes lasts', async () => {
+  const script = new Contention(1, 'abc');
+  await script.arrive('pqrs');
+  script.silent.add('q');
+  await script.handOver();
+  await script.advance(6_000);
+  expect(script.order.join('')).toBe('pr');
+  script.silent.add('r');
+  await script.advance(20_000);
+  expect([script.order.join(''), script.locks.get('r')?.signal.aborted]).toEqual(['pr', false]);
 });
 
 it('the queue survives a failover and a restart of all nodes', async () => {

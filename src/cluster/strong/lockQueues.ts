@@ -5,8 +5,6 @@ import { type Expiring, ExpiryQueue } from './expiryQueue.js';
 
 /** The fields that each request of a waiter sets. */
 interface WaitTerms {
-  /** The lease that the waiter gets with the lock. */
-  ttlMs: number;
   /** The number of its latest request. */
   attempt: number;
   /** The cluster time at which it loses its place. */
@@ -22,8 +20,8 @@ export interface Waiter extends Expiring, WaitTerms {
   expiryMs: number;
 }
 
-/** TTL f64, attempt f64, expiry f64, author f64, key length u16, owner length u8. */
-const HEADER_BYTES = 35;
+/** Attempt f64, expiry f64, author f64, key length u16, owner length u8. */
+const HEADER_BYTES = 27;
 
 const DIGEST_DIGITS = 16;
 
@@ -105,8 +103,8 @@ export class LockQueues {
   /** Writes the count as a u32, then each waiter's header, key and owner. Returns the end. */
   write(bytes: Buffer, start: number): number {
     let at = bytes.writeUInt32LE(this.#count, start);
-    for (const { key, owner, author, ttlMs, attempt, expiryMs } of this) {
-      for (const field of [ttlMs, attempt, expiryMs, author]) at = bytes.writeDoubleLE(field, at);
+    for (const { key, owner, author, attempt, expiryMs } of this) {
+      for (const field of [attempt, expiryMs, author]) at = bytes.writeDoubleLE(field, at);
       at = bytes.writeUInt16LE(key.length, at);
       at = bytes.writeUInt8(owner.length, at);
       at += bytes.write(key + owner, at, 'latin1');
@@ -118,13 +116,12 @@ export class LockQueues {
   read(bytes: Buffer, start: number): number {
     let at = start + 4;
     for (let left = bytes.readUInt32LE(start); left > 0; left--) {
-      const ownerAt = at + HEADER_BYTES + bytes.readUInt16LE(at + 32);
-      const end = ownerAt + bytes.readUInt8(at + 34);
+      const ownerAt = at + HEADER_BYTES + bytes.readUInt16LE(at + 24);
+      const end = ownerAt + bytes.readUInt8(at + 26);
       const key = bytes.toString('latin1', at + HEADER_BYTES, ownerAt);
-      this.put(key, bytes.toString('latin1', ownerAt, end), bytes.readDoubleLE(at + 24), {
-        ttlMs: bytes.readDoubleLE(at),
-        attempt: bytes.readDoubleLE(at + 8),
-        expiryMs: bytes.readDoubleLE(at + 16),
+      this.put(key, bytes.toString('latin1', ownerAt, end), bytes.readDoubleLE(at + 16), {
+        attempt: bytes.readDoubleLE(at),
+        expiryMs: bytes.readDoubleLE(at + 8),
       });
       at = end;
     }

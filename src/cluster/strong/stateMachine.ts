@@ -344,7 +344,7 @@ export class StateMachine {
     const attempt = Number(operation.field(FLAG_CURSOR) ?? 0);
     const expiryMs = this.#timeMs + Math.min(ttlMs, WAITER_TTL_MS);
     const isNew = this.#waiters.find(key, owner) === undefined;
-    const waiter = this.#waiters.put(key, owner, this.#author, { ttlMs, attempt, expiryMs });
+    const waiter = this.#waiters.put(key, owner, this.#author, { attempt, expiryMs });
     if (isNew) this.usage.add(waiter.author, bytesOfWaiter(waiter));
     return { ...EXISTS, waiter };
   }
@@ -369,12 +369,17 @@ export class StateMachine {
     return { ...OK, item: this.#store(key, owner, ENCODING_UTF8, expiryMs, token, position) };
   }
 
-  /** The lock keeps its position, so that a scan does not miss one that is always held. */
+  /**
+   * The waiter may have gone, so its lease ends when its place would have. It is told to ask again,
+   * and that request takes the lock for the full time. The lock keeps its position, so that a scan
+   * does not miss one that is always held.
+   */
   #grant({ key, position }: Item): void {
     const waiter = this.#items.has(key) ? undefined : this.#waiters.firstFor(key);
     if (waiter === undefined) return;
     this.#author = waiter.author;
-    this.#endWait(waiter, this.#lease(key, waiter.owner, waiter.ttlMs, position));
+    this.#lease(key, waiter.owner, waiter.expiryMs - this.#timeMs, position);
+    this.#endWait(waiter, EXISTS);
   }
 
   #endWait(waiter: Waiter, outcome: Outcome): void {

@@ -127,8 +127,12 @@ describe('the state machine of a shard', () => {
     expect([copy.serialize(), copy.bytes]).toEqual([machine.serialize(), machine.bytes]);
     copy.apply(5, command(10, unlockRequest('lock', 'holder')));
     expect(copy.endedWaits).toMatchObject([
-      { waiter: { owner: publicOwner('z'), attempt: 7 }, outcome: { item: { expiryMs: 9_013 } } },
+      { waiter: { owner: publicOwner('z'), attempt: 7 }, outcome: { status: STATUS.EXISTS } },
     ]);
+    // The lease ends with the waiter's place, until the waiter takes it.
+    expect(copy.read(requestFrame(getRequest('lock', true))).item?.expiryMs).toBe(5_003);
+    const taken = copy.apply(6, command(20, lockRequest('lock', 'z', 9_003, { ifPresent: true })));
+    expect(taken?.item?.expiryMs).toBe(9_023);
   });
 
   it('counts a key for its last writer, also after a snapshot', () => {

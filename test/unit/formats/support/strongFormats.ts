@@ -233,7 +233,7 @@ export const STRONG_FORMATS: readonly Format[] = [
     name: 'strong-commands',
     samples: mapValues<readonly [Uint8Array, object], Sample>(
       {
-        'time, which ends a lease': [commandOf(1100), { job: [WAITER, 4, 2000], waiters: 0 }],
+        'time, which ends a lease': [commandOf(1100), { job: [WAITER, 4, 1000], waiters: 0 }],
         set: [
           commandOf(100, strong(wire.OP_SET, { ...WITH_TTL, value: 'v' })),
           { n: ['v', 4, 500] },
