@@ -29,6 +29,7 @@ import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
 import { watchNameConflicts } from './membership/nameConflict.js';
+import { type ClearCheck, createClearCheck } from './metadata/clearCheck.js';
 import type { Controller } from './metadata/controller.js';
 import { peekNodeName, savedNodeName, setUpController } from './metadata/controllerSetup.js';
 import { Decommission } from './metadata/decommission.js';
@@ -40,6 +41,7 @@ import { type MasterHandover, NO_HANDOVER_MESSAGE } from './rebalance/masterHand
 import { startRangeServices } from './rebalance/rangeSetup.js';
 import type { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
+import type { ClusterClear } from './repair/clusterClear.js';
 import type { RollbackRequest, StreamRequest } from './repair/operations.js';
 import type { RecoveryGate } from './repair/rejoin/recoveryGate.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
@@ -66,8 +68,13 @@ export interface ClusterNode {
   readonly foreignNodes: () => readonly string[];
   /** See `Controller`. */
   readonly undiscoveredMembers: () => readonly string[];
-  /** Whether the node has neither seeds nor a data directory to find its cluster again. */
+  /** See `Controller`. */
   readonly mayForgetCluster: () => boolean;
+  /**
+   * Whether the node must serve no strong keys, because it may be the first node of a cluster that
+   * it has forgotten. That cluster may take any time to find it at a new address.
+   */
+  readonly needsBootstrap: () => boolean;
   readonly view: ClusterView;
   readonly rpc: AdminRpc;
   readonly joinService: JoinService;
@@ -201,6 +208,7 @@ export interface ClusterOptions {
   readonly handover: MasterHandover;
   /** See `Cleanup`. */
   readonly hasHandedOver: () => boolean;
+  readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   /** Tracks the recovery of writes that this node may have lost. */
   readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
   /** Absent in simulations without the strong keyspace. */
@@ -236,7 +244,8 @@ function createRebalancer(
     rpc: gossip.rpc,
     bootId: gossip.self.bootId,
     topic: RPC_TOPICS.rebalance,
-    isRecovering: () => progress.replicaState.isRecovering,
+    // The migration must wait, or a new node would then hand over keys that this one rejects.
+    isRecovering: () => progress.replicaState.isRecovering || options.clusterClear.hasLocalClears,
     onComplete: () => options.recoveryGate.onMigrationStreamed(),
     isController: () => controller.isActive,
     commit: (version) => controller.metadata.propose({ kind: 'commit', version }),
@@ -395,6 +404,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
 function createController(
   gossip: Gossip,
   hasCaughtUp: (id: string) => boolean,
+  clearCheck: ClearCheck,
   options: ClusterOptions,
 ): Controller {
   const { config, log, view, failed: onFailure, onEmptyState, strong, progress } = options;
@@ -410,6 +420,7 @@ function createController(
     view,
     onFailure,
     hasCaughtUp,
+    clearCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
     onEmptyState,
     onWaitReason: options.onWaitReason,
@@ -437,7 +448,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { gossip, channel, discovery } = network;
   let failover: Failover | undefined;
   const hasCaughtUp = (id: string): boolean => failover?.hasCaughtUp(id) ?? false;
-  const controller = createController(gossip, hasCaughtUp, options);
+  const clearCheck = createClearCheck(options);
+  const controller = createController(gossip, hasCaughtUp, clearCheck, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
@@ -453,6 +465,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     view,
     controller,
     discovery,
+    clearCheck,
     ownAddress: endpointOfMember(gossip.self),
     holdsStrongKeys: () => options.strong?.holdsKeys === true,
   });
@@ -488,7 +501,9 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     waitReason: () => controller.waitReason,
     foreignNodes: () => controller.foreignNodes,
     undiscoveredMembers: () => controller.undiscoveredMembers,
-    mayForgetCluster: () => !controller.hasSeeds && options.config.dataDir === undefined,
+    mayForgetCluster: () => controller.mayForgetCluster,
+    needsBootstrap: () =>
+      config.expectsPeers && controller.mayForgetCluster && !controller.hasHadPeers,
     stepDown: (timeoutMs, done) => options.handover.stepDown(timeoutMs, demote, done),
     leave: (done) => announceShutdown(gossip, controller, options, done),
     close,

@@ -21,7 +21,7 @@ import { MasterHandover } from './rebalance/masterHandover.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
-import { type ClearBaselineStore, ClusterClear } from './repair/clusterClear.js';
+import { ClusterClear, type ClusterClearDeps } from './repair/clusterClear.js';
 import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
 import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
@@ -35,7 +35,8 @@ import type { Sender } from './replication/sender.js';
 import type { Forwarder } from './transport/forwarder.js';
 
 export interface ReplicatorDeps
-  extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'> {
+  extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'>,
+    Pick<ClusterClearDeps, 'lane' | 'dataLog' | 'clearBaseline'> {
   readonly store: Store;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
@@ -48,7 +49,6 @@ export interface ReplicatorDeps
   readonly hintMemoryBytes?: number;
   /** State that survives a restart. All are absent without a data directory. */
   readonly hints?: HintLocation | undefined;
-  readonly clearBaseline?: ClearBaselineStore | undefined;
   readonly lastContact?: LastContactStore | undefined;
   readonly shutdownMarker?: ShutdownMarker | undefined;
   /** Whether the disk had no space for the latest topology. */
@@ -90,7 +90,7 @@ export class Replicator {
   readonly handover: MasterHandover;
   readonly #unsubscribe: () => void;
   readonly #clockMonitor: ClockMonitor;
-  readonly #clusterClear: ClusterClear;
+  readonly clusterClear: ClusterClear;
   readonly #pumpSoon: () => void;
   #timer: Timer | undefined;
   #publishing = false;
@@ -130,7 +130,7 @@ export class Replicator {
       log,
     });
     this.#hints = this.#hintStore.hints;
-    this.#clusterClear = new ClusterClear(deps);
+    this.clusterClear = new ClusterClear(deps);
     this.repairs = new RepairScheduler({
       view,
       progress,
@@ -142,8 +142,8 @@ export class Replicator {
       sendLocal,
       sendLocalBatch,
       connected: (id) => this.#connectedPeer(id)?.member,
-      clearVersions: () => this.#clusterClear.versions,
-      onPeerClearVersions: (versions) => this.#clusterClear.onPeerVersions(versions),
+      clearVersions: () => this.clusterClear.versions,
+      hasLocalClears: () => this.clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
       hasUnsavedTopology: deps.hasUnsavedTopology,
       canQuotaRefuse: (database) => store.canQuotaRefuse(database),
@@ -249,7 +249,7 @@ export class Replicator {
     // A tick without a topology would find no peer to catch up with.
     const hasRemotes = this.remotes !== undefined && view.topology !== undefined;
     this.#setPublishing(hadPeers || hasRemotes);
-    if (view.topology) this.#clusterClear.onTopology(view.topology.cluster, this.#publishing);
+    if (view.topology) this.clusterClear.onTopology(view.topology.cluster, this.#publishing);
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     this.#fanOut.invalidateRoutes();
     this.repairs.setPeers(new Set(members.keys()));
@@ -417,6 +417,7 @@ export class Replicator {
     this.handover.stop();
     this.repairs.stop();
     this.cleanup.stop();
+    this.clusterClear.stop();
     this.remotes?.stop();
     for (const peer of this.#peers.values()) {
       peer.stop();

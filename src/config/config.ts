@@ -172,6 +172,8 @@ export interface ClusterConfig {
   readonly splitRequestsPerSecond: number;
   /** Keyring for traffic between nodes; the first key encrypts. Optional only on loopback. */
   readonly keys?: readonly Uint8Array[];
+  /** Whether the node was given a cluster key and a fixed port, and was not told to bootstrap. */
+  readonly expectsPeers: boolean;
   /** The file the keys came from, reloaded when it changes. */
   readonly keyFile?: string;
   readonly remotes?: readonly RemoteConfig[];

@@ -160,9 +160,11 @@ function resolveClusterKeys(values: Values): readonly Uint8Array[] | undefined {
 
 function toClusterConfig(values: Values): ClusterConfig {
   const keys = resolveClusterKeys(values);
+  const isOpenToPeers = !!values['cluster-key'] && (values['gossip-port'] ?? values.port) !== 0;
   const addresses = values.join?.split(',').map((address) => address.trim());
   return {
     gossipEnabled: mayGossip(values),
+    expectsPeers: isOpenToPeers && values['bootstrap-expect'] === undefined,
     cluster: values.cluster,
     join: addresses ?? [],
     zone: values.zone,

@@ -261,6 +261,7 @@ class RunningNode implements Node {
       isSilent: () => this.#isStuck,
       dataForwarder: () => this.#thread.forwarder,
       isUnconfirmed: () => this.#clusterState?.progress.replicaState.isUnconfirmed === true,
+      needsBootstrap: () => this.#cluster?.needsBootstrap() === true,
       onCatchingUp: (isCatchingUp) => {
         this.#sharedState.isRaftCatchingUp = isCatchingUp;
       },
@@ -521,6 +522,7 @@ class RunningNode implements Node {
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
       handover: replicator.handover,
       hasHandedOver: () => replicator.cleanup.hasHandedOver(),
+      clusterClear: replicator.clusterClear,
       recoveryGate: replicator.repairs.recoveryGate,
       strong: this.#strong.groups,
       isSilent: () => this.#isStuck,
@@ -549,6 +551,8 @@ class RunningNode implements Node {
     return new Replicator({
       createRemotes,
       store: this.#store,
+      lane: this.#lane,
+      dataLog: this.#dataLog,
       view: this.#view,
       progress,
       credentials,

@@ -192,6 +192,13 @@ export class DataLog {
     this.#compactor.start();
   }
 
+  /** See `Compactor.hasDroppedClears`. An abandoned log is never loaded again. */
+  hasDroppedClears(version: bigint): boolean {
+    return (
+      this.walState.status === ABANDONED || this.#compactor?.hasDroppedClears(version) === true
+    );
+  }
+
   /** Sends a command to the log thread. Resolves to undefined if the thread exits first. */
   #request<T>(command: (id: number) => WalThreadCommand): Promise<T> {
     const id = this.#nextId++;

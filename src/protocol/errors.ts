@@ -322,6 +322,11 @@ export class CrossSlotError extends StatusError {
   override readonly name = 'CrossSlotError';
 }
 
+/** `NOT_BOOTSTRAPPED`: the node cannot know that it is alone, and so serves no strong keys. */
+export class NotBootstrappedError extends StatusError {
+  override readonly name = 'NotBootstrappedError';
+}
+
 /** Statuses after which the request may or may not have been applied. */
 const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'INTERNAL',
@@ -365,6 +370,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   FUTURE_TIMESTAMP: FutureTimestampError,
   RATE_LIMITED: RateLimitedError,
   CROSS_SLOT: CrossSlotError,
+  NOT_BOOTSTRAPPED: NotBootstrappedError,
 };
 
 /** Creates the error for a status. An unknown status yields a `StatusError`, outcome `unknown`. */

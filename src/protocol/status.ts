@@ -222,6 +222,15 @@ export const STATUSES = [
     grpc: 'DATA_LOSS',
   },
   {
+    code: 39,
+    name: 'NOT_BOOTSTRAPPED',
+    message:
+      'strong keys need a cluster: start this node with --join, or with --data-dir or ' +
+      '--bootstrap-expect 1 if it runs alone',
+    http: 503,
+    grpc: 'FAILED_PRECONDITION',
+  },
+  {
     code: 40,
     name: 'NOT_MASTER',
     message: 'the node is not, or not yet, the master of the key',

@@ -225,6 +225,16 @@ export class Arena {
     return NO_CLEARS.map((_, target) => Atomics.load(this.#counters, first + target));
   }
 
+  /**
+   * Lets versions below the clears up to `version` be merged again. No item that they removed may
+   * be left in the table. New writes still exceed them.
+   */
+  forgetClears(version: bigint): void {
+    const first = this.constant('H_CLEAR_VERSIONS') / 8;
+    for (const [target, own] of this.clearVersions.entries())
+      if (own <= version) Atomics.compareExchange(this.#counters, first + target, own, 0n);
+  }
+
   /** Keeps clears up to `version` out of the responses to quorum reads. */
   setLocalClearVersion(version: bigint): void {
     Atomics.store(this.#counters, this.constant('H_LOCAL_CLEAR_VERSION') / 8, version);

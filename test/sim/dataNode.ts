@@ -160,6 +160,7 @@ export class DataNode implements Process {
       view,
       progress,
       log: SILENT_LOG,
+      lane,
       limits: LIMITS,
       clearBaseline: {
         load: () => CLEAR_BASELINES.get(store),

@@ -98,10 +98,11 @@ export class FullNode implements Process {
     const shared = { store, clock, timers, random, makeLink };
     this.#observer = store.openLane(1);
     this.#strong = this.#createStrongKeyspace();
+    const lane = this.#openLane();
     this.#thread = new ServerThread({
       ...shared,
       connectStrong: this.#strong?.connect,
-      lane: this.#openLane(),
+      lane,
       sharedState: this.#sharedState,
       limits: limitsOf(config, 0, OPEN_FILES),
       security: undefined,
@@ -115,6 +116,7 @@ export class FullNode implements Process {
     this.#replicator = new Replicator({
       ...shared,
       ...this.#clusterState,
+      lane,
       makeLink: (linkDeps) =>
         network.link(host, linkDeps, () => deps.replicationDelayMs?.(linkDeps.host) ?? 0),
       view: this.view,
@@ -161,6 +163,7 @@ export class FullNode implements Process {
       log: SILENT_LOG,
       memoryBytes: config.strongMemoryBytes,
       isUnconfirmed: () => this.#clusterState.progress.replicaState.isUnconfirmed,
+      needsBootstrap: () => this.#cluster.needsBootstrap(),
     });
   }
 
@@ -203,6 +206,7 @@ export class FullNode implements Process {
       rekey: () => undefined,
       handover: this.#replicator.handover,
       hasHandedOver: () => this.#replicator.cleanup.hasHandedOver(),
+      clusterClear: this.#replicator.clusterClear,
       recoveryGate: repairs.recoveryGate,
       strong: this.strongGroups,
     });

@@ -107,7 +107,7 @@ it('a clear from before a node had peers does not spread, also after a restart',
   alone.world.run(5 * SECOND_MS);
   const read = alone.send('a', OP_GET, 'key', LEVEL_QUORUM);
   alone.world.run(SECOND_MS);
-  expect([alone.nodesWith('key'), read.status]).toEqual([['b'], STATUS.OK]);
+  expect([alone.nodesWith('key'), read.status]).toEqual([['a', 'b'], STATUS.OK]);
 });
 
 it.each(['hints', 'repair'])('it learns the clear of each database from %s', (source) => {

@@ -1,13 +1,16 @@
 /** Replacing, restarting and losing members, with all cluster modules and default settings. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { type AdminDeps, ClusterAdmin } from '../../src/admin/admin.js';
+import { clearTarget } from '../../src/base/databases.js';
 import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js';
+import type { Flags } from '../../src/config/layers.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
   LEVEL_QUORUM,
   NAMESPACE_STRONG,
+  OP_CLEAR,
   OP_GET,
   OP_SCAN,
   OP_SET,
@@ -63,12 +66,12 @@ class Fleet {
     return this.nodes.get(id) as FullNode;
   }
 
-  start(id: string, seeds = [...this.nodes.keys()].join('')): void {
+  start(id: string, seeds = [...this.nodes.keys()].join(''), settings: Flags = {}): void {
     const { world } = this;
     const { hasDataDir, strategy = 'multi-master' } = this.#options;
     const host = world.hosts.get(id) ?? world.addHost(id);
     const join = [...seeds].map((seed) => addressOf(world.host(seed))).join();
-    const flags = simulatedConfig({ cluster: 'sim', join, strategy });
+    const flags = simulatedConfig({ cluster: 'sim', join, strategy, ...settings });
     const config = hasDataDir ? { ...flags, dataDir: id } : flags;
     const volume = this.#volumes.get(id) ?? new Volume(host);
     if (hasDataDir) this.#volumes.set(id, volume);
@@ -289,6 +292,110 @@ describe.each<Strategy>(['multi-master', 'primary-replica', 'chain'])(
     });
   },
 );
+
+describe('a node that enters a cluster, when either has been cleared', () => {
+  const clear = (fleet: Fleet, id: string, encoding = 0): void => {
+    fleet.until('the clear is done', () => fleet.send(id, { opcode: OP_CLEAR, encoding }) === 0);
+    fleet.world.run(100);
+  };
+  const enter = {
+    'cluster add': (fleet: Fleet) =>
+      fleet.node('a').cluster.joinService.addNode(addressOf(fleet.world.host('d'))),
+    '--join': (fleet: Fleet) => {
+      fleet.kill('d');
+      fleet.start('d', 'abc');
+    },
+  };
+  const ways = ['cluster add', '--join'] as const;
+  /** The node responds to `cluster add` from a promise. */
+  async function run(fleet: Fleet, ms: number): Promise<void> {
+    for (let left = ms; left > 0; left -= STEP_MS) await fleet.during(STEP_MS, async () => {});
+  }
+
+  it.each<[(typeof ways)[number], Strategy, number]>([
+    ['cluster add', 'multi-master', 0],
+    ['cluster add', 'chain', clearTarget(0)],
+    ['--join', 'multi-master', clearTarget(0)],
+    ['--join', 'primary-replica', 0],
+  ])('by %s under %s, its own clear of target %i ends', async (way, strategy, target) => {
+    const fleet = new Fleet('abc', { hasDataDir: true, strategy });
+    fleet.start('d', 'd');
+    fleet.untilReady('d');
+    expect(fleet.send('d', { opcode: OP_SET, key: 'tried', value: 'v' })).toBe(STATUS.OK);
+    clear(fleet, 'd', target);
+    fleet.write('d');
+    void enter[way](fleet);
+    await run(fleet, 2_000);
+    fleet.expectHealthy('abcd');
+    for (const id of 'abcd') expect(fleet.node(id).peek('tried').value).toBe('');
+  });
+
+  it('a single node that was cleared accepts the older keys of one that is added', () => {
+    const fleet = new Fleet('d', { hasDataDir: true });
+    fleet.start('a', 'a', { replicas: '1' });
+    fleet.world.run(3_000);
+    clear(fleet, 'a');
+    void enter['cluster add'](fleet);
+    fleet.expectHealthy('ad');
+    expect(fleet.storedOn('a')).not.toEqual([]);
+  });
+
+  it.each(ways)('by %s, it stays out while a clear would remove its keys', async (way) => {
+    const fleet = new Fleet('abc', { hasDataDir: true });
+    fleet.start('d', 'd');
+    fleet.write('d');
+    fleet.send('d', { opcode: OP_SET, database: 5, key: 'old', value: 'v' });
+    for (const database of [4, 5]) clear(fleet, 'a', clearTarget(database));
+    const refusal = enter[way](fleet);
+    await run(fleet, 10_000);
+    expect([fleet.membersOn('a'), fleet.membersOn('d')]).toEqual(['abc', 'd']);
+    if (refusal !== undefined) expect(await refusal).toContain('keys in database 5');
+    expect(fleet.send('d', { opcode: OP_GET, database: 5, key: 'old' })).toBe(STATUS.OK);
+
+    clear(fleet, 'd', clearTarget(5));
+    if (way === 'cluster add') void enter[way](fleet);
+    await run(fleet, 2_000);
+    fleet.expectHealthy('abcd');
+  });
+});
+
+describe('a node with a cluster key and no seeds', () => {
+  const key = { 'cluster-key': Buffer.alloc(32, 7).toString('base64') };
+  const write = { opcode: OP_SET, namespace: NAMESPACE_STRONG, key: 'k', value: 'v' };
+  const { OK, NOT_BOOTSTRAPPED } = STATUS;
+
+  it.each<[string, Flags, boolean, number]>([
+    ['refuses strong keys', key, false, NOT_BOOTSTRAPPED],
+    ['serves them if it is told to bootstrap', { ...key, 'bootstrap-expect': '1' }, false, OK],
+    ['serves them with a data directory', key, true, OK],
+    ['differs from one without a key', {}, false, OK],
+  ])('%s', (_, settings, hasDataDir, status) => {
+    const fleet = new Fleet('a', { hasDataDir });
+    fleet.start('d', 'd', settings);
+    fleet.untilReady('d');
+    expect(fleet.send('d', write)).toBe(status);
+    expect(fleet.send('d', { ...write, namespace: 0 })).toBe(OK);
+  });
+
+  it('serves them once others have joined it, and not when it returns out of their reach', () => {
+    const fleet = new Fleet('z');
+    fleet.start('a', 'a', key);
+    for (const id of 'bc') fleet.start(id, 'a', key);
+    fleet.until('it serves strong keys', () => fleet.send('a', write) === OK);
+    fleet.until('all have joined', () => fleet.membersOn('a') === 'abc');
+    for (const id of 'bc') fleet.untilReady(id);
+    fleet.kill('a');
+    fleet.world.network.conditions.loss = 1;
+    fleet.start('a', 'a', key);
+    fleet.world.run(30_000);
+    expect(fleet.send('a', write)).toBe(NOT_BOOTSTRAPPED);
+    fleet.world.network.conditions.loss = 0;
+    fleet.until(
+      'it has rejoined',
+      () => fleet.send('a', { ...write, opcode: OP_GET, value: '' }) === OK,
+    );
+  });
+});
 
 describe('a member that gossip has not met yet', () => {
   const refusal = (id: string): string => `this node has not heard from ${id} yet`;

@@ -53,6 +53,7 @@ export const STATUS = {
   BAD_CONTEXT: 36,
   WRONG_STRATEGY: 37,
   CORRUPT: 38,
+  NOT_BOOTSTRAPPED: 39,
 } as const;
 
 export const FLAG = {

@@ -3,9 +3,11 @@
  * RPC topic `bootstrap`, which every node serves.
  *
  *   id | boot id u64 | cluster u64 | rank u16 | flags u8 | view u64 | settings (u32 length)
+ *   | with flag bit 2: clears, 17 x u64
  *
  * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`. A later release may append fields.
  */
+import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 import { NO_DIGEST } from '../../topology/topology.js';
@@ -24,6 +26,8 @@ export interface BootstrapStatus {
   readonly view: string;
   /** See `describeSettings`. */
   readonly settings: string;
+  /** The latest clears of its cluster, if there were any. */
+  readonly clears?: ClearVersions | undefined;
 }
 
 const SETTINGS_BYTES_MAX = 256;
@@ -68,9 +72,11 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   writer.hex64(status.bootId);
   writer.hex64(status.cluster ?? NO_DIGEST);
   writer.u16(status.rank);
-  writer.u8(Number(status.hasSeeds) | (Number(status.listsAllMembers) << 1));
+  const { hasSeeds, listsAllMembers, clears } = status;
+  writer.u8(Number(hasSeeds) | (Number(listsAllMembers) << 1) | (clears ? 4 : 0));
   writer.hex64(status.view);
   writer.block(new TextEncoder().encode(status.settings));
+  for (const version of clears ?? []) writer.hex64(version.toString(16).padStart(16, '0'));
   return writer.toBytes();
 }
 
@@ -89,6 +95,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
       listsAllMembers: (flags & 2) !== 0,
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
+      ...((flags & 4) !== 0 && { clears: NO_CLEARS.map(() => BigInt(`0x${reader.hex64()}`)) }),
     };
   });
 }

@@ -32,6 +32,7 @@ import {
   preferredOf,
   rankOf,
 } from './bootstrapStatus.js';
+import type { ClearCheck } from './clearCheck.js';
 import { type HardStateStore, MetadataService } from './metadataService.js';
 import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './reconcile.js';
 import { STATE_FILE_NAME } from './stateFile.js';
@@ -49,6 +50,9 @@ export interface ControllerDeps extends Runtime {
   readonly policy: ReconcilePolicy;
   /** Whether this node has strong keys that it would lose in another cluster. Default: never. */
   readonly holdsStrongKeys?: (() => boolean) | undefined;
+  readonly clearCheck?: ClearCheck | undefined;
+  /** Called with each new reason why the `clearCheck` keeps this node out of a cluster. */
+  readonly onRefusal?: (reason: string) => void;
   /** Called when the node's cluster becomes unconfirmed, and when that ends. */
   readonly onUnconfirmed?: ((isUnconfirmed: boolean) => void) | undefined;
   /** Called with the ids of its nodes when a second established cluster is seen. */
@@ -73,6 +77,10 @@ export interface Controller {
   readonly waitReason: string | undefined;
   /** Whether this node was given any node to contact. */
   readonly hasSeeds: boolean;
+  /** Whether this node has neither seeds nor a data directory to find its cluster again. */
+  readonly mayForgetCluster: boolean;
+  /** Whether this node has been in a cluster with others since it started. */
+  readonly hasHadPeers: boolean;
   /** Whether another member has all members as its seeds, and so this node too. */
   readonly isSeedOfMember: boolean;
   /** The ids of the running nodes of other established clusters, if this one is established. */
@@ -148,6 +156,9 @@ class GossipController implements Controller {
   #confirmedAtTick = 0;
   #isUnconfirmed = false;
   #seesSecondCluster = false;
+  hasHadPeers = false;
+  /** The last result of the `ClearCheck`, and the cluster that it was for. */
+  #checked = { cluster: '', refusal: '', isRunning: false };
 
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
@@ -164,6 +175,7 @@ class GossipController implements Controller {
         this.#listen();
       }
       cluster = topology.cluster;
+      this.hasHadPeers ||= topology.target.members.length > 1;
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
       this.#announce(topology);
       deps.onTopology(topology);
@@ -227,6 +239,10 @@ class GossipController implements Controller {
     return hasOtherSeeds(this.#bootstrap);
   }
 
+  get mayForgetCluster(): boolean {
+    return !this.hasSeeds && !this.#bootstrap.isDurable;
+  }
+
   get isSeedOfMember(): boolean {
     const { cluster } = this.metadata.topology ?? {};
     return this.#exchange.current.some((it) => it.cluster === cluster && it.listsAllMembers);
@@ -251,6 +267,7 @@ class GossipController implements Controller {
       listsAllMembers: topology?.target.members.every(({ id }) => listed.has(id)) ?? false,
       view: viewDigest(gossip),
       settings: topology === undefined ? describeSettings(this.#bootstrap) : '',
+      clears: this.#deps.clearCheck?.own(),
     };
   }
 
@@ -261,7 +278,23 @@ class GossipController implements Controller {
     if (metadata.topology === undefined) metadata.setDiscoveredVoters([]);
     if (!metadata.isAlone || metadata.isDissolved) return;
     const own = this.#ownStatus();
-    if (!isEstablished(own) && preferredOf([own, status]) === status) this.dissolve([status.id]);
+    if (isEstablished(own) || preferredOf([own, status]) !== status) return;
+    if (this.#mayJoin(status)) this.dissolve([status.id]);
+    else this.#listen();
+  }
+
+  /** A node that may have forgotten that cluster is subject to its clears, like any member. */
+  #mayJoin({ cluster = '', clears }: BootstrapStatus): boolean {
+    const { clearCheck, onRefusal } = this.#deps;
+    if (clears === undefined || clearCheck === undefined || this.mayForgetCluster) return true;
+    const hasPassed = () => this.#checked.cluster === cluster && this.#checked.refusal === '';
+    if (hasPassed() || this.#checked.isRunning) return hasPassed();
+    this.#checked.isRunning = true;
+    clearCheck.check(clears, (refusal) => {
+      if (refusal !== '' && refusal !== this.#checked.refusal) onRefusal?.(refusal);
+      this.#checked = { cluster, refusal, isRunning: false };
+    });
+    return hasPassed();
   }
 
   dissolve(targets: readonly string[]): void {
@@ -290,8 +323,9 @@ class GossipController implements Controller {
     const statuses = this.#exchange.current;
     const targets = statuses.filter(({ id }) => joinTargets.includes(id));
     const others = isDissolved ? statuses.filter(isEstablished) : statuses;
-    const { cluster = '' } = preferredOf(targets.length > 0 ? targets : others) ?? {};
-    return statuses.filter((status) => status.cluster === cluster).map(({ id }) => id);
+    const preferred = preferredOf(targets.length > 0 ? targets : others);
+    if (preferred === undefined || !(isDissolved || this.#mayJoin(preferred))) return [];
+    return statuses.filter(({ cluster }) => cluster === preferred.cluster).map(({ id }) => id);
   }
 
   get foreignNodes(): string[] {
@@ -343,7 +377,8 @@ class GossipController implements Controller {
   }
 
   #tickWithoutCluster(): void {
-    this.#gateState = this.#gate.tick(this.#bootstrap, this.#ownStatus());
+    const state = this.#gate.tick(this.#bootstrap, this.#ownStatus());
+    this.#gateState = { ...state, reason: this.#checked.refusal || state.reason };
     const { voters, reason, isConflict = false } = this.#gateState;
     this.metadata.setDiscoveredVoters(voters);
     if (reason !== this.#reportedReason) this.#deps.onWaitReason?.(reason, isConflict);

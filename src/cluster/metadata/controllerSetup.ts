@@ -27,7 +27,7 @@ import { startingVersion } from './startingVersion.js';
 import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
 
 export interface ControllerSetupDeps
-  extends Pick<ControllerDeps, 'holdsStrongKeys' | 'onUnconfirmed'> {
+  extends Pick<ControllerDeps, 'holdsStrongKeys' | 'clearCheck' | 'onUnconfirmed'> {
   readonly gossip: Gossip;
   readonly config: Config;
   readonly runtime: Runtime;
@@ -169,6 +169,8 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
       bootstrap: configuredBootstrap(deps),
       store: deps.hardStateStore ?? storeFor(config),
       holdsStrongKeys: deps.holdsStrongKeys,
+      clearCheck: deps.clearCheck,
+      onRefusal: (reason) => log.error({ reason }, 'refusing to join a cluster'),
       onUnconfirmed: deps.onUnconfirmed,
       onSecondCluster: (nodes) => log.error({ nodes }, SECOND_CLUSTER_MESSAGE),
       policy: { replaceAfterMs, hasCaughtUp: deps.hasCaughtUp, isReadOnly: deps.isReadOnly },

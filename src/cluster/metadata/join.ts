@@ -2,7 +2,8 @@
  * Adds a running one-node cluster to this cluster. The node receives the addresses of the members,
  * dissolves its own cluster and sends join requests to those members only. A member of a larger
  * cluster declines. So does a node that is already joining another cluster, because it may have
- * been admitted there without knowing it yet. One with strong keys must be told to discard them.
+ * been admitted there without knowing it yet. One with strong keys must be told to discard them,
+ * and one with cache keys declines if the cluster's clears would remove them (`clearCheck.ts`).
  */
 
 import {
@@ -16,6 +17,7 @@ import { clusterVersionOf } from '../../topology/versions.js';
 import type { ClusterView } from '../../topology/view.js';
 import { type Discovery, normalizeAddress } from '../discovery/discovery.js';
 import type { AdminRpc } from '../transport/adminRpc.js';
+import type { ClearCheck } from './clearCheck.js';
 import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
 
@@ -24,6 +26,7 @@ export interface JoinServiceDeps {
   readonly view: ClusterView;
   readonly controller: Pick<Controller, 'metadata' | 'dissolve'>;
   readonly holdsStrongKeys?: (() => boolean) | undefined;
+  readonly clearCheck?: ClearCheck | undefined;
   readonly discovery: Discovery;
   /** This node's gossip address. */
   readonly ownAddress: string;
@@ -48,7 +51,14 @@ export class JoinService {
 
   constructor(deps: JoinServiceDeps) {
     this.#deps = deps;
-    deps.rpc.serve('join', (request) => ({ refusal: this.#onJoinRequest(request) }));
+    deps.rpc.serve('join', (request) => {
+      const { clearCheck } = deps;
+      const respond = (conflict = '') => ({ refusal: this.#onJoinRequest(request, conflict) });
+      if (request?.clears === undefined || clearCheck === undefined) return respond();
+      // A malformed list rejects the promise.
+      const clears = () => request.clears?.map(BigInt) ?? [];
+      return new Promise<string>((done) => clearCheck.check(clears(), done)).then(respond);
+    });
   }
 
   /**
@@ -67,7 +77,8 @@ export class JoinService {
     ]);
     const hosts = [...new Set([`@${ownAddress}`, ...others])].slice(0, MAX_JOIN_TARGETS);
     const clusterVersion = view.topology && clusterVersionOf(view.topology);
-    const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys };
+    const clears = this.#deps.clearCheck?.own()?.map(String);
+    const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys, clears };
     const response = await rpc.call(`@${plain}`, 'join', request);
     const { refusal } = response ?? {};
     // Not before: once their gossip has met, two clusters merge or report each other.
@@ -79,7 +90,7 @@ export class JoinService {
     return this.#deps.view.topology?.cluster ?? '';
   }
 
-  #onJoinRequest(request: unknown): string {
+  #onJoinRequest(request: unknown, clearConflict: string): string {
     const { controller, discovery, view, holdsStrongKeys } = this.#deps;
     const { metadata } = controller;
     const { cluster, clusterVersion, discardStrongKeys } = (request ?? {}) as Record<
@@ -104,6 +115,7 @@ export class JoinService {
         'instead, or confirm with "orlop cluster add --discard-strong-keys"'
       );
     }
+    if (pending.length === 0 && clearConflict !== '') return clearConflict;
     discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
     if (metadata.isAlone) controller.dissolve(hosts);
     return '';

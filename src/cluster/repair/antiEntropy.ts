@@ -55,8 +55,8 @@ export interface RepairSchedulerDeps
   readonly connected: (id: string) => Member | undefined;
   /** The latest clears that this node knows. */
   readonly clearVersions: () => ClearVersions;
-  /** Called with the latest clears that a peer knows. */
-  readonly onPeerClearVersions?: (versions: ClearVersions) => void;
+  /** While this is true, the store would reject a peer's older keys, so none are fetched. */
+  readonly hasLocalClears?: () => boolean;
   /** Whether a database refuses writes rather than lose keys. */
   readonly canQuotaRefuse: (database: number) => boolean;
   /** Whether the node started with no keys. */
@@ -368,10 +368,9 @@ export class RepairScheduler {
     const { timers, clock, sendLocal, sendLocalBatch } = this.#deps;
     const sendRemote: SendRequest = (request, callback) => this.sendToPeer(id, request, callback);
     const requestClearVersions: StreamDeps['requestClearVersions'] = (callback) =>
-      this.client.requestClearVersions(id, (versions) => {
-        if (versions !== undefined) this.#deps.onPeerClearVersions?.(versions);
-        callback(versions);
-      });
+      this.client.requestClearVersions(id, (versions) =>
+        callback(this.#deps.hasLocalClears?.() ? undefined : versions),
+      );
     return {
       timers,
       sendLocal,

@@ -7,10 +7,18 @@
  * version at the moment it first has peers in a cluster, and only a higher one is the cluster's.
  * Saving that baseline, instead of each clear, leaves no moment at which the log has a clear that
  * the record lacks.
+ *
+ * The local clears then end, because the store would reject the cluster's older keys too. That must
+ * not bring back what they removed, so the cleared items first go from memory and from the data
+ * log. After a crash, the baseline makes the node start over.
  */
 import { type ClearVersions, higherVersion } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import type { Runtime } from '../../base/runtime.js';
+import type { Timer } from '../../base/timers.js';
+import type { DataLog } from '../../persistence/dataLog.js';
+import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
 
 export interface ClearBaseline {
@@ -27,20 +35,27 @@ export interface ClearBaselineStore {
   save(baseline: ClearBaseline | undefined): void;
 }
 
-export interface ClusterClearDeps {
-  readonly store: Pick<Store, 'clearVersions' | 'setLocalClearVersion'>;
+export interface ClusterClearDeps extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly store: Pick<Store, 'clearVersions' | 'setLocalClearVersion' | 'arenas'>;
+  /** The main thread's lane. */
+  readonly lane: Pick<StoreLane, 'sweep' | 'sweepLines'>;
   readonly log: Logger;
-  /** Absent without a data directory. */
+  /** Both are absent without a data directory. */
+  readonly dataLog?: Pick<DataLog, 'hasDroppedClears'> | undefined;
   readonly clearBaseline?: ClearBaselineStore | undefined;
 }
 
 const ALL_VERSIONS = 2n ** 64n - 1n;
+/** The table lines that one step sweeps, which takes a millisecond or two. */
+const STEP_LINES = 2048;
+const STEP_PAUSE_MS = 1;
 
 export class ClusterClear {
   readonly #deps: ClusterClearDeps;
   #baseline: ClearBaseline | undefined;
   /** Clears up to this version are local. All are, until the node knows that it has peers. */
   #localVersion = ALL_VERSIONS;
+  #timer: Timer | undefined;
 
   constructor(deps: ClusterClearDeps) {
     this.#deps = deps;
@@ -61,17 +76,32 @@ export class ClusterClear {
     // The store is below the baseline if the tail of its log was lost.
     const version = known < clearVersion ? known : clearVersion;
     this.#setBaseline(isReplicating ? { cluster, version } : undefined);
+    this.stop();
+    if (!this.hasLocalClears) return;
+    this.#deps.log.info({}, 'removing cleared keys; migration and repair wait for that');
+    this.#endLocalClears({ cluster, version }, this.#deps.lane.sweepLines());
   }
 
-  /** A clear that a peer reports is the cluster's, even if it arrived before the topology. */
-  onPeerVersions(versions: ClearVersions): void {
-    const baseline = this.#baseline;
-    if (baseline === undefined || !versions.includes(baseline.version)) return;
-    // Earlier clears of other databases may still be local.
-    const version = this.#deps.store.clearVersions
-      .filter((own, target) => own <= baseline.version && own !== versions[target])
-      .reduce(higherVersion, 0n);
-    this.#setBaseline({ ...baseline, version });
+  /** Whether the node has peers, and clears from before that have yet to end. */
+  get hasLocalClears(): boolean {
+    return (this.#baseline?.version ?? 0n) > 0n;
+  }
+
+  #endLocalClears(baseline: ClearBaseline, linesLeft: number): void {
+    const { store, lane, dataLog, clock, timers, log } = this.#deps;
+    if (linesLeft > 0) lane.sweep(clock.nowMs(), STEP_LINES);
+    if (linesLeft > STEP_LINES || dataLog?.hasDroppedClears(baseline.version) === false) {
+      const next = (): void => this.#endLocalClears(baseline, linesLeft - STEP_LINES);
+      this.#timer = timers.after(STEP_PAUSE_MS, next);
+      return;
+    }
+    for (const arena of store.arenas) arena.forgetClears(baseline.version);
+    this.#setBaseline({ ...baseline, version: 0n });
+    log.info({}, 'ended the clears from before this node had peers');
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
   }
 
   #setBaseline(baseline: ClearBaseline | undefined): void {

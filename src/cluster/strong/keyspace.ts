@@ -32,6 +32,8 @@ export type ConnectStrong = (deliver: (responses: Uint8Array<ArrayBuffer>) => vo
 const POLL_MS = 20;
 const MAX_HOPS = 2;
 
+const isForShard = (opcode: number): boolean => opcode === OP_DUMP_SHARD || opcode === OP_SCAN;
+
 export class StrongKeyspace {
   readonly groups: RaftGroups;
   readonly #deps: RaftGroupsDeps;
@@ -97,8 +99,7 @@ export class StrongKeyspace {
         this.groups.receive(frame.subarray(valueAt, end));
         continue;
       }
-      const isForShard = opcode === OP_DUMP_SHARD || opcode === OP_SCAN;
-      const slot = isForShard ? shardOf(reader) : slotOf(frame, keyAt, valueAt);
+      const slot = isForShard(opcode) ? shardOf(reader) : slotOf(frame, keyAt, valueAt);
       const request = new StrongRequest(frame.subarray(at, end), reader, slot, batch, nowMs);
       this.#requests.push(request);
       this.#timer ??= timers.every(POLL_MS, () => this.#poll());
@@ -111,7 +112,10 @@ export class StrongKeyspace {
     const { replicas } = this.groups;
     const replica = replicas[request.slot % replicas.length];
     const mayServe = replica !== undefined && !this.#deps.isUnconfirmed?.();
-    if (!mayServe || !this.#tryRoute(request, replica)) this.#retryLater(request);
+    // Backups and lists still work, and find no keys.
+    if (mayServe && !isForShard(request.opcode) && this.#deps.needsBootstrap?.())
+      request.respondWithStatus(STATUS.NOT_BOOTSTRAPPED);
+    else if (!mayServe || !this.#tryRoute(request, replica)) this.#retryLater(request);
   }
 
   /** Returns false if no node can take the request now. */

@@ -33,6 +33,8 @@ export interface RaftGroupsDeps extends Runtime {
   readonly retainedBytes?: number | undefined;
   /** While this returns true, the node may belong to another cluster, and requests wait. */
   readonly isUnconfirmed?: (() => boolean) | undefined;
+  /** See `ClusterNode.needsBootstrap`. While this returns true, requests for keys fail. */
+  readonly needsBootstrap?: (() => boolean) | undefined;
   /** Called whenever `isCatchingUp` changes. */
   readonly onCatchingUp?: ((isCatchingUp: boolean) => void) | undefined;
 }

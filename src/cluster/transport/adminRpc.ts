@@ -23,6 +23,8 @@ export interface ClusterMethods {
       cluster: string;
       clusterVersion: number | undefined;
       discardStrongKeys: boolean;
+      /** The cluster's `ClearVersions` in decimal, if it has been cleared. */
+      clears?: readonly string[] | undefined;
     };
     result: Consent;
   };

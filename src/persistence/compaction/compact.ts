@@ -16,7 +16,7 @@
  * edits.
  *
  * Clears are the exception. A slower thread may log a write after the clear that removed it, so the
- * highest clear of each target is always copied.
+ * highest clear of each target is copied, until it has ended (`Compactor.hasDroppedClears`).
  */
 
 import type { Clock } from '../../base/clock.js';

@@ -131,6 +131,9 @@ export class Compactor {
   /** End of the backoff after a failed compaction. */
   #backoffUntilMs = 0;
   #staleUpTo: number;
+  /** The clears up to `version` are being dropped. They are in the files numbered below `before`. */
+  #dropping: { readonly version: bigint; before?: number } | undefined;
+  #droppedVersion = 0n;
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
@@ -175,14 +178,26 @@ export class Compactor {
     );
   }
 
+  /**
+   * Whether the log is rid of the clears up to `version`, and of the records that they removed. If
+   * not, it starts to compact all files.
+   */
+  hasDroppedClears(version: bigint): boolean {
+    if (version <= this.#droppedVersion) return true;
+    if (this.#dropping?.version === version) return false;
+    this.#dropping = { version };
+    this.maybeCompact();
+    return false;
+  }
+
   #backOff(): void {
     this.#backoffUntilMs = this.#deps.clock.monotonicMs() + BACKOFF_MS;
   }
 
-  /** Whether the log is too large, has too many files, or needs re-encryption. */
+  /** Whether the log is too large, has too many files, or must be rewritten. */
   #isDue(): boolean {
     if (this.#deps.clock.monotonicMs() < this.#backoffUntilMs) return false;
-    if (this.#staleUpTo > 0) return true;
+    if (this.#staleUpTo > 0 || this.#dropping !== undefined) return true;
     const belowResumeSize = this.#deps.walState.counter('logBytes') < this.#resumeAtLogBytes;
     if (belowResumeSize && this.#liveBytes() >= this.#resumeBelowLiveBytes) return false;
     return this.#sizeRatio() > 1 || this.#hasTooManyFiles();
@@ -226,20 +241,25 @@ export class Compactor {
 
   /** Compacts one batch of the oldest files. Returns whether it completed; throws on damage. */
   async compact(): Promise<boolean> {
+    const dropping = this.#dropping;
     const rotation = await this.#deps.log.rotate();
     if (rotation === undefined) return false;
+    if (dropping !== undefined) dropping.before ??= rotation.before;
     const manifest = decodeManifest(rotation.manifest);
     if (typeof manifest === 'string') throw new Error(manifest);
     const batch = this.#selectBatch(manifest, rotation.before);
     if (batch.files.length === 0 || !(await this.#compactBatch(batch, manifest, rotation)))
       return false;
-    this.#trackKeyRotation(manifest, batch);
+    const remaining = manifest.files.filter((file) => !batch.files.includes(file));
+    this.#trackKeyRotation(remaining);
+    const { version = 0n, before } = this.#dropping ?? {};
+    if (before !== undefined && remaining.every(({ number }) => number >= before))
+      [this.#droppedVersion, this.#dropping] = [version, undefined];
     return true;
   }
 
   /** Compaction output uses the active key, so key rotation ends with the last stale file. */
-  #trackKeyRotation({ files }: Manifest, batch: Batch): void {
-    const remaining = files.filter((file) => !batch.files.includes(file));
+  #trackKeyRotation(remaining: readonly ManifestFile[]): void {
     if (this.#staleUpTo === 0 || remaining.some(({ number }) => number <= this.#staleUpTo)) return;
     this.#staleUpTo = 0;
     const key = this.#deps.device.keys?.activeKeyHex;
@@ -263,6 +283,8 @@ export class Compactor {
       clearVersions = mergeClears(clearVersions, footer.clearVersions);
       maxVersion = footer.maxVersion > maxVersion ? footer.maxVersion : maxVersion;
     }
+    const { version: dropped = 0n } = this.#dropping ?? {};
+    clearVersions = clearVersions.map((version) => (version > dropped ? version : 0n));
     return { files, bytes, clearVersions, maxVersion };
   }
 
@@ -272,7 +294,7 @@ export class Compactor {
     const { files, clearVersions, maxVersion } = batch;
     const startMs = clock.monotonicMs();
     const isUrgent = walState.status !== RUNNING || this.#sizeRatio() > URGENT_SIZE_RATIO;
-    const bytesPerSecond = isUrgent ? Number.MAX_SAFE_INTEGER : BYTES_PER_SECOND;
+    const bytesPerSecond = isUrgent || this.#dropping ? Number.MAX_SAFE_INTEGER : BYTES_PER_SECOND;
     const shared = { folder, store: store.handle, lane, bytesPerSecond, stop: this.#stop };
     const result = await jobs.compact({
       ...shared,

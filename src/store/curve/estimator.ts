@@ -211,7 +211,7 @@ export class HitRatioEstimator {
 
   #replayClears(): void {
     const clears = this.#store.clearVersions;
-    const targets = [...clears.keys()].filter((target) => clears[target] !== this.#clears[target]);
+    const targets = clears.flatMap((version, n) => (version > (this.#clears[n] ?? 0n) ? [n] : []));
     this.#clears = clears;
     if (targets.length > 0) this.#simulation?.clear(targets, this.#deps.clock.nowMs());
   }

@@ -1,10 +1,15 @@
-/** A decommissioned node returns with its old data directory after the cache was cleared. */
+/** Clears and nodes with data directories that return to a cluster, or enter one. */
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
 import { byTier } from '../../support/tier.js';
+import { waitFor } from '../../support/waitFor.js';
+import { orlop } from '../support/cli.js';
+import { NO_IO_THREADS } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
+import { withClient } from '../support/withClient.js';
 
 const STRATEGIES = byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica'] });
 const KEYS = Array.from({ length: 50 }, (_, n) => `key${n}`);
@@ -44,3 +49,47 @@ it.each(STRATEGIES)(
       await expect.poll(() => statusesOf((key) => cluster.status(2, key, level))).toEqual([404]);
   },
 );
+
+it('an added node loses no keys to a clear of either side, also after a restart', async () => {
+  const folder = tempDir();
+  const flags = (name: string) => ['--data-dir', join(folder, name), ...NO_IO_THREADS];
+  const cluster = await TestCluster.prepare(flags, 3);
+  const [a, b, c] = await Promise.all([0, 1, 2].map((n) => cluster.launch(n, [])));
+  const clear = (n: number) => withClient(cluster.at(n), (client) => client.clear());
+  const add = (n: number) =>
+    orlop(['cluster', 'add', `127.0.0.1:${cluster.ports[n]}`, '--url', cluster.at(0).url]);
+  await cluster.waitUntilReady();
+  await cluster.put(2, 'older than the clear', 'v');
+  await statusesOf((key) => cluster.put(0, key, key));
+  await statusesOf((key) => cluster.put(1, key, 'tried'));
+  await cluster.put(1, 'tried', 'v');
+  await clear(1);
+  await cluster.put(1, 'brought', 'v');
+  expect(await add(1)).toMatchObject({ code: 0 });
+  await cluster.waitForTopology([0, 1]);
+  await cluster.waitUntilReady([0, 1]);
+  await expect.poll(() => cluster.get(0, 'brought')).toBe('v');
+
+  // Without its peer, the node can have the keys only from its own log.
+  await Promise.all([a?.stop('SIGTERM'), b?.stop('SIGTERM')]);
+  await cluster.launch(1, []);
+  await expect.poll(() => Promise.all(KEYS.map((key) => cluster.get(1, key)))).toEqual(KEYS);
+  expect([await cluster.get(1, 'tried'), await cluster.get(1, 'brought')]).toEqual([
+    undefined,
+    'v',
+  ]);
+  await cluster.launch(0, []);
+  await cluster.waitUntilReady([0, 1]);
+
+  await waitFor(() => clear(0));
+  const refusal = "keys in database 0 that the cluster's last clear would remove";
+  expect((await add(2)).stderr).toContain(refusal);
+  // A node that has a log but no cluster state joins without forming a cluster first.
+  await c?.stop('SIGTERM');
+  for (const file of ['cluster.memory', 'cluster.raft']) rmSync(join(folder, 'c', file));
+  const waiting = await cluster.launch(2, cluster.ports.slice(0, 2));
+  await expect
+    .poll(async () => (await fetch(`${waiting.httpUrl}/readyz`)).text())
+    .toContain(refusal);
+  expect(waiting.output()).toContain('refusing to join a cluster');
+});

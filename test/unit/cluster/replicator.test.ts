@@ -102,6 +102,7 @@ function open(
   const replicator = new Replicator({
     ...shared,
     store: rig.store,
+    lane: rig.lane,
     view,
     progress,
     log: QUIET,

@@ -347,6 +347,7 @@ describe('cluster settings', () => {
   it('default to a standalone node on loopback', () => {
     expect(configured({})).toEqual({
       gossipEnabled: true,
+      expectsPeers: false,
       cluster: 'orlop',
       consistency: 'one',
       join: [],

@@ -259,3 +259,32 @@ test('a purged key stays absent unless it was received again', async () => {
     await compactor.compact();
   }
 });
+
+test('drops ended clears with their records, so that older versions survive a restart', async () => {
+  const { log, compactor } = openCompacted();
+  const { rig, writer } = log;
+  const write = (prefix: string): void => {
+    for (let n = 0; n < 1500; n++) {
+      rig.set(`${prefix} ${n}`, 'v'.repeat(100));
+      writer.commit();
+    }
+  };
+  const { version: older = 0n } = rig.set('cleared', 'v');
+  write('cleared');
+  rig.clear();
+  write('kept');
+  const [ended = 0n] = rig.store.clearVersions;
+  rig.call({ op: OP.CLEAR, encoding: 3 });
+  rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+  expect(compactor.hasDroppedClears(ended)).toBe(false);
+  await expect.poll(() => compactor.hasDroppedClears(ended)).toBe(true);
+  expect(log.walState.counter('compactions')).toBeGreaterThan(1);
+  for (const arena of rig.store.arenas) arena.forgetClears(ended);
+  rig.call({ op: OP.MERGE, key: 'cleared 7', value: 'older', version: older });
+  writer.commit();
+  const copy = await recoverCopy(log);
+  expect(copy.scan().filter((key) => !key.startsWith('kept'))).toEqual(['cleared 7']);
+  expect([copy.get('cleared 7'), copy.scan().length]).toEqual(['older', 1501]);
+  expect(copy.store.clearVersions).toEqual(rig.store.clearVersions);
+  expect(copy.store.clearVersions[3]).toBeGreaterThan(ended);
+});
