@@ -41,7 +41,7 @@ beforeAll(async () => {
     await makeCertificate({ issuer: authority }),
   );
   const flags = ['--grpc-port', '0'];
-  const gossip = ['--gossip-port', String((await freePorts(1))[0])];
+  const gossip = ['--gossip-port', String((await freePorts(1))[0]), '--bootstrap-expect', '1'];
   const clusterKey = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 'test key').toString('base64') };
   const environment = { ORLOP_AUTH_TOKEN: TOKEN };
   [secure, plain] = await Promise.all([
