@@ -131,7 +131,7 @@ export class Compactor {
   /** End of the backoff after a failed compaction. */
   #backoffUntilMs = 0;
   #staleUpTo: number;
-  /** The clears up to `version` are being dropped. They are in the files numbered below `before`. */
+  /** The clears up to `version` are being dropped from the files numbered below `before`. */
   #dropping: { readonly version: bigint; before?: number } | undefined;
   #droppedVersion = 0n;
 

@@ -260,7 +260,7 @@ test('a purged key stays absent unless it was received again', async () => {
   }
 });
 
-test('drops ended clears with their records, so that older versions survive a restart', async () => {
+test('drops ended clears and their records, so older versions survive a restart', async () => {
   const { log, compactor } = openCompacted();
   const { rig, writer } = log;
   const write = (prefix: string): void => {
