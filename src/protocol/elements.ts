@@ -2,7 +2,7 @@
  * The values of ELEMENTS and EDIT requests, and the bodies of their responses.
  * `docs/internals/protocol.md` specifies them.
  */
-import { u32At, viewOf } from './bytes.js';
+import { u32At } from './bytes.js';
 import { ProtocolError } from './errors.js';
 import { FrameWriter } from './frameWriter.js';
 import * as wire from './wire.js';
@@ -83,9 +83,7 @@ const OPERATION_CODES: Readonly<Record<Operation['kind'], number>> = {
 };
 
 const SCORE_BYTES = 8;
-const COUNT_BYTES = 4;
 const MAX_U32 = 2 ** 32 - 1;
-const MAX_VARINT_BYTES = 5;
 /** V8 keeps a typed array of this size on its heap, which is much faster to allocate. */
 const INITIAL_BYTES = 64;
 
@@ -137,13 +135,10 @@ export function encodeOperations(operations: readonly Operation[]): Uint8Array {
   return writer.frame();
 }
 
-function throwMalformed(): never {
-  throw new ProtocolError('the response has malformed elements');
-}
-
 /** Throws `ProtocolError` if the body is too short. */
 export function decodeEditResult(body: Uint8Array): EditResult {
-  if (body.length < wire.COLLECTION_HEADER_BYTES) throwMalformed();
+  if (body.length < wire.COLLECTION_HEADER_BYTES)
+    throw new ProtocolError('the response has malformed elements');
   return {
     count: u32At(body, 0),
     length: u32At(body, 4),
@@ -158,34 +153,4 @@ export function decodeEditResult(body: Uint8Array): EditResult {
 export function decodeElementsResult(body: Uint8Array): ElementsResult {
   const { count, length, added: low, removed: high, form, packed } = decodeEditResult(body);
   return { count, length, result: low + high * 2 ** 32, form, packed };
-}
-
-/** Views of the elements of a packed value of the `TYPE_…` `type`. Throws `ProtocolError`. */
-export function decodeElements(type: number, packed: Uint8Array): Element[] {
-  let at = COUNT_BYTES;
-  const readString = (): Uint8Array => {
-    let length = 0;
-    for (let size = 0, byte = 0x80; byte >= 0x80; size++) {
-      if (at === packed.length || size === MAX_VARINT_BYTES) throwMalformed();
-      byte = packed[at++] as number;
-      length += (byte & 0x7f) * 0x80 ** size;
-    }
-    if (length > packed.length - at) throwMalformed();
-    at += length;
-    return packed.subarray(at - length, at);
-  };
-  const elements: Element[] = [];
-  while (at < packed.length) {
-    const member = readString();
-    if (type === wire.TYPE_HASH) elements.push({ member, value: readString() });
-    else if (type !== wire.TYPE_SORTED_SET) elements.push({ member });
-    else if (member.length < SCORE_BYTES) throwMalformed();
-    else {
-      const score = viewOf(member).getFloat64(0, true);
-      elements.push({ member: member.subarray(SCORE_BYTES), score });
-    }
-  }
-  const strings = elements.length * (type === wire.TYPE_HASH ? 2 : 1);
-  if (packed.length < COUNT_BYTES || u32At(packed, 0) !== strings) throwMalformed();
-  return elements;
 }

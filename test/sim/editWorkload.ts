@@ -8,7 +8,6 @@
 import { type Random, seededRandom } from '../../src/base/random.js';
 import {
   decodeEditResult,
-  decodeElements,
   type Element,
   encodeOperations,
   type Operation,
@@ -25,6 +24,7 @@ import {
   TYPE_SET,
 } from '../../src/protocol/wire.js';
 import { applyEdit, canonical, pack } from '../support/collections.js';
+import { decodeElements } from '../support/packedElements.js';
 import type { KeyState } from './dataNode.js';
 import type { World } from './world.js';
 

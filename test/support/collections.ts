@@ -1,6 +1,5 @@
 /** Requests on the elements of collections, and a plain model of their effects. */
 import {
-  decodeElements,
   type Element,
   encodeOperations,
   encodeQuery,
@@ -12,6 +11,7 @@ import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET } from '../../src/protocol/wire.js';
 import type { TreeShape } from '../../src/store/arena.js';
 import type { FeedReader } from '../../src/store/feedReader.js';
+import { decodeElements } from './packedElements.js';
 import { FLAG, OP, type Request, STATUS } from './wire.js';
 
 /** A few elements make a tree of several levels. */

@@ -2,8 +2,9 @@
  * Lists for the crash workloads. Each edit appends a unique element and drops the oldest, so a list
  * that misses an edit, or has one twice, is in a state that its oracle has never seen.
  */
-import { decodeElements, type Operation } from '../../../src/protocol/elements.js';
+import type { Operation } from '../../../src/protocol/elements.js';
 import { TYPE_LIST } from '../../../src/protocol/wire.js';
+import { decodeElements } from '../../support/packedElements.js';
 import type { State } from './oracle.js';
 
 /** With elements of this size, a list is held as a tree. */

@@ -7,7 +7,6 @@ import { storedKey } from '../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import {
   decodeEditResult,
-  decodeElements,
   decodeElementsResult,
   type Element,
   type Operation,
@@ -28,6 +27,7 @@ import {
   pack,
   query,
 } from '../../support/collections.js';
+import { decodeElements } from '../../support/packedElements.js';
 import { Rig } from '../../support/rig.js';
 import { FLAG, OP, type Request, type Response, STATUS } from '../../support/wire.js';
 

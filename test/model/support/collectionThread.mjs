@@ -47,7 +47,8 @@ function scoreOf(member) {
   const value = elements.encodeQuery({ kind: 'find', member });
   const body = call({ opcode: wire.OP_ELEMENTS, key: 'z', encoding: wire.TYPE_SORTED_SET, value });
   const packed = body && elements.decodeElementsResult(body).packed;
-  return packed && elements.decodeElements(wire.TYPE_SORTED_SET, packed)[0]?.score;
+  // The score follows the count and the length, which is one byte for these members.
+  return packed?.length > 4 ? Buffer.from(packed).readDoubleLE(5) : undefined;
 }
 
 const scores = new Map();

@@ -4,7 +4,6 @@ import { storedKey } from '../../../src/base/databases.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import {
-  decodeElements,
   decodeElementsResult,
   type Element,
   type Operation,
@@ -16,6 +15,7 @@ import { auditArena } from '../../explorer/audit.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds } from '../../support/builds.js';
 import { canonical, edit, mergeOf, pack, query, TINY_TREES } from '../../support/collections.js';
+import { decodeElements } from '../../support/packedElements.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig, START_MS } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../../support/wire.js';

@@ -13,7 +13,6 @@ import {
   encodeRegister,
   newSibling,
 } from '../../../../src/pipeline/siblings/register.js';
-import { decodeElements } from '../../../../src/protocol/elements.js';
 import { SessionToken, type Watermark } from '../../../../src/protocol/sessionToken.js';
 import { ENCODING_DELETED } from '../../../../src/protocol/siblings.js';
 import {
@@ -30,6 +29,7 @@ import { decodeValue, encodeValue } from '../../../../src/protocol/value.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import type { Element } from '../../../../src/redis/datatypes/elements.js';
 import { packElements } from '../../../../src/redis/datatypes/packedElements.js';
+import { decodeElements } from '../../../support/packedElements.js';
 import { START_MS } from '../../persistence/support/files.js';
 import { BOOT_A, BOOT_B, bytesOf, KEY } from './fixtures.js';
 import { type Format, type Sample, sample, samples } from './golden.js';
