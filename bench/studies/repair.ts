@@ -63,7 +63,7 @@ class Replica {
       clock: systemClock,
       send: this.send,
       onRepairRequested: () => {},
-      stateFlags: () => 0,
+      isRecovering: () => false,
       deletionHorizonMs: () => 0,
       clearVersions: () => NO_CLEARS,
       sharedWith: () => () => true,

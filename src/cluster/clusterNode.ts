@@ -37,14 +37,12 @@ import { JoinService } from './metadata/join.js';
 import type { HardStateStore, MetadataService } from './metadata/metadataService.js';
 import { resign } from './metadata/resignation.js';
 import { Failover } from './rebalance/failover.js';
-import { type MasterHandover, NO_HANDOVER_MESSAGE } from './rebalance/masterHandover.js';
+import { NO_HANDOVER_MESSAGE } from './rebalance/masterHandover.js';
 import { startRangeServices } from './rebalance/rangeSetup.js';
 import type { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
-import type { ClusterClear } from './repair/clusterClear.js';
-import type { RollbackRequest, StreamRequest } from './repair/operations.js';
-import type { RecoveryGate } from './repair/rejoin/recoveryGate.js';
 import type { ReplicationProgress } from './replication/replicationProgress.js';
+import type { Replicator } from './replicator.js';
 import type { RaftGroups } from './strong/raftGroups.js';
 import { AdminRpc } from './transport/adminRpc.js';
 import type { Channel, ChannelStats } from './transport/channel.js';
@@ -195,22 +193,11 @@ export interface ClusterOptions {
   readonly view: ClusterView;
   /** Tells whether this node or a peer may have lost acknowledged writes, or is read-only. */
   readonly progress: Pick<ReplicationProgress, 'replicaState' | 'isPeerRecovering' | 'isReadOnly'>;
-  /** The node has no state for its cluster, so any data it once held may be lost. */
-  readonly onEmptyState: () => void;
+  readonly replicator: Pick<Replicator, 'repairs' | 'cleanup' | 'handover' | 'clusterClear'>;
   /** Called when the reason why the node has no cluster changes. */
   readonly onWaitReason?: (reason: string) => void;
-  /** Scans another node's keys and pulls those that are missing or older here. */
-  readonly stream: (request: StreamRequest) => void;
-  /** Scans the local keys and rolls back the writes that no in-sync owner has. */
-  readonly rollBack: (request: RollbackRequest) => void;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
-  readonly handover: MasterHandover;
-  /** See `Cleanup`. */
-  readonly hasHandedOver: () => boolean;
-  readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
-  /** Tracks the recovery of writes that this node may have lost. */
-  readonly recoveryGate: Pick<RecoveryGate, 'needsRepairFrom' | 'onMigrationStreamed'>;
   /** Absent in simulations without the strong keyspace. */
   readonly strong?: Pick<RaftGroups, 'isVoter' | 'holdsKeys' | 'savedShards'> | undefined;
   /** Whether the node is ready for clients, as reported to Consul. */
@@ -234,10 +221,10 @@ function createRebalancer(
   controller: Controller,
   options: ClusterOptions,
 ): Rebalancer {
-  const { log, view, progress, stream, minThreadVersion } = options;
+  const { log, view, progress, replicator, minThreadVersion } = options;
   return new Rebalancer({
     view,
-    stream,
+    stream: (request) => replicator.repairs.stream(request),
     minThreadVersion,
     clock: options.runtime.clock,
     timers: options.runtime.timers,
@@ -245,8 +232,9 @@ function createRebalancer(
     bootId: gossip.self.bootId,
     topic: RPC_TOPICS.rebalance,
     // The migration must wait, or a new node would then hand over keys that this one rejects.
-    isRecovering: () => progress.replicaState.isRecovering || options.clusterClear.hasLocalClears,
-    onComplete: () => options.recoveryGate.onMigrationStreamed(),
+    isRecovering: () =>
+      progress.replicaState.isRecovering || replicator.clusterClear.hasLocalClears,
+    onComplete: () => replicator.repairs.recoveryGate.onMigrationStreamed(),
     isController: () => controller.isActive,
     commit: (version) => controller.metadata.propose({ kind: 'commit', version }),
     onStreamEvent: (event, { source, partitions }) =>
@@ -256,14 +244,15 @@ function createRebalancer(
 }
 
 function createFailover(controller: Controller, options: ClusterOptions): Failover {
-  const { log, view, stream, rollBack, minThreadVersion, handover, recoveryGate } = options;
+  const { log, view, minThreadVersion } = options;
+  const { repairs, handover } = options.replicator;
   return new Failover({
     view,
-    stream,
-    rollBack,
+    stream: (request) => repairs.stream(request),
+    rollBack: (request) => repairs.rollBack(request),
     minThreadVersion,
     handover,
-    mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
+    mayBeMissingWritesFrom: (id) => repairs.recoveryGate.needsRepairFrom(id),
     timers: options.runtime.timers,
     isMember: () => controller.metadata.isMember,
     mustStayDemoted: () => options.progress.replicaState.isReadOnly || handover.isStopping,
@@ -278,15 +267,14 @@ function createDecommission(
   controller: Controller,
   rpc: AdminRpc,
 ): Decommission {
-  const { view, handover, strong } = options;
-  const isRecovering = (id: string): boolean => options.progress.isPeerRecovering(id);
+  const { view, replicator, progress, strong } = options;
   const { timers } = options.runtime;
   const decommission = new Decommission({
     view,
     controller,
-    hasDelivered: (id) => handover.hasDeliveredTo(id),
-    hasHandedOver: options.hasHandedOver,
-    isRecovering,
+    hasDelivered: (id) => replicator.handover.hasDeliveredTo(id),
+    hasHandedOver: () => replicator.cleanup.hasHandedOver(),
+    isRecovering: (id) => progress.isPeerRecovering(id),
     isRaftVoter: () => strong?.isVoter === true,
     timers,
     log: options.log,
@@ -403,11 +391,10 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
 
 function createController(
   gossip: Gossip,
-  hasCaughtUp: (id: string) => boolean,
   clearCheck: ClearCheck,
   options: ClusterOptions,
 ): Controller {
-  const { config, log, view, failed: onFailure, onEmptyState, strong, progress } = options;
+  const { config, log, view, failed: onFailure, replicator, strong, progress } = options;
   const { joinFile } = config.cluster;
   const joinFileSeeds = joinFile === undefined ? [] : readJoinFile(joinFile).addresses;
   return setUpController({
@@ -419,10 +406,10 @@ function createController(
     log,
     view,
     onFailure,
-    hasCaughtUp,
+    hasCaughtUp: (id) => replicator.handover.hasCaughtUp(id),
     clearCheck,
     isReadOnly: (id) => options.progress.isReadOnly(id, view.self),
-    onEmptyState,
+    onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
     onWaitReason: options.onWaitReason,
     savedShards: strong?.savedShards,
     holdsStrongKeys: () => strong?.holdsKeys === true,
@@ -446,10 +433,9 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { log, view } = options;
   const config = options.config.cluster;
   const { gossip, channel, discovery } = network;
-  let failover: Failover | undefined;
-  const hasCaughtUp = (id: string): boolean => failover?.hasCaughtUp(id) ?? false;
-  const clearCheck = createClearCheck(options);
-  const controller = createController(gossip, hasCaughtUp, clearCheck, options);
+  const { handover, clusterClear } = options.replicator;
+  const clearCheck = createClearCheck({ ...options, clusterClear });
+  const controller = createController(gossip, clearCheck, options);
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
@@ -471,8 +457,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   });
   const decommission = createDecommission(options, controller, rpc);
   const rebalancer = createRebalancer(gossip, controller, options);
-  failover = createFailover(controller, options);
-  options.handover.start(gossip.rpc, () => hasCaughtUp(view.self));
+  const failover = createFailover(controller, options);
+  handover.start(gossip.rpc, () => failover.hasCaughtUp);
   gossip.start();
   rebalancer.start();
   failover.start();
@@ -484,7 +470,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     rebalancer.stop();
-    failover?.stop();
+    failover.stop();
     stop();
     controller.stop();
     gossip.stop();
@@ -504,7 +490,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     mayForgetCluster: () => controller.mayForgetCluster,
     needsBootstrap: () =>
       config.expectsPeers && controller.mayForgetCluster && !controller.hasHadPeers,
-    stepDown: (timeoutMs, done) => options.handover.stepDown(timeoutMs, demote, done),
+    stepDown: (timeoutMs, done) => handover.stepDown(timeoutMs, demote, done),
     leave: (done) => announceShutdown(gossip, controller, options, done),
     close,
     rpc,

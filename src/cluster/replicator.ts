@@ -170,7 +170,6 @@ export class Replicator {
   #createClockMonitor(): ClockMonitor {
     return new ClockMonitor({
       ...this.#deps,
-      requestReplicaState: (id, callback) => this.repairs.client.requestReplicaState(id, callback),
       onSkewResolved: () => this.repairs.scheduleAll(),
       onLimitRaised: () => this.repairs.scheduleAll(),
     });
@@ -200,11 +199,8 @@ export class Replicator {
     });
   }
 
-  /** The connected peers if `up`, otherwise the live peers without a connection. */
-  *#livePeers(up: boolean): Iterable<Member> {
-    for (const { member, up: isUp } of this.#peers.values()) {
-      if (isUp === up && (up || this.#deps.view.isAlive(member.id))) yield member;
-    }
+  *#connectedPeers(): Iterable<Member> {
+    for (const { member, up } of this.#peers.values()) if (up) yield member;
   }
 
   *#senders(): Iterable<readonly [string, Sender]> {
@@ -325,7 +321,7 @@ export class Replicator {
     if (this.#deps.progress.takeLateWrites())
       for (const id of this.#peers.keys()) this.#hints.markNeedsRepair(id);
     for (const { hintDispatcher } of this.#peers.values()) hintDispatcher.tick(nowMs);
-    this.#clockMonitor.tick(this.#livePeers(true), this.#livePeers(false));
+    this.#clockMonitor.tick(this.#connectedPeers());
     for (const peer of this.#peers.values()) peer.checkTimeouts(nowMs);
     this.#hintStore.flush();
     this.repairs.tick(nowMs);

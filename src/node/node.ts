@@ -506,8 +506,7 @@ class RunningNode implements Node {
       respPort: this.protocolPorts['resp-cluster'] ?? this.protocolPorts.resp,
       log: this.#log,
       view,
-      stream: (order) => replicator.repairs.stream(order),
-      rollBack: (order) => replicator.repairs.rollBack(order),
+      replicator,
       // A node that cannot persist its hard state would block every migration, so it must exit.
       failed: (error) => {
         const isFatal = error instanceof DiskFailedError || error instanceof InputError;
@@ -518,12 +517,7 @@ class RunningNode implements Node {
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => this.#store.stats().items,
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
-      onEmptyState: () => replicator.repairs.recoveryGate.beginRecovery(),
       rekey: (keys) => clusterState.credentials.keys?.replace(keys),
-      handover: replicator.handover,
-      hasHandedOver: () => replicator.cleanup.hasHandedOver(),
-      clusterClear: replicator.clusterClear,
-      recoveryGate: replicator.repairs.recoveryGate,
       strong: this.#strong.groups,
       isSilent: () => this.#isStuck,
       isReady: () => this.notReadyReason === undefined,

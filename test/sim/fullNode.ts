@@ -183,7 +183,6 @@ export class FullNode implements Process {
   #startCluster(): ClusterNode {
     const { host, config, volume } = this.#deps;
     const { clock, timers, random } = host;
-    const { repairs } = this.#replicator;
     const member = createMemberNode(host, { join: config.cluster.join });
     this.view.identify(host.id);
     const network = { ...member, close: () => Promise.resolve() };
@@ -194,20 +193,14 @@ export class FullNode implements Process {
       port: CLIENT_PORT,
       log: SILENT_LOG,
       view: this.view,
-      stream: (order) => repairs.stream(order),
-      rollBack: (order) => repairs.rollBack(order),
+      replicator: this.#replicator,
       failed: fail,
       progress: this.#clusterState.progress,
       sampleBuffer: this.#clusterState.load,
       requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       items: () => volume.store.stats().items,
       minThreadVersion: () => this.#sharedState.minTopologyVersion,
-      onEmptyState: () => repairs.recoveryGate.beginRecovery(),
       rekey: () => undefined,
-      handover: this.#replicator.handover,
-      hasHandedOver: () => this.#replicator.cleanup.hasHandedOver(),
-      clusterClear: this.#replicator.clusterClear,
-      recoveryGate: repairs.recoveryGate,
       strong: this.strongGroups,
     });
   }

@@ -58,7 +58,7 @@ export class TestReplica {
       onRepairRequested: () => {},
       deletionHorizonMs: () => this.rig.nowMs,
       clearVersions: () => this.#clearVersions,
-      stateFlags: () => (this.isRecovering ? 1 : 0),
+      isRecovering: () => this.isRecovering,
       sharedWith: (_, cluster, number) =>
         cluster === CLUSTER && number === 1 ? isShared : undefined,
     });

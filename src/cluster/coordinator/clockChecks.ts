@@ -34,7 +34,7 @@ export function applyClockChecks(
     return reject(STATUS.UNAVAILABLE);
   if (opcode === OP_CLOCK) {
     if (!session.isPeer) return reject(STATUS.FORBIDDEN);
-    deliver(session, clockResponse(id, clock.nowMs(), progress, store.highestVersion));
+    deliver(session, clockResponse(id, clock.nowMs(), store.highestVersion));
     return true;
   }
   if (!session.isPeer) return false;

@@ -30,7 +30,7 @@ import type { MasterHandover } from './masterHandover.js';
 export interface FailoverDeps {
   readonly view: ClusterView;
   /** Polls the other members. */
-  readonly handover: Pick<MasterHandover, 'hasWritesOf' | 'hasCaughtUp'>;
+  readonly handover: Pick<MasterHandover, 'hasWritesOf'>;
   readonly timers: Timers;
   /** The lowest topology version in use by any thread of this node. */
   readonly minThreadVersion: () => number;
@@ -118,9 +118,9 @@ export class Failover {
     this.#timer.stop();
   }
 
-  /** Whether a demoted member has exactly the writes of the in-sync owners. */
-  hasCaughtUp(id: string): boolean {
-    return id === this.#deps.view.self ? this.#caughtUp : this.#deps.handover.hasCaughtUp(id);
+  /** Whether this node is demoted, and has exactly the writes of the in-sync owners. */
+  get hasCaughtUp(): boolean {
+    return this.#caughtUp;
   }
 
   /** Only a topology change makes this true. */

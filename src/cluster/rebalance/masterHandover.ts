@@ -10,6 +10,7 @@
  * A member that was declared dead may not know that, or that its keys had another master. Its
  * peers therefore pass it over until they have told it, and it then catches up.
  *
+ * The polls also carry the `ReplicaState` flags, and go on while a peer is impaired or has no link.
  * With primaries, the topology names the masters, and `failover.ts` acts on the polls' results.
  * See docs/adr/0070-masters-hand-their-keys-over.md.
  */
@@ -19,14 +20,14 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { RANK } from '../../topology/masters.js';
 import { digestOf } from '../../topology/murmur.js';
-import { membersOf, type Topology } from '../../topology/topology.js';
+import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 
 export interface MasterHandoverDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly view: ClusterView;
-  readonly progress: Pick<ReplicationProgress, 'rank' | 'replicaState'>;
+  readonly progress: ReplicationProgress;
   readonly log: Logger;
   /** The lowest `ClusterView.generation` that any thread of this node routes by. */
   readonly minThreadGeneration: () => number;
@@ -47,6 +48,8 @@ export interface HandoverStatus {
   readonly peerRank: number;
   /** A sum of `FLAG`. */
   readonly flags: number;
+  /** The sender's `ReplicaState` flags. */
+  readonly state: number;
 }
 
 const FLAG = {
@@ -78,7 +81,7 @@ export function encodeHandoverStatus(status: HandoverStatus): Uint8Array {
   writer.hex64(status.cluster);
   writer.count(status.version);
   writer.hex64(status.down);
-  for (const byte of [status.rank, status.peerRank, status.flags]) writer.u8(byte);
+  for (const byte of [status.rank, status.peerRank, status.flags, status.state]) writer.u8(byte);
   return writer.toBytes();
 }
 
@@ -86,9 +89,9 @@ export function decodeHandoverStatus(body: Uint8Array): HandoverStatus | undefin
   return tryDecode(() => {
     const reader = new FieldReader(body);
     const [cluster, version, down] = [reader.hex64(), reader.count(), reader.hex64()];
-    const [rank, peerRank, flags] = [reader.u8(), reader.u8(), reader.u8()];
+    const [rank, peerRank, flags, state] = [reader.u8(), reader.u8(), reader.u8(), reader.u8()];
     reader.end();
-    return { cluster, version, down, rank, peerRank, flags };
+    return { cluster, version, down, rank, peerRank, flags, state };
   });
 }
 
@@ -130,14 +133,20 @@ export class MasterHandover {
     this.#rpc = rpc;
     this.#hasCaughtUp = hasCaughtUp;
     rpc.serve(RPC_TOPICS.handover, (from, body, reply) => {
-      const request = decodeHandoverStatus(body);
-      if (request === undefined || request.cluster !== this.#topology?.cluster) return;
-      const wasDead = (request.flags & FLAG.declaredDead) !== 0;
+      const request = this.#receive(from, body);
+      const wasDead = ((request?.flags ?? 0) & FLAG.declaredDead) !== 0;
       if (wasDead) this.#deps.onDeclaredDead();
-      this.#record(from, request, wasDead);
+      if (request !== undefined) this.#record(from, request, wasDead);
       reply(this.#statusFor(from));
     });
     this.refresh(true);
+  }
+
+  /** Ignores all but the state of a sender that is in no cluster yet, or in another. */
+  #receive(id: string, body: Uint8Array | undefined): HandoverStatus | undefined {
+    const status = body && decodeHandoverStatus(body);
+    if (status !== undefined) this.#deps.progress.setPeerState(id, status.state);
+    return status?.cluster === this.#topology?.cluster ? status : undefined;
   }
 
   stop(): void {
@@ -165,7 +174,10 @@ export class MasterHandover {
     const rankOf = (id: string): number =>
       view.isAlive(id) ? (this.#ranks.get(id) ?? RANK.unknown) : RANK.down;
     const ranks = new Map([...ids, self].map((id) => [id, rankOf(id)]));
-    if (!force && topology === this.#topology && `${[...ranks]}` === `${[...view.ranks]}`) return;
+    if (!force && topology === this.#topology && `${[...ranks]}` === `${[...view.ranks]}`) {
+      if (!this.#timer && peers.some(this.#needsPoll)) this.#schedule(POLL_MS.max);
+      return;
+    }
     this.#topology = topology;
     this.#peers = peers;
     this.#changedMs = clock.monotonicMs();
@@ -194,15 +206,16 @@ export class MasterHandover {
   }
 
   #statusFor(id: string): Uint8Array {
-    const { view } = this.#deps;
-    const { cluster, version } = this.#topology as Topology;
+    const { view, progress } = this.#deps;
+    const { cluster = NO_DIGEST, version = 0 } = this.#topology ?? {};
     let flags = this.#declaredDead.has(id) ? FLAG.declaredDead : 0;
     if (this.#isApplied) flags |= FLAG.applied;
     if (this.hasDeliveredTo(id)) flags |= FLAG.delivered;
     if (view.isConfirmed) flags |= FLAG.confirmed;
     if (this.#hasCaughtUp()) flags |= FLAG.caughtUp;
     const [rank, peerRank] = [view.rankOf(view.self), view.rankOf(id)];
-    return encodeHandoverStatus({ cluster, version, down: this.#down, rank, peerRank, flags });
+    const [down, state] = [this.#down, progress.replicaState.flags];
+    return encodeHandoverStatus({ cluster, version, down, rank, peerRank, flags, state });
   }
 
   #poll(id: string): void {
@@ -211,8 +224,8 @@ export class MasterHandover {
     this.#polling.add(id);
     this.#rpc?.request(id, RPC_TOPICS.handover, this.#statusFor(id), RPC_TIMEOUT_MS, (body) => {
       this.#polling.delete(id);
-      const status = body && decodeHandoverStatus(body);
-      if (status === undefined || status.cluster !== this.#topology?.cluster) return;
+      const status = this.#receive(id, body);
+      if (status === undefined) return;
       if (generation > (this.#declaredDead.get(id) ?? generation)) this.#declaredDead.delete(id);
       this.#record(id, status);
       if (generation === view.generation) this.#onResponse(id, status);
@@ -235,9 +248,9 @@ export class MasterHandover {
     return this.#has(id, FLAG.delivered);
   }
 
-  /** Whether a demoted member has caught up under the current topology. */
+  /** Whether a demoted member has exactly the writes of the in-sync owners. */
   hasCaughtUp(id: string): boolean {
-    return this.#has(id, FLAG.caughtUp);
+    return id === this.#deps.view.self ? this.#hasCaughtUp() : this.#has(id, FLAG.caughtUp);
   }
 
   #has(id: string, flag: number): boolean {
@@ -257,14 +270,19 @@ export class MasterHandover {
     if (this.#rpc) this.#timer = this.#deps.timers.after(delayMs, () => this.#tick()).unref();
   }
 
+  readonly #needsPoll = (id: string): boolean => {
+    const { view, progress } = this.#deps;
+    const isWell = view.isInSync(id) && view.rankOf(id) === RANK.eligible;
+    const isDone = view.isConfirmed && this.#has(id, FLAG.confirmed);
+    return !(isWell && isDone && progress.canAcknowledge(id));
+  };
+
   #tick(): void {
-    const { view } = this.#deps;
+    this.#timer = undefined;
     this.#advance();
-    const isOpen = (id: string): boolean =>
-      !view.isConfirmed || !view.isInSync(id) || !this.#has(id, FLAG.confirmed);
-    const open = this.#peers.filter(isOpen);
+    const open = this.#peers.filter(this.#needsPoll);
     for (const id of open) if (!this.#polling.has(id)) this.#poll(id);
-    if (open.length === 0 && view.isSettled && this.#stepDown === undefined) return;
+    if (open.length === 0 && this.#deps.view.isSettled && this.#stepDown === undefined) return;
     const delayMs = Math.min(POLL_MS.max, Math.ceil(POLL_MS.perAgeMs * this.#ageMs));
     this.#schedule(Math.max(this.#minPollMs, delayMs));
   }

@@ -149,7 +149,7 @@ export class RepairScheduler {
           : this.staleCheck.deletionHorizonMs,
       // The writes of a demoted node, its clears included, must not spread.
       clearVersions: () => (view.isDemoted ? NO_CLEARS : deps.clearVersions()),
-      stateFlags: () => deps.progress.replicaState.flags,
+      isRecovering: () => this.isRecovering,
     });
     this.catchUpGate = new CatchUpGate(deps);
     this.recoveryGate = new RecoveryGate({ ...deps, repairAll: () => this.scheduleAll() });

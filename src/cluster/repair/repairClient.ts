@@ -51,13 +51,6 @@ export class RepairClient {
     );
   }
 
-  /** Fetches a peer's `ReplicaState` flags. Works without a replication link. */
-  requestReplicaState(id: string, callback: (flags: number | undefined) => void): void {
-    this.#fetch(id, 'replicaState', decodeU64, (bits) =>
-      callback(bits === undefined ? undefined : Number(bits)),
-    );
-  }
-
   /** Fetches the latest clears that a peer knows. */
   requestClearVersions(id: string, callback: (versions: ClearVersions | undefined) => void): void {
     this.#fetch(id, 'clearVersion', decodeClearVersions, callback);
@@ -65,12 +58,12 @@ export class RepairClient {
 
   #fetch<T>(
     id: string,
-    kind: 'deletionHorizon' | 'clearVersion' | 'replicaState',
+    kind: 'deletionHorizon' | 'clearVersion',
     decode: (body: Uint8Array) => T | undefined,
     callback: (value: T | undefined) => void,
   ): void {
     const { timers, isConnected } = this.#deps;
-    if (kind !== 'replicaState' && !isConnected(id)) {
+    if (!isConnected(id)) {
       timers.soon(() => callback(undefined));
       return;
     }

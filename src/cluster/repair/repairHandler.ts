@@ -7,7 +7,6 @@ import type { Clock } from '../../base/clock.js';
 import type { ClearVersions } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
 import type { ScanEntry } from '../../pipeline/scan.js';
-import { hasRecoveringFlags } from '../replication/replicaState.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { type Depth, fanoutAt, GROUPS, HashTree, LEAVES } from './hashTree.js';
 import {
@@ -38,8 +37,8 @@ export interface RepairHandlerDeps extends Pick<TreeScanDeps, 'timers' | 'send'>
   readonly deletionHorizonMs: () => number;
   /** The latest clears that this node knows. */
   readonly clearVersions: () => ClearVersions;
-  /** This node's `ReplicaState` flags. */
-  readonly stateFlags: () => number;
+  /** See `ReplicaState`. */
+  readonly isRecovering: () => boolean;
 }
 
 interface PeerTree {
@@ -103,9 +102,6 @@ export class RepairHandler {
     if (request.kind === 'clearVersion') {
       return encodeRepairResponse('ok', Buffer.concat(this.#deps.clearVersions().map(encodeU64)));
     }
-    if (request.kind === 'replicaState') {
-      return encodeRepairResponse('ok', encodeU64(BigInt(this.#deps.stateFlags())));
-    }
     this.#expireIdle();
     if (request.kind === 'begin') return this.#begin(from, request);
     const peerTree = this.#trees.get(from);
@@ -146,7 +142,7 @@ export class RepairHandler {
         next();
       });
     });
-    const recovering = hasRecoveringFlags(this.#deps.stateFlags()) ? 1 : 0;
+    const recovering = this.#deps.isRecovering() ? 1 : 0;
     return encodeRepairResponse('ok', encodeWords([Uint32Array.of(peerTree.id, recovering)]));
   }
 

@@ -9,7 +9,6 @@
  *            4 repair           asks the receiver to repair from the sender
  *            5 deletionHorizon  the time up to which the receiver knows of all deletions
  *            6 clearVersion     the latest CLEAR version of each target
- *            7 replicaState     the receiver's `ReplicaState` flags
  *
  *   response 0 rejected         different topology, or an unknown or expired tree
  *            1 pending          the scan is still running
@@ -17,7 +16,6 @@
  *                               digests: 12 bytes each; page: entries as in a SCAN page
  *                               deletionHorizon: Unix ms u64
  *                               clearVersion: 17 x u64, 0 if none
- *                               replicaState: flags u64
  *            3 tooMany          list: too many keys to list
  */
 import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
@@ -41,8 +39,7 @@ export type RepairRequest =
   | { readonly kind: 'page'; readonly treeId: number; readonly from: number }
   | { readonly kind: 'repair' }
   | { readonly kind: 'deletionHorizon' }
-  | { readonly kind: 'clearVersion' }
-  | { readonly kind: 'replicaState' };
+  | { readonly kind: 'clearVersion' };
 
 /** `body` is empty unless `kind` is `ok`. */
 export interface RepairResponse {
@@ -62,7 +59,6 @@ export const KINDS = [
   'repair',
   'deletionHorizon',
   'clearVersion',
-  'replicaState',
 ] as const;
 export const RESPONSES = ['rejected', 'pending', 'ok', 'tooMany'] as const;
 const DEPTHS: readonly Depth[] = ['groups', 'slots', 'leaves'];
@@ -115,7 +111,6 @@ function readRequest(reader: FieldReader): RepairRequest {
     case 'repair':
     case 'deletionHorizon':
     case 'clearVersion':
-    case 'replicaState':
       return { kind };
     default:
       throw new FormatError('unknown request kind');

@@ -7,10 +7,6 @@
  * writes must exceed them. The CLOCK response therefore carries the peer's highest version. If the
  * peer's clock agrees with the local one, this node accepts writes up to `--max-skew` above that
  * version, and places its clears above it. A peer whose clock is still wrong raises no limit.
- *
- * The CLOCK response also carries the peer's `ReplicaState` flags, so that read-modify-writes can
- * avoid an owner that is catching up. A node that lost its state cannot be connected to until a
- * topology change readmits it, so live peers without a connection are polled over gossip instead.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
@@ -28,7 +24,6 @@ import {
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
-  RESPONSE_CURSOR,
   RESPONSE_HAS_VALUE,
   RESPONSE_VERSION,
 } from '../../protocol/wire.js';
@@ -46,8 +41,6 @@ export interface ClockMonitorDeps {
   readonly log: Logger;
   /** The main thread's forwarder. */
   readonly forwarder: () => Forwarder | undefined;
-  /** Requests a member's `ReplicaState` flags over gossip. */
-  readonly requestReplicaState: (id: string, callback: (flags: number | undefined) => void) => void;
   /**
    * Called when the skew is within the limit again. The wrong clock may have expired items early.
    */
@@ -98,11 +91,8 @@ export class ClockMonitor {
       : undefined;
   }
 
-  /**
-   * Re-evaluates the skew and, when due, polls the connected `peers` and the live but unconnected
-   * `others`.
-   */
-  tick(peers: Iterable<Member>, others: Iterable<Member>): void {
+  /** Re-evaluates the skew and, when due, polls the connected `peers`. */
+  tick(peers: Iterable<Member>): void {
     const monotonicMs = this.#deps.clock.monotonicMs();
     this.#checkSkew(monotonicMs);
     this.#checkRejections(monotonicMs);
@@ -112,9 +102,6 @@ export class ClockMonitor {
     const members = [...peers];
     this.#skew.retain(new Set(members.map(({ id }) => id)));
     for (const member of members) this.poll(member);
-    for (const { id } of others) {
-      this.#deps.requestReplicaState(id, (stateFlags) => this.#recordPeerState(id, stateFlags));
-    }
   }
 
   #checkSkew(monotonicMs: number): void {
@@ -155,21 +142,13 @@ export class ClockMonitor {
     onLimitRaised();
   }
 
-  #recordPeerState(id: string, stateFlags: number | undefined): void {
-    const row = this.#deps.progress.rowOf(id);
-    if (row !== undefined && stateFlags !== undefined) {
-      this.#deps.progress.setPeerState(row, stateFlags);
-    }
-  }
-
-  /** Requests a peer's time and replica state. */
+  /** Requests a peer's time. */
   poll(member: Member): void {
     const { clock, forwarder } = this.#deps;
     const sentMs = clock.monotonicMs();
     forwarder()?.request(member, CLOCK_REQUEST, sentMs + POLL_TIMEOUT_MS, (response) => {
       const peerMs = response?.status === STATUS.OK ? response.version() : undefined;
       if (peerMs === undefined) return;
-      this.#recordPeerState(member.id, Number(response?.cursor() ?? 0n));
       const receivedMs = clock.monotonicMs();
       this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);
       const highest = response && versionIn(response.body());
@@ -178,13 +157,8 @@ export class ClockMonitor {
   }
 }
 
-/** Encodes the CLOCK response: this node's time, `ReplicaState` flags and highest version. */
-export function clockResponse(
-  id: number,
-  nowMs: number,
-  progress: ReplicationProgress,
-  highestVersion: bigint,
-): Uint8Array {
+/** Encodes the CLOCK response: this node's time and highest version. */
+export function clockResponse(id: number, nowMs: number, highestVersion: bigint): Uint8Array {
   const body = new Uint8Array(FIELD_BYTES);
   new DataView(body.buffer).setBigUint64(0, highestVersion, true);
   const version = BigInt(Math.floor(nowMs));
@@ -192,9 +166,8 @@ export function clockResponse(
     id,
     opcode: OP_CLOCK,
     status: STATUS.OK,
-    flags: RESPONSE_VERSION | RESPONSE_CURSOR | RESPONSE_HAS_VALUE,
+    flags: RESPONSE_VERSION | RESPONSE_HAS_VALUE,
     version,
-    cursor: BigInt(progress.replicaState.flags),
     body,
   });
 }

@@ -434,7 +434,9 @@ export class ReplicationProgress {
     return row === undefined ? 0 : Atomics.load(this.#words, this.#at(row) + PEER_STATE);
   }
 
-  setPeerState(row: number, flags: number): void {
+  setPeerState(id: string, flags: number): void {
+    const row = this.rowOf(id);
+    if (row === undefined) return;
     if (Atomics.exchange(this.#words, this.#at(row) + PEER_STATE, flags) !== flags)
       Atomics.add(this.#words, PEER_STATE_CHANGES, 1);
   }

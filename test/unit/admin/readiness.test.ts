@@ -80,7 +80,8 @@ test('a recovering node is not ready while a peer may have more data', () => {
   expect(recoveryReason(progress, view)).toBeUndefined();
   progress.replicaState.setLostWrites(true);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
-  progress.setPeerState(progress.allocateRow('b') ?? 0, 1);
+  progress.allocateRow('b');
+  progress.setPeerState('b', 1);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   // No reachable peer has more data.
   view.setDown(['c']);
@@ -100,12 +101,14 @@ test('a restarted node is not ready unless all nodes have restarted', () => {
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   view.setDown([]);
   progress.replicaState.markStarted();
-  progress.setPeerState(progress.allocateRow('b') ?? 0, progress.replicaState.flags);
+  progress.allocateRow('b');
+  progress.setPeerState('b', progress.replicaState.flags);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   // All nodes have restarted.
-  progress.setPeerState(progress.allocateRow('c') ?? 0, progress.replicaState.flags);
+  progress.allocateRow('c');
+  progress.setPeerState('c', progress.replicaState.flags);
   expect(recoveryReason(progress, view)).toBeUndefined();
-  progress.setPeerState(progress.allocateRow('c') ?? 0, 0);
+  progress.setPeerState('c', 0);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   progress.replicaState.setCatchingUp(false);
   expect(recoveryReason(progress, view)).toBeUndefined();

@@ -6,11 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { applyClockChecks } from '../../../src/cluster/coordinator/clockChecks.js';
 import type { RemoteClusters } from '../../../src/cluster/remote/remoteClusters.js';
-import {
-  decodeRepairRequest,
-  encodeRepairResponse,
-  encodeU64,
-} from '../../../src/cluster/repair/repairMessage.js';
+import { decodeRepairRequest } from '../../../src/cluster/repair/repairMessage.js';
 import { FanOut } from '../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
@@ -146,28 +142,6 @@ test('with a remote cluster, a node that awaits its topology is still rejoining'
   const { timers, replicator, progress } = open(undefined, 'simulated', remotes);
   timers.advance(5_000);
   expect(progress.replicaState.isRejoining).toBe(true);
-  replicator.stop();
-});
-
-test('polls a live but unconnected peer for its state over gossip', () => {
-  const { timers, view, replicator, progress, drop } = open();
-  view.setTopology(firstTopology([member('a'), member('b')]));
-  let isCatchingUp = true;
-  replicator.repairs.serve({
-    serve: () => {},
-    request: (_id, _topic, body, _timeoutMs, callback) => {
-      if (decodeRepairRequest(body)?.kind !== 'replicaState') return;
-      callback(encodeRepairResponse('ok', encodeU64(isCatchingUp ? 1n : 0n)));
-    },
-  });
-  timers.advance(2_000);
-  expect(progress.isPeerCatchingUp('b')).toBe(false);
-  drop();
-  timers.advance(2_000);
-  expect(progress.isPeerCatchingUp('b')).toBe(true);
-  isCatchingUp = false;
-  timers.advance(2_000);
-  expect(progress.isPeerCatchingUp('b')).toBe(false);
   replicator.stop();
 });
 

@@ -26,7 +26,7 @@ function start(
   const failover = new Failover({
     view,
     timers,
-    handover: { hasWritesOf: () => false, hasCaughtUp: () => false },
+    handover: { hasWritesOf: () => false },
     minThreadVersion: () => known(view.topology?.version ?? 0),
     isMember: () => true,
     onFailover: () => {},
@@ -82,9 +82,9 @@ test('catch-up survives a promotion of another node, but not a demotion', () => 
   learn(demote('b', false));
   expect(rollbacks[0]?.shouldContinue()).toBe(true);
   rollbacks[0]?.done({ complete: true, rolledBack: 0 });
-  expect(failover.hasCaughtUp('a')).toBe(true);
+  expect(failover.hasCaughtUp).toBe(true);
   learn(demote('c'));
-  expect(failover.hasCaughtUp('a')).toBe(false);
+  expect(failover.hasCaughtUp).toBe(false);
   failover.stop();
 });
 
@@ -103,7 +103,7 @@ test('without an in-sync owner, catch-up waits for co-owners only', () => {
 test('a node that may have lost writes confirms no role until repaired', () => {
   let mayMissWrites = true;
   const { timers, view } = start([], (version) => version, {
-    handover: { hasWritesOf: () => true, hasCaughtUp: () => false },
+    handover: { hasWritesOf: () => true },
     mayBeMissingWritesFrom: () => mayMissWrites,
   });
   const isConfirmedSoon = (): boolean => {

@@ -28,6 +28,7 @@ class Node {
   constructor(id: string, timers: ManualTimers) {
     const { view, progress } = this;
     view.identify(id);
+    for (const peer of 'abc') progress.setConnected(progress.allocateRow(peer) ?? 0, true);
     this.handover = new MasterHandover({
       view,
       progress,
@@ -98,6 +99,26 @@ test('a key has no master until the previous one has delivered, and others keep 
   expect([run(1_000), b.warnings]).toEqual([['', 'b'], []]);
   a.setCatchingUp(false);
   expect([run(200), a.warnings]).toEqual([['b', 'a'], []]);
+});
+
+test('peers follow the state of a member, also while its rank stays the same', () => {
+  const { a, b, run } = rig();
+  const seen = (): boolean[] => {
+    run(1_000);
+    return [b.progress.isPeerCatchingUp('a'), b.progress.isPeerRecovering('a')];
+  };
+  a.setCatchingUp(true);
+  expect(seen()).toEqual([true, false]);
+  a.progress.replicaState.setLostWrites(true);
+  expect(seen()).toEqual([true, true]);
+  a.progress.replicaState.setLostWrites(false);
+  a.setCatchingUp(false);
+  expect(seen()).toEqual([false, false]);
+  // As after a restart without data, of which only the failed link tells.
+  a.progress.replicaState.setLostWrites(true);
+  b.progress.setConnected(b.progress.rowOf('a') ?? 0, false);
+  b.handover.refresh();
+  expect(seen()).toEqual([true, true]);
 });
 
 test('the next master waits for all threads of the previous one', () => {

@@ -10,7 +10,7 @@ describe('ReplicationProgress', () => {
     const row = theirs.rowOf('node-7') ?? -1;
     mine.setPeerRunId(row, 'a'.repeat(16));
     mine.setAckedRound(row, 9);
-    mine.setPeerState(row, 1);
+    mine.setPeerState('node-7', 1);
     mine.markDropped(0);
     const isMember = (id: string): boolean => id !== 'node-7';
     expect(mine.allocateRow('late', () => true)).toBeUndefined();

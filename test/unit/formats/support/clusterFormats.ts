@@ -154,6 +154,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         rank: 1,
         peerRank: 2,
         flags: 6,
+        state: 4,
       }),
     },
   },
@@ -170,7 +171,6 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       repair: { kind: 'repair' },
       deletionHorizon: { kind: 'deletionHorizon' },
       clearVersion: { kind: 'clearVersion' },
-      replicaState: { kind: 'replicaState' },
     }),
   },
   {
