@@ -17,7 +17,6 @@
 import type { Session } from '../../pipeline/session.js';
 import { isRead, isReadModifyWrite, isRoutedWrite } from '../../protocol/commands.js';
 import { RANK } from '../../topology/masters.js';
-import { inSyncOwners } from '../../topology/roles.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { OwnerGroups } from '../replication/consistencyLevel.js';
@@ -162,14 +161,15 @@ export function awaitsDemotion(view: ClusterView, key: Uint8Array): boolean {
 }
 
 function routeChainWrite(view: ClusterView, progress: ReplicationProgress, key: Uint8Array): Route {
-  const wasMigrating = view.previousPlacement !== undefined;
-  // Evaluated lazily, so that a node demoted in the meantime is not waited for. Nor are the new
-  // owners of a migration that begins later, because they stream this write.
-  const chain = (): readonly Member[] =>
-    wasMigrating ? view.chainOf(key) : inSyncOwners(view.groupsOf(key)[0] ?? []);
-  const owners = (): OwnerGroups => [chain().map(({ id }) => id)];
+  const chain = (): string[] => view.chainOf(key).map(({ id }) => id);
+  const routed = chain();
+  // Evaluated lazily, so that a node demoted in the meantime is not waited for. Nor is one that is
+  // added: it fetches this write before it serves the key, unless this node has lost its role.
+  const owners = (ids = chain()): OwnerGroups => [
+    ids.includes(view.self) ? ids.filter((id) => routed.includes(id)) : ids,
+  ];
   const canAcknowledge = (id: string): boolean => id === view.self || progress.canAcknowledge(id);
-  if (owners().flat().every(canAcknowledge)) return { kind: 'chain', owners };
+  if (routed.every(canAcknowledge)) return { kind: 'chain', owners };
   // The owner is new or back, and still being connected to; or else it is about to be demoted.
   return view.hasMajority ? HANDOVER : UNAVAILABLE;
 }
