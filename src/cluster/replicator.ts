@@ -176,11 +176,10 @@ export class Replicator {
   }
 
   #createHandover(): MasterHandover {
-    const { clock } = this.#deps;
     return new MasterHandover({
       ...this.#deps,
       hasDelivered: (id, generation) => this.failover.hasDelivered(id, generation),
-      onDeclaredDead: () => this.repairs.catchUpGate.restart(clock.monotonicMs()),
+      catchUpGate: this.repairs.catchUpGate,
     });
   }
 

@@ -15,12 +15,14 @@ export const RANK = {
   eligible: 0,
   /** It may have missed writes. */
   catchingUp: 1,
-  stopping: 2,
+  /** It is catching up after a time in which the others have run without it. */
+  returning: 2,
+  stopping: 3,
   /** Its disk or its clock keeps it from writing. */
-  unwritable: 3,
+  unwritable: 4,
   /** It is alive, but has not reported its rank since it was down. */
-  unknown: 4,
-  down: 5,
+  unknown: 5,
+  down: 6,
 } as const;
 
 /** The owners that hold the data of each partition. */

@@ -54,12 +54,12 @@ class CounterFixture {
   }
 
   /** Marks `a` as down, or up, on the other nodes. */
-  setLeaderDown(isDown: boolean): void {
+  setMasterDown(isDown: boolean): void {
     for (const id of ['b', 'c']) this.node(id).view.setDown(isDown ? ['a'] : []);
   }
 
   /** Makes `a` fail in the given way. Returns a function that brings it back. */
-  failLeader(how: string): () => void {
+  failMaster(how: string): () => void {
     const { cluster } = this;
     const host = cluster.world.host('a');
     if (how === 'was partitioned') {
@@ -92,13 +92,13 @@ it.each(['was stopped', 'was paused', 'was partitioned'])(
     const { cluster } = fixture;
     cluster.world.run(5 * SECOND_MS);
     fixture.increment(IDS, SECOND_MS);
-    const recover = fixture.failLeader(how);
-    fixture.setLeaderDown(true);
+    const recover = fixture.failMaster(how);
+    fixture.setMasterDown(true);
     fixture.increment(['b', 'c'], 5 * SECOND_MS);
     expect(fixture.takeLock('b')).toBe(STATUS.OK);
     cluster.world.run(0.75 * SECOND_MS);
     recover();
-    fixture.setLeaderDown(false);
+    fixture.setMasterDown(false);
     expect(fixture.takeLock('a')).toBe(STATUS.EXISTS);
     fixture.increment(IDS, 5 * SECOND_MS);
     cluster.world.run(5 * SECOND_MS);
@@ -107,3 +107,23 @@ it.each(['was stopped', 'was paused', 'was partitioned'])(
     expect(value).toBeGreaterThanOrEqual(fixture.acknowledged);
   },
 );
+
+it('a node that returns does not take over from one that was left alone', () => {
+  const fixture = new CounterFixture();
+  const { cluster } = fixture;
+  cluster.world.run(5 * SECOND_MS);
+  const recover = fixture.failMaster('was stopped');
+  fixture.setMasterDown(true);
+  fixture.increment(['b'], 2 * SECOND_MS);
+  cluster.world.run(SECOND_MS);
+  // Its hints for a stop with it.
+  cluster.world.host('b').crash(false);
+  fixture.node('c').view.setDown(['a', 'b']);
+  cluster.world.run(5 * SECOND_MS);
+  recover();
+  for (const id of ['a', 'c']) fixture.node(id).view.setDown(['b']);
+  fixture.increment(['a'], 15 * SECOND_MS);
+  cluster.world.run(5 * SECOND_MS);
+  expect(fixture.acknowledged).toBeGreaterThan(500);
+  expect(fixture.values[2]).toBeGreaterThanOrEqual(fixture.acknowledged);
+});

@@ -238,7 +238,7 @@ export class Coordinator implements Stage {
     const nowMs = this.#deps.clock.monotonicMs();
     detectTimeJumps(this.#deps);
     const relay = this.#relay.beginFrame(session);
-    const routesToMaster = session.routesToMaster || prefix === 'forMaster';
+    const toMaster = session.routesToMaster || prefix === 'forMaster';
     while (reader.next()) {
       const { opcode, at, end } = reader;
       const isOrdered = mustFollow(session, reader);
@@ -249,18 +249,11 @@ export class Coordinator implements Stage {
       }
       let isLocal: boolean;
       if (isRouted(opcode) && prefix !== 'fence') {
-        const path = relay.route(frame, reader, copier, nowMs, routesToMaster);
+        const path = relay.route(frame, reader, copier, nowMs, toMaster);
         isLocal = path === 'local';
         if (path === 'dispatcher') {
           relay.lockKeys();
-          isLocal = this.#routeKeyed(
-            session,
-            copier,
-            reader,
-            nowMs,
-            local.length > 0,
-            routesToMaster,
-          );
+          isLocal = this.#routeKeyed(session, copier, reader, nowMs, local.length > 0, toMaster);
         }
       } else isLocal = this.#routeOther(session, frame, reader, prefix);
       if (isLocal) addRange(local, at, end);

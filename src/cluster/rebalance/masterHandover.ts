@@ -22,6 +22,7 @@ import { RANK } from '../../topology/masters.js';
 import { digestOf } from '../../topology/murmur.js';
 import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
+import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 
@@ -33,8 +34,7 @@ export interface MasterHandoverDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly minThreadGeneration: () => number;
   /** See `ReplicationFailover.hasDelivered`. */
   readonly hasDelivered: (id: string, generation: number) => boolean;
-  /** A peer has declared this node dead. */
-  readonly onDeclaredDead: () => void;
+  readonly catchUpGate: Pick<CatchUpGate, 'isReturning' | 'restart'>;
 }
 
 /** The message that nodes exchange, as both request and response. */
@@ -135,7 +135,7 @@ export class MasterHandover {
     rpc.serve(RPC_TOPICS.handover, (from, body, reply) => {
       const request = this.#receive(from, body);
       const wasDead = ((request?.flags ?? 0) & FLAG.declaredDead) !== 0;
-      if (wasDead) this.#deps.onDeclaredDead();
+      if (wasDead) this.#deps.catchUpGate.restart(this.#deps.clock.monotonicMs());
       if (request !== undefined) this.#record(from, request, wasDead);
       reply(this.#statusFor(from));
     });
@@ -156,7 +156,7 @@ export class MasterHandover {
 
   /** Starts a new generation if the view or a rank has changed. This node's own is not watched. */
   refresh(force = false): void {
-    const { view, progress, clock } = this.#deps;
+    const { view, progress, clock, catchUpGate } = this.#deps;
     const { topology, self } = view;
     if (topology === undefined) return;
     const ids = membersOf(topology).map(({ id }) => id);
@@ -169,7 +169,9 @@ export class MasterHandover {
     // The declarations of a minority took no keys from the others.
     for (const id of this.#declaredDead.keys())
       if (view.isInMinority || !view.memberOf(id)) this.#declaredDead.delete(id);
-    this.#ranks.set(self, Math.max(progress.rank, this.#isStopping ? RANK.stopping : 0));
+    const isReturning = progress.rank === RANK.catchingUp && catchUpGate.isReturning;
+    const rank = isReturning ? RANK.returning : progress.rank;
+    this.#ranks.set(self, Math.max(rank, this.#isStopping ? RANK.stopping : 0));
     // Those that are down are listed, so that they stay passed over at the moment of their return.
     const rankOf = (id: string): number =>
       view.isAlive(id) ? (this.#ranks.get(id) ?? RANK.unknown) : RANK.down;

@@ -28,6 +28,8 @@ export interface CatchUpGateDeps {
 const STARTUP_MS = 3_000;
 
 export class CatchUpGate {
+  /** Whether it is catching up for another reason than that most of the others were down. */
+  isReturning = true;
   readonly #deps: CatchUpGateDeps;
   readonly #state: ReplicaState;
   /** Peers repaired from since this node fell behind. */
@@ -70,15 +72,16 @@ export class CatchUpGate {
     // A suspended machine shows only on the wall clock, so check both clocks.
     const wasPaused = this.#state.detectPause(clock.nowMs()) || nowMs - this.#tickMs > MAX_PAUSE_MS;
     this.#tickMs = nowMs;
-    const wasReadOnly = this.#state.isReadOnly;
-    if (wasPaused || wasReadOnly || view.isInMinority) this.restart(nowMs);
+    const wasAway = wasPaused || this.#state.isReadOnly;
+    if (wasAway || view.isInMinority) this.restart(nowMs, wasAway);
     this.#checkDisk();
     this.#state.heartbeat(clock.nowMs());
     if (this.#state.isCatchingUp || this.#state.isStarting) this.#evaluate(nowMs);
   }
 
   /** Starts catching up, whatever was repaired before the monotonic time `nowMs`. */
-  restart(nowMs: number): void {
+  restart(nowMs: number, isReturning = true): void {
+    this.isReturning = isReturning || (this.isReturning && this.#state.isCatchingUp);
     this.#sinceMs = nowMs;
     this.#repairedFrom.clear();
     this.#state.setCatchingUp(true);

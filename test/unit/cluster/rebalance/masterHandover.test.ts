@@ -37,7 +37,7 @@ class Node {
       log: { ...SILENT_LOG, warn: (...args: unknown[]) => void this.warnings.push(args) },
       minThreadGeneration: () => Math.min(view.generation, this.stuckAt),
       hasDelivered: () => this.delivers,
-      onDeclaredDead: () => progress.replicaState.setCatchingUp(true),
+      catchUpGate: { isReturning: true, restart: () => progress.replicaState.setCatchingUp(true) },
     });
   }
 
