@@ -464,8 +464,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   failover.start();
   const { splitter, stop } = startRangeServices({ ...options, rpc, controller });
   const { host: address, gossipPort } = gossip.self;
-  const encrypted = config.keys !== undefined;
-  log.info({ address, gossipPort, encrypted }, 'gossiping');
+  log.info({ address, gossipPort, encrypted: config.keys !== undefined }, 'gossiping');
   const demote = (): void => metadata.propose({ kind: 'setDemoted', id: view.self, demoted: true });
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {

@@ -401,8 +401,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'chain-acknowledged-early': {
     scenario: 'failover',
     file: 'src/cluster/coordinator/routing.js',
-    find: '[chain().map(({ id }) => id)]',
-    replace: '[[view.self]]',
+    find: 'routed.includes(id)',
+    replace: 'id === view.self',
     description: 'the head of a chain acknowledges a write before the tail has it',
   },
   'relayed-write-resent': {

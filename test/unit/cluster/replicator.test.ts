@@ -10,7 +10,7 @@ import { decodeRepairRequest } from '../../../src/cluster/repair/repairMessage.j
 import { FanOut } from '../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
-import { Forwarder } from '../../../src/cluster/transport/forwarder.js';
+import { Forwarder, type ForwarderDeps } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
 import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
@@ -49,6 +49,20 @@ function responsesOf(frame: Uint8Array, timers: ManualTimers, behindMs: number):
   return responses;
 }
 
+/** A forwarder whose links never come up. `expected` gives the instance ids that they expect. */
+function idleForwarder(shared: Omit<ForwarderDeps, 'self'>) {
+  const instanceIds: (() => string | undefined)[] = [];
+  const forwarder = new Forwarder({
+    ...shared,
+    self: () => 'a',
+    makeLink: ({ expected }) => {
+      instanceIds.push(() => expected?.()?.instanceId);
+      return { up: false, failed: false, start() {}, drop() {}, stop() {} };
+    },
+  });
+  return { forwarder, expected: () => instanceIds.map((get) => get()) };
+}
+
 /** Node a with a live link to peer b, which responds only if `behindMs` is given. */
 function open(
   behindMs?: number,
@@ -85,16 +99,7 @@ function open(
     return Object.assign(link, { start });
   };
   const shared = { clock: timers, timers, random: seededRandom(1), credentials: NO_CREDENTIALS };
-  /** The instance ids that the forwarder's links expect. */
-  const instanceIds: (() => string | undefined)[] = [];
-  const forwarder = new Forwarder({
-    ...shared,
-    self: () => 'a',
-    makeLink: ({ expected }) => {
-      instanceIds.push(() => expected?.()?.instanceId);
-      return { up: false, failed: false, start() {}, drop() {}, stop() {} };
-    },
-  });
+  const { forwarder, expected } = idleForwarder(shared);
   const replicator = new Replicator({
     ...shared,
     store: rig.store,
@@ -110,7 +115,6 @@ function open(
     createRemotes: remotes && (() => remotes),
     makeLink,
   });
-  const expected = (): (string | undefined)[] => instanceIds.map((get) => get());
   /** Writes a key and advances time. */
   const write = (key: string, spanMs: number): void => {
     rig.nowMs = timers.nowMs();
