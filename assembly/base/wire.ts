@@ -141,6 +141,8 @@ export const STATUS_CROSS_SLOT: u32 = 34;
 export const STATUS_BAD_CONTEXT: u32 = 36;
 export const STATUS_WRONG_STRATEGY: u32 = 37;
 export const STATUS_CORRUPT: u32 = 38;
+export const STATUS_NOT_BOOTSTRAPPED: u32 = 39;
+export const STATUS_NOT_MASTER: u32 = 40;
 
 /** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;

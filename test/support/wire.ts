@@ -54,6 +54,7 @@ export const STATUS = {
   WRONG_STRATEGY: 37,
   CORRUPT: 38,
   NOT_BOOTSTRAPPED: 39,
+  NOT_MASTER: 40,
 } as const;
 
 export const FLAG = {
