@@ -9,14 +9,15 @@ import {
   renameSync,
   rmSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 
-/** The previous release or, until there is one, the first commit with a cluster version. */
-export const EARLIER_COMMIT = 'b459226ddcdccf355f25e85d2c76025e69269b02';
+/** The previous release or, until there is one, a commit with the current peer protocol. */
+export const EARLIER_COMMIT = 'ccc7372a3443e38057482db401c1e25e0a83e571';
 /** The highest cluster version that it supports. */
 export const EARLIER_VERSION = 1;
 
@@ -44,8 +45,16 @@ async function installDependencies(folder: string): Promise<void> {
   else await run('npm', ['ci', '--ignore-scripts', '--no-audit'], { cwd: folder });
 }
 
+/** A commit that is no release may already support the version that the tests upgrade to. */
+function limitVersions(folder: string): void {
+  const path = join(folder, 'src', 'base', 'clusterVersion.ts');
+  const source = readFileSync(path, 'utf8');
+  writeFileSync(path, source.replace(/highest: \d+/, `highest: ${EARLIER_VERSION}`));
+}
+
 async function build(folder: string): Promise<void> {
   await extract(folder);
+  limitVersions(folder);
   await installDependencies(folder);
   // The build script keeps a core only if its stamp matches the sources of that commit.
   for (const core of ['release', 'debug']) {
