@@ -37,7 +37,7 @@ beforeAll(async () => {
   const users = folder.write('users.yaml', usersFile({ ...USERS, temporary: ['writer'] }));
   const flags = ['--grpc-port', '0', '--users-file', users, '--max-value', '1mb'];
   // Idle connections and streams must not delay the shutdown until this timeout.
-  flags.push('--drain-timeout', '1h');
+  flags.push('--drain-timeout', '1h', '--bootstrap-expect', '1');
   const environment = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 'test key').toString('base64') };
   nodes = await TestCluster.prepare(flags, 2, { environment });
   await nodes.launchAll([]);
