@@ -142,11 +142,14 @@ export class MasterHandover {
     this.refresh(true);
   }
 
-  /** Ignores all but the state of a sender that is in no cluster yet, or in another. */
+  /** Returns nothing for a sender in no cluster or in another, which is the master of no key. */
   #receive(id: string, body: Uint8Array | undefined): HandoverStatus | undefined {
     const status = body && decodeHandoverStatus(body);
     if (status !== undefined) this.#deps.progress.setPeerState(id, status.state);
-    return status?.cluster === this.#topology?.cluster ? status : undefined;
+    if (status === undefined || status.cluster === this.#topology?.cluster) return status;
+    this.#record(id, { rank: RANK.unknown });
+    if (!this.#deps.view.hasPrimaries) this.#agreed.set(id, FLAG.delivered | FLAG.confirmed);
+    return undefined;
   }
 
   stop(): void {
@@ -189,7 +192,7 @@ export class MasterHandover {
     this.#schedule(this.#minPollMs);
   }
 
-  #record(id: string, { rank }: HandoverStatus, force = false): void {
+  #record(id: string, { rank }: { rank: number }, force = false): void {
     if (this.#peers.includes(id) && !this.#declaredDead.has(id)) this.#ranks.set(id, rank);
     this.refresh(force);
   }
