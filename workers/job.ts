@@ -14,6 +14,8 @@ import { encryptedDevice, removeFiles } from '../src/persistence/disk/device.js'
 import { DataKeys } from '../src/persistence/disk/encryption.js';
 import type { JobWorkerData } from '../src/persistence/jobs.js';
 import { type LoadResult, type LoadTask, loadFiles } from '../src/persistence/recovery/load.js';
+import * as residents from '../src/persistence/recovery/residentFile.js';
+import type { Residents } from '../src/persistence/recovery/residentSet.js';
 
 const device = encryptedDevice(new DataKeys((workerData as JobWorkerData).secrets));
 const pauseWords = new Int32Array(new SharedArrayBuffer(4));
@@ -34,6 +36,14 @@ export function compact(task: CompactTask): CompactResult {
 
 export function relocate(task: RelocateTask): void {
   relocateValues(task, deps);
+}
+
+export function saveResidents(task: residents.SaveTask): void {
+  residents.saveResidents(task, deps);
+}
+
+export function readResidents(folder: string): Residents | undefined {
+  return residents.readResidents(folder, device);
 }
 
 export function remove(paths: readonly string[]): void {

@@ -31,6 +31,8 @@ export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;
 export const FLAG_DELTA: u32 = 1 << 2;
 export const FLAG_INITIAL: u32 = 1 << 3;
+/** The same bit in a MERGE, internal to a node: the item's rank from before a restart. */
+export const FLAG_RANK: u32 = FLAG_INITIAL;
 export const FLAG_CURSOR: u32 = 1 << 4;
 export const FLAG_LIMIT: u32 = 1 << 5;
 export const FLAG_EXPIRY: u32 = 1 << 6;
@@ -54,6 +56,8 @@ export const FLAG_NO_SIBLINGS: u32 = FLAG_TOMBSTONE;
 /** The same bit in GET and ELEMENTS: a client's read that is no access and is not counted. */
 export const FLAG_INSPECT: u32 = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
+/** The same bit in a SCAN. */
+export const FLAG_WITH_RANK: u32 = FLAG_NO_VALUE;
 export const FLAG_PEEK: u32 = 1 << 15;
 /** The flags that each add an eight-byte field. */
 export const FIELD_FLAGS: u32 = 0xff;

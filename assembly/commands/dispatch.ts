@@ -11,7 +11,7 @@ import {
 } from "../base/permissions";
 import { readOnlyStatus } from "../base/readOnly";
 import {
-  FLAG_IF_EXPIRING, FLAG_IF_PERSISTENT, FLAG_INSPECT, FLAG_NO_SIBLINGS,
+  FLAG_IF_EXPIRING, FLAG_IF_PERSISTENT, FLAG_INSPECT, FLAG_NO_SIBLINGS, FLAG_RANK, FLAG_WITH_RANK,
   FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT,
   FLAG_INITIAL, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
@@ -55,13 +55,14 @@ const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META 
 const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
-  | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD;
+  | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK;
 const EDIT_RECORD_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
 const ELEMENTS_FLAGS: u32 = FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_PEEK
   | FLAG_INSPECT;
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
-const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
+const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
+  | FLAG_WITH_RANK;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 const LEVEL_MAX: u32 = 3;
 /** The highest kind of a plain value: type 0 and ENCODING_CUSTOM. */
@@ -173,8 +174,9 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
     return STATUS_BAD_REQUEST;
   }
   if (!hasKey(op) ? !isKeylessValid(op) : !isKeyedValid(op)) return STATUS_BAD_REQUEST;
-  // Disk locations are local to a node, so peers may not send them.
-  if ((permissions & PERMISSION_PEER) != 0 && has(FLAG_LOCATION)) return STATUS_BAD_REQUEST;
+  // Disk locations and ranks are local to a node, so peers may not send them.
+  const isLocal = op == OP_MERGE && has(FLAG_LOCATION | FLAG_RANK);
+  if ((permissions & PERMISSION_PEER) != 0 && isLocal) return STATUS_BAD_REQUEST;
   if (!authorize(permissions, command, namespace_(), keyAt, keyLength)) return STATUS_FORBIDDEN;
   if (isInternal(op) && !authorize(permissions, COMMAND_MERGE, namespace_(), keyAt, keyLength)) {
     return STATUS_FORBIDDEN;
@@ -238,7 +240,7 @@ function isKeylessValid(op: u32): bool {
   if (op == OP_PING) return keyLength == 0;
   if (isReplayedClear(op) && field(FLAG_VERSION) > CLEAR_VERSION_MAX) return false;
   if (op == OP_SCAN && has(FLAG_WITH_META) && !has(FLAG_PEEK)) return false;
-  if (op == OP_SCAN && has(FLAG_WITH_EXPIRY) && !has(FLAG_WITH_META)) return false;
+  if (op == OP_SCAN && has(FLAG_WITH_EXPIRY | FLAG_WITH_RANK) && !has(FLAG_WITH_META)) return false;
   if (op == OP_SCAN && has(FLAG_LIMIT)) {
     const limit = field(FLAG_LIMIT);
     if (limit == 0 || limit > u64(SCAN_LIMIT_MAX)) return false;

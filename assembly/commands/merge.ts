@@ -9,8 +9,8 @@
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
-  FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_TOMBSTONE,
-  FLAG_VERSION, STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_IF_PRESENT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
+  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_EXISTS, STATUS_NO_SPACE, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import {
   ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, expiryFrom, itemExpiryMs, itemFlags, itemKind,
@@ -77,6 +77,7 @@ function writeMerged(hash: u64, version: u64, tombstone: u32): u32 {
   const flags = tombstone | ITEM_MERGED | (unique ? ITEM_LOCATED : 0);
   const result = write(
     hash, keyAt, keyLength, valueAt, valueLength, kind(), flags, version, expiryMs(),
+    has(FLAG_RANK) ? i32(field(FLAG_RANK) & 0xff) : -1,
   );
   if (result == WRITTEN && has(FLAG_LOCATION) && itemFlags(written) & ITEM_LOCATED) {
     setLocation(written, field(FLAG_LOCATION));

@@ -13,27 +13,33 @@
  * describes each item:
  *
  *   0 expiry u64 | 8 length of the value u32 | 12 bytes in memory u32 | 16 kind u8 | 17 is stub u8
+ *
+ * With WITH_RANK instead, it omits stubs, and has the item's rank (`rank.ts`) in place of the
+ * version, and the memory that loading it takes in place of the length.
  */
 import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { BUCKET_BYTES, LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
+import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK,
   RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { hashOfItem } from "../memory/hash";
 import {
-  STATE_LIVE, itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemState,
+  STATE_LIVE, itemBytes, itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemState,
 } from "../memory/item";
 import {
   isAlive, isVisibleToPeers, itemFootprint, replicatedVersion, valueLength,
 } from "../memory/itemStatus";
+import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
+import { rankOf } from "../policy/rank";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
 import { field, has, keyAt, keyLength } from "./request";
@@ -187,7 +193,7 @@ function isInRange(keyPosition: u64, to: u64): bool {
 function isListed(entry: u64): bool {
   const item = entryItem(entry);
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
-  if (itemKeyLength(item) < keyLength) return false;
+  if (itemKeyLength(item) < keyLength || (has(FLAG_WITH_RANK) && isStub(item))) return false;
   if (!sameBytes(itemKeyAt(item), keyAt, keyLength)) return false;
   const isOneDatabase = !has(FLAG_PEEK) || has(FLAG_WITH_EXPIRY);
   if (isOneDatabase && itemDatabase(item) != databaseOf(keyAt, keyLength)) return false;
@@ -208,11 +214,19 @@ function append(item: u32): void {
   bodyBytes += listedBytes(item);
   keysLeft--;
   if (has(FLAG_WITH_EXPIRY)) describeItem(to + 2 + length, item);
+  else if (has(FLAG_WITH_RANK)) describeRank(to + 2 + length, item);
   else if (has(FLAG_PEEK)) {
     store<u64>(to + 2 + length, replicatedVersion(item));
     const last = has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
     store<u32>(to + 2 + length + FIELD_BYTES, last);
   }
+}
+
+/** The memory includes an entry, the slack of a segment, and the dead space between nodes. */
+function describeRank(at: u32, item: u32): void {
+  const others = (itemFootprint(item) - itemBytes(item)) * (isTree(item) ? NODE_CHARGE_FACTOR : 1);
+  store<u64>(at, rankOf(item));
+  store<u32>(at, ENTRY_BYTES + segmentBytes / (segmentBytes / itemBytes(item)) + others, 8);
 }
 
 function describeItem(at: u32, item: u32): void {

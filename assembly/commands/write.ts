@@ -31,6 +31,7 @@ import {
 import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
+import { poolOfRank, stateOfRank } from "../policy/rank";
 import { abortUpdate, beginUpdate, addedBytes, openedSegments } from "../collection/treeUpdate";
 import {
   buildHead, cursorOfHead, discardHead, openTree, swapHead, treeLength, treeNodeBytes,
@@ -153,10 +154,10 @@ function checkWrite(keyAt: u32, keyLength: u32, length: u32, expiryMs: u64, isMe
   return checkQuota(database, added - removed, persistent, isMerge || holdsGate());
 }
 
-/** Publishes a value for the key passed to `lookUp`. */
+/** Publishes a value for the key passed to `lookUp`. A `rank` (`rank.ts`) of -1 is none. */
 export function write(
   hash: u64, keyAt: u32, keyLength: u32, valueAt: u32, length: u32, kind: u32, flags: u32,
-  version: u64, expiryMs: u64,
+  version: u64, expiryMs: u64, rank: i32 = -1,
 ): u32 {
   if ((flags & ITEM_TOMBSTONE) == 0 && mayExceedQuota(keyAt, keyLength, length)) {
     const room = checkWrite(keyAt, keyLength, length, expiryMs, (flags & ITEM_MERGED) != 0);
@@ -164,11 +165,12 @@ export function write(
   }
   const pending = present == 0;
   const isHit = current != 0 && !isStub(current) && (flags & ITEM_TOMBSTONE) == 0;
-  const policyState = isHit ? policyStateAfter(current) : initialPolicyState();
+  const policyState = rank >= 0 ? stateOfRank(rank)
+    : isHit ? policyStateAfter(current) : initialPolicyState();
   if (pending && itemsMax != 0) enforceItemLimit();
   const item = buildItem(
-    poolFor(hash, policyState), version, expiryMs, flags, pending, keyAt, keyLength, valueAt,
-    length, kind, policyState,
+    rank >= 0 ? poolOfRank(rank) : poolFor(hash, policyState), version, expiryMs, flags, pending,
+    keyAt, keyLength, valueAt, length, kind, policyState,
   );
   if (item == 0) return NO_MEMORY;
   const outcome = publish(hash, item, pending ? 0 : at, entry);

@@ -32,7 +32,7 @@ export const REGION_PROBATION: u32 = 2;
 export const REGION_PROTECTED: u32 = 3;
 export const REGIONS: u32 = 4;
 
-const STAMP_MASK: u32 = 63;
+export const STAMP_MASK: u32 = 63;
 /** The policy states of an item in the window. */
 export const WINDOW_NEW: u32 = 1 << 6;
 export const WINDOW_HIT: u32 = (1 << 6) | 1;

@@ -27,8 +27,8 @@ import {
 } from "./hillClimber";
 import {
   AGE_MAX, REGION_OUT, REGION_PROBATION, REGION_PROTECTED, REGION_WINDOW, WINDOW_HIT, WINDOW_NEW,
-  ageOfItem, probationState, protectedState, readClocks, recordAdmission, recordPromotion,
-  regionOfItem, swapPolicyState,
+  STAMP_MASK, ageOfItem, probationState, protectedState, readClocks, recordAdmission,
+  recordPromotion, regionOfItem, swapPolicyState,
 } from "./regions";
 import { sketchAdd, sketchAge } from "./sketch";
 import { leaveWindow, publishFillLevel } from "./window";
@@ -101,6 +101,13 @@ export function tinylfuScore(item: u32): u32 {
   if (region == REGION_WINDOW || region == REGION_OUT) return SCORE_WINDOW;
   const score = AGE_MAX - ageOfItem(item);
   return region == REGION_PROTECTED ? SCORE_PROTECTED + score : score;
+}
+
+/** The inverse of `tinylfuScore`, except that an item of the window moves to probation. */
+export function tinylfuStateOfScore(score: u32): u32 {
+  const now = score >= SCORE_PROTECTED ? protectedState() : probationState();
+  const age = AGE_MAX - min<u32>(score % SCORE_PROTECTED, AGE_MAX);
+  return (now & ~STAMP_MASK) | ((now - age) & STAMP_MASK);
 }
 
 /**

@@ -124,12 +124,17 @@ export class DataLog {
    */
   async recover(
     makeStore: () => Store,
-    jobs: Pick<Jobs, 'load'>,
+    jobs: Pick<Jobs, 'load' | 'readResidents'>,
     lanes: readonly number[],
   ): Promise<RecoveryResult> {
     const { folder, clock, timers, logger } = this.#deps;
+    const residents = await jobs.readResidents(folder).catch((error) => {
+      logger.warn({ folder, reason: messageOf(error) }, 'ignored an unreadable resident set');
+      return undefined;
+    });
     const recovered = await recover({
       opened: this.#opened,
+      residents,
       makeStore,
       lanes,
       tier: this.#deps.tierBytes !== undefined,
@@ -298,8 +303,9 @@ export class DataLog {
     await this.#exited;
     this.#thread?.commands.close();
     await this.#removal;
-    await this.#jobs?.close();
     if (this.#closedCleanly) onCleanClose?.();
+    if (this.#closedCleanly) await this.#compactor?.saveResidentsAtShutdown();
+    await this.#jobs?.close();
     this.#opened.lock.release();
   }
 }

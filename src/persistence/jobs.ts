@@ -1,13 +1,17 @@
-/** Worker pool for blocking log jobs: replay, compaction and file removal. */
+/** Worker pool for blocking log jobs: replay, compaction, the resident set and file removal. */
 import { bundleEntry } from '../base/packageRoot.js';
 import type { CompactResult, CompactTask } from './compaction/compact.js';
 import type { RelocateTask } from './compaction/relocate.js';
 import type { LoadResult, LoadTask } from './recovery/load.js';
+import type { SaveTask } from './recovery/residentFile.js';
+import type { Residents } from './recovery/residentSet.js';
 
 export interface Jobs {
   load(task: LoadTask): Promise<LoadResult>;
   compact(task: CompactTask): Promise<CompactResult>;
   relocate(task: RelocateTask): Promise<void>;
+  saveResidents(task: SaveTask): Promise<void>;
+  readResidents(folder: string): Promise<Residents | undefined>;
   /** Removes files, ignoring those that do not exist. */
   remove(paths: readonly string[]): Promise<void>;
   /** Terminates the threads. */
@@ -41,6 +45,8 @@ export async function openJobs(threads: number, workerData: JobWorkerData): Prom
     load: (task) => pool.run(task, { name: 'load' }) as Promise<LoadResult>,
     compact: (task) => pool.run(task, { name: 'compact' }) as Promise<CompactResult>,
     relocate: (task) => pool.run(task, { name: 'relocate' }) as Promise<void>,
+    saveResidents: (task) => pool.run(task, { name: 'saveResidents' }),
+    readResidents: (folder) => pool.run(folder, { name: 'readResidents' }),
     remove: (paths) => pool.run(paths, { name: 'remove' }) as Promise<void>,
     close: () => pool.destroy(),
   };

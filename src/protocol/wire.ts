@@ -176,6 +176,8 @@ export const FLAG_DELTA = 1 << 2;
 /** Optional field: the starting value of an absent counter, i64. */
 export const FLAG_INITIAL = 1 << 3;
 /** Optional field: the scan cursor, or the stored version that a merge expects, u64. */
+/** The same bit in a MERGE, internal to a node: the item's rank from before a restart. */
+export const FLAG_RANK = FLAG_INITIAL;
 export const FLAG_CURSOR = 1 << 4;
 /** Optional field: the approximate number of keys in a scan page, u64. */
 export const FLAG_LIMIT = 1 << 5;
@@ -224,6 +226,8 @@ export const FLAG_INSPECT = FLAG_TOMBSTONE;
 /** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */
+/** The same bit in a SCAN. */
+export const FLAG_WITH_RANK = FLAG_NO_VALUE;
 export const FLAG_PEEK = 1 << 15;
 
 /** Optional response field: the item's version, u64. */

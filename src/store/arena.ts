@@ -147,11 +147,12 @@ export class Arena {
 
   /** Refuses the edits of clients that take more than `units` of work. */
   setMaxWork(units: number): void {
-    Atomics.store(
-      new Uint32Array(this.handle.memory.buffer),
-      this.constant('H_MAX_WORK') / 4,
-      units,
-    );
+    Atomics.store(this.headerWord('H_MAX_WORK'), 0, units);
+  }
+
+  /** A view of the u32 in the arena's header at the exported offset `name`. */
+  headerWord(name: string): Uint32Array {
+    return new Uint32Array(this.handle.memory.buffer, this.constant(name), 1);
   }
 
   /** Opens lane `index` for this thread. The caller must ensure no other thread holds it. */
@@ -191,11 +192,11 @@ export class Arena {
   /**
    * Restores version state after loading persisted data; call it before the store serves requests.
    * Later writes get versions above `highest` regardless of the clock, the clears of `cleared`
-   * apply, and absent keys count as evicted up to `evictionWatermark`.
+   * apply, and absent keys count as evicted up to `evicted`, or up to their database's entry in
+   * `own` if it has a quota.
    */
-  restoreVersions(highest: bigint, cleared: ClearVersions, evictionWatermark = 0n): void {
-    const words = new Uint32Array(this.handle.memory.buffer);
-    const floorsAt = (words[this.constant('H_FLOORS_AT') / 4] ?? 0) / 8;
+  restoreVersions(highest: bigint, cleared: ClearVersions, evicted = 0n, own: bigint[] = []): void {
+    const floorsAt = (this.headerWord('H_FLOORS_AT')[0] ?? 0) / 8;
     const floors = this.constant('FLOORS');
     for (let floor = floorsAt; floor < floorsAt + floors; floor++) this.#raise(floor, highest);
     for (const [target, version] of cleared.entries()) {
@@ -203,11 +204,11 @@ export class Arena {
       this.#raise(this.constant('H_CLEAR_VERSION') / 8, version);
     }
     this.observeVersion(highest);
-    const watermarksAt = (words[this.constant('H_WATERMARKS_AT') / 4] ?? 0) / 8;
+    const watermarksAt = (this.headerWord('H_WATERMARKS_AT')[0] ?? 0) / 8;
     const slots = watermarksAt === 0 ? 0 : this.constant('WATERMARK_SLOTS');
-    for (let slot = 0; slot < slots; slot++) this.#raise(watermarksAt + slot, evictionWatermark);
-    for (let database = 0; database < DATABASES; database++)
-      this.#raise(this.constant('H_DATABASE_WATERMARKS') / 8 + database, evictionWatermark);
+    for (let slot = 0; slot < slots; slot++) this.#raise(watermarksAt + slot, evicted);
+    const first = this.constant('H_DATABASE_WATERMARKS') / 8;
+    for (let n = 0; n < DATABASES; n++) this.#raise(first + n, own[n] ?? evicted);
   }
 
   /** The highest version written, merged, cleared, restored or observed. */
@@ -266,8 +267,7 @@ export class Arena {
   }
 
   get #feedConsumers(): number {
-    const words = new Uint32Array(this.handle.memory.buffer);
-    return Atomics.load(words, this.constant('H_FEED_CONSUMERS') / 4);
+    return Atomics.load(this.headerWord('H_FEED_CONSUMERS'), 0);
   }
 
   /** Whether the lane's thread is in the core. If not, its next batch sees an earlier `publish`. */

@@ -103,8 +103,8 @@ export class Store {
   }
 
   /** See `Arena.restoreVersions`. */
-  restoreVersions(highest: bigint, cleared: ClearVersions, evictionWatermark = 0n): void {
-    for (const arena of this.arenas) arena.restoreVersions(highest, cleared, evictionWatermark);
+  restoreVersions(...versions: Parameters<Arena['restoreVersions']>): void {
+    for (const arena of this.arenas) arena.restoreVersions(...versions);
   }
 
   /** See `Arena.highestVersion`. */

@@ -36,17 +36,18 @@ import {
 } from '../../protocol/wire.js';
 import type { StoreLane } from '../../store/lane.js';
 import { DONE } from '../../store/lane.js';
-import { Store, type StoreHandle } from '../../store/store.js';
+import { Store } from '../../store/store.js';
 import { type Device, isResourceExhausted } from '../disk/device.js';
 import { logFileName, logPath } from '../disk/fileNames.js';
 import { createThrottle, type Throttle } from '../disk/throttle.js';
 import type { DamageLocation } from '../format/damage.js';
 import { FileScan } from '../format/fileScan.js';
-import { LogFile, type NewFileHeader } from '../format/logFile.js';
+import { LogFile } from '../format/logFile.js';
 import { encodeRecord, type RecordCursor } from '../format/record.js';
 import { classifyFile } from '../format/tornWrite.js';
 import { scanBlocks } from '../format/verify.js';
 import type { LoadFile } from '../recovery/load.js';
+import type { SaveTask } from '../recovery/residentFile.js';
 
 /** The output is synced in steps of this size, so that a WAL sync never waits for a large one. */
 const SYNC_BYTES = 4 << 20;
@@ -56,21 +57,13 @@ const LOOKUP_FLAGS = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
 const COLLECTION_FLAGS = LOOKUP_FLAGS | FLAG_CURSOR | FLAG_WITH_EXPIRY;
 const EMPTY = new Uint8Array(0);
 
-export interface CompactTask {
-  readonly folder: string;
+export interface CompactTask extends SaveTask {
   /** The oldest files of the log, in manifest order. */
   readonly files: readonly LoadFile[];
-  /** Header of the output file. */
-  readonly header: NewFileHeader;
-  readonly store: StoreHandle;
-  /** A lane reserved for this job. */
-  readonly lane: number;
   /** The highest clears in the input files, which are copied to the output. */
   readonly clearVersions: ClearVersions;
   /** Read rate limit. */
   readonly bytesPerSecond: number;
-  /** Cancellation flag: a nonzero first word stops the job. */
-  readonly stop: SharedArrayBuffer;
 }
 
 export interface CompactResult {

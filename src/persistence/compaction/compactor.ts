@@ -15,6 +15,8 @@
  *
  * With a disk tier the log may also use the tier's size, of which `TIER_VALUES_SHARE` holds live
  * disk-only values. The worst-case write amplification is then 2.5.
+ *
+ * Between compactions, the same lane saves the resident set (`recovery/residentSet.ts`).
  */
 
 import { type ClearVersions, mergeClears, NO_CLEARS } from '../../base/databases.js';
@@ -25,7 +27,7 @@ import type { Timer } from '../../base/timers.js';
 import type { Store } from '../../store/store.js';
 import { type Device, isResourceExhausted } from '../disk/device.js';
 import { logPath } from '../disk/fileNames.js';
-import { SALT_BYTES } from '../format/fileHeader.js';
+import { NODE_ID_BYTES, type Purpose, SALT_BYTES } from '../format/fileHeader.js';
 import { readFooter } from '../format/fileScan.js';
 import type { NewFileHeader } from '../format/logFile.js';
 import {
@@ -34,6 +36,8 @@ import {
   type ManifestFile,
   readManifest,
 } from '../format/manifest.js';
+import type { SaveTask } from '../recovery/residentFile.js';
+import { SLOT_BYTES } from '../recovery/residentSet.js';
 import { batchBytes, reserveBytes } from '../wal/diskReserve.js';
 import type { ManifestEdit, Rotation } from '../wal/manifestEdit.js';
 import { RUNNING, type WalState } from '../wal/walState.js';
@@ -69,11 +73,18 @@ const BYTES_PER_SECOND = 64 << 20;
 const URGENT_SIZE_RATIO = 1.5;
 /** Size of a record beyond the item bytes that the store reports. */
 const RECORD_OVERHEAD_BYTES = 14;
+/** The resident set is saved this often while the node is in use. */
+const SAVE_PERIOD_MS = 300_000;
+/** It is saved sooner after writes of this share of memory, and of this many times its own size. */
+const SAVE_AFTER = { memoryShare: 0.25, sizes: 10 };
+/** A shutdown has only a few seconds before the process is killed. */
+const SHUTDOWN_SAVE_MS = 3000;
 
 /** The part of the job pool that compaction uses. */
 export interface CompactionJobs {
   compact(task: CompactTask): Promise<CompactResult>;
   relocate(task: RelocateTask): Promise<void>;
+  saveResidents(task: SaveTask): Promise<void>;
   remove(paths: readonly string[]): Promise<void>;
 }
 
@@ -98,7 +109,7 @@ export interface CompactorDeps extends Runtime {
   readonly staleUpTo: number;
   readonly jobs: CompactionJobs;
   readonly log: WalControl;
-  readonly logger: Pick<Logger, 'info' | 'error'>;
+  readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>;
 }
 
 /** The input files of one compaction. */
@@ -118,7 +129,7 @@ interface CompactionStats {
 
 export class Compactor {
   readonly #deps: CompactorDeps;
-  readonly #stop = new SharedArrayBuffer(4);
+  readonly #stop = new Int32Array(new SharedArrayBuffer(4));
   #timer: Timer | undefined;
   #work: Promise<void> = Promise.resolve();
   #busy = false;
@@ -134,10 +145,15 @@ export class Compactor {
   /** The clears up to `version` are being dropped from the files numbered below `before`. */
   #dropping: { readonly version: bigint; before?: number } | undefined;
   #droppedVersion = 0n;
+  /** The time, and the counts of logged bytes and of hits, when the resident set was last saved. */
+  #saved: { readonly atMs: number; readonly bytes: number; readonly hits: number };
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
     this.#staleUpTo = deps.staleUpTo;
+    // Like the log, an old set may be unencrypted, or need a key that is about to be removed.
+    const bytes = deps.staleUpTo > 0 ? Number.NEGATIVE_INFINITY : 0;
+    this.#saved = { atMs: deps.clock.monotonicMs(), bytes, hits: 0 };
   }
 
   /** Checks once a second whether compaction is due. */
@@ -148,16 +164,15 @@ export class Compactor {
   /** Cancels a running compaction and schedules no more. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    Atomics.store(new Int32Array(this.#stop), 0, 1);
+    Atomics.store(this.#stop, 0, 1);
     await this.#work;
   }
 
-  /** Starts a compaction if one is due and none is running. */
+  /** Starts a compaction or saves the resident set, if that is due and neither is running. */
   maybeCompact(): void {
-    const stopped = Atomics.load(new Int32Array(this.#stop), 0) !== 0;
-    if (stopped || this.#busy || !this.#isDue()) return;
+    if (this.#stop[0] || this.#busy || !(this.#isSaveDue() || this.#isDue())) return;
     this.#busy = true;
-    this.#work = this.compact().then(
+    this.#work = this.#runDueJobs().then(
       (done) => {
         this.#busy = false;
         if (done) this.maybeCompact();
@@ -188,6 +203,43 @@ export class Compactor {
     this.#dropping = { version };
     this.maybeCompact();
     return false;
+  }
+
+  async #runDueJobs(): Promise<boolean> {
+    if (this.#isSaveDue()) await this.#saveResidents(this.#stop.buffer);
+    return !this.#stop[0] && this.#isDue() && this.compact();
+  }
+
+  #isSaveDue(): boolean {
+    const { store, walState, clock } = this.#deps;
+    const { items, hits } = store.stats();
+    const written = walState.counter('bytes') - this.#saved.bytes;
+    const memoryBytes = store.geometry.storeBytes * store.arenas.length;
+    const { memoryShare, sizes } = SAVE_AFTER;
+    if (written > Math.max(memoryShare * memoryBytes, sizes * items * SLOT_BYTES)) return true;
+    const isOld = clock.monotonicMs() - this.#saved.atMs >= SAVE_PERIOD_MS;
+    return isOld && (written > 0 || hits > this.#saved.hits);
+  }
+
+  /** Call it after `stop`. */
+  async saveResidentsAtShutdown(): Promise<void> {
+    const stop = new Int32Array(new SharedArrayBuffer(4));
+    const timer = this.#deps.timers.after(SHUTDOWN_SAVE_MS, () => Atomics.store(stop, 0, 1));
+    await this.#saveResidents(stop.buffer);
+    timer.cancel();
+  }
+
+  /** Leaves the disk reserve alone. A failure only leaves an older set in place. */
+  async #saveResidents(stop: SharedArrayBuffer): Promise<void> {
+    const { store, walState, clock, device, folder, fileBytes, lane, jobs, logger } = this.#deps;
+    const { items, hits } = store.stats();
+    this.#saved = { atMs: clock.monotonicMs(), bytes: walState.counter('bytes'), hits };
+    const neededBytes = reserveBytes(walState.counter('logBytes'), fileBytes) + items * SLOT_BYTES;
+    if (device.freeBytes(folder) < neededBytes) return;
+    const header = this.#header(0, new Uint8Array(NODE_ID_BYTES), 'resident');
+    await jobs.saveResidents({ folder, header, store: store.handle, lane, stop }).catch((error) => {
+      logger.warn({ folder, reason: messageOf(error) }, 'failed to save the resident set');
+    });
   }
 
   #backOff(): void {
@@ -295,7 +347,7 @@ export class Compactor {
     const startMs = clock.monotonicMs();
     const isUrgent = walState.status !== RUNNING || this.#sizeRatio() > URGENT_SIZE_RATIO;
     const bytesPerSecond = isUrgent || this.#dropping ? Number.MAX_SAFE_INTEGER : BYTES_PER_SECOND;
-    const shared = { folder, store: store.handle, lane, bytesPerSecond, stop: this.#stop };
+    const shared = { folder, store: store.handle, lane, bytesPerSecond, stop: this.#stop.buffer };
     const result = await jobs.compact({
       ...shared,
       files: files.map((file) => ({ number: file.number, end: file.end })),
@@ -357,10 +409,10 @@ export class Compactor {
     }
   }
 
-  #header(number: number, node: Uint8Array): NewFileHeader {
+  #header(number: number, node: Uint8Array, purpose: Purpose = 'compacted'): NewFileHeader {
     const { random, clock } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
-    return { purpose: 'compacted', number, node, salt, createdMs: clock.nowMs() };
+    return { purpose, number, node, salt, createdMs: clock.nowMs() };
   }
 }
 

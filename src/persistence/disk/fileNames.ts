@@ -10,6 +10,8 @@ export const MANIFEST_TEMP = `${MANIFEST}${TEMP_SUFFIX}`;
 export const MANIFEST_ABANDONED = `${MANIFEST}.abandoned`;
 /** The cluster version of the folder's formats (`versionFile.ts`). */
 export const VERSION_FILE = 'VERSION';
+/** The keys that were in memory (`recovery/residentFile.ts`). The log is complete without it. */
+export const RESIDENT_SET = 'RESIDENT';
 /** Empty file, locked by the process that uses the folder. */
 export const LOCK = 'LOCK';
 /** A file that exists while the folder may be missing acknowledged writes. */

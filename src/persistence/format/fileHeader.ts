@@ -29,10 +29,10 @@ const CREATED_AT = 80;
 const CHECKSUM_AT = 124;
 
 /**
- * How a file was produced: appended from the change feed, written by compaction, or as a standalone
- * backup. The header stores the index into this list.
+ * How a file was produced: appended from the change feed, written by compaction, as a standalone
+ * backup, or as the resident set. The header stores the index into this list.
  */
-export const PURPOSES = ['feed', 'compacted', 'backup'] as const;
+export const PURPOSES = ['feed', 'compacted', 'backup', 'resident'] as const;
 export type Purpose = (typeof PURPOSES)[number];
 
 export interface FileHeader {

@@ -13,20 +13,22 @@ import { TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { RecordCursor } from '../format/record.js';
 import { classifyFile } from '../format/tornWrite.js';
 import { scanBlocks } from '../format/verify.js';
-import { HotKeyFilter } from './hotKeyFilter.js';
+import { KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
 import { type LogPosition, PurgeIndex } from './purgeIndex.js';
 import { Replayer } from './replayer.js';
+import { ResidentSet, type Residents } from './residentSet.js';
 
 /**
  * The work of one pass over the log:
  * - `values`: load values (no disk tier).
  * - `located`: load values, and the locations of large ones.
  * - `stubs`: load only the locations of large values.
- * - `keys`: load nothing; add the keys of puts and edits to the hot-key filter.
+ * - `keys`: load nothing; add the keys of puts and edits to the key filter.
  * - `purges`: load nothing; build the purge index.
+ * - `newest`: load nothing; find the newest record of each key of the resident set.
  */
-export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges';
+export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges' | 'newest';
 
 /**
  * How a pass treats the keys that are loaded together with their edits:
@@ -57,12 +59,16 @@ export interface LoadTask {
   readonly progress: SharedArrayBuffer;
   /** This loader's index in `LoadProgress`. */
   readonly thread: number;
-  /** Buffer of a `HotKeyFilter`. Matching records are loaded regardless of age. */
-  readonly hotKeys: SharedArrayBuffer | undefined;
-  /** `keys` is the buffer of a `HotKeyFilter`. */
+  /** Buffer of a `KeyFilter`. Matching records are loaded regardless of age. */
+  readonly keys: SharedArrayBuffer | undefined;
+  /** `keys` is the buffer of a `KeyFilter`. */
   readonly edited?: { readonly keys: SharedArrayBuffer; readonly step: EditedStep } | undefined;
   /** Buffer of a `PurgeIndex`. Purged records are skipped. */
   readonly purges: SharedArrayBuffer | undefined;
+  /** The resident set, which gives the loaded values their ranks. */
+  readonly residents?: Residents | undefined;
+  /** Whether to load the keys that it has selected, regardless of age. */
+  readonly byRank?: boolean;
   /** Other records are loaded if their version time is in [sinceMs, beforeMs), in Unix ms. */
   readonly sinceMs: number;
   readonly beforeMs: number;
@@ -110,12 +116,14 @@ class Loader {
   readonly #replayer: Replayer;
   /** By database, the halves of its clear version. */
   readonly #cleared: readonly { readonly high: number; readonly low: number }[];
-  readonly #hotKeys: HotKeyFilter | undefined;
-  readonly #editedKeys: HotKeyFilter | undefined;
+  readonly #keys: KeyFilter | undefined;
+  readonly #editedKeys: KeyFilter | undefined;
   readonly #step: EditedStep | undefined;
   /** Whether this pass loads the edited keys. */
   readonly #loadsEdited: boolean;
   readonly #purges: PurgeIndex | undefined;
+  readonly #residents: ResidentSet | undefined;
+  readonly #hasRanks: boolean;
   readonly #maxValueBytes: number;
   #file: OrderedFile = { number: 0, order: 0, end: 0 };
 
@@ -123,7 +131,7 @@ class Loader {
     this.#task = task;
     this.#deps = deps;
     this.#progress = progress;
-    this.#editedKeys = task.edited && new HotKeyFilter(task.edited.keys);
+    this.#editedKeys = task.edited && new KeyFilter(task.edited.keys);
     this.#step = task.edited?.step;
     this.#loadsEdited = this.#step === 'whole' || this.#step === 'edits';
     const store = Store.attach(task.store);
@@ -138,8 +146,10 @@ class Loader {
       const version = clearVersionOf(task.clearVersions, database);
       return { high: Number(version >> 32n), low: Number(version & 0xffff_ffffn) };
     });
-    this.#hotKeys = task.hotKeys && new HotKeyFilter(task.hotKeys);
+    this.#keys = task.keys && new KeyFilter(task.keys);
     this.#purges = task.purges && new PurgeIndex(task.purges);
+    this.#residents = task.residents && new ResidentSet(task.residents);
+    this.#hasRanks = task.residents?.policy === store.arenas[0]?.headerWord('H_POLICY')[0];
     this.#maxValueBytes = store.geometry.maxValueBytes;
   }
 
@@ -191,9 +201,11 @@ class Loader {
     const isExpired = expiryMs !== 0 && expiryMs <= nowMs;
     if (this.#step === 'collect') {
       if (kind === 'edit' && !isExpired) this.#collectEdited(bytes, cursor);
+    } else if (mode === 'newest') {
+      this.#residents?.note(bytes, cursor);
     } else if (mode === 'keys') {
       const isSkipped = kind === 'remove' || (this.#task.skipsExpiring && expiryMs !== 0);
-      if (!isSkipped) this.#hotKeys?.add(bytes, cursor.keyAt, cursor.valueAt);
+      if (!isSkipped) this.#keys?.add(bytes, cursor.keyAt, cursor.valueAt);
     } else if (kind === 'remove') {
       this.#replayer.remove(bytes, cursor);
     } else if (!this.#loadsEdited && (isExpired || kind === 'edit')) {
@@ -214,10 +226,11 @@ class Loader {
     const { valueLength } = cursor;
     const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
     const location = isTiered ? { file: this.#file.number, offset } : undefined;
+    const rank = this.#hasRanks ? this.#residents?.rankOf(bytes, cursor) : undefined;
     const fits = valueLength <= this.#maxValueBytes;
     if (!fits) this.#replayer.rejected++;
     if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
-    else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location);
+    else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location, rank);
     else if (fits && location !== undefined) this.#replayer.putStub(bytes, cursor, location);
     // A value that is not loaded must still shadow older versions.
     else this.#replayer.shadow(bytes, cursor);
@@ -242,7 +255,7 @@ class Loader {
     return isEdited && (cursor.kind === 'edit') === (this.#step === 'edits');
   }
 
-  /** Applies the clears, the databases, the time range and the hot-key filter. */
+  /** Applies the clears, the databases, the time range the resident set and the key filter. */
   #isSelected(bytes: Uint8Array, cursor: RecordCursor): boolean {
     const high = cursor.versionHigh();
     const low = cursor.versionLow();
@@ -253,7 +266,8 @@ class Loader {
     const timeMs = high * 2 ** 10 + (low >>> 22);
     if (timeMs >= this.#task.sinceMs && timeMs < this.#task.beforeMs) return true;
     if (this.#task.tombstones && this.#isLiveTombstone(cursor)) return true;
-    return this.#hotKeys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;
+    if (this.#task.byRank && this.#residents?.isSelected(bytes, cursor)) return true;
+    return this.#keys?.has(bytes, cursor.keyAt, cursor.valueAt) ?? false;
   }
 
   /** Whether a record is a replicated delete that is still within its grace period. */

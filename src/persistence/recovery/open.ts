@@ -31,8 +31,6 @@ export interface OpenedFile {
   readonly order: number;
   readonly end: number | undefined;
   readonly bytes: number;
-  /** Written by compaction, so its records were live at that time. */
-  readonly compacted: boolean;
   readonly footer: Footer;
 }
 
@@ -104,13 +102,11 @@ export function openLockedFolder(
   const files = manifest.files.map((file, n): OpenedFile => {
     const { number, end } = file;
     const bytes = end ?? found[n]?.bytes ?? 0;
-    const compacted = found[n]?.header.purpose === 'compacted';
     return {
       number,
       order: n,
       end,
       bytes,
-      compacted,
       footer: file.footer ?? requireFooter(device, folder, file),
     };
   });

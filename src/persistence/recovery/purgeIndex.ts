@@ -14,7 +14,7 @@
  */
 import { checksum } from '../format/checksum.js';
 import type { RecordCursor } from '../format/record.js';
-import { hashKey } from './hotKeyFilter.js';
+import { hashKey } from './keyFilter.js';
 
 const ENTRY_WORDS = 6;
 /** Slots per purge, to keep probe sequences short. */

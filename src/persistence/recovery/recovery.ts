@@ -15,12 +15,10 @@
  *   time    │··········│·····│───────────────────────│ now
  *                 pass 3    2    pass 1: fits in memory even if no key was written twice
  *
- * Old but frequently read keys should be restored too. Compaction identifies them, since it copies
- * only records that are in memory. Without a disk tier, the keys of compacted files are collected
- * first, up to a share of memory, and loaded regardless of age (`hotKeyFilter.ts`).
- *
- * The keys that a quota never lets be evicted are loaded first, regardless of age. Quotas are not
- * enforced meanwhile: a database may exceed its quota until the deletes in the log are replayed.
+ * That order is only the fallback. First come the databases that are within their quota, and the
+ * keys that a quota never lets be evicted. Quotas are not enforced meanwhile: a database may exceed
+ * its quota until the deletes in the log are replayed. Then come the keys that the node held in
+ * memory, highest rank first (`residentSet.ts`), and a share of the writes since it saved them.
  *
  * An edited collection needs its last put, however old, and all edits since. Such keys are loaded
  * before the others, in three passes: one collects them, one loads their puts and removes, and one
@@ -47,16 +45,18 @@
  */
 
 import type { Clock } from '../../base/clock.js';
-import { maskOfModes } from '../../base/databases.js';
+import { DATABASES, maskOf, maskOfModes, type Quota } from '../../base/databases.js';
 import type { Timers } from '../../base/timers.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
+import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
 import { LogDamageError } from '../format/damage.js';
-import { HotKeyFilter } from './hotKeyFilter.js';
+import { KeyFilter } from './keyFilter.js';
 import type { EditedStep, LoadMode, LoadResult, LoadTask } from './load.js';
 import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeIndex } from './purgeIndex.js';
+import { ResidentSet, type Residents } from './residentSet.js';
 import { sumFooters, type Totals } from './totals.js';
 
 /** Share of the estimated free memory that the first attempt fills. */
@@ -72,10 +72,16 @@ const MIN_PASS_SHARE = 0.03;
 const MAX_PASSES = 8;
 /** With this share of the budget left, the first attempt also loads data that may not fit. */
 const OPTIMISTIC_SHARE = 0.2;
-/** Maximum share of the budget for hot keys. */
-const HOT_KEYS_SHARE = 0.3;
-/** Safety factor on the size of hot keys, which may have been overwritten since compaction. */
-const HOT_KEYS_FACTOR = 2;
+/** Resident keys are loaded until less than this share of the memory is left. */
+const MIN_ROUND_SHARE = 0.01;
+/** Share of the budget for the writes that are newer than the resident set. */
+const RECENT_SHARE = 0.2;
+/** A node that was evicting is full again if its resident keys leave less than this share. */
+const FULL_AGAIN_SHARE = 0.25;
+/** A database that took this share of its quota has probably lost keys to eviction. */
+const FULL_QUOTA_SHARE = 0.95;
+/** Allows for the different ways in which quotas and recovery count bytes. */
+const QUOTA_MARGIN = 1.25;
 /** With a disk tier, the share of the budget for values if they do not all fit. */
 const VALUES_SHARE = 0.4;
 /** Upper bound on the memory for a stub or tombstone, unless the key is long. */
@@ -113,6 +119,8 @@ export interface RecoveryResult {
 
 export interface RecoveryDeps {
   readonly opened: OpenedLog;
+  /** The keys that the node held in memory, if it has saved them. */
+  readonly residents?: Residents | undefined;
   /** Creates an empty store. Called once per attempt. */
   readonly makeStore: () => Store;
   /** Unused lanes, one per loader thread. */
@@ -126,79 +134,60 @@ export interface RecoveryDeps {
   readonly onProgress: (progress: RecoveryProgress) => void;
 }
 
-/**
- * The keys that are loaded regardless of age: all of the `noeviction` and `volatile` databases, or
- * if those do not fit, of the latter only the keys that have been written without an expiry.
- */
-type Reserved = 'databases' | 'persistent';
+/** A bit beside those of the databases: not even the keys that are never evicted come first. */
+const NOTHING_RESERVED = 1 << DATABASES;
 
 /** Replays a log into a new store. Throws `LogDamageError`. */
 export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const startMs = deps.clock.monotonicMs();
   const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
   const purges = totals.purges > 0 ? PurgeIndex.create(totals.purges) : undefined;
-  const reserved: Reserved[] = ['databases', 'persistent'];
-  let [tries, fill, overflows] = [0, INITIAL_FILL, 0];
-  let needsPurges = purges !== undefined;
+  let [tries, fill, overflows, excluded] = [0, INITIAL_FILL, 0, 0];
   while (tries < MAX_ATTEMPTS) {
     const attempt = new Attempt(deps, totals, { fill, overflows }, purges);
-    if (needsPurges) await attempt.indexPurges();
-    needsPurges = false;
-    if (!(await attempt.loadReserved(reserved[0]))) {
-      reserved.shift();
-      continue;
-    }
+    await attempt.buildIndexes(tries === 0 && excluded === 0);
+    const tooLarge = await attempt.loadReserved(excluded);
+    excluded |= tooLarge;
+    if (tooLarge !== 0) continue;
     const isLoaded = await attempt.run(tries++ === 0);
     fill *= RETRY_FILL_FACTOR;
     if (attempt.hasOverflowed) overflows++;
     if (!isLoaded) continue;
     attempt.store.enforceQuotas(true);
-    const { floor } = deps.opened.manifest;
-    const maxVersion = totals.maxVersion > floor ? totals.maxVersion : floor;
-    attempt.store.restoreVersions(
-      maxVersion,
-      totals.clearVersions,
-      attempt.evictionWatermark(maxVersion),
-    );
+    attempt.restoreVersions();
     return { ...attempt.result(), tookMs: deps.clock.monotonicMs() - startMs };
   }
   throw new Error('recovery failed: every attempt to load the log caused evictions');
 }
 
 /**
- * Free bytes in the store. Dead bytes beyond `deadShare` of its size count as free, because the
- * store reclaims them before it evicts.
+ * Free bytes in a store or an arena, besides the segments reserved for `lanes`. Dead bytes beyond
+ * `deadShare` of its size count as free, because the store reclaims them before it evicts.
  */
-function spareBytes(store: Store, deadShare = 0): number {
-  const { segments, memory } = store.stats();
-  const reserved = SEGMENTS_PER_LANE * store.lanes * store.arenas.length;
+function spareBytes({ segments, memory }: ArenaStats, lanes: number, deadShare: number): number {
   const deadBytes = memory.parts.garbage - deadShare * segments.total * segments.bytes;
-  return Math.max(0, (segments.free - reserved) * segments.bytes + Math.max(0, deadBytes));
+  const free = segments.free - SEGMENTS_PER_LANE * lanes;
+  return Math.max(0, free * segments.bytes + Math.max(0, deadBytes));
 }
 
 /** Record bytes that the store can take without evicting. */
-const loadBudget = (store: Store, fill: number): number => fill * spareBytes(store, DEAD_SHARE);
+const loadBudget = (store: Store, fill: number): number =>
+  fill * spareBytes(store.stats(), store.lanes * store.arenas.length, DEAD_SHARE);
 
 /** Whether enough memory is free that it cannot be the reason for a missing key. */
 function hasSpareMemory(store: Store): boolean {
-  const { total, bytes } = store.stats().segments;
-  return spareBytes(store) > NOT_FULL_SHARE * total * bytes;
+  const stats = store.stats();
+  const minBytes = NOT_FULL_SHARE * stats.segments.total * stats.segments.bytes;
+  return spareBytes(stats, store.lanes * store.arenas.length, 0) > minBytes;
 }
 
 /** The interval [sinceMs, beforeMs), in Unix milliseconds. */
 type TimeRange = Pick<LoadTask, 'sinceMs' | 'beforeMs'>;
-type PassFilter = TimeRange & Pick<LoadTask, 'mode' | 'tombstones' | 'databases' | 'skipsExpiring'>;
+type PassFilter = TimeRange &
+  Pick<LoadTask, 'mode' | 'tombstones' | 'databases' | 'skipsExpiring' | 'byRank'>;
 
 const EMPTY_RANGE: TimeRange = { sinceMs: 0, beforeMs: 0 };
 const FULL_RANGE: TimeRange = { sinceMs: 0, beforeMs: Number.POSITIVE_INFINITY };
-
-/** Keys to load regardless of age, and the estimated size of their records. */
-interface HotKeySet {
-  readonly hotKeys: HotKeyFilter | undefined;
-  readonly bytes: number;
-}
-
-const NO_HOT_KEYS: HotKeySet = { hotKeys: undefined, bytes: 0 };
 
 interface Limits {
   /** The share of the estimated free memory to use. */
@@ -217,12 +206,24 @@ class Attempt {
   readonly #fill: number;
   readonly #overflows: number;
   /** The keys that have been loaded together with their edits, if the log has any. */
-  readonly #editedKeys: HotKeyFilter | undefined;
+  readonly #editedKeys: KeyFilter | undefined;
   #hasAllEditedKeys = false;
   /** Built by the first attempt and reused by later ones. */
   readonly #purges: PurgeIndex | undefined;
   /** Frozen, because an entry that expired during recovery would let an older version in. */
   readonly #nowMs: number;
+  /** The budget of the empty store. */
+  readonly #capacityBytes: number;
+  /** Whether the whole log fits, even if no key was written twice. */
+  readonly #fits: boolean;
+  /** Undefined if there is no need to choose among the keys. */
+  readonly #residents: ResidentSet | undefined;
+  readonly #wasEvicting: boolean;
+  readonly #valueMode: LoadMode;
+  /** The databases that have been loaded completely. */
+  #wholeDatabases = 0;
+  /** Whether the resident keys have filled memory as far as the policy had filled it. */
+  #isFullAgain = false;
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
   #knownMs = 0;
@@ -237,41 +238,59 @@ class Attempt {
     this.#fill = limits.fill;
     this.#overflows = limits.overflows;
     const share = Math.min(1, 0.5 ** (limits.overflows - OVERFLOWS_BEFORE_SAMPLING));
-    this.#editedKeys = totals.edits > 0 ? HotKeyFilter.create(totals.edits, share) : undefined;
+    this.#editedKeys = totals.edits > 0 ? KeyFilter.create(totals.edits, share) : undefined;
     this.#purges = purges;
+    this.#valueMode = deps.tier ? 'located' : 'values';
     this.store = deps.makeStore();
     this.store.enforceQuotas(false);
     this.#nowMs = deps.clock.nowMs();
+    this.#capacityBytes = loadBudget(this.store, 1);
+    this.#fits = totals.bytes <= limits.fill * this.#capacityBytes;
+    const { residents } = deps;
+    this.#residents = residents && !this.#fits ? new ResidentSet(residents) : undefined;
+    this.#residents?.clearSelection();
+    this.#wasEvicting = residents?.databases.some(({ evicted }) => evicted > 0) ?? false;
+    for (const arena of residents ? this.store.arenas : [])
+      arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;
   }
 
-  indexPurges(): Promise<void> {
-    return this.#load({ ...FULL_RANGE, mode: 'purges' });
+  async buildIndexes(isFirst: boolean): Promise<void> {
+    if (isFirst && this.#purges) await this.#load({ ...FULL_RANGE, mode: 'purges' });
+    if (this.#residents) await this.#load({ ...FULL_RANGE, mode: 'newest' });
   }
 
-  /** Returns false if anything was evicted. */
-  async loadReserved(reserved: Reserved | undefined): Promise<boolean> {
+  /**
+   * Loads the databases with a quota, except the `excluded` ones and those that were evicting. Of
+   * these it loads only the keys that are never evicted. Returns 0, or what to exclude next time if
+   * the store must be discarded.
+   */
+  async loadReserved(excluded: number): Promise<number> {
     const { quotas } = this.store;
-    const volatile = maskOfModes(quotas, 'volatile');
-    let databases = maskOfModes(quotas, 'noeviction') | volatile;
-    const fits = this.#totals.bytes <= loadBudget(this.store, this.#fill);
-    if (reserved === undefined || databases === 0 || fits) return true;
-    let keys: HotKeyFilter | undefined;
-    if (reserved === 'persistent' && volatile !== 0) {
-      databases &= ~volatile;
-      keys = HotKeyFilter.create(this.#totals.writes, 1);
-      const filter = { mode: 'keys', databases: volatile, skipsExpiring: true } as const;
-      await this.#load({ ...EMPTY_RANGE, ...filter }, keys);
-    }
-    const mode = this.#deps.tier ? 'located' : 'values';
-    await this.#load({ ...EMPTY_RANGE, mode, databases }, keys);
-    return !this.#hasEvicted();
+    if (quotas.length === 0 || this.#fits || excluded & NOTHING_RESERVED) return 0;
+    const evictable = maskOfModes(quotas, 'evict', 'volatile');
+    const maskWhere = (test: (quota: Quota) => boolean): number =>
+      maskOf(quotas.filter(test).map(({ database }) => database)) & evictable;
+    const held = this.#deps.residents?.databases ?? [];
+    const within = maskWhere((it) => (held[it.database]?.bytes ?? 0) < FULL_QUOTA_SHARE * it.bytes);
+    const databases = maskOfModes(quotas, 'noeviction') | (within & ~excluded);
+    const volatile = maskOfModes(quotas, 'volatile') & ~databases;
+    const keys = volatile === 0 ? undefined : KeyFilter.create(this.#totals.writes, 1);
+    const filter = { mode: 'keys', databases: volatile, skipsExpiring: true } as const;
+    if (keys !== undefined) await this.#load({ ...EMPTY_RANGE, ...filter }, keys);
+    await this.#load({ ...EMPTY_RANGE, mode: this.#valueMode, databases }, keys);
+    this.#wholeDatabases = databases;
+    const used = this.store.stats().databases;
+    const above = maskWhere((it) => (used[it.database]?.bytes ?? 0) > QUOTA_MARGIN * it.bytes);
+    if (!this.#hasEvicted()) return above & databases;
+    return above & databases || evictable & databases || NOTHING_RESERVED;
   }
 
   /** Returns false if the store must be discarded. */
   async run(isFirst: boolean): Promise<boolean> {
-    if (this.#overflows > 0) return this.#loadByAge(isFirst);
+    // Edited keys that had been evicted must not take the place of resident ones.
+    if (this.#overflows > 0 || this.#wasEvicting) return this.#loadByAge(isFirst);
     const budgetBytes = loadBudget(this.store, 1);
-    await this.#loadEdited({ ...FULL_RANGE, mode: this.#deps.tier ? 'located' : 'values' });
+    await this.#loadEdited({ ...FULL_RANGE, mode: this.#valueMode });
     this.#hasAllEditedKeys = true;
     const isLarge = loadBudget(this.store, 1) < budgetBytes * (1 - EDITED_SHARE);
     if (this.hasOverflowed || !(await this.#loadByAge(isFirst))) return false;
@@ -280,47 +299,71 @@ class Attempt {
   }
 
   /**
-   * Returns false if anything was evicted. Hot keys may have been the cause, so only the first
-   * attempt loads them.
+   * Returns false if anything was evicted. Old tombstones may have been the cause, so only the
+   * first attempt loads them.
    */
   async #loadByAge(isFirst: boolean): Promise<boolean> {
-    const { bytes, ages } = this.#totals;
+    const { bytes, writes, ages, maxVersion } = this.#totals;
+    const { tier } = this.#deps;
     const budgetBytes = loadBudget(this.store, this.#fill);
-    const valueBudget =
-      this.#deps.tier && bytes > budgetBytes ? budgetBytes * VALUES_SHARE : budgetBytes;
+    const valueBudget = tier && bytes > budgetBytes ? budgetBytes * VALUES_SHARE : budgetBytes;
     const reservedBytes = budgetBytes - valueBudget;
-    const hot = isFirst && bytes > budgetBytes ? await this.#findHotKeys(budgetBytes) : NO_HOT_KEYS;
+    const stubBytes = Math.min(reservedBytes, writes * STUB_BYTES);
     const tombstones = isFirst && bytes > budgetBytes ? this.#countTombstones(budgetBytes) : 0;
-    const tombstoneBytes = this.#deps.tier ? 0 : tombstones * STUB_BYTES;
-    let freeBytes = valueBudget - hot.bytes * HOT_KEYS_FACTOR - tombstoneBytes;
+    const tombstoneBytes = tier ? 0 : tombstones * STUB_BYTES;
+    const savedVersion = this.#residents && this.#deps.residents?.highestVersion;
+    let freeBytes = valueBudget - tombstoneBytes;
+    if (savedVersion !== undefined) {
+      freeBytes = maxVersion > savedVersion ? RECENT_SHARE * freeBytes : 0;
+      const quotas = this.store.quotas.map((it) => ({ ...it, bytes: QUOTA_MARGIN * it.bytes }));
+      await this.#loadResidents(stubBytes + tombstoneBytes + freeBytes, 1, quotas);
+    }
     let beforeMs = Number.POSITIVE_INFINITY;
     for (let pass = 0; pass < MAX_PASSES; pass++) {
       const everything = pass === 0 && bytes <= freeBytes;
       let sinceMs = everything ? 0 : ages.cutoffMs(freeBytes, beforeMs);
+      if (pass === 0) sinceMs = Math.max(sinceMs, versionTimeMs(savedVersion ?? 0n));
       if (sinceMs >= beforeMs) {
         // A single histogram bucket exceeds the budget, but most of it may be overwritten.
         if (freeBytes < valueBudget * OPTIMISTIC_SHARE) break;
-        if (!isFirst || this.#deps.tier)
-          return this.#loadByFiles(beforeMs, reservedBytes, tombstones);
+        if (!isFirst || tier) return this.#loadByFiles(beforeMs, reservedBytes, tombstones);
         sinceMs = 0;
       }
-      const mode = this.#deps.tier ? 'located' : 'values';
-      const range = {
-        sinceMs,
-        beforeMs,
-        mode,
-        tombstones: pass === 0 && tombstoneBytes > 0,
-      } as const;
-      await this.#load(range, pass === 0 ? hot.hotKeys : undefined);
+      const mode = this.#valueMode;
+      await this.#load({ sinceMs, beforeMs, mode, tombstones: pass === 0 && tombstoneBytes > 0 });
+      if (pass === 0) await this.#loadResidents(stubBytes);
       if (this.#hasEvicted()) return false;
       this.#sinceMs = sinceMs;
       this.#knownMs = sinceMs;
       beforeMs = sinceMs;
       freeBytes = loadBudget(this.store, this.#fill) - reservedBytes;
-      if (beforeMs === 0 || freeBytes < valueBudget * MIN_PASS_SHARE) break;
+      if (pass === 0 && this.#wasEvicting)
+        this.#isFullAgain = loadBudget(this.store, 1) < FULL_AGAIN_SHARE * this.#capacityBytes;
+      if (beforeMs === 0 || this.#isFullAgain || freeBytes < valueBudget * MIN_PASS_SHARE) break;
     }
-    if (this.#deps.tier && beforeMs > 0) await this.#loadStubs(beforeMs, tombstones);
+    if (tier && beforeMs > 0) {
+      await this.#loadStubs(beforeMs, tombstones);
+      // Values that are too small for the tier have no stubs, and get the space that is left.
+      await this.#loadResidents(0);
+    }
     return !this.#hasEvicted();
+  }
+
+  /**
+   * Loads more resident keys, and leaves `reservedBytes` free. Their sizes are estimates, so each
+   * round fills only a share of what is left. After a failed attempt, more memory stays unused.
+   */
+  async #loadResidents(reservedBytes: number, rounds = MAX_PASSES, quotas: Quota[] = []) {
+    const unusedBytes = reservedBytes + (INITIAL_FILL - this.#fill) * this.#capacityBytes;
+    // Each loader also leaves a segment of each pool partly filled.
+    const lanes = this.store.lanes + (2 * this.#deps.lanes.length) / SEGMENTS_PER_LANE;
+    for (let round = 0; this.#residents && round < rounds && !this.#hasEvicted(); round++) {
+      const spare = this.store.arenaStats().map((it) => spareBytes(it, lanes, DEAD_SHARE));
+      const bytes = this.#fill * (Math.min(...spare) * spare.length - unusedBytes);
+      if (bytes < MIN_ROUND_SHARE * this.#capacityBytes) return;
+      if (!this.#residents.select(bytes, this.#wholeDatabases, quotas)) return;
+      await this.#load({ ...EMPTY_RANGE, mode: this.#valueMode, byRank: true });
+    }
   }
 
   /** Fills the store with the keys of the newest files. Returns false after an eviction. */
@@ -336,7 +379,7 @@ class Attempt {
     const freeBytes = (): number => loadBudget(this.store, this.#fill) - reservedBytes;
     const minBytes = freeBytes() * OPTIMISTIC_SHARE;
     for (let pass = 0; pass < MAX_PASSES && freeBytes() > minBytes; pass++) {
-      await this.#loadNewest(files, freeBytes(), tier ? 'located' : 'values');
+      await this.#loadNewest(files, freeBytes(), this.#valueMode);
       if (this.#hasEvicted()) return false;
     }
     if (tier && tombstones > 0)
@@ -354,8 +397,13 @@ class Attempt {
       left -= files[first - 1]?.footer.bytes ?? 0;
       if (left < 0) break;
     }
-    const { hotKeys } = await this.#collectKeys(files.splice(first), bytes);
-    if (hotKeys !== undefined) await this.#load({ ...EMPTY_RANGE, mode }, hotKeys);
+    const newest = files.splice(first);
+    const totals = sumFooters(newest.map(({ footer }) => footer));
+    if (totals.bytes === 0) return;
+    // A sample of the keys, if even one file is too large.
+    const keys = KeyFilter.create(totals.writes, Math.min(1, bytes / totals.bytes));
+    await this.#load({ ...FULL_RANGE, mode: 'keys' }, keys, newest);
+    await this.#load({ ...EMPTY_RANGE, mode }, keys);
   }
 
   /** Upper bound on the tombstones to load regardless of age, or 0 if there are too many. */
@@ -365,30 +413,20 @@ class Attempt {
   }
 
   /**
-   * The version up to which absent keys count as evicted. It is 0 if memory is not full: then peers
-   * may restore any absent key.
+   * Also sets the version up to which absent keys count as evicted. It is 0 if memory is not full:
+   * then peers may restore any absent key. A database that was loaded completely lacks only what
+   * compaction has dropped.
    */
-  evictionWatermark(maxVersion: bigint): bigint {
-    if (this.#knownMs === 0 || hasSpareMemory(this.store)) return 0n;
-    const known = firstVersionAt(this.#knownMs) - 1n;
-    return known < maxVersion ? known : maxVersion;
-  }
-
-  /** Collects the keys that were in memory when compaction ran. */
-  async #findHotKeys(budgetBytes: number): Promise<HotKeySet> {
-    const { opened, tier } = this.#deps;
-    const compacted = opened.files.filter((file) => file.compacted);
-    return tier ? NO_HOT_KEYS : this.#collectKeys(compacted, budgetBytes * HOT_KEYS_SHARE);
-  }
-
-  /** Collects the keys of `files`, sampled so that their records fit in `budgetBytes`. */
-  async #collectKeys(files: readonly OpenedFile[], budgetBytes: number): Promise<HotKeySet> {
-    const { bytes, writes } = sumFooters(files.map(({ footer }) => footer));
-    if (bytes === 0) return NO_HOT_KEYS;
-    const share = Math.min(1, budgetBytes / bytes);
-    const hotKeys = HotKeyFilter.create(writes, share);
-    await this.#load({ ...FULL_RANGE, mode: 'keys' }, hotKeys, files);
-    return { hotKeys, bytes: bytes * share };
+  restoreVersions(): void {
+    const { floor } = this.#deps.opened.manifest;
+    const maxVersion = this.#totals.maxVersion > floor ? this.#totals.maxVersion : floor;
+    const isFull = this.#knownMs > 0 && (this.#isFullAgain || !hasSpareMemory(this.store));
+    const known = isFull ? firstVersionAt(this.#knownMs) - 1n : 0n;
+    const watermark = known < maxVersion ? known : maxVersion;
+    const byDatabase = Array.from({ length: DATABASES }, (_, database) =>
+      (this.#wholeDatabases >> database) & 1 && floor < watermark ? floor : watermark,
+    );
+    this.store.restoreVersions(maxVersion, this.#totals.clearVersions, watermark, byDatabase);
   }
 
   /** Loads stubs for values written before `beforeMs`, as far back as memory allows. */
@@ -413,41 +451,38 @@ class Attempt {
     return policy + chain + forced + tier.dropped > 0;
   }
 
-  /** Loads the records in `range` and all records of `hotKeys`, or collects their keys. */
-  async #load(
-    range: PassFilter,
-    hotKeys?: HotKeyFilter,
-    files = this.#deps.opened.files,
-  ): Promise<void> {
+  /** Loads the records in `range` and all records of `keys`, or collects their keys. */
+  async #load(range: PassFilter, keys?: KeyFilter, files = this.#deps.opened.files): Promise<void> {
     const { mode } = range;
-    if (mode === 'values' || mode === 'located') await this.#loadEdited(range, hotKeys);
+    if (mode === 'values' || mode === 'located') await this.#loadEdited(range, keys);
     if (this.hasOverflowed) return;
-    await this.#runPass(range, files, mode === 'keys' ? undefined : 'skip', hotKeys);
+    const step = mode === 'keys' || mode === 'newest' ? undefined : 'skip';
+    await this.#runPass(range, files, step, keys);
   }
 
   /** Loads the keys that have an edit among the same records as `#load` selects. */
-  async #loadEdited(range: PassFilter, hotKeys?: HotKeyFilter): Promise<void> {
+  async #loadEdited(range: PassFilter, keys?: KeyFilter): Promise<void> {
     if (this.#hasAllEditedKeys) return;
     const { files } = this.#deps.opened;
     const withEdits = files.filter(({ footer }) => footer.edits > 0);
     withEdits.sort((a, b) => a.order - b.order);
-    if ((await this.#runPass(range, withEdits, 'collect', hotKeys)) === 0) return;
+    if ((await this.#runPass(range, withEdits, 'collect', keys)) === 0) return;
     const all = { ...FULL_RANGE, mode: range.mode };
     await this.#runPass(all, files, 'whole');
     if (!this.#hasEvicted()) await this.#runPass(all, withEdits, 'edits');
     this.hasOverflowed = this.#hasEvicted();
   }
 
-  /** Reads the files that `range` and `hotKeys` concern. Returns the number of collected keys. */
+  /** Reads the files that `range` and `keys` concern. Returns the number of collected keys. */
   async #runPass(
     range: PassFilter,
     candidates: readonly OpenedFile[],
     step: EditedStep | undefined,
-    hotKeys?: HotKeyFilter,
+    keys?: KeyFilter,
   ): Promise<number> {
     const { opened, load, timers, onProgress } = this.#deps;
     const lanes = step === 'edits' ? this.#deps.lanes.slice(0, 1) : this.#deps.lanes;
-    const wanted = hotKeys || range.databases ? { ...range, ...FULL_RANGE } : range;
+    const wanted = keys || range.databases || range.byRank ? { ...range, ...FULL_RANGE } : range;
     const files = candidates.filter((file) => mayContain(file, wanted));
     if (files.length === 0) return 0;
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
@@ -465,10 +500,11 @@ class Attempt {
       store,
       progress: progress.buffer,
       clearVersions,
+      residents: this.#deps.residents,
       nowMs: this.#nowMs,
     };
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
-    const filter = { ...range, edited, hotKeys: hotKeys?.buffer, purges: this.#purges?.buffer };
+    const filter = { ...range, edited, keys: keys?.buffer, purges: this.#purges?.buffer };
     try {
       const tasks = lanes.map((lane, thread) => load({ ...shared, ...filter, lane, thread }));
       throwOnDamage(await Promise.all(tasks));

@@ -19,6 +19,7 @@ import {
   FLAG_LOCATION,
   FLAG_NO_VALUE,
   FLAG_PEEK,
+  FLAG_RANK,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
   FLAG_WITH_META,
@@ -95,14 +96,19 @@ export class Replayer {
     this.#clockMs = deps.nowMs - (deps.keepsExpired ? 2 * EXPIRY_ROUNDING_MS : 0);
   }
 
-  /** Replays the cursor's current put, with its log location if one is given. */
-  put(bytes: Uint8Array, cursor: RecordCursor, location?: BlockLocation): void {
-    this.#addValue(bytes, cursor, location === undefined ? 0 : FLAG_LOCATION, location);
+  /** Replays the cursor's current put, with its log location and its rank if they are given. */
+  put(bytes: Uint8Array, cursor: RecordCursor, location?: BlockLocation, rank?: number): void {
+    const rankAt = this.#end + REQUEST_HEADER_BYTES + 8;
+    const flags = (location ? FLAG_LOCATION : 0) | (rank === undefined ? 0 : FLAG_RANK);
+    this.#addValue(bytes, cursor, flags, location);
+    if (rank !== undefined) this.#view.setUint32(rankAt, rank, true);
+    this.#flushIfFull();
   }
 
   /** Replays the cursor's current edit. Call `finishEdits` after the last one of a file. */
   edit(bytes: Uint8Array, cursor: RecordCursor): void {
     this.#addValue(bytes, cursor, FLAG_EDIT_RECORD);
+    this.#flushIfFull();
     if (this.#early.length >= this.#retryAt) this.#retryEdits();
   }
 
@@ -124,7 +130,6 @@ export class Replayer {
       location,
     );
     this.#frame.set(bytes.subarray(cursor.keyAt, cursor.keyAt + keyLength + valueLength), at);
-    this.#flushIfFull();
   }
 
   #expiryOf({ expiryMs }: RecordCursor): number {
@@ -180,7 +185,8 @@ export class Replayer {
     location?: BlockLocation,
   ): number {
     const expires = (flags & FLAG_EXPIRY) !== 0;
-    const fieldBytes = 8 + (expires ? 8 : 0) + (location === undefined ? 0 : 8);
+    const expiryOffset = flags & FLAG_RANK ? 16 : 8;
+    const fieldBytes = expiryOffset + (expires ? 8 : 0) + (location === undefined ? 0 : 8);
     const size = REQUEST_HEADER_BYTES + fieldBytes + bodyBytes;
     const at = this.#reserve(size);
     const view = this.#view;
@@ -197,8 +203,9 @@ export class Replayer {
       view.setUint32(locationAt + 4, location.file, true);
     }
     if (expires) {
-      view.setUint32(at + 28, expiryMs % TWO_32, true);
-      view.setUint32(at + 32, Math.floor(expiryMs / TWO_32), true);
+      const expiryAt = at + REQUEST_HEADER_BYTES + expiryOffset;
+      view.setUint32(expiryAt, expiryMs % TWO_32, true);
+      view.setUint32(expiryAt + 4, Math.floor(expiryMs / TWO_32), true);
     }
     return at + REQUEST_HEADER_BYTES + fieldBytes;
   }

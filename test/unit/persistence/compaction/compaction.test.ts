@@ -174,36 +174,6 @@ test('stop cancels compaction and leaves no orphaned file', async () => {
   expect(files.every(({ condition }) => condition === 'intact')).toBe(true);
 });
 
-test('recovery restores old hot keys when newer data exceeds memory', {
-  ...SLOW,
-  timeout: 60_000,
-}, async () => {
-  const memoryBytes = 8 * MIB;
-  const { log, compactor } = openCompacted({ memoryBytes, fileBytes: 1_000_000 });
-  const { rig, writer, walState } = log;
-  const used = Array.from({ length: 1000 }, (_, n) => `used ${n}`);
-  for (const key of used) rig.set(key, `${key} `.padEnd(1000, 'x'));
-  for (let n = 0; n < 30_000; n++) {
-    if (n % 10 === 0) rig.nowMs++;
-    rig.set(`once ${n}`, `${n} `.padEnd(1000, 'y'));
-    if (n % 250 !== 0) continue;
-    writer.commit();
-    if (walState.counter('logBytes') > 2.5 * memoryBytes) await compactor.compact();
-    // Overwrite a hot key occasionally; its old value must not reappear.
-    rig.set(used[n / 250] ?? '', `${n} anew`);
-    for (const key of used) rig.get(key);
-  }
-  writer.commit();
-  const isPresent = (key: string): boolean => rig.get(key) !== undefined;
-  const before = used.filter(isPresent);
-  expect(before.length).toBeGreaterThan(500);
-  const { rig: copy } = await recoverRig({ folder: log.folder, memoryBytes, nowMs: rig.nowMs });
-  const after = used.filter((key) => copy.get(key) !== undefined);
-  expect(after.length).toBeGreaterThan(0.95 * before.length);
-  for (const key of after) expect(copy.get(key)).toBe(rig.get(key));
-  for (let n = 29_000; n < 30_000; n++) expect(copy.get(`once ${n}`)).toMatch(`${n} `);
-});
-
 /** Writes a few files' worth of unrelated keys. */
 function fill({ rig, writer }: LogRig): void {
   for (let n = 0; n < 600; n++) {

@@ -32,7 +32,7 @@ function compactorOf(
     device,
     staleUpTo,
     fileBytes: 4000,
-    logger: { info: record, error: record },
+    logger: { info: record, warn: record, error: record },
   });
 }
 

@@ -21,7 +21,7 @@ test('a small value skipped by the stub pass still shadows older values', () => 
     lane: 1,
     progress: LoadProgress.create(1).buffer,
     thread: 0,
-    hotKeys: undefined,
+    keys: undefined,
     purges: undefined,
     sinceMs: 0,
     beforeMs: Number.POSITIVE_INFINITY,

@@ -19,6 +19,7 @@ export function openCompacted(options: LogRigOptions = {}): {
   const messages: string[] = [];
   const logger: CompactorDeps['logger'] = {
     info: (_, message) => messages.push(message),
+    warn: (_, message) => messages.push(message),
     error: (fields) => messages.push(JSON.stringify(fields)),
   };
   return { log, compactor: inlineCompactor(log, { device, fileBytes, logger }), messages };

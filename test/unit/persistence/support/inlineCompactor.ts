@@ -11,6 +11,7 @@ import {
 import { relocate } from '../../../../src/persistence/compaction/relocate.js';
 import { type Device, removeFiles, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { encodeManifest } from '../../../../src/persistence/format/manifest.js';
+import { saveResidents } from '../../../../src/persistence/recovery/residentFile.js';
 import type { WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
 import type { LogRig } from './logRig.js';
 
@@ -19,6 +20,7 @@ export function inlineJobs(device: Device, clock: Clock): CompactorDeps['jobs'] 
   return {
     compact: async (task) => compactFiles(task, deps),
     relocate: async (task) => relocate(task, deps),
+    saveResidents: async (task) => saveResidents(task, deps),
     remove: async (paths) => removeFiles(device, paths),
   };
 }
@@ -53,7 +55,7 @@ export function inlineCompactor(log: LogRig, deps: Partial<CompactorDeps>): Comp
     staleUpTo: 0,
     jobs: inlineJobs(device, clock),
     log: inlineWalControl(writer),
-    logger: { info: () => undefined, error: () => undefined },
+    logger: { info: () => undefined, warn: () => undefined, error: () => undefined },
     ...deps,
   });
 }

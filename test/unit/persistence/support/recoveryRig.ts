@@ -12,6 +12,7 @@ import {
   openLockedFolder,
 } from '../../../../src/persistence/recovery/open.js';
 import { type RecoveryResult, recover } from '../../../../src/persistence/recovery/recovery.js';
+import { readResidents } from '../../../../src/persistence/recovery/residentFile.js';
 import type { TierOptions, TreeShape } from '../../../../src/store/arena.js';
 import { Store } from '../../../../src/store/store.js';
 import { HASH_KEY, Rig } from '../../../support/rig.js';
@@ -71,6 +72,7 @@ async function recoverOpened(
   let stores = 0;
   const recovered = await recover({
     opened: { ...opened, files: shuffled(opened.files, options.random) },
+    residents: readResidents(opened.folder, device),
     makeStore: () => {
       stores++;
       return Store.create({

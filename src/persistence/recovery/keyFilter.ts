@@ -1,7 +1,5 @@
 /**
- * Bloom filter of keys that recovery loads regardless of age. A key that compaction found in
- * memory, after more than the memory size had been written since, survived eviction and so was in
- * use. If the log is larger than memory, these keys are loaded along with the newest records.
+ * Bloom filter of keys that recovery collects in one pass, and loads regardless of age in another.
  *
  * A false positive only costs memory, because it applies to every record of that key. Loading only
  * its old records would resurrect an overwritten or deleted value.
@@ -15,7 +13,7 @@ const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
 
 /** Shared by the loader threads. Each constructs its own view over the buffer. */
-export class HotKeyFilter {
+export class KeyFilter {
   readonly buffer: SharedArrayBuffer;
   /** Word 0 is the sampling threshold for key hashes. The bit array follows. */
   readonly #words: Uint32Array<SharedArrayBuffer>;
@@ -28,10 +26,10 @@ export class HotKeyFilter {
   }
 
   /** Allocates an empty filter that samples a `share` (0 to 1) of `keys` keys. */
-  static create(keys: number, share: number): HotKeyFilter {
+  static create(keys: number, share: number): KeyFilter {
     let bits = MIN_BITS;
     while (bits < keys * share * BITS_PER_KEY && bits < MAX_BITS) bits *= 2;
-    const filter = new HotKeyFilter(new SharedArrayBuffer(4 + bits / 8));
+    const filter = new KeyFilter(new SharedArrayBuffer(4 + bits / 8));
     filter.#words[0] = Math.floor(share * 0xffff_ffff);
     return filter;
   }
@@ -68,9 +66,9 @@ export class HotKeyFilter {
 }
 
 /** FNV-1a with a final mix, because its low bits are poorly distributed. */
-export function hashKey(bytes: Uint8Array, at: number, end: number): number {
+export function hashKey(bytes: Uint8Array, at: number, end: number, factor = FNV_PRIME): number {
   let hash = FNV_BASIS;
-  for (let n = at; n < end; n++) hash = Math.imul(hash ^ (bytes[n] ?? 0), FNV_PRIME);
+  for (let n = at; n < end; n++) hash = Math.imul(hash ^ (bytes[n] ?? 0), factor);
   return mix(hash, 0x85ebca6b);
 }
 

@@ -1,0 +1,119 @@
+/**
+ * The jobs that save and read the resident set. Its file has the format of a log file, and so the
+ * same checksums and encryption. The first record describes the store, and the others hold entries.
+ */
+import { join } from 'node:path';
+import { viewOf } from '../../protocol/bytes.js';
+import { requestFrame } from '../../protocol/request.js';
+import { ResponseReader } from '../../protocol/responseReader.js';
+import * as wire from '../../protocol/wire.js';
+import { Store, type StoreHandle } from '../../store/store.js';
+import { TEMP_SUFFIX } from '../disk/atomicFile.js';
+import { type Device, removeFiles } from '../disk/device.js';
+import { NO_KEYS } from '../disk/encryption.js';
+import { RESIDENT_SET } from '../disk/fileNames.js';
+import { FileScan } from '../format/fileScan.js';
+import { LogFile, type NewFileHeader } from '../format/logFile.js';
+import { encodeRecord } from '../format/record.js';
+import { scanBlocks } from '../format/verify.js';
+import type { LoadDeps } from './load.js';
+import { entryOf, ResidentSet, type Residents, SLOT_BYTES } from './residentSet.js';
+
+/** The file is synced in steps of this size, so that a sync of the log never waits for long. */
+const SYNC_BYTES = 1 << 20;
+const PAGE_KEYS = 1000;
+const SLOTS_PER_KEY = 1.4;
+const MAX_SLOTS = 2 ** 28;
+const FIELDS = { kind: 'put', encoding: 0, expiryMs: 0, key: new Uint8Array(0) } as const;
+const LISTING = wire.FLAG_PEEK | wire.FLAG_WITH_META | wire.FLAG_WITH_RANK;
+const SCAN = { id: 0, opcode: wire.OP_SCAN, flags: LISTING | wire.FLAG_CURSOR | wire.FLAG_LIMIT };
+/** The bytes after each key of a page. */
+const FIELD_BYTES = 12;
+
+/** A job that writes a file from the contents of the store. */
+export interface SaveTask {
+  readonly folder: string;
+  /** Header of the output file. */
+  readonly header: NewFileHeader;
+  readonly store: StoreHandle;
+  /** A lane reserved for this job. */
+  readonly lane: number;
+  /** Cancellation flag: a nonzero first word stops the job. */
+  readonly stop: SharedArrayBuffer;
+}
+
+/** Replaces the file. Throws on an I/O error or if it is cancelled, and then keeps the old one. */
+export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void {
+  const path = join(task.folder, RESIDENT_SET);
+  const store = Store.attach(task.store);
+  const sink = device.create(path + TEMP_SUFFIX);
+  try {
+    const file = LogFile.wrap(sink, task.header, device.keys ?? NO_KEYS);
+    const [policy, recencyQuantum] = ['H_POLICY', 'H_RECENCY_QUANTUM'].map(
+      (it) => store.arenas[0]?.headerWord(it)[0],
+    );
+    const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });
+    file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
+    for (const entries of listEntries(store, task, pause)) {
+      if (Atomics.load(new Int32Array(task.stop), 0) !== 0) throw new Error('the node is stopping');
+      file.add(encodeRecord({ ...FIELDS, version: 0n, value: new Uint8Array(entries.buffer) }));
+      if (file.pendingBytes < SYNC_BYTES) continue;
+      file.flush();
+      file.sync();
+    }
+    file.finish();
+    device.rename(path + TEMP_SUFFIX, path);
+  } finally {
+    sink.close();
+    removeFiles(device, [path + TEMP_SUFFIX]);
+  }
+}
+
+/** Scans the store, and yields the entries of each page. */
+function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
+  const [lane, page] = [store.openLane(task.lane), new ResponseReader()];
+  const nowMs = task.header.createdMs;
+  for (let cursor = 0n, isFirst = true; isFirst || cursor !== 0n; isFirst = false) {
+    lane.push(
+      0,
+      store.constant('PERMISSIONS_ALL'),
+      nowMs,
+      requestFrame({ ...SCAN, cursor, limit: PAGE_KEYS }),
+    );
+    // The request waits only while another lane is in the exclusive section.
+    for (lane.execute(nowMs); !lane.next(); lane.execute(nowMs)) pause(1);
+    page.reset(lane.memory, lane.messageAt, lane.messageLength);
+    page.next();
+    const [body, entries] = [page.body(), [] as number[]];
+    for (let [at, view] = [0, viewOf(body)]; at < body.length; at += FIELD_BYTES) {
+      const keyAt = at + 2;
+      at = keyAt + view.getUint16(at, true);
+      entries.push(...entryOf(body, keyAt, at, view.getUint8(at), view.getUint32(at + 8, true)));
+    }
+    cursor = page.cursor() ?? 0n;
+    yield Int32Array.from(entries);
+  }
+}
+
+/** Returns undefined if there is no file. Throws if it is damaged or its key is missing. */
+export function readResidents(folder: string, device: Device): Residents | undefined {
+  if (!device.list(folder).includes(RESIDENT_SET)) return undefined;
+  const scan = new FileScan(device, join(folder, RESIDENT_SET));
+  let residents: Residents | undefined;
+  try {
+    const count = Math.min(MAX_SLOTS, Math.ceil((scan.fileBytes / SLOT_BYTES) * SLOTS_PER_KEY));
+    const slots = new SharedArrayBuffer(count * SLOT_BYTES);
+    scanBlocks(scan, (cursor) => {
+      while (cursor.next() && cursor.kind === 'put') {
+        const { buffer } = cursor.value().slice();
+        if (residents !== undefined) new ResidentSet(residents).add(new Int32Array(buffer));
+        const highestVersion = cursor.version();
+        residents ??= { ...JSON.parse(Buffer.from(buffer).toString()), highestVersion, slots };
+      }
+    });
+    if (scan.ended !== 'last') throw new Error(scan.problem || 'the footer is missing');
+    return residents;
+  } finally {
+    scan.close();
+  }
+}

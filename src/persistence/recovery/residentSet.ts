@@ -1,0 +1,149 @@
+/**
+ * The resident set during recovery: the keys that the node held in memory, each with its size and
+ * its rank in the eviction policy. It only chooses which keys are loaded. Their values and versions
+ * come from the log alone, so a stale or wrong set cannot bring back an old value.
+ *
+ * It is an open-addressing hash table of key hashes, which the loader threads share.
+ *
+ *   slot   0 key hash u32, 0 = empty | 4 bytes u32 | 8 rank u8, database u8, is selected u16
+ *          12 newest version in the log f32; in the file, a second hash that chooses the slot
+ */
+import { ALL_DATABASES, databaseOf, type Quota } from '../../base/databases.js';
+import type { DatabaseStats } from '../../store/stats.js';
+import type { RecordCursor } from '../format/record.js';
+import { hashKey } from './keyFilter.js';
+
+export const SLOT_BYTES = 16;
+const WORDS = SLOT_BYTES / 4;
+const [BYTES, RANK, NEWEST] = [1, 2, 3];
+const RANKS = 256;
+const SELECTED = 1 << 16;
+/** The hashes have no secret key, so this bounds the work that colliding keys can cause. */
+const MAX_PROBES = 512;
+const SECOND_MULTIPLIER = 0x9e3779b1;
+
+/** Can be posted to another thread. All but `slots` is the store's state when it was saved. */
+export interface Residents {
+  readonly slots: SharedArrayBuffer;
+  readonly highestVersion: bigint;
+  /** The core's words: the policy that the ranks are from, and the length of LRU's ticks. */
+  readonly policy: number;
+  readonly recencyQuantum: number;
+  readonly databases: readonly DatabaseStats[];
+}
+
+/** The words of the file's entry for the key in `page[at, end)`. */
+export function entryOf(page: Uint8Array, at: number, end: number, rank: number, bytes: number) {
+  const [hash, second] = [hashKey(page, at, end) || 1, hashKey(page, at, end, SECOND_MULTIPLIER)];
+  return [hash, bytes, rank | (databaseOf(page, at, end) << 8), second];
+}
+
+/** Each thread constructs its own view. */
+export class ResidentSet {
+  readonly #words: Int32Array;
+  readonly #floats: Float32Array;
+  readonly #high: number;
+  readonly #low: number;
+
+  constructor({ slots, highestVersion }: Residents) {
+    [this.#words, this.#floats] = [new Int32Array(slots), new Float32Array(slots)];
+    [this.#high, this.#low] = [Number(highestVersion >> 32n), Number(highestVersion % 2n ** 32n)];
+  }
+
+  /** Adds entries of the file. */
+  add(entries: Int32Array): void {
+    for (let at = 0; at < entries.length; at += WORDS) {
+      const slot = this.#probe(entries[at] ?? 0, entries[at + NEWEST] ?? 0);
+      if (slot < 0) continue;
+      for (let n = 0; n < NEWEST; n++) this.#words[slot + n] = entries[at + n] ?? 0;
+      this.#floats[slot + NEWEST] = Number.NEGATIVE_INFINITY;
+    }
+  }
+
+  /** The slot that has `hash` or is empty, or -1. */
+  #probe(hash: number, secondHash: number): number {
+    const words = this.#words;
+    let slot = ((secondHash >>> 0) % (words.length / WORDS)) * WORDS;
+    for (let n = 0; n < MAX_PROBES; n++, slot = (slot + WORDS) % words.length)
+      if (words[slot] === hash || words[slot] === 0) return slot;
+    return -1;
+  }
+
+  #find(bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): number {
+    const hash = hashKey(bytes, keyAt, valueAt) || 1;
+    const slot = this.#probe(hash, hashKey(bytes, keyAt, valueAt, SECOND_MULTIPLIER));
+    return slot >= 0 && this.#words[slot] === hash ? slot : -1;
+  }
+
+  /** A record's version minus the set's. The rounding may make versions equal, but keeps order. */
+  #offsetOf(cursor: RecordCursor): number {
+    const high = cursor.versionHigh() - this.#high;
+    return Math.fround(high * 2 ** 32 + (cursor.versionLow() - this.#low));
+  }
+
+  /**
+   * Notes a record of the log, so that overwritten ones need not be loaded. If loaders race, an
+   * older version may win, and more records of that key are loaded.
+   */
+  note(bytes: Uint8Array, cursor: RecordCursor): void {
+    const [slot, offset] = [this.#find(bytes, cursor), this.#offsetOf(cursor)];
+    if (slot < 0 || offset < (this.#floats[slot + NEWEST] ?? 0)) return;
+    this.#floats[slot + NEWEST] = offset;
+    // The value may have grown since the set was saved.
+    if (offset > 0)
+      this.#words[slot + BYTES] = Math.max(cursor.size, this.#words[slot + BYTES] ?? 0);
+  }
+
+  /** Whether a record is the newest of a selected key. */
+  isSelected(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    const slot = this.#find(bytes, cursor);
+    if (slot < 0 || ((this.#words[slot + RANK] ?? 0) & SELECTED) === 0) return false;
+    return this.#offsetOf(cursor) >= (this.#floats[slot + NEWEST] ?? 0);
+  }
+
+  /** The rank of a record's key: the lowest if it had been evicted, and none if it is new. */
+  rankOf(bytes: Uint8Array, cursor: RecordCursor): number | undefined {
+    const slot = this.#find(bytes, cursor);
+    if (slot >= 0) return (this.#words[slot + RANK] ?? 0) % RANKS;
+    return this.#offsetOf(cursor) > 0 ? undefined : 0;
+  }
+
+  clearSelection(): void {
+    for (let at = RANK; at < this.#words.length; at += WORDS)
+      (this.#words[at] as number) %= SELECTED;
+  }
+
+  /**
+   * Selects more keys outside the `skipped` databases: first as much of each database as `quotas`
+   * gives it, and then of any. Returns false if it has selected none.
+   */
+  select(budgetBytes: number, skipped: number, quotas: readonly Quota[]): boolean {
+    let left = Math.floor(budgetBytes);
+    for (const { database, bytes } of quotas)
+      left -= this.#selectHighest(Math.min(left, Math.floor(bytes)), (1 << database) & ~skipped);
+    return left - this.#selectHighest(left, ALL_DATABASES & ~skipped) < Math.floor(budgetBytes);
+  }
+
+  /** Selects the keys of the highest ranks that fit. Returns their bytes. */
+  #selectHighest(budgetBytes: number, databases: number): number {
+    const words = this.#words;
+    const forEachCandidate = (visit: (slot: number, rank: number, bytes: number) => void): void => {
+      for (let slot = 0; slot < words.length; slot += WORDS) {
+        const word = words[slot + RANK] ?? 0;
+        const isInLog = words[slot] !== 0 && Number.isFinite(this.#floats[slot + NEWEST]);
+        if (isInLog && word < SELECTED && (databases >> (word >> 8)) & 1)
+          visit(slot, word % RANKS, words[slot + BYTES] ?? 0);
+      }
+    };
+    const byRank = new Float64Array(RANKS);
+    forEachCandidate((_, rank, bytes) => ((byRank[rank] as number) += bytes));
+    let [lowest, left] = [RANKS - 1, budgetBytes];
+    while (lowest >= 0 && (byRank[lowest] ?? 0) <= left) left -= byRank[lowest--] ?? 0;
+    forEachCandidate((slot, rank, bytes) => {
+      if (rank < lowest || (rank === lowest && bytes > left)) return;
+      if (rank === lowest) left -= bytes;
+      (words[slot + RANK] as number) |= SELECTED;
+    });
+    return budgetBytes - left;
+  }
+}
