@@ -128,9 +128,9 @@ export class DataLog {
     lanes: readonly number[],
   ): Promise<RecoveryResult> {
     const { folder, clock, timers, logger } = this.#deps;
-    const residents = await jobs.readResidents(folder).catch((error) => {
+    const reading = this.#opened.files.length > 0 ? jobs.readResidents(folder) : undefined;
+    const residents = await reading?.catch((error): undefined => {
       logger.warn({ folder, reason: messageOf(error) }, 'ignored an unreadable resident set');
-      return undefined;
     });
     const recovered = await recover({
       opened: this.#opened,

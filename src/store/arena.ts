@@ -91,7 +91,7 @@ export class Arena {
   /** A core instance without a lane, used to read counters and constants. */
   readonly #core: Core;
   /** Kept, because the coordinator reads it for each frame. */
-  #readOnlyStatus: Int32Array | undefined;
+  #readOnlyStatus: Uint32Array | undefined;
   readonly #counters: BigUint64Array;
 
   private constructor(handle: ArenaHandle, core: Core) {
@@ -113,9 +113,9 @@ export class Arena {
     adviseHugePages(handle.memory, geometry.storeBytes);
     const core = instantiateCore(handle.module, handle.memory);
     format(core, geometry, options);
-    if (geometry.feedBytes > 0) placeEvictionWatermarks(core, handle);
-    if (options.treeShape) writeTreeShape(core, handle, options.treeShape);
     const arena = new Arena(handle, core);
+    if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
+    if (options.treeShape) writeTreeShape(arena, options.treeShape);
     arena.quotas.check(options.quotas ?? []);
     arena.setQuotas(options.quotas ?? []);
     return arena;
@@ -285,11 +285,7 @@ export class Arena {
   }
 
   get isRejectingWrites(): boolean {
-    this.#readOnlyStatus ??= new Int32Array(
-      this.handle.memory.buffer,
-      this.constant('H_READ_ONLY_STATUS'),
-      1,
-    );
+    this.#readOnlyStatus ??= this.headerWord('H_READ_ONLY_STATUS');
     return Atomics.load(this.#readOnlyStatus, 0) !== 0;
   }
 }
@@ -355,18 +351,15 @@ function format(core: Core, geometry: ArenaGeometry, options: ArenaOptions): voi
   );
 }
 
-function writeTreeShape(core: Core, { memory }: ArenaHandle, shape: TreeShape): void {
-  const words = new Uint32Array(memory.buffer);
-  words[core.constant('H_PACKED_BYTES_MAX') / 4] = shape.packedBytes;
-  words[core.constant('H_LEAF_BYTES_MAX') / 4] = shape.leafBytes;
-  words[core.constant('H_CHILDREN_MAX') / 4] = shape.children;
+function writeTreeShape(arena: Arena, shape: TreeShape): void {
+  arena.headerWord('H_PACKED_BYTES_MAX')[0] = shape.packedBytes;
+  arena.headerWord('H_LEAF_BYTES_MAX')[0] = shape.leafBytes;
+  arena.headerWord('H_CHILDREN_MAX')[0] = shape.children;
 }
 
 /** Places the eviction watermarks, which only replication needs, after the lane buffers. */
-function placeEvictionWatermarks(core: Core, { memory, geometry }: ArenaHandle): void {
-  const words = new Uint32Array(memory.buffer);
-  const { lanes, inboxBytes, outboxBytes, feedBytes } = geometry;
-  const buffersAt = words[core.constant('H_BUFFERS_AT') / 4] ?? 0;
-  const at = buffersAt + lanes * (inboxBytes + outboxBytes + feedBytes);
-  words[core.constant('H_WATERMARKS_AT') / 4] = at;
+function placeEvictionWatermarks(arena: Arena): void {
+  const { lanes, inboxBytes, outboxBytes, feedBytes } = arena.geometry;
+  const at = arena.headerWord('H_BUFFERS_AT')[0] ?? 0;
+  arena.headerWord('H_WATERMARKS_AT')[0] = at + lanes * (inboxBytes + outboxBytes + feedBytes);
 }

@@ -202,7 +202,8 @@ class Loader {
     if (this.#step === 'collect') {
       if (kind === 'edit' && !isExpired) this.#collectEdited(bytes, cursor);
     } else if (mode === 'newest') {
-      this.#residents?.note(bytes, cursor);
+      if (this.#residents?.note(bytes, cursor))
+        this.#progress.add(this.#task.thread, 'collected', cursor.size);
     } else if (mode === 'keys') {
       const isSkipped = kind === 'remove' || (this.#task.skipsExpiring && expiryMs !== 0);
       if (!isSkipped) this.#keys?.add(bytes, cursor.keyAt, cursor.valueAt);
@@ -255,7 +256,7 @@ class Loader {
     return isEdited && (cursor.kind === 'edit') === (this.#step === 'edits');
   }
 
-  /** Applies the clears, the databases, the time range the resident set and the key filter. */
+  /** Applies the clears, the databases, the time range, the resident set and the key filter. */
   #isSelected(bytes: Uint8Array, cursor: RecordCursor): boolean {
     const high = cursor.versionHigh();
     const low = cursor.versionLow();

@@ -11,7 +11,7 @@ const HEADER_BYTES = 64;
 export const LOAD_COUNTERS = ['bytes', 'records', 'applied', 'rejected', 'collected'] as const;
 /**
  * Bytes read, records read, records applied, records that the store cannot hold, and keys added to
- * the edited keys.
+ * the edited keys or bytes written since the resident set was saved.
  */
 export type LoadCounter = (typeof LOAD_COUNTERS)[number];
 

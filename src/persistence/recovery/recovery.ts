@@ -63,6 +63,7 @@ import { sumFooters, type Totals } from './totals.js';
 const INITIAL_FILL = 0.95;
 /** Segments reserved per lane: two being filled and one kept free. */
 const SEGMENTS_PER_LANE = 3;
+const PAGES_PER_SEGMENT = 16;
 /** Share of the store that may stay dead: some policies evict rather than reclaim less. */
 const DEAD_SHARE = 0.15;
 /** A store with more than this share free is not considered full. */
@@ -74,9 +75,9 @@ const MAX_PASSES = 8;
 const OPTIMISTIC_SHARE = 0.2;
 /** Resident keys are loaded until less than this share of the memory is left. */
 const MIN_ROUND_SHARE = 0.01;
-/** Share of the budget for the writes that are newer than the resident set. */
-const RECENT_SHARE = 0.2;
-/** A node that was evicting is full again if its resident keys leave less than this share. */
+/** Maximum share of the budget for the writes that are newer than the resident set. */
+const RECENT_SHARE = 1 / 3;
+/** A node that was evicting counts as full again with less than this share left. */
 const FULL_AGAIN_SHARE = 0.25;
 /** A database that took this share of its quota has probably lost keys to eviction. */
 const FULL_QUOTA_SHARE = 0.95;
@@ -145,7 +146,7 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   let [tries, fill, overflows, excluded] = [0, INITIAL_FILL, 0, 0];
   while (tries < MAX_ATTEMPTS) {
     const attempt = new Attempt(deps, totals, { fill, overflows }, purges);
-    await attempt.buildIndexes(tries === 0 && excluded === 0);
+    if (purges !== undefined && tries === 0 && excluded === 0) await attempt.indexPurges();
     const tooLarge = await attempt.loadReserved(excluded);
     excluded |= tooLarge;
     if (tooLarge !== 0) continue;
@@ -166,19 +167,20 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
  */
 function spareBytes({ segments, memory }: ArenaStats, lanes: number, deadShare: number): number {
   const deadBytes = memory.parts.garbage - deadShare * segments.total * segments.bytes;
-  const free = segments.free - SEGMENTS_PER_LANE * lanes;
+  // Each page in use keeps at most one segment. The others are left by values that became trees.
+  const idle = segments.pages - (PAGES_PER_SEGMENT * memory.parts.large) / segments.bytes;
+  const free = segments.free + Math.max(0, idle) - SEGMENTS_PER_LANE * lanes;
   return Math.max(0, free * segments.bytes + Math.max(0, deadBytes));
 }
 
 /** Record bytes that the store can take without evicting. */
-const loadBudget = (store: Store, fill: number): number =>
-  fill * spareBytes(store.stats(), store.lanes * store.arenas.length, DEAD_SHARE);
+const loadBudget = (store: Store, fill: number, deadShare = DEAD_SHARE): number =>
+  fill * spareBytes(store.stats(), store.lanes * store.arenas.length, deadShare);
 
 /** Whether enough memory is free that it cannot be the reason for a missing key. */
 function hasSpareMemory(store: Store): boolean {
-  const stats = store.stats();
-  const minBytes = NOT_FULL_SHARE * stats.segments.total * stats.segments.bytes;
-  return spareBytes(stats, store.lanes * store.arenas.length, 0) > minBytes;
+  const { total, bytes } = store.stats().segments;
+  return loadBudget(store, 1, 0) > NOT_FULL_SHARE * total * bytes;
 }
 
 /** The interval [sinceMs, beforeMs), in Unix milliseconds. */
@@ -222,8 +224,6 @@ class Attempt {
   readonly #valueMode: LoadMode;
   /** The databases that have been loaded completely. */
   #wholeDatabases = 0;
-  /** Whether the resident keys have filled memory as far as the policy had filled it. */
-  #isFullAgain = false;
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
   #knownMs = 0;
@@ -254,9 +254,8 @@ class Attempt {
       arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;
   }
 
-  async buildIndexes(isFirst: boolean): Promise<void> {
-    if (isFirst && this.#purges) await this.#load({ ...FULL_RANGE, mode: 'purges' });
-    if (this.#residents) await this.#load({ ...FULL_RANGE, mode: 'newest' });
+  indexPurges(): Promise<void> {
+    return this.#load({ ...FULL_RANGE, mode: 'purges' });
   }
 
   /**
@@ -303,26 +302,26 @@ class Attempt {
    * first attempt loads them.
    */
   async #loadByAge(isFirst: boolean): Promise<boolean> {
-    const { bytes, writes, ages, maxVersion } = this.#totals;
-    const { tier } = this.#deps;
+    const { bytes, writes, ages } = this.#totals;
+    const { tier, residents, opened } = this.#deps;
     const budgetBytes = loadBudget(this.store, this.#fill);
     const valueBudget = tier && bytes > budgetBytes ? budgetBytes * VALUES_SHARE : budgetBytes;
     const reservedBytes = budgetBytes - valueBudget;
     const stubBytes = Math.min(reservedBytes, writes * STUB_BYTES);
     const tombstones = isFirst && bytes > budgetBytes ? this.#countTombstones(budgetBytes) : 0;
     const tombstoneBytes = tier ? 0 : tombstones * STUB_BYTES;
-    const savedVersion = this.#residents && this.#deps.residents?.highestVersion;
-    let freeBytes = valueBudget - tombstoneBytes;
-    if (savedVersion !== undefined) {
-      freeBytes = maxVersion > savedVersion ? RECENT_SHARE * freeBytes : 0;
+    let [freeBytes, beforeMs] = [valueBudget - tombstoneBytes, Number.POSITIVE_INFINITY];
+    let firstMs = bytes <= freeBytes ? 0 : ages.cutoffMs(freeBytes, beforeMs);
+    if (residents !== undefined && this.#residents !== undefined) {
+      const newer = await this.#runPass({ ...FULL_RANGE, mode: 'newest' }, opened.files, undefined);
+      freeBytes = Math.min(newer, RECENT_SHARE * freeBytes);
+      const cutoffMs = freeBytes < newer ? ages.cutoffMs(freeBytes, beforeMs) : 0;
+      firstMs = Math.max(cutoffMs, versionTimeMs(residents.highestVersion));
       const quotas = this.store.quotas.map((it) => ({ ...it, bytes: QUOTA_MARGIN * it.bytes }));
       await this.#loadResidents(stubBytes + tombstoneBytes + freeBytes, 1, quotas);
     }
-    let beforeMs = Number.POSITIVE_INFINITY;
     for (let pass = 0; pass < MAX_PASSES; pass++) {
-      const everything = pass === 0 && bytes <= freeBytes;
-      let sinceMs = everything ? 0 : ages.cutoffMs(freeBytes, beforeMs);
-      if (pass === 0) sinceMs = Math.max(sinceMs, versionTimeMs(savedVersion ?? 0n));
+      let sinceMs = pass === 0 ? firstMs : ages.cutoffMs(freeBytes, beforeMs);
       if (sinceMs >= beforeMs) {
         // A single histogram bucket exceeds the budget, but most of it may be overwritten.
         if (freeBytes < valueBudget * OPTIMISTIC_SHARE) break;
@@ -337,9 +336,7 @@ class Attempt {
       this.#knownMs = sinceMs;
       beforeMs = sinceMs;
       freeBytes = loadBudget(this.store, this.#fill) - reservedBytes;
-      if (pass === 0 && this.#wasEvicting)
-        this.#isFullAgain = loadBudget(this.store, 1) < FULL_AGAIN_SHARE * this.#capacityBytes;
-      if (beforeMs === 0 || this.#isFullAgain || freeBytes < valueBudget * MIN_PASS_SHARE) break;
+      if (beforeMs === 0 || this.#isFullAgain() || freeBytes < valueBudget * MIN_PASS_SHARE) break;
     }
     if (tier && beforeMs > 0) {
       await this.#loadStubs(beforeMs, tombstones);
@@ -420,7 +417,7 @@ class Attempt {
   restoreVersions(): void {
     const { floor } = this.#deps.opened.manifest;
     const maxVersion = this.#totals.maxVersion > floor ? this.#totals.maxVersion : floor;
-    const isFull = this.#knownMs > 0 && (this.#isFullAgain || !hasSpareMemory(this.store));
+    const isFull = this.#knownMs > 0 && (this.#isFullAgain() || !hasSpareMemory(this.store));
     const known = isFull ? firstVersionAt(this.#knownMs) - 1n : 0n;
     const watermark = known < maxVersion ? known : maxVersion;
     const byDatabase = Array.from({ length: DATABASES }, (_, database) =>
@@ -445,6 +442,10 @@ class Attempt {
     );
   }
 
+  #isFullAgain(): boolean {
+    return this.#wasEvicting && loadBudget(this.store, 1) < FULL_AGAIN_SHARE * this.#capacityBytes;
+  }
+
   #hasEvicted(): boolean {
     const { evicted, tier } = this.store.stats();
     const { policy, chain, forced } = evicted;
@@ -456,8 +457,7 @@ class Attempt {
     const { mode } = range;
     if (mode === 'values' || mode === 'located') await this.#loadEdited(range, keys);
     if (this.hasOverflowed) return;
-    const step = mode === 'keys' || mode === 'newest' ? undefined : 'skip';
-    await this.#runPass(range, files, step, keys);
+    await this.#runPass(range, files, mode === 'keys' ? undefined : 'skip', keys);
   }
 
   /** Loads the keys that have an edit among the same records as `#load` selects. */
@@ -473,14 +473,14 @@ class Attempt {
     this.hasOverflowed = this.#hasEvicted();
   }
 
-  /** Reads the files that `range` and `keys` concern. Returns the number of collected keys. */
+  /** Reads the files that `range` and `keys` concern. Returns the counter `collected`. */
   async #runPass(
     range: PassFilter,
     candidates: readonly OpenedFile[],
     step: EditedStep | undefined,
     keys?: KeyFilter,
   ): Promise<number> {
-    const { opened, load, timers, onProgress } = this.#deps;
+    const { opened, residents, load, timers, onProgress } = this.#deps;
     const lanes = step === 'edits' ? this.#deps.lanes.slice(0, 1) : this.#deps.lanes;
     const wanted = keys || range.databases || range.byRank ? { ...range, ...FULL_RANGE } : range;
     const files = candidates.filter((file) => mayContain(file, wanted));
@@ -493,20 +493,14 @@ class Attempt {
     });
     const { folder } = opened;
     const { clearVersions } = this.#totals;
-    const store = this.store.handle;
-    const shared = {
-      folder,
-      files,
-      store,
-      progress: progress.buffer,
-      clearVersions,
-      residents: this.#deps.residents,
-      nowMs: this.#nowMs,
-    };
+    const [store, nowMs] = [this.store.handle, this.#nowMs];
+    const shared = { folder, files, store, clearVersions, residents, progress: progress.buffer };
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
     const filter = { ...range, edited, keys: keys?.buffer, purges: this.#purges?.buffer };
     try {
-      const tasks = lanes.map((lane, thread) => load({ ...shared, ...filter, lane, thread }));
+      const tasks = lanes.map((lane, thread) =>
+        load({ ...shared, ...filter, nowMs, lane, thread }),
+      );
       throwOnDamage(await Promise.all(tasks));
     } finally {
       ticker.cancel();
@@ -521,10 +515,9 @@ class Attempt {
   }
 
   result(): Omit<RecoveryResult, 'tookMs'> {
-    const { opened } = this.#deps;
     return {
       store: this.store,
-      files: opened.files.length,
+      files: this.#deps.opened.files.length,
       bytes: this.#bytes,
       records: this.#records,
       applied: this.#applied,

@@ -49,9 +49,8 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
   const sink = device.create(path + TEMP_SUFFIX);
   try {
     const file = LogFile.wrap(sink, task.header, device.keys ?? NO_KEYS);
-    const [policy, recencyQuantum] = ['H_POLICY', 'H_RECENCY_QUANTUM'].map(
-      (it) => store.arenas[0]?.headerWord(it)[0],
-    );
+    const word = (name: string): number | undefined => store.arenas[0]?.headerWord(name)[0];
+    const [policy, recencyQuantum] = [word('H_POLICY'), word('H_RECENCY_QUANTUM')];
     const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
@@ -72,14 +71,9 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
 /** Scans the store, and yields the entries of each page. */
 function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
   const [lane, page] = [store.openLane(task.lane), new ResponseReader()];
-  const nowMs = task.header.createdMs;
-  for (let cursor = 0n, isFirst = true; isFirst || cursor !== 0n; isFirst = false) {
-    lane.push(
-      0,
-      store.constant('PERMISSIONS_ALL'),
-      nowMs,
-      requestFrame({ ...SCAN, cursor, limit: PAGE_KEYS }),
-    );
+  const [nowMs, permissions] = [task.header.createdMs, store.constant('PERMISSIONS_ALL')];
+  for (let cursor: bigint | undefined = 0n; cursor !== undefined; ) {
+    lane.push(0, permissions, nowMs, requestFrame({ ...SCAN, cursor, limit: PAGE_KEYS }));
     // The request waits only while another lane is in the exclusive section.
     for (lane.execute(nowMs); !lane.next(); lane.execute(nowMs)) pause(1);
     page.reset(lane.memory, lane.messageAt, lane.messageLength);
@@ -90,7 +84,7 @@ function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
       at = keyAt + view.getUint16(at, true);
       entries.push(...entryOf(body, keyAt, at, view.getUint8(at), view.getUint32(at + 8, true)));
     }
-    cursor = page.cursor() ?? 0n;
+    cursor = page.cursor() || undefined;
     yield Int32Array.from(entries);
   }
 }

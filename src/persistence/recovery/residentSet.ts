@@ -20,6 +20,7 @@ const RANKS = 256;
 const SELECTED = 1 << 16;
 /** The hashes have no secret key, so this bounds the work that colliding keys can cause. */
 const MAX_PROBES = 512;
+const VERSIONS_PER_MS = 2 ** 22;
 const SECOND_MULTIPLIER = 0x9e3779b1;
 
 /** Can be posted to another thread. All but `slots` is the store's state when it was saved. */
@@ -42,12 +43,12 @@ export function entryOf(page: Uint8Array, at: number, end: number, rank: number,
 export class ResidentSet {
   readonly #words: Int32Array;
   readonly #floats: Float32Array;
-  readonly #high: number;
-  readonly #low: number;
+  /** The high and the low half of the set's version. */
+  readonly #version: readonly [number, number];
 
   constructor({ slots, highestVersion }: Residents) {
     [this.#words, this.#floats] = [new Int32Array(slots), new Float32Array(slots)];
-    [this.#high, this.#low] = [Number(highestVersion >> 32n), Number(highestVersion % 2n ** 32n)];
+    this.#version = [Number(highestVersion >> 32n), Number(highestVersion % 2n ** 32n)];
   }
 
   /** Adds entries of the file. */
@@ -77,21 +78,23 @@ export class ResidentSet {
 
   /** A record's version minus the set's. The rounding may make versions equal, but keeps order. */
   #offsetOf(cursor: RecordCursor): number {
-    const high = cursor.versionHigh() - this.#high;
-    return Math.fround(high * 2 ** 32 + (cursor.versionLow() - this.#low));
+    const high = cursor.versionHigh() - this.#version[0];
+    return Math.fround(high * 2 ** 32 + (cursor.versionLow() - this.#version[1]));
   }
 
   /**
    * Notes a record of the log, so that overwritten ones need not be loaded. If loaders race, an
-   * older version may win, and more records of that key are loaded.
+   * older version may win, and more records of that key are loaded. Returns whether the record is
+   * newer than the set, or at most a millisecond older.
    */
-  note(bytes: Uint8Array, cursor: RecordCursor): void {
-    const [slot, offset] = [this.#find(bytes, cursor), this.#offsetOf(cursor)];
-    if (slot < 0 || offset < (this.#floats[slot + NEWEST] ?? 0)) return;
-    this.#floats[slot + NEWEST] = offset;
-    // The value may have grown since the set was saved.
-    if (offset > 0)
-      this.#words[slot + BYTES] = Math.max(cursor.size, this.#words[slot + BYTES] ?? 0);
+  note(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    const [words, slot, offset] = [this.#words, this.#find(bytes, cursor), this.#offsetOf(cursor)];
+    if (slot >= 0 && offset >= (this.#floats[slot + NEWEST] ?? 0)) {
+      this.#floats[slot + NEWEST] = offset;
+      // The value may have grown since the set was saved.
+      if (offset > 0) words[slot + BYTES] = Math.max(cursor.size, words[slot + BYTES] ?? 0);
+    }
+    return offset > -VERSIONS_PER_MS;
   }
 
   /** Whether a record is the newest of a selected key. */

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { codeOf } from '../../../src/base/errors.js';
@@ -89,6 +89,42 @@ describe('a node with a log', () => {
       expect((await server.stop()).code).toBe(0);
       const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
       expect(stdout.match(/intact$/gm)).toHaveLength(2);
+    },
+  );
+
+  it(
+    'restarts with its hot keys when it is full, and starts without their list',
+    SLOW,
+    async () => {
+      const flags = ['--memory', '16mb', '--threads', '1', '--fsync', 'always'];
+      const path = join(temp.dataDir, 'RESIDENT');
+      const hot = Array.from({ length: 100 }, (_, n) => `hot ${n}`);
+      const value = 'v'.repeat(3000);
+      const countHot = async (client: Client): Promise<number> =>
+        (await client.getMany(hot)).filter((found) => found !== undefined).length;
+      let server = await start(...flags);
+      await withClient(server, async (client) => {
+        await client.setMany(hot.map((key) => [key, value]));
+        for (let round = 0; round < 60; round++) {
+          await countHot(client);
+          await client.setMany(Array.from({ length: 200 }, (_, n) => [`${round} ${n}`, value]));
+        }
+        await expect.poll(() => existsSync(path)).toBe(true);
+        await client.del('hot 0');
+      });
+      for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+        if (signal === 'SIGTERM') rmSync(path);
+        await server.stop(signal);
+        server = await start(...flags);
+        expect(await withClient(server, countHot), signal).toBe(99);
+      }
+      await withClient(server, (client) => client.set('last', 'write'));
+      await server.stop();
+      truncateSync(path, 1000);
+      server = await start(...flags);
+      expect(server.output()).toContain('ignored an unreadable resident set');
+      expect(await withClient(server, (client) => client.get('last'))).toBe('write');
+      await server.stop();
     },
   );
 

@@ -63,6 +63,18 @@ describeBuilds('a request', (open) => {
     }
   });
 
+  test('with a rank is rejected from a peer, and a scan of ranks from a client', () => {
+    const rig = open();
+    const merge = { op: OP.MERGE, key: 'k', version: 5n, initial: 255n };
+    rig.permissions = rig.store.constant('PERMISSIONS_PEER');
+    expect(status(rig, merge)).toBe(STATUS.BAD_REQUEST);
+    rig.permissions = rig.store.constant('PERMISSIONS_ALL');
+    expect(status(rig, merge)).toBe(STATUS.OK);
+    rig.permissions = rig.store.constant('PERMISSIONS_CLIENT');
+    const flags = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
+    expect(status(rig, { op: OP.SCAN, flags })).toBe(STATUS.FORBIDDEN);
+  });
+
   test('with a consistency level or a namespace is rejected', () => {
     const rig = open();
     expect(status(rig, { op: OP.GET, key: 'k', level: 4 })).toBe(STATUS.UNSUPPORTED);

@@ -12,7 +12,7 @@ import { FLAG_WITH_RANK, TYPE_SET } from '../../../../src/protocol/wire.js';
 import { edit, pack } from '../../../support/collections.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { byTier, SLOW } from '../../../support/tier.js';
+import { SLOW } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { compactUntilIdle } from '../support/compactionRig.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
@@ -22,7 +22,7 @@ import { GOLDEN_KEYS } from '../support/goldenLogs.js';
 const REPLAY = replayLine('test/unit/persistence/recovery/residentSet.test.ts');
 const LONG = { timeout: 120_000 };
 const POLICIES: Policy[] = ['s3fifo', 'lru', 'lfu', 'sieve', 'tinylfu', 'fifo'];
-const TIER = { minValueBytes: 256, bytes: 256 * MIB, stubs: 50_000 };
+const TIER = { minValueBytes: 256, bytes: 256 * MIB, stubs: 10_000 };
 
 /** The rank of each key whose value is in memory. */
 function ranksOf(rig: Rig): Map<string, number> {
@@ -56,33 +56,27 @@ const watermarkOf = (rig: Rig, key: string | Uint8Array): bigint =>
 const SETUPS: [string, FullNodeOptions][] = [
   ...POLICIES.map((policy): [string, FullNodeOptions] => [policy, { store: { policy } }]),
   ['encryption', { device: encryptedDevice(GOLDEN_KEYS) }],
-  ['three arenas', { store: { arenas: 3, memoryBytes: 36 * MIB }, valueBytes: 3000 }],
-  ['small values', { store: { memoryBytes: 8 * MIB }, valueBytes: 100 }],
-  ['values in pages', { store: { memoryBytes: 32 * MIB }, valueBytes: 33_000 }],
-  ['values that leave slack', { store: { memoryBytes: 32 * MIB }, valueBytes: 27_000 }],
+  ['three arenas', { store: { arenas: 3, memoryBytes: 9 * MIB }, valueBytes: 1500 }],
+  ['small values', { store: { memoryBytes: 2 * MIB }, valueBytes: 100 }],
+  ['values in pages', { valueBytes: 4200 }],
+  ['values that leave slack', { valueBytes: 3400 }],
 ];
 
-test.each(byTier({ quick: SETUPS.slice(0, 2), ci: SETUPS, nightly: SETUPS }))(
+test.each(SETUPS)(
   'a restart keeps the hit ratio and the ranks: %s',
-  LONG,
+  { ...SLOW, ...LONG },
   async (name, options) => {
     const node = new FullNode(options);
     const check = async (isOrderly: boolean): Promise<void> => {
       await node.save();
       if (!isOrderly) node.load(0.5);
       const { rig, stores } = await node.restart();
-      console.log(
-        name,
-        isOrderly,
-        node.hitRatio().toFixed(1),
-        node.hitRatio(rig).toFixed(1),
-        stores,
-        keptShare(ranksOf(node.rig), ranksOf(rig), 1).toFixed(2),
-      );
-      expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(isOrderly ? 2 : 3);
+      // FIFO ranks all keys alike, so the few that are left out may be the hottest.
+      if (name !== 'fifo')
+        expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(isOrderly ? 1.5 : 3);
       expect(stores, REPLAY).toBe(1);
       if (isOrderly)
-        expect(keptShare(ranksOf(node.rig), ranksOf(rig)), REPLAY).toBeGreaterThan(0.7);
+        expect(keptShare(ranksOf(node.rig), ranksOf(rig)), REPLAY).toBeGreaterThan(0.85);
       // A peer must not bring back what the node had evicted.
       expect(watermarkOf(rig, 'absent'), REPLAY).toBeGreaterThan(0n);
     };
@@ -99,16 +93,16 @@ test.each(byTier({ quick: SETUPS.slice(0, 2), ci: SETUPS, nightly: SETUPS }))(
 
 describe('with other settings', { ...SLOW, ...LONG }, () => {
   test.each(POLICIES.slice(0, 2))('the highest ranks come first: %s', async (policy) => {
-    const node = new FullNode({ store: { policy, memoryBytes: 24 * MIB } });
+    const node = new FullNode({ store: { policy } });
     node.load(2);
     await node.save();
     const held = ranksOf(node.rig);
-    const smaller = ranksOf((await node.restart({ memoryBytes: 12 * MIB })).rig);
+    const smaller = ranksOf((await node.restart({ memoryBytes: 2 * MIB })).rig);
     const left = [...held].filter(([key]) => !smaller.has(key)).map(([, rank]) => rank);
     const loaded = [...held].filter(([key]) => smaller.has(key)).map(([, rank]) => rank);
-    expect(smaller.size, REPLAY).toBeGreaterThan(0.4 * held.size);
-    expect(Math.max(...left), REPLAY).toBeLessThanOrEqual(loaded.sort((a, b) => a - b)[200] ?? 0);
-    const larger = ranksOf((await node.restart({ memoryBytes: 36 * MIB })).rig);
+    expect(smaller.size, REPLAY).toBeGreaterThan(0.35 * held.size);
+    expect(Math.max(...left), REPLAY).toBeLessThanOrEqual(loaded.sort((a, b) => a - b)[50] ?? 0);
+    const larger = ranksOf((await node.restart({ memoryBytes: 6 * MIB })).rig);
     expect(keptShare(held, larger), REPLAY).toBe(1);
     expect(larger.size, REPLAY).toBeGreaterThan(1.2 * held.size);
     for (const other of [{ policy: 'tinylfu' }, { arenas: 2 }] as const) {
@@ -118,15 +112,14 @@ describe('with other settings', { ...SLOW, ...LONG }, () => {
   });
 
   test.each([100, 1000])('a disk tier has the hot values of %i bytes in memory', async (bytes) => {
-    const memoryBytes = (bytes === 100 ? 10 : 16) * MIB;
+    const memoryBytes = (bytes === 100 ? 2 : 4) * MIB;
     const node = new FullNode({ store: { memoryBytes }, valueBytes: bytes });
     node.load(2);
     const withoutSet = await node.restart({ tier: TIER });
     await node.save();
     const { rig } = await node.restart({ tier: TIER });
     const inMemory = ranksOf(rig);
-    const hottest = Array.from({ length: 300 }, (_, n) => `key ${n}`);
-    console.log('tier', bytes, node.hitRatio(), node.hitRatio(rig), node.hitRatio(withoutSet.rig));
+    const hottest = Array.from({ length: 50 }, (_, n) => `key ${n}`);
     expect(
       hottest.filter((key) => !inMemory.has(key)),
       REPLAY,
@@ -151,17 +144,16 @@ test.each(POLICIES.slice(0, 2))(
     };
     const read = (rig: Rig, key: string): number | undefined =>
       rig.call({ op: OP.GET, key, encoding: TYPE_SET }).value?.length;
-    const hot = Array.from({ length: 20 }, (_, n) => `hot ${n}`);
-    for (const key of hot) create(key);
-    for (let n = 0; n < 2500; n++) {
+    const hot = Array.from({ length: 10 }, (_, n) => `hot ${n}`);
+    for (let n = 0; n < 700; n++) {
       create(`cold ${n}`);
-      if (n % 20 === 0) for (const key of hot) read(node.rig, key);
+      if (n % 5 === 0) for (const key of hot) read(node.rig, key) ?? create(key);
     }
     const before = hot.map((key) => read(node.rig, key));
     expect(before).not.toContain(undefined);
     await node.save();
     const { rig, stores } = await node.restart();
-    console.log('collections', policy, stores, ranksOf(node.rig).size, ranksOf(rig).size);
+    expect(stores).toBe(1);
     expect(hot.map((key) => read(rig, key))).toEqual(before);
     expect(ranksOf(rig).size).toBeGreaterThan(0.8 * ranksOf(node.rig).size);
   },
@@ -176,22 +168,22 @@ test('a stale set brings back no old value, and keeps the newest writes', LONG, 
   const latest = new Map<string, string | undefined>();
   const change = (count: number, valueBytes: number): void =>
     node.run(count, (n) => {
-      if (n % 200 === 0) peers.skip();
-      const [key, draw] = [`key ${random.below(20_000)}`, random.below(50)];
+      if (n % 100 === 0) peers.skip();
+      const [key, draw] = [`key ${random.below(5000)}`, random.below(50)];
       const value = `${random.below(2 ** 30)}`.padEnd(valueBytes);
       latest.set(key, draw < 2 ? undefined : value);
       if (draw === 0) return { op: OP.DELETE, key };
       return { op: OP.SET, key, value, ...(draw === 1 && { ttlMs: 1 }) };
     });
-  change(30_000, 1000);
+  change(7500, 1000);
   await node.save();
   rig.delete('gone');
   // The values grow, so the sizes in the set are wrong too.
-  change(15_000, 2000);
+  change(500, 2000);
   node.run(100, (n) => ({ op: OP.SET, key: `last ${n}`, value: 'v' }));
   const after = (await node.restart()).rig;
   const present = after.scan('key ', 10_000);
-  expect(present.length, REPLAY).toBeGreaterThan(5000);
+  expect(present.length, REPLAY).toBeGreaterThan(2000);
   expect(
     present.filter((key) => after.get(key) !== latest.get(key)),
     REPLAY,
@@ -199,6 +191,11 @@ test('a stale set brings back no old value, and keeps the newest writes', LONG, 
   expect(after.scan('last ')).toHaveLength(100);
   const gone = after.call({ op: OP.GET, key: 'gone', flags: FLAG.PEEK | FLAG.WITH_META });
   expect([gone.status, (gone.version ?? 0n) > 0n]).toEqual([STATUS.NOT_FOUND, true]);
+  // Now the later writes do not fit either.
+  change(5000, 2000);
+  const later = (await node.restart()).rig;
+  const stale = later.scan('key ', 10_000).filter((key) => later.get(key) !== latest.get(key));
+  expect([stale, later.scan().length > 1000], REPLAY).toEqual([[], true]);
   rig.clear();
   expect((await node.restart()).rig.scan()).toEqual([]);
 });
@@ -209,9 +206,9 @@ describe.each(QUOTA_MODES)('a database within its quota in the mode %s', (mode) 
 
   test('comes first, whatever the set knows of it', LONG, async () => {
     const quotas: Quota[] = [
-      { database: 1, bytes: MIB, mode },
-      { database: 2, bytes: MIB, mode: 'evict' },
-      { database: 3, bytes: MIB, mode: 'volatile' },
+      { database: 1, bytes: MIB / 4, mode },
+      { database: 2, bytes: MIB / 4, mode: 'evict' },
+      { database: 3, bytes: MIB / 4, mode: 'volatile' },
     ];
     const node = new FullNode({ store: { quotas } });
     const write = (database: number, from: number, count: number, bytes: number): void => {
@@ -219,20 +216,20 @@ describe.each(QUOTA_MODES)('a database within its quota in the mode %s', (mode) 
       node.run(count, (n) => ({ ...more, key: keyOf(database, from + n) }));
     };
     const keysOf = (rig: Rig): number[] => rig.store.stats().databases.map(({ keys }) => keys);
-    write(1, 0, 1000, 200);
-    write(2, 0, 2500, 7000);
-    write(3, 0, 2500, 7000);
-    expect(keysOf((await node.restart()).rig)[1]).toBe(1000);
+    write(1, 0, 250, 200);
+    write(2, 0, 2500, 2000);
+    write(3, 0, 2500, 2000);
+    expect(keysOf((await node.restart()).rig)[1]).toBe(250);
     await node.save();
-    write(1, 1000, 1000, 200);
-    write(0, 0, 3000, 7000);
+    write(1, 250, 250, 200);
+    write(0, 0, 3000, 2000);
     const crashed = await node.restart();
-    expect([keysOf(crashed.rig)[1], crashed.stores]).toEqual([2000, 1]);
+    expect([keysOf(crashed.rig)[1], crashed.stores]).toEqual([500, 1]);
     // Peers may repair the writes that it has missed, however old.
     expect(watermarkOf(crashed.rig, keyOf(1, -1))).toBe(0n);
     expect(watermarkOf(crashed.rig, keyOf(2, -1))).toBeGreaterThan(0n);
     await node.save();
-    const [, within, ...atQuota] = keysOf((await node.restart({ memoryBytes: 10 * MIB })).rig);
+    const [, within, ...atQuota] = keysOf((await node.restart({ memoryBytes: 2 * MIB })).rig);
     expect([within, ...atQuota.slice(0, 2)]).toEqual(keysOf(node.rig).slice(1, 4));
   });
 });
@@ -288,7 +285,7 @@ describe('the file', () => {
     expect(await isSavedAfter(0)).toBe(true);
     node.load(0.3);
     expect([await isSavedAfter(0), await isSavedAfter(0)]).toEqual([true, false]);
-    device.freeBytes = () => MIB;
+    device.freeBytes = () => MIB / 2;
     await node.save();
     expect(existsSync(path)).toBe(false);
   });

@@ -14,7 +14,9 @@ import { LogRig } from './logRig.js';
 import { type RecoveredRig, type RecoverOptions, recoverUnlocked } from './recoveryRig.js';
 
 const SKEW = 0.99;
-const BATCH = 200;
+const BATCH = 100;
+/** As many segments as a node of 32 MiB has, at an eighth of the work. */
+const SIZES = { memoryBytes: 4 * MIB, segmentBytes: 16_384, maxValueBytes: 65_536 };
 
 export interface FullNodeOptions {
   readonly store?: Partial<StoreOptions>;
@@ -31,7 +33,6 @@ export class FullNode {
   readonly capacity: number;
   readonly warnings: string[] = [];
   readonly #options: FullNodeOptions;
-  readonly #memoryBytes: number;
   readonly #value: Uint8Array;
   readonly #keys: number;
   readonly #draw: () => number;
@@ -39,15 +40,15 @@ export class FullNode {
   constructor(options: FullNodeOptions = {}) {
     const { store, device, valueBytes = 1000 } = options;
     this.#options = options;
-    this.#memoryBytes = store?.memoryBytes ?? 16 * MIB;
-    this.rig = new Rig({ lanes: 3, feedBytes: 4 * MIB, build: 'release', ...store });
-    const shared = { fileBytes: 4 * MIB, ...(device && { device }) };
+    const memoryBytes = store?.memoryBytes ?? SIZES.memoryBytes;
+    this.rig = new Rig({ ...SIZES, lanes: 3, feedBytes: MIB, build: 'release', ...store });
+    const shared = { fileBytes: MIB, ...(device && { device }) };
     this.log = new LogRig({ ...shared, rig: this.rig, lanes: 2, fsync: 'never' });
     const warn = (_: object, message: string): void => void this.warnings.push(message);
     const logger = { info: () => undefined, warn, error: warn };
     this.compactor = inlineCompactor(this.log, { ...shared, logger });
     this.#value = new Uint8Array(valueBytes);
-    this.capacity = Math.floor(this.#memoryBytes / (valueBytes + 40));
+    this.capacity = Math.floor(memoryBytes / (valueBytes + 40));
     this.#keys = 12 * this.capacity;
     this.#draw = zipf(this.#keys, SKEW, seededRandom(seed));
   }
@@ -93,9 +94,9 @@ export class FullNode {
     this.log.writer.commit();
     cpSync(this.log.folder, folder, { recursive: true });
     return recoverUnlocked({
+      ...SIZES,
       ...(store as Partial<RecoverOptions>),
       ...(device && { device }),
-      memoryBytes: this.#memoryBytes,
       lanes: 2,
       folder,
       nowMs: this.rig.nowMs,

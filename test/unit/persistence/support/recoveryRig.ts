@@ -26,6 +26,7 @@ export interface RecoverOptions {
   readonly tier?: TierOptions | undefined;
   readonly treeShape?: TreeShape;
   readonly arenas?: number;
+  readonly segmentBytes?: number;
   readonly lanes?: number;
   readonly feedBytes?: number;
   readonly maxValueBytes?: number;
@@ -85,6 +86,7 @@ async function recoverOpened(
         tier: options.tier,
         treeShape: options.treeShape,
         arenas: options.arenas,
+        ...(options.segmentBytes && { segmentBytes: options.segmentBytes }),
         hashKey: HASH_KEY,
       });
     },
