@@ -238,6 +238,8 @@ export class Compactor {
     if (device.freeBytes(folder) < neededBytes) return;
     const header = this.#header(0, new Uint8Array(NODE_ID_BYTES), 'resident');
     await jobs.saveResidents({ folder, header, store: store.handle, lane, stop }).catch((error) => {
+      // A shutdown cancels a periodic save, and then makes its own.
+      if (stop === this.#stop.buffer && this.#stop[0]) return;
       logger.warn({ folder, reason: messageOf(error) }, 'failed to save the resident set');
     });
   }

@@ -54,7 +54,7 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
     const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
-      if (Atomics.load(new Int32Array(task.stop), 0) !== 0) throw new Error('the node is stopping');
+      if (Atomics.load(new Int32Array(task.stop), 0) !== 0) throw new Error('no time is left');
       file.add(encodeRecord({ ...FIELDS, version: 0n, value: new Uint8Array(entries.buffer) }));
       if (file.pendingBytes < SYNC_BYTES) continue;
       file.flush();

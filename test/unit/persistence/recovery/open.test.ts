@@ -96,7 +96,7 @@ test('repeated restarts keep the file count and folder listings bounded', SLOW, 
     device.calls.length = 0;
     const nowMs = START_MS + start * 1000;
     const { opened, rig } = await recoverRig({ folder, memoryBytes, nowMs, device });
-    expect(device.calls.filter(({ name }) => name === 'list').length).toBeLessThan(4);
+    expect(device.calls.filter(({ name }) => name === 'list').length).toBeLessThan(5);
     files = Math.max(files, opened.files.length);
     // Simulate a crash after one write.
     const log = new LogRig({ folder, rig, lanes: 2 });

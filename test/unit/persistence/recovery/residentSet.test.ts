@@ -75,8 +75,9 @@ test.each(SETUPS)(
       if (name !== 'fifo')
         expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(isOrderly ? 1.5 : 3);
       expect(stores, REPLAY).toBe(1);
-      if (isOrderly)
-        expect(keptShare(ranksOf(node.rig), ranksOf(rig)), REPLAY).toBeGreaterThan(0.85);
+      // LFU ages its items by the requests that load them.
+      const kept = keptShare(ranksOf(node.rig), ranksOf(rig), name === 'lfu' ? 1 : 0);
+      if (isOrderly) expect(kept, REPLAY).toBeGreaterThan(0.85);
       // A peer must not bring back what the node had evicted.
       expect(watermarkOf(rig, 'absent'), REPLAY).toBeGreaterThan(0n);
     };
