@@ -66,7 +66,7 @@ export class InlineLog {
       staleUpTo: 0,
       jobs: inlineJobs(device, common.clock),
       log: inlineWalControl(writer),
-      logger: { info: () => undefined, error: () => undefined },
+      logger: { info: () => undefined, warn: () => undefined, error: () => undefined },
     });
     await compactor.compact();
   }

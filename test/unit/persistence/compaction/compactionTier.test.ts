@@ -1,5 +1,6 @@
 /** Compaction with the disk tier, which moves disk-only values between files. */
 import { expect, test } from 'vitest';
+import { systemClock } from '../../../../src/base/clock.js';
 import type { DiskFullPolicy } from '../../../../src/config/config.js';
 import type { Compactor, CompactorDeps } from '../../../../src/persistence/compaction/compactor.js';
 import { systemAsyncDevice } from '../../../../src/persistence/disk/asyncDevice.js';
@@ -14,7 +15,7 @@ import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { decodeResponses, encodeFrame, OP, STATUS } from '../../../support/wire.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
 import { headerOf } from '../support/files.js';
-import { inlineCompactor } from '../support/inlineCompactor.js';
+import { inlineCompactor, inlineJobs } from '../support/inlineCompactor.js';
 import { LogRig } from '../support/logRig.js';
 
 const VALUES = 8000;
@@ -115,7 +116,7 @@ test('the output file never exceeds the range that a location can address', asyn
     device: { ...systemDevice, freeBytes: () => 1000 * GIB },
     tierBytes: 1000 * GIB,
     fileBytes: GIB,
-    jobs: { compact, relocate: async () => undefined, remove: async () => undefined },
+    jobs: { ...inlineJobs(systemDevice, systemClock), compact, remove: async () => undefined },
     log: {
       rotate: async () => ({ manifest, before: 100, number: 101 }),
       install: async () => false,
