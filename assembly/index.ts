@@ -80,7 +80,7 @@ export {
 } from "./memory/pages";
 export {
   DATABASE_COUNTERS_BYTES, DATABASE_BYTES, DATABASE_EVICTED, DATABASE_KEYS, DATABASE_REFUSED,
-  ITEM_CHARGE, NODE_CHARGE_FACTOR, databaseBytes,
+  ITEM_CHARGE, databaseBytes,
 } from "./memory/quota";
 export {
   SEGMENT_WORD, SEGMENT_USED, SEGMENT_DEAD_BASE, SEGMENT_EXPIRES_BY, SEGMENT_FREE, SEGMENT_ACTIVE,
@@ -124,7 +124,7 @@ export {
 } from "./commands/pendingReads";
 export { TTL_MS_MAX } from "./commands/request";
 export { MESSAGE_HEADER_BYTES } from "./commands/response";
-export { checkFits, checkQuotaAt } from "./commands/write";
+export { chargeFor, checkFits, checkQuotaAt } from "./commands/write";
 export {
   attach, observe, inboxAt, inboxBytes, outboxAt, outboxBytes, countersAt, feedAt, feedBytes,
   feedHeadAt, feedTailAt, feedPeersTailAt,
@@ -132,7 +132,7 @@ export {
 export { BATCH_SIZE } from "./exec/batch";
 export {
   readItem, runRequest, DIRECT_DONE, DIRECT_ON_DISK, READ_ITEM_LENGTH, READ_ITEM_VERSION,
-  READ_ITEM_EXPIRY, READ_ITEM_FOOTPRINT, READ_ITEM_VALUE,
+  READ_ITEM_EXPIRY, READ_ITEM_FOOTPRINT, READ_ITEM_CHARGE, READ_ITEM_VALUE,
 } from "./exec/callAccess";
 export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,

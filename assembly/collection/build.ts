@@ -21,8 +21,8 @@ import {
 } from "../memory/packed";
 import { LOCATION_BYTES } from "../memory/stub";
 import {
-  HEAD_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, leafElementsAt, leafEndsAt,
-  leafKeyAt,
+  HEAD_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, estimateTreeBytes, leafElementsAt,
+  leafEndsAt, leafKeyAt,
 } from "../memory/treeNode";
 import { packedAt, packedCount, packedEnd } from "./packedCollection";
 import { newBranch, newLeaf, setChild } from "./splice";
@@ -57,12 +57,6 @@ let capacity: u32 = 0;
 @inline
 export function elementBytesMax(): u32 {
   return min<u32>(ELEMENT_BYTES_MAX, segmentBytes >> 2);
-}
-
-/** An estimate of the node bytes of such a collection. */
-export function estimateTreeBytes(kind: u32, length: u32, count: u32): u64 {
-  const leaves = u64(length) + u64(count) * LEAF_ENTRY_BYTES;
-  return (leaves + (leaves >> 4)) << u64(kind == TYPE_SORTED_SET);
 }
 
 /** Whether this arena can hold such a collection as a tree. Otherwise it stays packed. */

@@ -14,15 +14,12 @@ import {
   COLLECTION_HEADER_BYTES, FLAG_WITH_META, FORM_PACKED, FORM_TREE, STATUS_CORRUPT,
 } from "../base/wire";
 import { chargeCursor, hasTrees, survivorReserve } from "../memory/allocator";
-import { itemDatabase, itemKeyLength, itemKind } from "../memory/item";
+import { itemKeyLength, itemKind } from "../memory/item";
 import { PACKED_HEADER_BYTES, stringsOf } from "../memory/packed";
 import { needSegments } from "../memory/pendingItem";
-import { NODE_CHARGE_FACTOR, exceedsQuota, isPersistent } from "../memory/quota";
 import { freeHint } from "../memory/segment";
-import { copyRanks } from "../memory/treeNode";
-import {
-  buildTree, elementBytesMax, estimateTreeBytes, fitsAsTree, prepareBuild,
-} from "../collection/build";
+import { copyRanks, estimateTreeBytes } from "../memory/treeNode";
+import { buildTree, elementBytesMax, fitsAsTree, prepareBuild } from "../collection/build";
 import { elementCount, isTreeOpen, openCollection, packedLength } from "../collection/collection";
 import {
   UPDATE_OK, UPDATE_TOO_LARGE, REPLACED_BYTES_MAX, abortUpdate, beginUpdate, openedSegments,
@@ -58,11 +55,11 @@ export function scratchEnd(): u32 {
 
 /**
  * Opens `current`, which must be resident. Returns OPENED, or CONFLICT if the key has to be looked
- * up again, as after building its tree. `hasSlack` is for the quota.
+ * up again, as after building its tree. A quota has charged for that already.
  */
-export function openCurrent(hash: u64, hasSlack: bool): u32 {
+export function openCurrent(hash: u64): u32 {
   if (!openCollection(current, scratchAt())) return REFUSED | STATUS_CORRUPT;
-  if (isTreeOpen || packedLength() <= packedBytesMax || !mayBuild(hasSlack)) return OPENED;
+  if (isTreeOpen || packedLength() <= packedBytesMax || !mayBuild()) return OPENED;
   const bytes = estimateTreeBytes(itemKind(current), packedLength(), packedCount);
   // One more each for the rounding of leaves and branches, and for the head.
   const needed = u32(bytes >> u64(segmentShift)) + 3;
@@ -78,15 +75,10 @@ export function openCurrent(hash: u64, hasSlack: bool): u32 {
 }
 
 /** A collection that cannot be a tree stays packed, and each request then reads all of it. */
-function mayBuild(hasSlack: bool): bool {
+function mayBuild(): bool {
   const type = itemKind(current);
   if (largestElement > elementBytesMax()) return false;
   if (!fitsAsTree(type, itemKeyLength(current), packedLength(), packedCount)) return false;
-  const bytes = u32(estimateTreeBytes(type, packedLength(), packedCount));
-  const added = i32(NODE_CHARGE_FACTOR * bytes - packedLength());
-  if (exceedsQuota(itemDatabase(current), added, isPersistent(current) ? added : 0, hasSlack)) {
-    return false;
-  }
   return prepareBuild(type, packedAt == scratchAt() ? packedEnd : scratchAt(), scratchEnd());
 }
 

@@ -93,7 +93,7 @@ export function edit(hash: u64): u32 {
     if (current != 0 && itemKind(current) != kind()) return rejectWrongType(COUNTER_SET_ERROR);
     if (current != 0 && isStub(current)) return awaitValue(current);
     if (current == 0) openEmpty(kind(), scratchAt());
-    result = current == 0 ? OPENED : openCurrent(hash, false);
+    result = current == 0 ? OPENED : openCurrent(hash);
     if (result == OPENED) result = hasIncrement ? increment(hash) : change(hash);
   }
   if (result != WRITTEN) return fail(result, COUNTER_SET_ERROR);
@@ -157,7 +157,7 @@ export function mergeEdit(hash: u64): u32 {
     }
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
-    result = isPrevious ? openCurrent(hash, true) : REFUSED | STATUS_BEHIND;
+    result = isPrevious ? openCurrent(hash) : REFUSED | STATUS_BEHIND;
     if (result == OPENED) result = hasPreviousDigest() ? change(hash) : REFUSED | STATUS_BEHIND;
   }
   if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);

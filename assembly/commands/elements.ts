@@ -4,18 +4,14 @@ import { packedBytesMax } from "../base/layout";
 import {
   FLAG_INSPECT, FLAG_PEEK, FORM_ON_DISK, FORM_PACKED, FORM_TREE, QUERY_BELOW, QUERY_COUNT,
   QUERY_FIND, QUERY_RANGE, QUERY_RANK, QUERY_SCAN, QUERY_UP_TO, STATUS_BAD_REQUEST,
-  STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, TYPE_ANY, TYPE_HASH, TYPE_LIST,
-  TYPE_SORTED_SET,
+  STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, TYPE_ANY, TYPE_LIST, TYPE_SORTED_SET,
 } from "../base/wire";
-import { itemInlineAt, itemKind } from "../memory/item";
-import { copyValue, isPaged, valueLength as lengthOf } from "../memory/itemStatus";
+import { itemKind } from "../memory/item";
+import { copyValue, statedCount, valueLength as lengthOf } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
-import { PAGE_LIST_HEADER } from "../memory/pages";
-import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, isCollection, readElement, scoreKey,
-} from "../memory/packed";
+import { SCORE_BYTES, readElement, scoreKey } from "../memory/packed";
 import { isStub, stubLength } from "../memory/stub";
-import { HEAD_COUNT, isTree } from "../memory/treeNode";
+import { isTree } from "../memory/treeNode";
 import { onHit } from "../policy/policy";
 import {
   elementCount, findMember, isTreeOpen, rankOfFound, rankOfScore,
@@ -53,7 +49,7 @@ export function elements(hash: u64): u32 {
     if (kind() == TYPE_ANY) return respondAnyItem(current);
     if (itemKind(current) != kind()) return rejectWrongType(COUNTER_GET_ERROR);
     if (isStub(current)) return awaitValue(current);
-    result = openCurrent(hash, false);
+    result = openCurrent(hash);
   }
   if (result == NO_MEMORY) return DEFERRED;
   if (result != OPENED) return rejectWith(COUNTER_GET_ERROR, result - REFUSED);
@@ -130,13 +126,4 @@ function respondAnyItem(item: u32): u32 {
   const at = respondDescribed(itemKind(item), 0, hasValue ? length : 0);
   if (hasValue) copyValue(at, item, length);
   return DONE;
-}
-
-/** The count of a collection, which is not checked against its elements; otherwise 0. */
-function statedCount(item: u32): u32 {
-  const at = itemInlineAt(item);
-  if (isTree(item)) return load<u32>(at, HEAD_COUNT);
-  if (!isCollection(itemKind(item)) || lengthOf(item) < PACKED_HEADER_BYTES) return 0;
-  const strings = load<u32>(isPaged(item) ? load<u32>(at, PAGE_LIST_HEADER) : at);
-  return strings >> u32(itemKind(item) == TYPE_HASH);
 }

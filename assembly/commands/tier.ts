@@ -22,7 +22,7 @@ import {
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import { buildItem, discardPending } from "../memory/pendingItem";
-import { ITEM_CHARGE, exceedsQuota, isPersistent } from "../memory/quota";
+import { ITEM_CHARGE, exceedsQuota, isPersistent, newValueCharge } from "../memory/quota";
 import { buildStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
@@ -78,7 +78,7 @@ function promote(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     const stub = current;
     if (!matchesStub(stub) || stubLength(stub) != valueLength) return finish(false);
-    const bytes = keyLength + valueLength + ITEM_CHARGE;
+    const bytes = newValueCharge(itemKind(stub), valueAt, valueLength) + keyLength + ITEM_CHARGE;
     if (exceedsQuota(itemDatabase(stub), bytes, isPersistent(stub) ? bytes : 0, true)) {
       return finish(false);
     }

@@ -8,18 +8,20 @@ import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { holdsGate } from "../memory/exclusiveSection";
-import { ITEM_MERGED, ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength } from "../memory/item";
+import {
+  ITEM_MERGED, ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, itemKind,
+} from "../memory/item";
 import { isAlive, valueLength } from "../memory/itemStatus";
 import {
   FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, needSegments,
   releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, followQuotas, isPersistent, mayExceedQuota, treeCharge,
-  usesQuota,
+  ITEM_CHARGE, countRefusal, exceedsQuota, followQuotas, isPersistent, mayExceedQuota,
+  newValueCharge, storedValueCharge, usesQuota, valueCharge,
 } from "../memory/quota";
 import { isStub } from "../memory/stub";
-import { headNodeBytes, isTree } from "../memory/treeNode";
+import { isTree } from "../memory/treeNode";
 import {
   readClearVersion, readFloor, setClock, versionAfter, versionOfInsert,
 } from "../memory/version";
@@ -34,10 +36,10 @@ import {
 import { poolOfRank, stateOfRank } from "../policy/rank";
 import { abortUpdate, beginUpdate, addedBytes, openedSegments } from "../collection/treeUpdate";
 import {
-  buildHead, cursorOfHead, discardHead, openTree, swapHead, treeLength, treeNodeBytes,
+  buildHead, cursorOfHead, discardHead, openTree, swapHead, treeCount, treeLength, treeNodeBytes,
 } from "../collection/tree";
 import { enforceItemLimit } from "../eviction/itemLimit";
-import { isSweepingCleared, sweepForQuota } from "../eviction/sweep";
+import { beginQuotaSweep, isQuotaSweepPaused, sweepForQuota } from "../eviction/sweep";
 import { insertItem, wasChainFull } from "./insert";
 
 export const WRITTEN: u32 = 0;
@@ -117,38 +119,46 @@ function poolFor(hash: u64, policyState: u32): u32 {
  * Returns WRITTEN if the quota has room for a change by `bytes`, of which `persistentBytes` have no
  * TTL. Expired and cleared items use the quota until they are swept, so it sweeps before refusing.
  */
-function checkQuota(database: u32, bytes: i32, persistentBytes: i32, hasSlack: bool): u32 {
+function checkQuota(database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool): u32 {
   if (!exceedsQuota(database, bytes, persistentBytes, hasSlack)) return WRITTEN;
-  if (sweepForQuota(database)) return isSweepingCleared() ? NO_MEMORY : CONFLICT;
-  countRefusal(database);
-  return OVER_QUOTA;
+  if (!beginQuotaSweep(database)) {
+    countRefusal(database);
+    return OVER_QUOTA;
+  }
+  while (sweepForQuota()) {
+    // The sweep may have removed the key's own item.
+    if (!exceedsQuota(database, bytes, persistentBytes, hasSlack)) return CONFLICT;
+  }
+  return isQuotaSweepPaused ? NO_MEMORY : CONFLICT;
 }
 
 /** `checkQuota` for the host, before it commits several writes together. `now` is Unix ms. */
-export function checkQuotaAt(database: u32, bytes: i32, persistentBytes: i32, now: f64): u32 {
+export function checkQuotaAt(database: u32, bytes: f64, persistentBytes: f64, now: f64): u32 {
   setClock(u64(now));
   pin();
   readClearVersion();
   followQuotas();
   let result = CONFLICT;
-  while (result == CONFLICT) result = checkQuota(database, bytes, persistentBytes, false);
+  while (result == CONFLICT) result = checkQuota(database, i64(bytes), i64(persistentBytes), false);
   unpin();
   return result;
 }
 
-/** The bytes that a quota charges for an item's value. */
-function chargedLength(item: u32): u32 {
-  return isTree(item) ? treeCharge(headNodeBytes(item)) : valueLength(item);
+/** `valueCharge` for the host. */
+export function chargeFor(kind: u32, length: u32, count: u32): f64 {
+  return f64(valueCharge(kind, length, count, 0));
 }
 
 /**
  * `checkQuota` for replacing `present`. A merge has slack, because replicas are not equally full.
  * So has a write in the exclusive section, which the host has checked together with the others.
  */
-function checkWrite(keyAt: u32, keyLength: u32, length: u32, expiryMs: u64, isMerge: bool): u32 {
+function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMerge: bool): u32 {
   const overhead = keyLength + ITEM_CHARGE;
-  const added = overhead + length;
-  const removed = present != 0 && usesQuota(present) ? overhead + chargedLength(present) : 0;
+  const added = charge + overhead;
+  let removed = present != 0 && usesQuota(present) ? storedValueCharge(present) + overhead : 0;
+  // Replacing an expired or cleared item is growth, which a database above its quota may not have.
+  if (current == 0) removed = min<i64>(removed, added - 1);
   const persistent = (expiryMs == 0 ? added : 0) - (removed && isPersistent(present) ? removed : 0);
   const database = databaseOf(keyAt, keyLength);
   return checkQuota(database, added - removed, persistent, isMerge || holdsGate());
@@ -159,8 +169,9 @@ export function write(
   hash: u64, keyAt: u32, keyLength: u32, valueAt: u32, length: u32, kind: u32, flags: u32,
   version: u64, expiryMs: u64, rank: i32 = -1,
 ): u32 {
-  if ((flags & ITEM_TOMBSTONE) == 0 && mayExceedQuota(keyAt, keyLength, length)) {
-    const room = checkWrite(keyAt, keyLength, length, expiryMs, (flags & ITEM_MERGED) != 0);
+  const charge = newValueCharge(kind, valueAt, length);
+  if ((flags & ITEM_TOMBSTONE) == 0 && mayExceedQuota(keyAt, keyLength, charge)) {
+    const room = checkWrite(keyAt, keyLength, charge, expiryMs, (flags & ITEM_MERGED) != 0);
     if (room != WRITTEN) return room;
   }
   const pending = present == 0;
@@ -222,8 +233,9 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
   }
   const keyAt = itemKeyAt(current);
   const keyLength = itemKeyLength(current);
-  if (mayExceedQuota(keyAt, keyLength, valueLength(current))) {
-    const room = checkWrite(keyAt, keyLength, valueLength(current), expiryMs, false);
+  const charge = storedValueCharge(current);
+  if (mayExceedQuota(keyAt, keyLength, charge)) {
+    const room = checkWrite(keyAt, keyLength, charge, expiryMs, false);
     if (room != WRITTEN) return room;
   }
   const policyState = policyStateAfter(current);
@@ -267,12 +279,13 @@ export function writeTree(
 function checkTreeQuota(expiryMs: u64, isMerge: bool): u32 {
   const keyAt = itemKeyAt(current);
   const keyLength = itemKeyLength(current);
-  const growth = u32(max<i32>(addedBytes, 0));
-  if (!mayExceedQuota(keyAt, keyLength, treeCharge(growth))) return WRITTEN;
   // An edit that adds nothing may still split a node, and must not be refused for that.
   const isLonger = treeLength > valueLength(current);
-  const bytes = isLonger ? treeNodeBytes() : treeNodeBytes() - growth;
-  return checkWrite(keyAt, keyLength, treeCharge(bytes), expiryMs, isMerge);
+  const bytes = treeNodeBytes() - (isLonger ? 0 : u32(max<i32>(addedBytes, 0)));
+  const charge = valueCharge(itemKind(current), treeLength, treeCount, bytes);
+  const growth = max<i64>(charge - storedValueCharge(current), 0);
+  if (!mayExceedQuota(keyAt, keyLength, growth)) return WRITTEN;
+  return checkWrite(keyAt, keyLength, charge, expiryMs, isMerge);
 }
 
 function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u32): u32 {

@@ -7,7 +7,7 @@
  * sweep does not. With a disk tier it also checkpoints idle trees (`checkpoint.ts`).
  */
 import {
-  COUNTER_DELETED_ADDED, COUNTER_ITEMS_ADDED, COUNTER_TOMBSTONES_ADDED, countTotal,
+  COUNTER_DELETED_ADDED, COUNTER_ITEMS_ADDED, COUNTER_TOMBSTONES_ADDED, countItems, countTotal,
 } from "../base/counters";
 import {
   BUCKET_BYTES, H_CLEAR_VERSION, H_SWEEP_CURSOR, LINES_PER_BUCKET, policy, segmentBytes, segments,
@@ -15,6 +15,7 @@ import {
 } from "../base/layout";
 import { POLICY_SIEVE } from "../base/policyKind";
 import { refreshReadOnlyStatus } from "../base/readOnly";
+import { chargeBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { hashOfItem } from "../memory/hash";
@@ -23,6 +24,7 @@ import {
   KIND_EXPIRED, TOMBSTONE_GRACE_MS, isCleared, isExpired, isExpiryTombstone, needsExpiryTombstone,
 } from "../memory/itemStatus";
 import { buildTombstone, discardTombstone } from "../memory/pendingItem";
+import { canExpiryMakeRoom } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
@@ -46,13 +48,27 @@ const PASS_EIGHTHS: u64 = 8;
 /** A lane sweeps eagerly while it finds more than one expired item per this many buckets. */
 const EAGER_BUCKETS: u32 = 16;
 
-/** The blocks that a write sweeps before its quota refuses it. */
-const QUOTA_BLOCKS: u32 = 64;
+/**
+ * The buckets and items that a lane may visit for full quotas per millisecond, which takes about an
+ * eighth of it. Unused work is saved up for QUOTA_SAVED_MS, and the work of QUOTA_SLICE_MS is done
+ * without a break.
+ */
+const QUOTA_WORK_PER_MS: u64 = 8192;
+const QUOTA_SAVED_MS: u64 = 2000;
+const QUOTA_SLICE_MS: u32 = 32;
+/** The blocks that a write sweeps before it checks its quota again. */
+const QUOTA_BLOCKS: u32 = 16;
 
-/** When a write last swept, the clears that it knew of, and the blocks left of their pass. */
-let quotaSweptMs: u64 = 0;
+/** A token bucket of the blocks that writes may sweep, its rate, and when it was refilled. */
+let quotaTokens: u32 = 0;
+let quotaBlocksPerMs: u32 = 0;
+let quotaRefilledMs: u64 = 0;
+/** The clears that a write last knew of, and the blocks left of their pass. */
 let quotaSweptVersion: u64 = 0;
-let quotaBlocksLeft: u32 = 0;
+let clearedBlocksLeft: u32 = 0;
+let sliceBlocksLeft: u32 = 0;
+/** Whether the last `sweepForQuota` has ended a slice, and its write should wait for the next. */
+export let isQuotaSweepPaused: bool = false;
 
 let sink: u64 = 0;
 /** Blocks this lane is behind, multiplied by the arena's bytes. */
@@ -70,7 +86,7 @@ let checkpoints: bool = false;
 export function sweep(now: f64, lines: u32): u32 {
   setClock(u64(now));
   earliestExpiry = u64.MAX_VALUE;
-  const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
+  const blocks = tableBlocks();
   let removed: u32 = 0;
   checkpoints = canCheckpoint();
   for (let done: u32 = 0; done < lines; done += BLOCK_BUCKETS * LINES_PER_BUCKET) {
@@ -105,7 +121,7 @@ function sweepBlock(blocks: u32, leaveTombstones: bool): u32 {
 
 /** Sweeps in proportion to the bytes allocated. The caller must be pinned. */
 export function sweepIncrementally(allocated: u32): void {
-  const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
+  const blocks = tableBlocks();
   const blockCost = u64(segments) * segmentBytes * PASS_EIGHTHS;
   debt += u64(allocated) * blocks * (eager ? PASSES_EAGER : PASSES_LAZY);
   if (debt < blockCost) return;
@@ -120,26 +136,50 @@ export function sweepIncrementally(allocated: u32): void {
 }
 
 /**
- * Sweeps a little for a database whose quota is full: once per millisecond, or without pause for
- * one pass after a clear of it. Returns false if it did not sweep. The caller must be pinned.
+ * Begins a slice of sweeping for a database whose quota is full. Returns false if the write is to
+ * be refused instead. Nothing indexes the expired items, so only a whole pass shows that there are
+ * none. A token bucket of one pass keeps a quota that is really full from taking all of the lane's
+ * time. The pass after a clear needs no tokens.
  */
-export function sweepForQuota(database: u32): bool {
-  const blocks = (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
+export function beginQuotaSweep(database: u32): bool {
+  const blocks = tableBlocks();
   if (clearVersionOf(database) > quotaSweptVersion) {
     quotaSweptVersion = clearVersion;
-    quotaBlocksLeft = blocks;
+    clearedBlocksLeft = blocks;
   }
-  if (quotaBlocksLeft == 0 && quotaSweptMs == nowMs) return false;
-  quotaSweptMs = nowMs;
-  for (let n: u32 = 0; n < QUOTA_BLOCKS; n++) sweepBlock(blocks, true);
-  quotaBlocksLeft -= min<u32>(quotaBlocksLeft, QUOTA_BLOCKS);
-  return true;
+  if (nowMs != quotaRefilledMs) {
+    quotaBlocksPerMs = u32(QUOTA_WORK_PER_MS * blocks / (countItems() + tableBuckets)) + 1;
+    const added = min<u64>(nowMs - quotaRefilledMs, QUOTA_SAVED_MS) * quotaBlocksPerMs;
+    const capacity = min<u64>(QUOTA_SAVED_MS * quotaBlocksPerMs, blocks);
+    quotaTokens = u32(min<u64>(added + quotaTokens, capacity));
+    quotaRefilledMs = nowMs;
+  }
+  sliceBlocksLeft = QUOTA_SLICE_MS * quotaBlocksPerMs;
+  return clearedBlocksLeft != 0 || (quotaTokens != 0 && canExpiryMakeRoom(database));
 }
 
-/** Whether `sweepForQuota` has yet to finish its pass after a clear. */
+/** Sweeps a little of the slice. Returns false if it is over. The caller must be pinned. */
+export function sweepForQuota(): bool {
+  const left = clearedBlocksLeft != 0 ? clearedBlocksLeft : quotaTokens;
+  const step = min(min(left, sliceBlocksLeft), QUOTA_BLOCKS);
+  for (let n: u32 = 0; n < step; n++) sweepBlock(tableBlocks(), true);
+  // The budget of a call is about one slice.
+  chargeBudget(u32(step * QUOTA_WORK_PER_MS / quotaBlocksPerMs) >> 4);
+  if (clearedBlocksLeft != 0) clearedBlocksLeft -= step;
+  else quotaTokens -= step;
+  sliceBlocksLeft -= step;
+  isQuotaSweepPaused = step == 0 && left != 0;
+  return step != 0;
+}
+
 @inline
-export function isSweepingCleared(): bool {
-  return quotaBlocksLeft != 0;
+export function clearQuotaSweepPause(): void {
+  isQuotaSweepPaused = false;
+}
+
+@inline
+function tableBlocks(): u32 {
+  return (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
 }
 
 function prefetchItems(from: u32, to: u32): void {

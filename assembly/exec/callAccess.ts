@@ -5,12 +5,12 @@
  *
  *   readItem     inbox    | key |
  *                outbox   | kind u32 | length u32 | version u64 | expiry f64, 0 = never |
- *                         | footprint u32 | unused u32 | value |
+ *                         | footprint u32 | charge u32 | value |
  *   runRequest   inbox    | request |
  *                outbox   | message header | response |
  */
 import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
-import { inboxAt_, outboxAt_ } from "../base/layout";
+import { inboxAt_, outboxAt_, packedBytesMax } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import { resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -20,7 +20,7 @@ import { hashKey } from "../memory/hash";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, isAlive, itemFootprint, valueLength } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
-import { followQuotas } from "../memory/quota";
+import { followQuotas, storedValueCharge } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -37,6 +37,8 @@ export const READ_ITEM_LENGTH: u32 = 4;
 export const READ_ITEM_VERSION: u32 = 8;
 export const READ_ITEM_EXPIRY: u32 = 16;
 export const READ_ITEM_FOOTPRINT: u32 = 24;
+/** What a quota charges for a value in memory. */
+export const READ_ITEM_CHARGE: u32 = 28;
 export const READ_ITEM_VALUE: u32 = 32;
 
 /** The item is described, or the request has its response. */
@@ -76,6 +78,8 @@ function describe(item: u32, copyBytesMax: u32): i32 {
   store<u64>(outboxAt_, itemVersion(item), READ_ITEM_VERSION);
   store<f64>(outboxAt_, f64(itemExpiryMs(item)), READ_ITEM_EXPIRY);
   store<u32>(outboxAt_, itemFootprint(item), READ_ITEM_FOOTPRINT);
+  const charge: i64 = length <= packedBytesMax || isStub(item) ? length : storedValueCharge(item);
+  store<u32>(outboxAt_, u32(min<i64>(charge, u32.MAX_VALUE)), READ_ITEM_CHARGE);
   if (isStub(item)) return DIRECT_ON_DISK;
   if (length <= copyBytesMax) copyValue(outboxAt_ + READ_ITEM_VALUE, item, length);
   return DIRECT_DONE;

@@ -34,6 +34,7 @@ import { readFeedConsumers } from "../table/feed";
 import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
 import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
+import { clearQuotaSweepPause, isQuotaSweepPaused } from "../eviction/sweep";
 import { KIND_MAX, dispatch, reject, waitedMs } from "../commands/dispatch";
 import { DONE as COMMAND_DONE, ON_DISK } from "../commands/outcome";
 import { pendingReadsFull, resetPendingReads } from "../commands/pendingReads";
@@ -128,6 +129,7 @@ function runBatches(inboxEnd: u32): u32 {
     refreshReadOnlyStatus();
     followQuotas();
     clearBlockedEpoch();
+    clearQuotaSweepPause();
     beginBatch();
     const n = decodeBatch(inboxEnd);
     if (n == 0) {
@@ -149,6 +151,8 @@ function runBatches(inboxEnd: u32): u32 {
     }
     if (!deferred) return MORE;
     if (onDisk) return WAIT;
+    // Cleaning would not help. After MORE the host lets other connections overtake this write.
+    if (isQuotaSweepPaused) return ran + 1 < n ? MORE : WAIT;
     if (blockedEpoch != 0 && safeEpoch() == blockedEpoch) return waitForEpoch();
     if (ran > 0) tries = 0;
     if (++tries > 4 || !cleanOnDemand()) return WAIT;

@@ -26,7 +26,7 @@ import {
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
-import { mayExceedQuota } from "../memory/quota";
+import { mayExceedQuota, newValueCharge } from "../memory/quota";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { accountSimpleReplace } from "../table/entry";
 import { publishRecord } from "../table/feed";
@@ -127,7 +127,8 @@ export function runFastSets(slot: u32, end: u32): u32 {
     const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     const length = at + requestSize(at) - keyAt - keyLength;
     if (length > u32(lengthMax)) break;
-    if (mayExceedQuota(keyAt, keyLength, length)) break;
+    const charge = newValueCharge(kindAt(at), keyAt + keyLength, length);
+    if (mayExceedQuota(keyAt, keyLength, charge)) break;
     let expiryMs: u64 = 0;
     if (flagsAt(at) & FLAG_TTL) {
       const ttlMs = load<u64>(at, REQUEST_HEADER_BYTES);

@@ -21,9 +21,9 @@ import {
   ITEM_PAGED, ITEM_TOMBSTONE, ITEM_TREE, itemBytes, itemDatabase, itemExpiryMs, itemFlags,
   itemInlineAt, itemInlineLength, itemKind, itemVersion,
 } from "./item";
-import { digestOf } from "./packed";
+import { PACKED_HEADER_BYTES, digestOf, isCollection, statedCountAt } from "./packed";
 import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
-import { flatten, headDigest, headNodeBytes, isTree } from "./treeNode";
+import { HEAD_COUNT, flatten, headDigest, headNodeBytes, isTree } from "./treeNode";
 import { clearVersion, clearVersionOf, nowMs } from "./version";
 
 /** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */
@@ -49,6 +49,14 @@ export function isIndirect(item: u32): bool {
 @inline
 export function valueLength(item: u32): u32 {
   return isIndirect(item) ? load<u32>(itemInlineAt(item)) : itemInlineLength(item);
+}
+
+/** The count of a collection, which is not checked against its elements; otherwise 0. */
+export function statedCount(item: u32): u32 {
+  const at = itemInlineAt(item);
+  if (isTree(item)) return load<u32>(at, HEAD_COUNT);
+  if (!isCollection(itemKind(item)) || valueLength(item) < PACKED_HEADER_BYTES) return 0;
+  return statedCountAt(itemKind(item), isPaged(item) ? load<u32>(at, PAGE_LIST_HEADER) : at);
 }
 
 /**

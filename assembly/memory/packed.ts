@@ -49,6 +49,12 @@ export function stringsOf(type: u32, count: u32): u32 {
   return count << u32(type == TYPE_HASH);
 }
 
+/** The number of elements that the header of the value at `at` states. */
+@inline
+export function statedCountAt(type: u32, at: u32): u32 {
+  return load<u32>(at) >> u32(type == TYPE_HASH);
+}
+
 /** Returns the end of the string at `at`, or 0 unless all of it lies before `end`. */
 @inline
 export function parseString(at: u32, end: u32): u32 {

@@ -21,14 +21,16 @@
  */
 import { databaseOf } from "../base/database";
 import {
-  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes,
+  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes, packedBytesMax,
 } from "../base/layout";
 import {
-  ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, shortKeyLength,
+  ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, itemKeyLength, itemKind,
+  shortKeyLength,
 } from "./item";
-import { isTombstone, itemFootprint } from "./itemStatus";
+import { isTombstone, itemFootprint, statedCount, valueLength } from "./itemStatus";
+import { isLargeCollection, statedCountAt } from "./packed";
 import { isStub } from "./stub";
-import { HEAD_BYTES, headNodeBytes, isTree } from "./treeNode";
+import { HEAD_BYTES, estimateTreeBytes, headNodeBytes, isTree } from "./treeNode";
 
 export const DATABASE_COUNTERS_BYTES: u32 = 32;
 export const DATABASE_BYTES: u32 = 0;
@@ -53,7 +55,7 @@ let volatileQuotas: u32 = 0;
 let withinQuota: u32 = 0;
 let nearLimit: u32 = 0;
 /** Bytes that this lane may write or evict before the next. */
-let stepBytesLeft: i32 = 0;
+let stepBytesLeft: i64 = 0;
 
 @inline
 function countersOf(database: u32): u32 {
@@ -75,11 +77,46 @@ export function isPersistent(item: u32): bool {
   return load<u32>(item, ITEM_LIFETIME) == LIFETIME_NONE;
 }
 
+/**
+ * The charge for a value of `length` bytes with `count` elements, whose tree has `nodeBytes` or
+ * does not exist. A large collection is charged for its tree in either case, because any read may
+ * build that. Only edits can make the nodes exceed their estimate.
+ */
+export function valueCharge(kind: u32, length: u32, count: u32, nodeBytes: u32): i64 {
+  if (!isLargeCollection(kind, length)) return length;
+  // A damaged value may state any count.
+  const estimate = estimateTreeBytes(kind, length, min<u32>(count, length));
+  return HEAD_BYTES + i64(max<u64>(estimate, nodeBytes)) * NODE_CHARGE_FACTOR;
+}
+
+/** The charge for the value at `at`, once it is stored. */
+@inline
+export function newValueCharge(kind: u32, at: u32, length: u32): i64 {
+  return length <= packedBytesMax ? length : valueCharge(kind, length, statedCountAt(kind, at), 0);
+}
+
+/** The charge for the value of an item that `usesQuota`. */
+export function storedValueCharge(item: u32): i64 {
+  const nodeBytes = isTree(item) ? headNodeBytes(item) : 0;
+  return valueCharge(itemKind(item), valueLength(item), statedCount(item), nodeBytes);
+}
+
+/** The charge for an item that occupies `bytes`. */
+@inline
+function chargeOf(item: u32, bytes: u32): i64 {
+  return bytes <= packedBytesMax ? bytes + ENTRY_CHARGE : chargeOfLarge(item, bytes);
+}
+
+function chargeOfLarge(item: u32, bytes: u32): i64 {
+  if (!isLargeCollection(itemKind(item), valueLength(item))) return bytes + ENTRY_CHARGE;
+  return storedValueCharge(item) + itemKeyLength(item) + ITEM_CHARGE;
+}
+
 /** Counts an item of `bytes` that entered the table (`sign` 1) or left it (-1). */
 @inline
 export function chargeDatabase(item: u32, bytes: u32, sign: i32): void {
   const at = countersOf(itemDatabase(item));
-  const charge = i64(bytes + ENTRY_CHARGE) * sign;
+  const charge = chargeOf(item, bytes) * sign;
   add<i64>(at + DATABASE_BYTES, charge);
   if (isPersistent(item)) add<i64>(at + DATABASE_PERSISTENT, charge);
   add<i32>(at + DATABASE_KEYS, sign);
@@ -89,22 +126,18 @@ export function chargeDatabase(item: u32, bytes: u32, sign: i32): void {
 @inline
 export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32): void {
   const at = countersOf(databaseOf(old + ITEM_HEADER_BYTES, shortKeyLength(old)));
-  const added = select<u32>(bytes + ENTRY_CHARGE, 0, isPersistent(item));
-  const removed = select<u32>(oldBytes + ENTRY_CHARGE, 0, isPersistent(old));
-  add<i64>(at + DATABASE_BYTES, i32(bytes - oldBytes));
-  add<i64>(at + DATABASE_PERSISTENT, i32(added - removed));
-}
-
-/** The bytes that a head is charged for nodes of `nodeBytes`, in place of a value. */
-@inline
-export function treeCharge(nodeBytes: u32): u32 {
-  return HEAD_BYTES + NODE_CHARGE_FACTOR * nodeBytes;
+  const added = chargeOf(item, bytes);
+  const removed = chargeOf(old, oldBytes);
+  add<i64>(at + DATABASE_BYTES, added - removed);
+  add<i64>(
+    at + DATABASE_PERSISTENT,
+    select<i64>(added, 0, isPersistent(item)) - select<i64>(removed, 0, isPersistent(old)),
+  );
 }
 
 /** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */
 export function chargeSpecial(item: u32, sign: i32): void {
-  const deadSpace = isTree(item) ? (NODE_CHARGE_FACTOR - 1) * headNodeBytes(item) : 0;
-  if (usesQuota(item)) chargeDatabase(item, itemFootprint(item) + deadSpace, sign);
+  if (usesQuota(item)) chargeDatabase(item, itemFootprint(item), sign);
   else if (isStub(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, sign);
 }
 
@@ -118,7 +151,7 @@ export function countEviction(item: u32): void {
   if (!usesQuota(item)) return;
   const database = itemDatabase(item);
   add<u64>(countersOf(database) + DATABASE_EVICTED, 1);
-  if (includes(quotas, database)) step(itemFootprint(item));
+  if (includes(quotas, database)) step(chargeOf(item, itemFootprint(item)));
 }
 
 export function countRefusal(database: u32): void {
@@ -148,6 +181,11 @@ function limitedBytes(database: u32): i64 {
   return total(database, includes(volatileQuotas, database) ? DATABASE_PERSISTENT : DATABASE_BYTES);
 }
 
+/** Whether any of those bytes have a TTL. */
+export function canExpiryMakeRoom(database: u32): bool {
+  return limitedBytes(database) > total(database, DATABASE_PERSISTENT);
+}
+
 /** Sums the counters of the databases with a quota. Call before evicting. */
 export function refreshQuotas(): void {
   quotaWord = atomic.load<u64>(H_QUOTAS);
@@ -172,7 +210,7 @@ export function followQuotas(): void {
 
 /** Returns whether the step was complete, and the masks were refreshed. */
 @inline
-function step(bytes: u32): bool {
+function step(bytes: i64): bool {
   stepBytesLeft -= bytes;
   if (stepBytesLeft > 0) return false;
   refreshQuotas();
@@ -189,14 +227,14 @@ function isProtectedInDatabase(item: u32): bool {
   return includes(mask, itemDatabase(item)) && usesQuota(item);
 }
 
-/** Whether a write of a value of `length` bytes has to be checked with `exceedsQuota`. */
+/** Whether a write of a value with this `charge` has to be checked with `exceedsQuota`. */
 @inline
-export function mayExceedQuota(keyAt: u32, keyLength: u32, length: u32): bool {
+export function mayExceedQuota(keyAt: u32, keyLength: u32, charge: i64): bool {
   const limited = noevictionQuotas | volatileQuotas;
   if (limited == 0) return false;
   const database = databaseOf(keyAt, keyLength);
   if (!includes(limited, database)) return false;
-  return step(keyLength + length + ITEM_CHARGE) || includes(nearLimit, database);
+  return step(charge + keyLength + ITEM_CHARGE) || includes(nearLimit, database);
 }
 
 /**
@@ -204,7 +242,7 @@ export function mayExceedQuota(keyAt: u32, keyLength: u32, length: u32): bool {
  * With `hasSlack`, the quota is multiplied by H_QUOTA_SLACK.
  */
 export function exceedsQuota(
-  database: u32, bytes: i32, persistentBytes: i32, hasSlack: bool,
+  database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool,
 ): bool {
   if (!includes(noevictionQuotas | volatileQuotas, database)) return false;
   const added = includes(volatileQuotas, database) ? persistentBytes : bytes;

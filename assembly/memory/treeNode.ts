@@ -18,6 +18,7 @@
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
  */
 import { copyVectors } from "../base/bytes";
+import { TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { ITEM_TREE, itemFlags, itemInlineAt, itemKind, segmentOfItem } from "./item";
 import { PACKED_HEADER_BYTES, stringsOf } from "./packed";
@@ -47,6 +48,15 @@ export const LEAF_ENTRY_BYTES: u32 = 10;
 export const CHILD_BYTES: u32 = 16;
 export const CHILD_NODE: u32 = 8;
 export const CHILD_COUNT: u32 = 12;
+
+/** The overhead of the root and of the last leaf, which are not full. */
+const TREE_EXTRA_BYTES: u64 = 64;
+
+/** The most node bytes that a newly built tree of such a collection has. */
+export function estimateTreeBytes(kind: u32, length: u32, count: u32): u64 {
+  const leaves = u64(length) + u64(count) * LEAF_ENTRY_BYTES;
+  return (leaves + (leaves >> 4) + TREE_EXTRA_BYTES) << u64(kind == TYPE_SORTED_SET);
+}
 
 @inline
 export function isTree(item: u32): bool {

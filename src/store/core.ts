@@ -60,6 +60,7 @@ export interface CoreFunctions {
   haveLanesLeft(): number;
   openGate(lane: number): void;
   checkFits(keyLength: number, valueLength: number): number;
+  chargeFor(kind: number, length: number, count: number): number;
   checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
   /** `onlyPersistent` is 0 or 1. */
   databaseBytes(database: number, onlyPersistent: number): number;

@@ -444,9 +444,14 @@ export class Lane implements StoreLane {
     return this.#core.checkFits(keyLength, valueLength);
   }
 
+  /** The bytes that a quota charges for a value of `length` bytes and `count` elements. */
+  chargeFor(kind: number, length: number, count: number): number {
+    return this.#core.chargeFor(kind, length, count);
+  }
+
   /**
    * Whether the database's quota allows a change by `bytes`, of which `persistentBytes` have no
-   * TTL. It is `wait` while cleared items that use the quota are being swept.
+   * TTL. It is `wait` while the table is being swept for items that no longer need the quota.
    */
   checkQuota(
     database: number,

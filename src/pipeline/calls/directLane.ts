@@ -12,7 +12,14 @@ import { copyShared } from '../../store/sharedMemoryCopy.js';
 /** The results of `read`, as the core numbers them. */
 export const READ = { found: 0, onDisk: 1, absent: -1, mustWait: -3 } as const;
 /** The offsets in the core's description of an item. */
-export const ITEM_AT = { length: 4, version: 8, expiry: 16, footprint: 24, value: 32 } as const;
+export const ITEM_AT = {
+  length: 4,
+  version: 8,
+  expiry: 16,
+  footprint: 24,
+  charge: 28,
+  value: 32,
+} as const;
 
 /** The result of `runRequest` for a request that has its response. */
 const HAS_RUN = 0;
@@ -75,6 +82,11 @@ export class DirectLane {
   /** The bytes that the item occupies, with its pages or tree nodes. */
   get footprint(): number {
     return this.#outboxView.getUint32(ITEM_AT.footprint, true);
+  }
+
+  /** The bytes that a quota charges for its value. */
+  get charge(): number {
+    return this.#outboxView.getUint32(ITEM_AT.charge, true);
   }
 
   /** Only for a value of at most `maxCopyBytes`. */

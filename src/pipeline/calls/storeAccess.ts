@@ -46,6 +46,8 @@ export interface FetchedItem extends Omit<Item, 'openTree'> {
 export interface StoredItem extends Omit<FetchedItem, 'value'> {
   readonly length: number;
   readonly footprint: number;
+  /** The bytes that a quota charges for the value, unless it is on disk. */
+  readonly charge: number;
   readonly isOnDisk: boolean;
   /** The value, once it has been copied. */
   copy: Uint8Array | undefined;
@@ -100,6 +102,17 @@ function keyedRequest(opcode: number, database: number, key: Buffer): KeyedReque
   };
 }
 
+function chargeOf(lane: Lane, { kind, length, count }: Tree | Overlay): number {
+  return lane.chargeFor(kind, length, count);
+}
+
+/** The count matters only for a collection, whose value begins with its number of strings. */
+function chargeOfPacked(lane: Lane, kind: number, value: Uint8Array): number {
+  const header = new DataView(value.buffer, value.byteOffset, value.length);
+  const strings = value.length < 4 ? 0 : header.getUint32(0, true);
+  return lane.chargeFor(kind, value.length, kind === wire.TYPE_HASH ? strings >>> 1 : strings);
+}
+
 export class StoreAccess {
   /** The size of the largest element that a tree can have. */
   readonly maxElementBytes: number;
@@ -140,10 +153,10 @@ export class StoreAccess {
     const result = lane.read(database, key, isPeek, EAGER_COPY_BYTES, nowMs);
     if (result === READ.absent) return undefined;
     if (result === READ.mustWait) return MUST_WAIT;
-    const { kind, expiryMs, version, length, footprint } = lane;
+    const { kind, expiryMs, version, length, footprint, charge } = lane;
     const isOnDisk = result === READ.onDisk;
     const copy = isOnDisk || length > EAGER_COPY_BYTES ? undefined : lane.copyValue();
-    return { kind, expiryMs, version, length, footprint, isOnDisk, copy };
+    return { kind, expiryMs, version, length, footprint, charge, isOnDisk, copy };
   }
 
   /** Copies the value of an item that `read` has returned. Undefined if it is no longer there. */
@@ -347,13 +360,6 @@ export class StoreAccess {
     return this.#store.constant('EDIT_HEADER_BYTES') + (isOmitted ? 0 : bytes);
   }
 
-  /** About the bytes that a quota charges for the nodes of a tree. A sorted set has two. */
-  #treeCharge({ kind, count, length }: Tree | Overlay): number {
-    const store = this.#store;
-    const leaves = length + count * store.constant('LEAF_ENTRY_BYTES');
-    return leaves * store.constant('NODE_CHARGE_FACTOR') * (kind === wire.TYPE_SORTED_SET ? 2 : 1);
-  }
-
   /** The writes of a call are all in one database. */
   #checkQuota(writes: readonly Write[], nowMs: number): number {
     const database = writes[0]?.database ?? 0;
@@ -373,13 +379,14 @@ export class StoreAccess {
         if (expiryMs === undefined) change.persistentBytes += bytes;
       };
       if (item instanceof Overlay) {
-        add(1, this.#treeCharge(item), item.expiryMs);
-        add(-1, this.#treeCharge(item.tree), old?.expiryMs);
+        add(1, chargeOf(lane, item), item.expiryMs);
+        add(-1, chargeOf(lane, item.tree), old?.expiryMs);
         continue;
       }
-      if (item !== undefined) add(1, item.value.length, item.expiryMs);
+      if (item !== undefined) add(1, chargeOfPacked(lane, item.kind, item.value), item.expiryMs);
+      if (old?.isOnDisk === false) add(-1, old.charge, old.expiryMs);
       // A value that was fetched for the call is back in memory.
-      if (old && (!old.isOnDisk || old.copy !== undefined)) add(-1, old.length, old.expiryMs);
+      else if (old?.copy) add(-1, chargeOfPacked(lane, old.kind, old.copy), old.expiryMs);
     }
     for (const [lane, { bytes, persistentBytes }] of changes) {
       const result = lane.checkQuota(database, bytes, persistentBytes, nowMs);

@@ -222,6 +222,41 @@ describeBuilds('a collection', (open) => {
     expect(rig.arena.stats().databases[1]).toMatchObject({ bytes: 0, keys: 0 });
   });
 
+  test.each([TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET])(
+    'of type %i is charged the same before and after a read builds its tree',
+    (type) => {
+      const random = seededRandom(seed);
+      const rig = open();
+      const charged = () => rig.arena.stats().databases[0]?.bytes;
+      // The smallest take the fast path of SET, and the largest are paged.
+      for (const length of [4200, 5000, 9000, 30_000, 200_000]) {
+        const bytes = 6 + random.below(1 << (2 + random.below(9)));
+        const elements = members(Math.ceil(length / bytes), bytes).map((element, n) => ({
+          ...element,
+          ...(type === TYPE_HASH && { value: bytesOf('v') }),
+          ...(type === TYPE_SORTED_SET && { score: n }),
+        }));
+        for (let n = 0; n < 2; n++) store(rig, elements, 'k', type);
+        const before = charged();
+        expect(describeKey(rig, 'k', type).form).toBe(FORM_TREE);
+        expect(charged(), replayLine('test/unit/core/collections.test.ts')).toBe(before);
+        store(rig, elements, 'k', type);
+        rig.delete('k');
+        expect(charged()).toBe(0);
+      }
+    },
+  );
+
+  test('that a quota has admitted becomes a tree when it is full, and stays within it', () => {
+    const rig = open({ quotas: [{ database: 0, bytes: 200_000, mode: 'noeviction' }] });
+    const value = pack(TYPE_SET, members(900, 4));
+    const keys = Array.from({ length: 50 }, (_, n) => `k${n}`).filter(
+      (key) => rig.call({ op: OP.SET, key, encoding: TYPE_SET, value }).status === STATUS.OK,
+    );
+    expect(keys.map((key) => describeKey(rig, key).form)).toEqual(Array(6).fill(FORM_TREE));
+    expect(rig.arena.stats().databases[0]?.bytes).toBeLessThanOrEqual(200_000);
+  });
+
   test.each(POLICIES)('is evicted by %s although its head is with an idle lane', (policy) => {
     const rig = open({ memoryBytes: 4 * MIB, segmentBytes: 32_768, lanes: 2, policy });
     const idle = rig.onLane(1);

@@ -12,12 +12,13 @@ import { seededRandom } from '../../../src/base/random.js';
 import { slotOf, slotOfName } from '../../../src/base/slot.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { parseQuotas } from '../../../src/config/quotas.js';
+import { DONE } from '../../../src/store/lane.js';
 import { Store } from '../../../src/store/store.js';
 import { describeStores } from '../../support/builds.js';
 import { MIB, Rig } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { SLOW } from '../../support/tier.js';
-import { decodeKeys, FLAG, OP, STATUS } from '../../support/wire.js';
+import { decodeKeys, encodeFrame, FLAG, OP, STATUS } from '../../support/wire.js';
 
 const FILE = 'test/unit/core/databases.test.ts';
 const KIB = 1024;
@@ -111,9 +112,63 @@ describe('quotas', () => {
     rig.delete(keyOf(1, 'a0'));
     expect(fill(rig, 'b')).toBe(1);
     rig.nowMs += 2000;
-    expect(fill(rig, 'c')).toBeGreaterThan(0);
+    expect(fill(rig, 'c')).toBe(97);
     flush(rig, 1);
     expect(fill(rig, 'd')).toBe(98);
+  });
+
+  test('cleared keys that are written again do not exceed a quota that was lowered', () => {
+    const rig = new Rig();
+    expect(fill(rig, 'a')).toBe(200);
+    flush(rig, 1);
+    rig.store.setQuotas([{ database: 1, bytes: 100 * KIB, mode: 'noeviction' }]);
+    expect(fill(rig, 'a')).toBe(98);
+  });
+
+  /** Its table takes several slices to sweep. */
+  const sparse = (mode: QuotaMode = 'noeviction'): Rig =>
+    new Rig({
+      memoryBytes: 512 * MIB,
+      itemBytes: 64,
+      build: 'release',
+      quotas: [{ database: 1, bytes: 100 * KIB, mode }],
+    });
+
+  test('expired keys cause no refusal, however few they are in a large table', () => {
+    const rig = sparse();
+    for (let round = 0; round < 3; round++) {
+      expect(fill(rig, `${round}:`, { ttlMs: 60_000 })).toBe(98);
+      rig.nowMs += 60_000;
+    }
+    const large = (name: string): number =>
+      rig.set(keyOf(1, name), VALUE.repeat(90), { ttlMs: 60_000 }).status;
+    expect([large('a'), large('b')]).toEqual([STATUS.OK, STATUS.NO_SPACE]);
+    rig.nowMs += 60_000;
+    expect(rig.firstLane.checkQuota(1, 90_000, 0, rig.nowMs)).not.toBe('refused');
+    expect(large('b')).toBe(STATUS.OK);
+  });
+
+  test('a full quota sweeps one pass in slices, and only for keys that can expire', () => {
+    function blocksSweptByRefusals(rig: Rig, more: object): number {
+      const words = new Uint32Array(rig.arena.handle.memory.buffer);
+      // The clock stands still, so no further pass is earned.
+      for (let n = 0; n < 200; n++) {
+        const frame = encodeFrame([
+          { id: 0, op: OP.SET, key: keyOf(1, `${n}`), value: VALUE, ...more },
+        ]);
+        rig.lane.push(1, rig.permissions, rig.nowMs, frame);
+        while (rig.lane.execute(rig.nowMs) !== DONE) slices++;
+      }
+      expect(rig.store.stats().databases[1]).toMatchObject({ keys: 98, refused: 102 });
+      return words[rig.arena.constant('H_SWEEP_CURSOR') / 4] ?? 0;
+    }
+    let slices = 0;
+    expect(blocksSweptByRefusals(sparse(), {})).toBe(0);
+    expect(blocksSweptByRefusals(sparse('volatile'), {})).toBe(0);
+    const rig = sparse();
+    const passBlocks = Math.ceil(rig.lane.sweepLines() / 16);
+    expect(blocksSweptByRefusals(rig, { ttlMs: 1000 })).toBe(passBlocks);
+    expect(slices).toBeGreaterThan(1);
   });
 
   /** The bytes that database 1 accepts from peers, if a quota of `otherBytes` exists besides. */

@@ -218,7 +218,7 @@ test('a call reads and writes without frames, in the layout that the core export
     names.split(' ').map((name) => f.store.constant(prefix + name));
   expect(Object.values(READ)).toEqual(valuesOf('DIRECT_', 'DONE ON_DISK MISS FALLBACK'));
   expect(Object.values(ITEM_AT)).toEqual(
-    valuesOf('READ_ITEM_', 'LENGTH VERSION EXPIRY FOOTPRINT VALUE'),
+    valuesOf('READ_ITEM_', 'LENGTH VERSION EXPIRY FOOTPRINT CHARGE VALUE'),
   );
 });
 

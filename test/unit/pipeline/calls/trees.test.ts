@@ -219,6 +219,17 @@ test('edits that exceed a quota together change nothing', async () => {
   expect(drain()).toEqual(['edit {k}1', 'edit {k}2']);
 });
 
+test('a transaction is charged for the trees of what it stores or deletes', async () => {
+  // Each arena has room for two such trees, but for many more of their packed values.
+  const quota: Quota = { database: 0, bytes: 2 * 125_000, mode: 'noeviction' };
+  const { f, drain } = await start('set', ['{k}1'], [quota]);
+  const second = fillCommand('set', '{k}2', ELEMENTS);
+  const third = fillCommand('set', '{k}3', ELEMENTS);
+  expect(f.run(call(second, third))).toEqual(['NO_SPACE']);
+  expect(drain()).toEqual([]);
+  expect(f.run(call('del {k}1', second, third))).toEqual([':1 :1000 :1000']);
+});
+
 test('a damaged large collection gets an error, and can be deleted', async () => {
   const f = await CallFixture.start();
   const damaged = { ...set(0, 'k', 'x'.repeat(5000)), encoding: wire.TYPE_SET };
