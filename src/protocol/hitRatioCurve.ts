@@ -11,8 +11,8 @@ export interface CurvePoint {
 }
 
 /**
- * `collecting`: the sample does not support an estimate. `warming`: the larger caches would still
- * be filling, so their hit ratios may yet rise.
+ * `collecting`: the sample does not support an estimate. `warming`: the store is still filling, or
+ * the larger caches would be, so the hit ratios may yet rise.
  */
 export const CURVE_STATES = ['off', 'collecting', 'warming', 'ready'] as const;
 export type CurveState = (typeof CURVE_STATES)[number];
@@ -62,10 +62,12 @@ function summarize(state: CurveState, points: readonly CurvePoint[]): string {
   if (state === 'collecting') return 'Not known yet. There are too few samples of recent reads.';
   const ratios = points.map(({ hit_ratio }) => hit_ratio);
   const [half = 0, now = 0] = ratios;
+  const enough =
+    state === 'warming'
+      ? 'It is too early to tell whether less would do.'
+      : 'Half the memory would do as well.';
   const less =
-    now - half < MIN_CHANGE
-      ? 'Half the memory would do as well.'
-      : `Half the memory would lower it to ${percent(half)}.`;
+    now - half < MIN_CHANGE ? enough : `Half the memory would lower it to ${percent(half)}.`;
   const caveat = state === 'warming' ? ' A larger cache would still be filling up.' : '';
   return `${describeMore(state, ratios)} ${less}${caveat}`;
 }

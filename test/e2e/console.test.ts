@@ -129,7 +129,7 @@ it('says whether more memory would help', async () => {
   };
   await expect
     .poll(verdict, { ...WAIT, interval: 1000 })
-    .toMatch(/No\. With four times the memory, .* Half the memory would do as well\./);
+    .toMatch(/Not so far\. With four times the memory, .* too early to tell whether less/);
   const sizes = /^\d+\.\d%(Half 192 MiB|Now 384 MiB|Twice 768 MiB|Four times 1.5 GiB)$/;
   await expect
     .poll(() => panel.getByRole('listitem').allTextContents(), WAIT)

@@ -26,7 +26,7 @@ import { capacityOf, evictionsOf, Utilization } from './capacity.js';
 import { type SampledRequest, SampleReader } from './sampleReader.js';
 import { LOAD_PERIOD_MS, SamplingRate } from './samplingRate.js';
 import { Simulation } from './simulation.js';
-import { type Counts, MIN_SAMPLED_READS, Window } from './window.js';
+import { type Counts, type Fill, MIN_SAMPLED_READS, Window } from './window.js';
 
 /** The delay between steps while requests are sampled, and otherwise. */
 const STEP_MS = 100;
@@ -36,6 +36,8 @@ const MEASURE_MS = 1000;
 
 /** The bytes of a database include this much for each item's entry in the table. */
 const ENTRY_CHARGE = 16;
+/** The nodes of trees count this often, for the dead space between them. */
+const NODE_CHARGE_FACTOR = 2;
 
 /** The limits within which a sample supports an estimate. */
 const MIN_SAMPLED_ITEMS = 500;
@@ -48,6 +50,8 @@ const MIN_MEASURED_READS = 100;
 const FULL_SHARE = 0.75;
 /** The largest miniature is still filling if it has grown by this factor during the window. */
 const FILLING_GROWTH = 1.1;
+/** The same for the store. Its size is exact, so a store that takes a day to fill is noticed. */
+const STORE_GROWTH = 1.01;
 
 export type EstimatorOptions = Pick<Config, 'policy' | 'promotion' | 'itemBytes' | 'memoryBytes'>;
 
@@ -66,12 +70,23 @@ function hasLostRecords({ records, replayed }: Counts): boolean {
 function valuesOf(stats: ArenaStats): { readonly count: number; readonly bytes: number } {
   const count = stats.items - stats.tombstones - stats.tier.items;
   const chargedBytes = stats.databases.reduce((sum, database) => sum + database.bytes, 0);
-  return { count, bytes: chargedBytes - count * ENTRY_CHARGE };
+  // Quotas also charge for trees that are not built yet. The parts of memory include tombstones.
+  const { items, large, trees } = stats.memory.parts;
+  const usedBytes = items + large + NODE_CHARGE_FACTOR * trees;
+  return { count, bytes: Math.min(chargedBytes - count * ENTRY_CHARGE, usedBytes) };
 }
 
 function fitsInHalf(stats: ArenaStats): boolean {
   if (evictionsOf(stats) > 0 || stats.tier.items > 0) return false;
   return stats.segments.total - stats.segments.free < FITTING_SHARE * stats.segments.total;
+}
+
+/** Whether the store is growing into free memory, or the largest miniature beyond the store. */
+function isFilling(start: Fill, now: Fill): boolean {
+  if (now.evictions === start.evictions && now.bytes > STORE_GROWTH * start.bytes) return true;
+  const [before, share] = [start.largestShare, now.largestShare];
+  const exceedsStore = share * Math.max(...MEMORY_FACTORS) > FULL_SHARE;
+  return exceedsStore && before < FULL_SHARE && share > FILLING_GROWTH * before;
 }
 
 export class HitRatioEstimator {
@@ -134,10 +149,10 @@ export class HitRatioEstimator {
 
   #estimate(counts: Counts): { readonly state: CurveState; readonly ratios: number[] } {
     if (counts.reads < MIN_MEASURED_READS) return { state: 'collecting', ratios: [] };
+    const state = isFilling(counts.startFill, this.#measureFill()) ? 'warming' : 'ready';
     if (this.#store.arenaStats().every(fitsInHalf))
-      return { state: 'ready', ratios: MEMORY_FACTORS.map(() => counts.hits / counts.reads) };
+      return { state, ratios: MEMORY_FACTORS.map(() => counts.hits / counts.reads) };
     if (!this.#isReliable(counts)) return { state: 'collecting', ratios: [] };
-    const state = this.#isFilling(counts) ? 'warming' : 'ready';
     return { state, ratios: counts.hitRatios(this.rate) };
   }
 
@@ -151,15 +166,10 @@ export class HitRatioEstimator {
     );
   }
 
-  /** Whether the largest miniature holds more than the store can, and is still growing. */
-  #isFilling({ startShare }: Counts): boolean {
-    const share = this.#largestShare;
-    const exceedsStore = share * Math.max(...MEMORY_FACTORS) > FULL_SHARE;
-    return exceedsStore && startShare < FULL_SHARE && share > FILLING_GROWTH * startShare;
-  }
-
-  get #largestShare(): number {
-    return this.#simulation?.caches.at(-1)?.usedShare ?? 0;
+  #measureFill(): Fill {
+    const stats = this.#store.stats();
+    const largestShare = this.#simulation?.caches.at(-1)?.usedShare ?? 0;
+    return { largestShare, bytes: stats.itemBytes, evictions: evictionsOf(stats) };
   }
 
   #schedule(delayMs: number): void {
@@ -248,7 +258,7 @@ export class HitRatioEstimator {
 
   #endMinute(nowMs: number): void {
     if (hasLostRecords(this.#window.total())) this.#rate.halve();
-    this.#window.beginMinute(nowMs, this.#largestShare);
+    this.#window.beginMinute(nowMs, this.#measureFill());
   }
 
   #followQuotas(): void {

@@ -7,6 +7,15 @@ const MINUTES = { min: 15, max: 60 };
 export const MIN_SAMPLED_READS = 1000;
 const ACTUAL_SIZE = MEMORY_FACTORS.indexOf(1);
 
+/** How full the caches are at some time. */
+export interface Fill {
+  /** The `usedShare` of the largest miniature. */
+  readonly largestShare: number;
+  /** The store's `itemBytes`, and its evictions so far. */
+  readonly bytes: number;
+  readonly evictions: number;
+}
+
 export class Counts {
   /** The store's, for all keys. */
   hits = 0;
@@ -21,12 +30,11 @@ export class Counts {
   replayed = 0;
   /** On the monotonic clock. */
   readonly startMs: number;
-  /** The `usedShare` of the largest miniature at that time. */
-  readonly startShare: number;
+  readonly startFill: Fill;
 
-  constructor(startMs: number, startShare: number) {
+  constructor(startMs: number, startFill: Fill) {
     this.startMs = startMs;
-    this.startShare = startShare;
+    this.startFill = startFill;
   }
 
   get reads(): number {
@@ -76,7 +84,7 @@ export class Window {
   readonly #minutes: [Counts, ...Counts[]];
 
   constructor(nowMs: number) {
-    this.#minutes = [new Counts(nowMs, 0)];
+    this.#minutes = [new Counts(nowMs, { largestShare: 0, bytes: 0, evictions: 0 })];
   }
 
   get current(): Counts {
@@ -87,8 +95,8 @@ export class Window {
     return nowMs - this.current.startMs >= MINUTE_MS;
   }
 
-  beginMinute(nowMs: number, startShare: number): void {
-    this.#minutes.unshift(new Counts(nowMs, startShare));
+  beginMinute(nowMs: number, fill: Fill): void {
+    this.#minutes.unshift(new Counts(nowMs, fill));
     this.#minutes.splice(MINUTES.max);
   }
 
@@ -97,7 +105,7 @@ export class Window {
     for (const minute of this.#minutes.slice(1)) {
       const isLongEnough = this.current.startMs - total.startMs >= MINUTES.min * MINUTE_MS;
       if (isLongEnough && total.sampledReads >= MIN_SAMPLED_READS) break;
-      total = new Counts(minute.startMs, minute.startShare).add(minute).add(total);
+      total = new Counts(minute.startMs, minute.startFill).add(minute).add(total);
     }
     return total;
   }

@@ -9,6 +9,7 @@ it.each<[CurveState, number[], RegExp]>([
   ['ready', [0.4, 0.5, 0.7, 0.9], /^Yes\. Twice .* 50\.0% to 70\.0%\. Half .* to 40\.0%\.$/],
   ['ready', [0.5, 0.5, 0.5, 0.9], /^Only much more\. Four .* to 90\.0%\. Half .* as well\.$/],
   ['ready', [0.4, 0.5, 0.5, 0.505], /^No\. /],
+  ['warming', [0.5, 0.5, 0.5, 0.5], /^Not so far\. .*%\. It is too early to tell whether less/],
   ['warming', [0.4, 0.5, 0.5, 0.5], /^Not so far\. .* still be filling up\.$/],
   ['collecting', [], /too few samples/],
   ['off', [], /--hit-ratio-curve true/],

@@ -90,12 +90,40 @@ describe('HitRatioEstimator', () => {
     create.mockRestore();
   });
 
-  it('has a flat curve for a store that has room to spare', () => {
+  it('has a flat curve for a store that has room to spare and has stopped growing', () => {
     const app = new Application();
-    for (let round = 0; round < 4; round++) app.read(keysOf('key', 50));
+    app.read(keysOf('key', 150));
+    app.wait(20 * 60_000);
+    // Enough reads for the window to forget the filling. Those that miss store nothing.
+    for (let round = 0; round < 8; round++)
+      app.read([...keysOf('key', 150), ...keysOf('absent', 50)], {
+        op: OP.DELETE,
+        value: new Uint8Array(),
+      });
     const { points, summary } = app.estimator.curve();
     expect(points.map(({ hit_ratio }) => hit_ratio)).toEqual([0.75, 0.75, 0.75, 0.75]);
     expect(summary).toMatch(/^No\. .* Half the memory would do as well\.$/);
+  });
+
+  it.each([
+    ['a third full', 0.3],
+    ['more than half full', 0.55],
+  ])('gives no advice to shrink a store that is %s and still filling slowly', (_, share) => {
+    const app = new Application();
+    const keys = keysOf('key', share * CAPACITY);
+    app.read(keys);
+    const runFor = (minutes: number, newKeys: number) => {
+      for (let minute = 0; minute < minutes; minute++) {
+        app.read([...keys.slice(0, 100), ...keysOf(`new:${minute}`, newKeys)]);
+        app.wait(59_000);
+      }
+      return app.estimator.curve();
+    };
+    expect(runFor(20, 2)).toMatchObject({
+      state: 'warming',
+      summary: expect.not.stringContaining('would do as well'),
+    });
+    expect(runFor(20, 0).state).toBe('ready');
   });
 
   it('has no figures for a well-filled store with few reads', () => {
