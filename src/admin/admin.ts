@@ -111,7 +111,7 @@ export class ClusterAdmin {
       ...stats(),
       mayForgetCluster: node.mayForgetCluster(),
       leaveWaitsFor: node.decommission.waitsFor,
-      consistency: this.#defaultLevel,
+      sharedSettings: settings.current.shared,
       unsavedSettings: Object.keys(settings.current.unsaved),
     };
   }

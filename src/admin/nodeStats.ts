@@ -3,7 +3,6 @@
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
 import type { ShardStatus } from '../cluster/strong/raftGroups.js';
-import { type ConsistencyLevel, isConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { isRemoteReport } from './remoteStatus.js';
 
 /** A node's knowledge of one shard of the strong keyspace. */
@@ -44,8 +43,8 @@ export interface NodeStats {
   readonly mayForgetCluster?: boolean | undefined;
   /** What the node waits for, while it is being decommissioned. */
   readonly leaveWaitsFor?: string | undefined;
-  /** The node's default level. */
-  readonly consistency?: ConsistencyLevel | undefined;
+  /** See `RunningSettings.shared`. */
+  readonly sharedSettings?: Readonly<Record<string, string>> | undefined;
   /** The safety settings whose values a restart would change. */
   readonly unsavedSettings?: readonly string[] | undefined;
   readonly instanceId?: string | undefined;
@@ -84,7 +83,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
   const { instanceId = '', shards = [], remotes, diskIssue } = stats;
   if (typeof instanceId !== 'string' || !Array.isArray(shards) || !shards.every(isShardReport))
     return undefined;
-  const { memoryLimitBytes, requestsPerSecond, cpuPercent, lags } = stats;
+  const { memoryLimitBytes, requestsPerSecond, cpuPercent, lags, sharedSettings } = stats;
   return {
     instanceId,
     shards,
@@ -97,7 +96,7 @@ export function parseNodeStats(response: unknown): NodeStats | undefined {
     ...(isCount(cpuPercent) && { cpuPercent }),
     ...(Array.isArray(lags) && { lags: lags.filter(isLag) }),
     ...(stats.mayForgetCluster === true && { mayForgetCluster: true }),
-    ...(isConsistencyLevel(stats.consistency) && { consistency: stats.consistency }),
+    ...(sharedSettings && areNames(Object.values(sharedSettings)) && { sharedSettings }),
     ...(areNames(stats.unsavedSettings) && { unsavedSettings: stats.unsavedSettings }),
     ...(typeof cluster === 'string' && { cluster }),
     ...(isCount(topologyVersion) && { topologyVersion }),

@@ -94,6 +94,7 @@ export class SettingsAdmin {
       this.#compared.delete(peer);
       return;
     }
+    if (unsaved.quota) await this.#adoptQuota(peer, unsaved.quota);
     const lacking = this.#current
       .describe()
       .filter(({ name, value }) => (unsaved[name] ?? value) !== value)
@@ -103,6 +104,14 @@ export class SettingsAdmin {
       { peer, settings: Object.fromEntries(lacking) },
       'a peer has settings from run time that this node lacks; repeat orlop config set',
     );
+  }
+
+  /** Without any quota, this node would evict the keys that its peers protect. */
+  async #adoptQuota(peer: string, quota: string): Promise<void> {
+    const { config, unsaved } = this.#current;
+    if (config.quotas !== undefined || 'quota' in unsaved) return;
+    const { refusal } = await this.#changeHere({ quota }, UNKNOWN_ORIGIN);
+    if (!refusal) this.#deps.log.info({ peer, quota }, 'adopted the run-time quotas of a peer');
   }
 
   /** Rejects with `StatusError` if the request is invalid, or if every node refuses it. */

@@ -9,7 +9,7 @@ import type {
   StatusDocument,
   StatusNode,
 } from '../protocol/clusterDocuments.js';
-import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { distinctKeys } from '../protocol/distinctKeys.js';
 import {
   countDegradedPartitions,
@@ -229,13 +229,25 @@ function warningsOf({ stats, topology }: StatusSources): string[] {
   );
 }
 
-/** A read through one node may then miss a write that another has acknowledged. */
-function consistencyWarnings({ stats }: StatusSources): string[] {
-  const groups = CONSISTENCY_LEVELS.flatMap((level) => {
-    const ids = [...stats.keys()].filter((id) => stats.get(id)?.consistency === level);
-    return ids.length === 0 ? [] : [`${level} on ${ids.sort().join(', ')}`];
+/**
+ * If these settings differ, a node evicts or refuses what the others keep, or a read through one
+ * misses a write that another has acknowledged.
+ */
+function settingIssues({ stats, topology }: StatusSources): string[] {
+  const weights = new Set(topology?.target.members.map(({ weight }) => weight).filter(Boolean));
+  const nodesByValue = new Map<string, Map<string, string[]>>();
+  for (const id of [...stats.keys()].sort()) {
+    for (const [name, text] of Object.entries(stats.get(id)?.sharedSettings ?? {})) {
+      // A node with more weight holds more keys, and may need larger quotas.
+      const value = name === 'quota' && weights.size > 1 ? text.replace(/=\w+/g, '') : text;
+      const nodes = nodesByValue.get(name) ?? new Map<string, string[]>();
+      nodesByValue.set(name, nodes.set(value, [...(nodes.get(value) ?? []), id]));
+    }
+  }
+  return [...nodesByValue].flatMap(([name, nodes]) => {
+    const groups = [...nodes].map(([value, ids]) => `${value} on ${ids.join(', ')}`);
+    return groups.length > 1 ? [`the setting ${name} differs: ${groups.join('; ')}`] : [];
   });
-  return groups.length > 1 ? [`the default consistency level differs: ${groups.join('; ')}`] : [];
 }
 
 function unsavedWarnings({ stats }: StatusSources): string[] {
@@ -307,14 +319,17 @@ function healthOf(
   availability: Availability | undefined,
 ): Pick<StatusDocument['health'], 'overall' | 'issues'> {
   const faults = issuesOf(sources, availability);
+  // They hide no other issue, so that a rolling restart that changes a setting can wait for those.
+  const settings = settingIssues(sources);
   const issues = [...faults, ...leaveIssues(sources)];
   if (availability === undefined || availability.unavailable > 0)
-    return { overall: 'unavailable', issues };
+    return { overall: 'unavailable', issues: [...issues, ...settings] };
   const isOnlyMigrating = sources.migrated !== undefined && faults.length === 1;
-  if (faults.length > 0) return { overall: isOnlyMigrating ? 'rebalancing' : 'degraded', issues };
+  const isDegraded = settings.length > 0 || (faults.length > 0 && !isOnlyMigrating);
   // Only now, because any other issue may be their cause.
-  issues.push(...joinIssues(sources));
-  return { overall: issues.length > 0 ? 'rebalancing' : 'healthy', issues };
+  if (faults.length === 0) issues.push(...joinIssues(sources));
+  const overall = isDegraded ? 'degraded' : issues.length > 0 ? 'rebalancing' : 'healthy';
+  return { overall, issues: [...issues, ...settings] };
 }
 
 function syncStatus(
@@ -331,7 +346,7 @@ function syncStatus(
 export function statusDocument(sources: StatusSources): StatusDocument {
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
-  const warnings = [warningsOf, consistencyWarnings, unsavedWarnings].flatMap((of) => of(sources));
+  const warnings = [warningsOf, unsavedWarnings].flatMap((of) => of(sources));
   const isMigrating = sources.migrated !== undefined;
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { InputError } from '../base/errors.js';
+import { formatSizeExactly } from '../base/sizes.js';
 import { didYouMean } from '../base/suggestion.js';
 import type { Config, Origin } from './config.js';
 import { configOf, type EffectiveSetting, formatValue, validate } from './load.js';
@@ -125,6 +126,19 @@ export class RunningSettings {
     return Object.fromEntries(
       Object.entries(all).filter(([name]) => SAFETY_SETTINGS.includes(name as SettingName)),
     );
+  }
+
+  /** The settings that all nodes must agree on. Equal meanings have equal texts. */
+  get shared(): Record<string, string> {
+    const { cluster, maxValueBytes, quotas = [] } = this.config;
+    const quota = [...quotas]
+      .sort((a, b) => a.database - b.database)
+      .map(({ database, bytes, mode }) => `${database}=${formatSizeExactly(bytes)}:${mode}`);
+    return {
+      consistency: cluster.consistency,
+      'max-value': formatSizeExactly(maxValueBytes),
+      quota: quota.join(',') || 'none',
+    };
   }
 
   describe(): SettingDescription[] {

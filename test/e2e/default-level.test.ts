@@ -34,10 +34,13 @@ async function status() {
 
 beforeAll(() => cluster.waitUntilRecovered());
 
-it('the status warns of nodes that disagree', async () => {
+it('the status names the nodes that disagree', async () => {
   await expect.poll(status).toMatchObject({
     replication: { consistency: 'quorum' },
-    health: { warnings: ['the default consistency level differs: quorum on a; all on b'] },
+    health: {
+      overall: 'degraded',
+      issues: ['the setting consistency differs: quorum on a; all on b'],
+    },
   });
 });
 

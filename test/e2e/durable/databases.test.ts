@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
+import { orlop } from '../support/cli.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const KEYS = Array.from({ length: 40 }, (_, n) => `key:${n}`);
@@ -29,4 +30,22 @@ it('a flush that one node has missed affects only its database after a restart',
       expect(await client.getMany(KEYS)).toEqual(expected),
     );
   }
+});
+
+it('a new node adopts quotas from run time, and the status names a difference', async () => {
+  const cluster = await TestCluster.start(['--memory', '32mb'], 1);
+  const run = (...args: string[]) => orlop([...args, '--url', cluster.at(0).url]);
+  const health = async () => JSON.parse((await run('cluster', 'status', '--json')).stdout).health;
+  await cluster.waitUntilReady();
+  expect((await run('config', 'set', 'quota', '1=4mb:noeviction')).code).toBe(0);
+  await cluster.addNode();
+  await cluster.waitUntilStable();
+  await expect.poll(health).toMatchObject({ overall: 'healthy' });
+  await expect
+    .poll(async () => (await run('config', 'reset', 'quota', '--node', 'b')).code)
+    .toBe(0);
+  await expect.poll(health).toMatchObject({
+    overall: 'degraded',
+    issues: ['the setting quota differs: 1=4mb:noeviction on a; none on b'],
+  });
 });

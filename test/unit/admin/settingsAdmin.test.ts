@@ -132,6 +132,17 @@ test('a node warns once of each peer that has a safety setting which it lacks', 
     .toEqual([...'be'].map((peer) => ({ peer, settings: { consistency: 'quorum' } })));
 });
 
+test.each<[string, Flags, string, number]>([
+  ['adopts them if it has none', {}, '1=30mb:noeviction', 0],
+  ['keeps its own', { quota: '2=1mb' }, '2=1mb', 1],
+  ['warns if they do not fit', { memory: '32mb' }, '', 1],
+])('a node whose peer has quotas from run time %s', async (_, flags, quota, warnings) => {
+  const call = async (id: string) => (id === 'b' ? { quota: '1=30mb:noeviction' } : {});
+  const { log, describe } = start(flags, clusterView(), { serve: vi.fn(), call });
+  await expect.poll(() => log.info.mock.calls.length + log.warn.mock.calls.length).toBe(1);
+  expect([describe('quota')?.value, log.warn.mock.calls.length]).toEqual([quota, warnings]);
+});
+
 test('a change for all nodes gives each outcome, and does not ask one that is down', async () => {
   const responses: Record<string, object> = { b: { refusal: '' }, c: { refusal: 'no room' } };
   const call = vi.fn(async (id: string) => responses[id]);

@@ -2,6 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { type NodeStats, parseNodeStats, type ShardReport } from '../../../src/admin/nodeStats.js';
 import { ownerRunsOf } from '../../../src/admin/responseBodies.js';
 import { type MemberView, type StatusSources, statusDocument } from '../../../src/admin/status.js';
+import type { Flags } from '../../../src/config/layers.js';
+import { configFromFlags } from '../../../src/config/load.js';
+import { RunningSettings } from '../../../src/config/runningSettings.js';
 import { applyChange, type Change } from '../../../src/topology/change.js';
 import { ownersOf, placementOf } from '../../../src/topology/placement.js';
 import { raftIdOf } from '../../../src/topology/shards.js';
@@ -91,17 +94,47 @@ describe('cluster status', () => {
     expect(health).toEqual({ overall: 'degraded', issues: [`b ${diskIssue}`] });
   });
 
-  test('warns of nodes with different default levels', () => {
-    const healthWith = (...levels: string[]) => {
-      const reportOf = (consistency: string) =>
-        parseNodeStats({ keys: 0, memoryBytes: 0, uptimeMs: 0, consistency }) as NodeStats;
-      const stats = new Map(levels.map((level, n) => ['abc'.charAt(n), reportOf(level)]));
-      return statusDocument(sourcesOf(three, all, { stats })).health;
-    };
-    expect(healthWith('all', 'all', 'all')).toEqual({ overall: 'healthy', issues: [] });
-    expect(healthWith('quorum', 'one', 'quorum').warnings).toEqual([
-      'the default consistency level differs: one on b; quorum on a, c',
+  /** The nodes `a`, `b` and `c` have these flags. */
+  function healthWith(flags: readonly Flags[], topology = three, more = {}) {
+    const stats = new Map(
+      flags.map((own, n) => {
+        const { shared } = new RunningSettings(configFromFlags({ memory: '64mb', ...own }));
+        const report = { keys: 0, memoryBytes: 0, uptimeMs: 0, sharedSettings: shared };
+        return ['abc'.charAt(n), parseNodeStats(report) as NodeStats];
+      }),
+    );
+    return statusDocument(sourcesOf(topology, all, { stats, ...more })).health;
+  }
+
+  test.each([
+    ['consistency', 'quorum', 'one', 'quorum on a, c; one on b'],
+    ['max-value', '1mb', '2mb', '1mb on a, c; 2mb on b'],
+    ['quota', '1=4mb', '', '1=4mb:evict on a, c; none on b'],
+    ['quota', '1=4mb', '1=2mb', '1=4mb:evict on a, c; 1=2mb:evict on b'],
+    ['quota', '1=4mb', '1=4mb:volatile', '1=4mb:evict on a, c; 1=4mb:volatile on b'],
+  ])('is degraded while %s is "%s" and "%s"', (name, most, other, groups) => {
+    expect(healthWith([most, other, most].map((value) => ({ [name]: value })))).toEqual({
+      overall: 'degraded',
+      issues: [`the setting ${name} differs: ${groups}`],
+    });
+  });
+
+  test('compares quotas by their meaning, and their sizes only if the weights are equal', () => {
+    const healthy = { overall: 'healthy', issues: [] };
+    const quotas = (...texts: string[]) => texts.map((quota) => ({ quota }));
+    expect(healthWith(quotas('1=1mb,2=2mb', '2=2048kb:evict, 1=1mb'))).toEqual(healthy);
+    const weighted = firstTopology([{ ...member('a'), weight: 200 }, member('b'), member('c')]);
+    expect(healthWith(quotas('1=2mb', '1=1mb'), weighted)).toEqual(healthy);
+    expect(healthWith(quotas('1=2mb', '2=1mb'), weighted).issues).toEqual([
+      'the setting quota differs: 1:evict on a; 2:evict on b',
     ]);
+  });
+
+  test('is degraded by a setting also during a migration, and names both', () => {
+    expect(healthWith([{ quota: '1=1mb' }, {}], three, { migrated: 0.5 })).toEqual({
+      overall: 'degraded',
+      issues: [expect.stringContaining('migration'), expect.stringContaining('quota')],
+    });
   });
 
   test('warns of a change that protects data and that a restart would undo', () => {

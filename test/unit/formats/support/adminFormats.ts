@@ -60,7 +60,7 @@ const CALLS: { readonly [Name in keyof Methods]: Required<Some<Methods[Name]>> }
       topologyVersion: 7,
       recovering: false,
       mayForgetCluster: false,
-      consistency: 'quorum',
+      sharedSettings: { consistency: 'quorum' },
       unsavedSettings: ['policy'],
       instanceId: BOOT_A,
       shards: [{ isLeader: true }],
