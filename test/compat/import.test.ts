@@ -39,6 +39,25 @@ afterAll(async () => {
 });
 
 describe('orlop import', () => {
+  it('says how many keys did not fit, and exits with 1 only if a quota refused them', async () => {
+    const small = await startServer({
+      flags: ['--memory', '16mb', '--quota', '1=64kb:noeviction'],
+    });
+    onTestFinished(async () => void (await small.stop()));
+    const value = 'v'.repeat(20_000);
+    await source.pipeline(Array.from({ length: 1000 }, (_, n): RespCommand => ['SET', n, value]));
+    const run = (...flags: string[]) =>
+      orlop(['import', redis.url, '--url', small.url, '--timeout', '30s', ...flags]);
+    expect(await run()).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/^imported 1000 keys\nmemory is full: \d{3} keys were evicted/),
+    });
+    expect(await run('--map', '0:1')).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/^imported 3 keys\nskipped 997 for which a quota/),
+    });
+  });
+
   it('copies every type with its TTL, byte for byte', async () => {
     const many = Array.from({ length: 3000 }, (_, at): RespCommand => ['SET', `key:${at}`, at]);
     const members = Array.from({ length: 600 }, (_, at) => [at % 7, `member:${at}`]).flat();

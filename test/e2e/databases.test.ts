@@ -183,6 +183,29 @@ it('a backup has all databases', async () => {
   }
 });
 
+it('a load that a quota refuses in part says how much, and exits with 1', async () => {
+  const [file, client] = [join(tempDir(), 'backup.orlop'), open(6)];
+  const items = Array.from({ length: 30 }, (_, n) => [`key:${n}`, 'v'.repeat(10_000)] as const);
+  const setQuota = (quota: string) =>
+    waitFor(async () => expect((await cli('config', 'set', 'quota', quota)).code).toBe(0));
+  await waitFor(() => client.setMany(items));
+  await waitFor(async () => expect((await cli('backup', file, '--cluster')).code).toBe(0));
+  onTestFinished(() => setQuota('4=64kb:noeviction,5=1mb:volatile'));
+  await setQuota('6=32kb:noeviction');
+  for (const [load, refusals] of [
+    [['restore', file], /; \d+ rejected as too large, over a quota/],
+    [['warm', '--from', file], /skipped \d+ for which a quota or the memory has no room/],
+  ] as const) {
+    await waitFor(async () => {
+      await client.clear({ all: true });
+      expect(await cli(...load)).toMatchObject({
+        code: 1,
+        stdout: expect.stringMatching(refusals),
+      });
+    });
+  }
+});
+
 it('a write above a noeviction quota gets OOM, and a transaction stores nothing', async () => {
   const [client, value] = [await redis(4), 'v'.repeat(40_000)];
   expect(await client.call('CONFIG', 'GET', 'maxmemory-policy')).toContain('noeviction');

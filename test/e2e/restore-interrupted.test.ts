@@ -22,12 +22,12 @@ const file = join(tempDir(), 'all.orlop');
 let server: TestServer;
 let client: Client;
 let flags: string[];
-/** The faults of the next requests. Those without an entry reach the node. */
+/** The faults of the next uploads. Those without an entry reach the node. */
 let faults: (((response: ServerResponse) => void) | undefined)[] = [];
 
 const proxy = createServer((incoming, response) => {
-  const fault = faults.shift();
   const { method, url } = incoming;
+  const fault = method === 'POST' ? faults.shift() : undefined;
   if (fault !== undefined) incoming.resume().on('end', () => fault(response));
   else {
     const forwarded = request(`${server.httpUrl}${url}`, { method, agent: false }, (reply) =>

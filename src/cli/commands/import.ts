@@ -6,6 +6,7 @@ import { formatSizeExactly, parseSize } from '../../base/sizes.js';
 import { readFile } from '../../config/readFile.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
+import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
 import { DatabaseMap } from '../import/databaseMap.js';
@@ -78,10 +79,12 @@ async function copyKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Pro
     if (unplaced !== undefined) throw new InputError(scan.map.whyUnplaced(unplaced.database));
     const onSkip = skipReporter(flags, shell);
     const copier = new KeyCopier(client, { replace: flags.replace === true, maxBytes, onSkip });
-    await withProgress(scan, flags, shell, async (pages) => {
-      for await (const page of pages) await copier.copy(page);
-    });
-    print(shell, summaryText('imported', copier.imported, copier.skipped, flags.json));
+    const evicted = await countEvictions(flags, shell, () =>
+      withProgress(scan, flags, shell, async (pages) => {
+        for await (const page of pages) await copier.copy(page);
+      }),
+    );
+    print(shell, summaryText('imported', copier.imported, copier.skipped, evicted, flags.json));
     return ![...copier.skipped.keys()].some(isLoss);
   } finally {
     await client.close();

@@ -12,6 +12,8 @@ import { isPartialRestoreMessage, partialRestoreMessage } from '../../protocol/p
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
+import { countEvictions, evictionsText } from '../evictions.js';
+import { EXIT } from '../exitCodes.js';
 import { printFailure } from '../failure.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromNode } from '../nodeHttp.js';
@@ -33,7 +35,8 @@ Examples:
   orlop restore cache.orlop --check           verifies the backup without contacting a node
 
 Keys that are not in the backup are left unchanged. A file is verified before anything is sent;
-piped input is verified as it arrives. A node with too little memory evicts items as usual.
+piped input is verified as it arrives. A node with too little memory evicts items as usual, and the
+summary counts them. The exit code is 1 if items were rejected, for example by a quota.
 
 An interrupted restore leaves the items written so far. To finish it, run the same command again.
 
@@ -114,7 +117,7 @@ class Upload {
   readonly #source: BackupFile;
   readonly #flags: RestoreFlags;
   readonly #isPiped: boolean;
-  readonly #total: Outcome & { items: number; restored: number } = {
+  readonly total: Outcome & { items: number; restored: number } = {
     items: 0,
     restored: 0,
     older: 0,
@@ -129,7 +132,7 @@ class Upload {
     this.#isPiped = isPiped;
   }
 
-  async run(): Promise<Outcome> {
+  async run(): Promise<void> {
     const batcher = new Batcher((body) => this.#send(body));
     const stopListening = beforeExitBySignal((it) => this.#onSignal(it), this.#source.shell);
     try {
@@ -139,10 +142,9 @@ class Upload {
         () => batcher.flush(BATCH_BYTES),
       );
       await batcher.flush(0);
-      return this.#total;
     } catch (error) {
       // The error keeps its class, which decides the exit code.
-      if (error instanceof Error && (this.#total.items > 0 || mayHaveWritten(error)))
+      if (error instanceof Error && (this.total.items > 0 || mayHaveWritten(error)))
         error.message = this.#describe(error.message, this.#remedyFor(error));
       throw error;
     } finally {
@@ -161,7 +163,7 @@ class Upload {
       try {
         const outcome = await fetchFromNode(path, this.#flags, this.#source.shell, request);
         for (const name of OUTCOMES.filter((it) => it in outcome))
-          this.#total[name] = (this.#total[name] ?? 0) + Number(outcome[name]);
+          this.total[name] = (this.total[name] ?? 0) + Number(outcome[name]);
         this.#isInFlight = false;
       } catch (error) {
         const isTaken = error instanceof BusyError && !mayHaveWritten(error);
@@ -173,7 +175,7 @@ class Upload {
 
   #onSignal(signal: string): void {
     const reason = `interrupted by ${signal}`;
-    const isPartial = this.#isInFlight || this.#total.items > 0;
+    const isPartial = this.#isInFlight || this.total.items > 0;
     const message = isPartial
       ? this.#describe(reason, this.#repetition)
       : `${reason}; nothing was restored`;
@@ -181,7 +183,7 @@ class Upload {
   }
 
   #describe(reason: string, remedy: string): string {
-    return partialRestoreMessage(reason, this.#total.restored, remedy);
+    return partialRestoreMessage(reason, this.total.restored, remedy);
   }
 
   get #repetition(): string {
@@ -211,8 +213,12 @@ async function restore(file: string, flags: RestoreFlags, shell: Shell): Promise
   }
   const isPiped = !(await isFile(file));
   if (!isPiped) await readBackup(source);
-  const total = await new Upload(source, flags, isPiped).run();
-  print(shell, flags.json ? jsonText(total) : formatOutcome(total));
+  const upload = new Upload(source, flags, isPiped);
+  const evicted = await countEvictions(flags, shell, () => upload.run());
+  const { total } = upload;
+  if (flags.json) print(shell, jsonText({ ...total, evicted: evicted || undefined }));
+  else print(shell, formatOutcome(total) + evictionsText(evicted));
+  shell.exitCode = total.refused ? EXIT.negative : EXIT.ok;
 }
 
 export function define(command: Command, shell: Shell): void {

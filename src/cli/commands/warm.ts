@@ -13,6 +13,7 @@ import {
   resolveConnection,
 } from '../connectionFlags.js';
 import { print, type Shell } from '../context.js';
+import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { summaryText } from '../import/summary.js';
@@ -81,17 +82,20 @@ async function warm(flags: WarmFlags, shell: Shell): Promise<void> {
   };
   const warmer = new Warmer({ target, clock: systemClock, timers: systemTimers, onProgress }, rate);
   let source: Source | undefined;
+  let evicted: number;
   try {
     source = await openSource(flags, shell);
     await target.topology();
     // Counting scans a cluster once more, which is not worth it if there is no bar to draw.
     if ((shell.stderr as { isTTY?: boolean }).isTTY) bar.start(await source.count(), 0);
-    await source.read((items) => warmer.copy(items));
+    evicted = await countEvictions(flags, shell, async () =>
+      source?.read((items) => warmer.copy(items)),
+    );
   } finally {
     bar.stop();
     await Promise.all([source?.close(), target.close()]);
   }
-  print(shell, summaryText('copied', warmer.copied, warmer.skipped, flags.json));
+  print(shell, summaryText('copied', warmer.copied, warmer.skipped, evicted, flags.json));
   shell.exitCode = warmer.hasLosses ? EXIT.negative : EXIT.ok;
 }
 

@@ -1,6 +1,6 @@
 /** Copies keys from Redis to Orlop in batches of bounded size, and counts what it skips. */
 import { systemClock } from '../../base/clock.js';
-import { ForbiddenError, TooLargeError } from '../../protocol/errors.js';
+import { ForbiddenError, NoSpaceError, TooLargeError } from '../../protocol/errors.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import type { RawClient } from '../rawClient.js';
 import { writeItem } from './itemWriter.js';
@@ -11,6 +11,7 @@ import type { Page } from './sourceScan.js';
 const EXISTS = 'already in Orlop';
 const EXPIRED = 'expired or deleted during the import';
 export const TOO_LARGE = 'too large';
+export const NO_SPACE = 'for which a quota or the memory has no room';
 export const EXPIRING_FIELDS = 'with hash fields that expire';
 
 /** Error replies that concern one key, by their first word. Any other ends the import. */
@@ -71,6 +72,7 @@ export function reasonToSkip(
 /** Undefined if the error concerns more than one key. */
 export function reasonOf(error: unknown): string | undefined {
   if (error instanceof TooLargeError) return TOO_LARGE;
+  if (error instanceof NoSpaceError) return NO_SPACE;
   if (error instanceof ForbiddenError) return 'not writable by the Orlop user';
   return error instanceof SourceError ? KEY_ERRORS[error.prefix] : undefined;
 }

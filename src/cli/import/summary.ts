@@ -1,4 +1,5 @@
 /** The summary that `orlop import` and `orlop warm` print. */
+import { evictionsText } from '../evictions.js';
 import { jsonText } from '../formatValue.js';
 
 /** `verb` names `count`, also as its JSON field. `skipped` has the number of keys by reason. */
@@ -6,9 +7,18 @@ export function summaryText(
   verb: 'imported' | 'copied',
   count: number,
   skipped: ReadonlyMap<string, number>,
+  evicted: number,
   asJson: boolean | undefined,
 ): string {
-  if (asJson) return jsonText({ [verb]: count, skipped: Object.fromEntries(skipped) });
+  if (asJson)
+    return jsonText({
+      [verb]: count,
+      skipped: Object.fromEntries(skipped),
+      evicted: evicted || undefined,
+    });
   const lines = [...skipped].map(([reason, keys]) => `skipped ${keys} ${reason}`);
-  return [`${verb} ${count} ${count === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n');
+  return (
+    [`${verb} ${count} ${count === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n') +
+    evictionsText(evicted)
+  );
 }

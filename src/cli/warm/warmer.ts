@@ -2,10 +2,15 @@
 import type { Clock } from '../../base/clock.js';
 import { sleep, type Timers } from '../../base/timers.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
-import { CommandError, ForbiddenError, TooLargeError } from '../../protocol/errors.js';
+import {
+  CommandError,
+  ForbiddenError,
+  NoSpaceError,
+  TooLargeError,
+} from '../../protocol/errors.js';
 import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import { writeStoredItemIfAbsent } from '../import/itemWriter.js';
-import { inBatches } from '../import/keyCopier.js';
+import { inBatches, NO_SPACE } from '../import/keyCopier.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 
@@ -25,6 +30,7 @@ export interface WarmerDeps {
 
 function skipReasonOf(error: unknown): string {
   if (error instanceof TooLargeError) return 'too large';
+  if (error instanceof NoSpaceError) return NO_SPACE;
   if (error instanceof ForbiddenError) return 'not writable by this user';
   if (error instanceof CommandError) return 'refused as malformed';
   throw error;

@@ -254,7 +254,7 @@ it('a restored key that was deleted survives a restart', SLOW, async () => {
   await second.stop();
 });
 
-it('restores into a smaller node and skips oversized values', SLOW, async () => {
+it('restores into a smaller node, and counts what did not fit', SLOW, async () => {
   const file = join(temp.root, 'all.orlop');
   const large = await startServer({ flags: ['--memory', '128mb', '--max-value', '1mb'] });
   const client = connectTo(large);
@@ -267,7 +267,9 @@ it('restores into a smaller node and skips oversized values', SLOW, async () => 
   const small = await startServer({ flags: ['--memory', '16mb', '--max-value', '100kb'] });
   const restoreRun = await orlop(['restore', file, '--url', small.url, '--json']);
   expect(restoreRun.stderr).toBe('');
-  const { restored, refused } = JSON.parse(restoreRun.stdout);
-  expect([restored, refused]).toEqual([20_000, 1]);
+  const { restored, refused, evicted } = JSON.parse(restoreRun.stdout);
+  expect([restoreRun.code, restored, refused]).toEqual([1, 20_000, 1]);
+  const { keys } = JSON.parse((await orlop(['stats', '--url', small.url, '--json'])).stdout);
+  expect(evicted).toBe(restored - keys.count);
   await small.stop();
 });

@@ -37,13 +37,15 @@
              + (['--merge'] if orlop_restore_merge | bool else []) }}
       register: _orlop_restore
       changed_when: true
+      # The next task explains the exit code 1.
+      failed_when: _orlop_restore.rc not in [0, 1]
 
     - name: Check that no item was rejected
       ansible.builtin.assert:
         that: (_orlop_restore.stdout | from_json).refused == 0
         success_msg: "{{ _orlop_restore.stdout }}"
         fail_msg: >-
-          Some items were rejected as too large or with a future timestamp:
+          Some items were rejected as too large, over a quota or with a future timestamp:
           {{ _orlop_restore.stdout }}
 
     - name: Wait until the replicas are in sync
