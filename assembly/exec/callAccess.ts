@@ -37,7 +37,7 @@ export const READ_ITEM_LENGTH: u32 = 4;
 export const READ_ITEM_VERSION: u32 = 8;
 export const READ_ITEM_EXPIRY: u32 = 16;
 export const READ_ITEM_FOOTPRINT: u32 = 24;
-/** What a quota charges for a value in memory. */
+/** The bytes that a quota charges for a value in memory. */
 export const READ_ITEM_CHARGE: u32 = 28;
 export const READ_ITEM_VALUE: u32 = 32;
 

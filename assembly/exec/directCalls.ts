@@ -24,6 +24,7 @@ import { isGateClosed } from "../memory/exclusiveSection";
 import { hashKey } from "../memory/hash";
 import { ITEM_LOCATED, ITEM_SHORT_KEY_MAX, itemExpiryMs, itemKind } from "../memory/item";
 import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
+import { isLargeCollection } from "../memory/packed";
 import { isStub } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
@@ -97,7 +98,8 @@ function miss(): i32 {
 export function setDirect(keyLength: u32, length: u32, kind: u32, ttlMs: f64, now: f64): i32 {
   const hasClock = now != 0;
   refreshReadOnlyStatus();
-  const isSimple = keyLength <= ITEM_SHORT_KEY_MAX && i32(length) <= fastLengthMax();
+  const isSimple = keyLength <= ITEM_SHORT_KEY_MAX && i32(length) <= fastLengthMax()
+    && !isLargeCollection(kind, length);
   // A large value, or any write under an item limit, may evict, which looks for expired items.
   if (!hasClock && (!isSimple || writesLeft == 0)) return DIRECT_NEEDS_CLOCK;
   if (hasClock) setClock(u64(now));

@@ -26,7 +26,8 @@ import {
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
-import { mayExceedQuota, newValueCharge } from "../memory/quota";
+import { isLargeCollection } from "../memory/packed";
+import { mayExceedQuota } from "../memory/quota";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { accountSimpleReplace } from "../table/entry";
 import { publishRecord } from "../table/feed";
@@ -127,8 +128,8 @@ export function runFastSets(slot: u32, end: u32): u32 {
     const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     const length = at + requestSize(at) - keyAt - keyLength;
     if (length > u32(lengthMax)) break;
-    const charge = newValueCharge(kindAt(at), keyAt + keyLength, length);
-    if (mayExceedQuota(keyAt, keyLength, charge)) break;
+    // A quota charges more than the length of these.
+    if (isLargeCollection(kindAt(at), length) || mayExceedQuota(keyAt, keyLength, length)) break;
     let expiryMs: u64 = 0;
     if (flagsAt(at) & FLAG_TTL) {
       const ttlMs = load<u64>(at, REQUEST_HEADER_BYTES);
@@ -163,6 +164,7 @@ export function overwrite(
   if (!isCommitted(entry)) return 0;
   if (shapeMismatch(old, keyLength) != 0) return 0;
   if (difference(old + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) return 0;
+  if (isLargeCollection(itemKind(old), shortValueLength(old))) return 0;
   readFloor(old, hash);
   if (isCleared(old)) return 0;
   if (isExpired(old)) return 0;

@@ -122,17 +122,14 @@ export function chargeDatabase(item: u32, bytes: u32, sign: i32): void {
   add<i32>(at + DATABASE_KEYS, sign);
 }
 
-/** Like two calls of `chargeDatabase`, for an overwrite of an item with a short key. */
+/** Like two calls of `chargeDatabase`, for items with short keys that are no large collections. */
 @inline
 export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32): void {
   const at = countersOf(databaseOf(old + ITEM_HEADER_BYTES, shortKeyLength(old)));
-  const added = chargeOf(item, bytes);
-  const removed = chargeOf(old, oldBytes);
-  add<i64>(at + DATABASE_BYTES, added - removed);
-  add<i64>(
-    at + DATABASE_PERSISTENT,
-    select<i64>(added, 0, isPersistent(item)) - select<i64>(removed, 0, isPersistent(old)),
-  );
+  const added = select<u32>(bytes + ENTRY_CHARGE, 0, isPersistent(item));
+  const removed = select<u32>(oldBytes + ENTRY_CHARGE, 0, isPersistent(old));
+  add<i64>(at + DATABASE_BYTES, i32(bytes - oldBytes));
+  add<i64>(at + DATABASE_PERSISTENT, i32(added - removed));
 }
 
 /** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */

@@ -228,7 +228,7 @@ describeBuilds('a collection', (open) => {
       const random = seededRandom(seed);
       const rig = open();
       const charged = () => rig.arena.stats().databases[0]?.bytes;
-      // The smallest take the fast path of SET, and the largest are paged.
+      // The largest are paged.
       for (const length of [4200, 5000, 9000, 30_000, 200_000]) {
         const bytes = 6 + random.below(1 << (2 + random.below(9)));
         const elements = members(Math.ceil(length / bytes), bytes).map((element, n) => ({
@@ -241,6 +241,8 @@ describeBuilds('a collection', (open) => {
         expect(describeKey(rig, 'k', type).form).toBe(FORM_TREE);
         expect(charged(), replayLine('test/unit/core/collections.test.ts')).toBe(before);
         store(rig, elements, 'k', type);
+        // The fast path of SET must not count the old value by its length.
+        rig.set('k', 'small');
         rig.delete('k');
         expect(charged()).toBe(0);
       }
