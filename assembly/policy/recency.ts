@@ -13,17 +13,20 @@
  *            +----------+----------------+
  *   quantum  accesses per tick, in 256ths
  */
+import { COUNTER_EVICTED_POLICY, countTotal } from "../base/counters";
 import { H_RECENCY_CLOCK, H_RECENCY_QUANTUM } from "../base/layout";
 import { ITEM_POLICY_STATE } from "../memory/item";
 import { countResident } from "../memory/stub";
 
 export const AGE_MAX: u32 = 224;
 /** The target age of evicted items, in ticks. */
-const AGE_TARGET: u64 = 112;
+export const AGE_TARGET: u64 = 112;
 /** An age showing that the clock would wrap around before items are evicted. */
 const AGE_ALARM: u32 = 160;
 /** The minimum ticks between two such corrections. */
 const ALARM_TICKS: u32 = 64;
+/** Before the first eviction, as many accesses as there are items take at most this many ticks. */
+const FILL_TICKS: u64 = 64;
 const QUANTUM_SHIFT: u32 = 8;
 const QUANTUM_MAX: u64 = 0xf0000000;
 const BATCH_MAX: u32 = 64;
@@ -64,6 +67,16 @@ function flushAccesses(): void {
   if (u32(clock) < q) return;
   const next = tick + u32(clock) / q;
   if (atomic.cmpxchg<u64>(H_RECENCY_CLOCK, clock, u64(next) << 32) == clock) tick = next;
+  if (countTotal(COUNTER_EVICTED_POLICY) == 0) followFill();
+}
+
+/**
+ * Lengthens the ticks while the arena fills. Otherwise the stamps would have wrapped around many
+ * times by the first eviction, and a node that a peer has refilled would evict at random.
+ */
+function followFill(): void {
+  const least = u32(min<u64>((countResident() << QUANTUM_SHIFT) / FILL_TICKS, QUANTUM_MAX));
+  if (atomic.load<u32>(H_RECENCY_QUANTUM) < least) atomic.store<u32>(H_RECENCY_QUANTUM, least);
 }
 
 @inline
