@@ -111,6 +111,7 @@ export {
   GHOST_ENTRY_BITS, GHOST_ENTRIES_PER_BUCKET, GHOST_STAMP_MASK, GHOST_LIVE_PERIODS, EVICTED_MAX,
 } from "./policy/ghost";
 export { CLIMB_SHARE } from "./policy/hillClimber";
+export { NOTICE_BUFFER_BYTES, noticeBufferAt } from "./policy/readNotices";
 export {
   REGION_OUT, REGION_WINDOW, REGION_PROBATION, REGION_PROTECTED, REGIONS,
 } from "./policy/regions";
@@ -132,7 +133,7 @@ export {
 export { BATCH_SIZE } from "./exec/batch";
 export {
   readItem, runRequest, DIRECT_DONE, DIRECT_ON_DISK, READ_ITEM_LENGTH, READ_ITEM_VERSION,
-  READ_ITEM_EXPIRY, READ_ITEM_FOOTPRINT, READ_ITEM_CHARGE, READ_ITEM_VALUE,
+  READ_ITEM_EXPIRY, READ_ITEM_FOOTPRINT, READ_ITEM_CHARGE, READ_ITEM_VALUE, mayHaveEvicted,
 } from "./exec/callAccess";
 export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,

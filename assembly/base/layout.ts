@@ -12,6 +12,7 @@
  *   storeAt    segments          segmentBytes each
  *   buffersAt  inbox, outbox and feed ring of each lane
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
+ *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
  *   samples    the ring of `keySample.ts`, at the end of the memory
  *
  * The module has no static data, because every new instance would rewrite it in the shared memory.

@@ -35,6 +35,8 @@ export const FLAG_INITIAL: u32 = 1 << 3;
 export const FLAG_RANK: u32 = FLAG_INITIAL;
 export const FLAG_CURSOR: u32 = 1 << 4;
 export const FLAG_LIMIT: u32 = 1 << 5;
+/** The same bit in a GET, which it makes a read notice. */
+export const FLAG_USAGE: u32 = FLAG_LIMIT;
 export const FLAG_EXPIRY: u32 = 1 << 6;
 /** Internal to a node: the location of a value in the data log. */
 export const FLAG_LOCATION: u32 = 1 << 7;
@@ -43,6 +45,8 @@ export const FLAG_IF_PRESENT: u32 = 1 << 9;
 /** The same two bits in a TOUCH: only if the item has no expiry, or only if it has one. */
 export const FLAG_IF_PERSISTENT: u32 = FLAG_IF_ABSENT;
 export const FLAG_IF_EXPIRING: u32 = FLAG_IF_PRESENT;
+/** The same bit in a SCAN. */
+export const FLAG_IN_USE: u32 = FLAG_IF_PRESENT;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
 /** The same bit in a GET. */
 export const FLAG_WITH_EXPIRY: u32 = FLAG_KEEP_TTL;

@@ -12,6 +12,7 @@ import {
 import { readOnlyStatus } from "../base/readOnly";
 import {
   FLAG_IF_EXPIRING, FLAG_IF_PERSISTENT, FLAG_INSPECT, FLAG_NO_SIBLINGS, FLAG_RANK, FLAG_WITH_RANK,
+  FLAG_IN_USE, FLAG_USAGE,
   FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT,
   FLAG_INITIAL, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
   FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
@@ -27,7 +28,7 @@ import { clear } from "./clear";
 import { remove } from "./delete";
 import { edit } from "./edit";
 import { elements } from "./elements";
-import { get } from "./get";
+import { get, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
 import { merge } from "./merge";
@@ -45,7 +46,7 @@ import { touch } from "./touch";
 import { current, lookUp } from "./write";
 
 const GET_FLAGS: u32 = FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_NO_VALUE | FLAG_PEEK | FLAG_VERSION
-  | FLAG_CURSOR | FLAG_INSPECT;
+  | FLAG_CURSOR | FLAG_INSPECT | FLAG_USAGE;
 const SET_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT
   | FLAG_KEEP_TTL | FLAG_RETURN_OLD | FLAG_WITH_META;
 const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK
@@ -62,7 +63,7 @@ const ELEMENTS_FLAGS: u32 = FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | F
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
-  | FLAG_WITH_RANK;
+  | FLAG_WITH_RANK | FLAG_IN_USE;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
 const LEVEL_MAX: u32 = 3;
 /** The highest kind of a plain value: type 0 and ENCODING_CUSTOM. */
@@ -140,7 +141,7 @@ function sampleResult(op: u32, hash: u64): void {
 @inline
 function run(op: u32, hash: u64, permissions: u32): u32 {
   switch (op) {
-    case OP_GET: return get(hash);
+    case OP_GET: return has(FLAG_USAGE) ? readNotice(hash) : get(hash);
     case OP_SET: return set(hash);
     case OP_DELETE: return has(FLAG_PEEK) ? runRecord(op, hash, permissions) : remove(hash);
     case OP_TOUCH: return touch(hash);
@@ -241,6 +242,7 @@ function isKeylessValid(op: u32): bool {
   if (isReplayedClear(op) && field(FLAG_VERSION) > CLEAR_VERSION_MAX) return false;
   if (op == OP_SCAN && has(FLAG_WITH_META) && !has(FLAG_PEEK)) return false;
   if (op == OP_SCAN && has(FLAG_WITH_EXPIRY | FLAG_WITH_RANK) && !has(FLAG_WITH_META)) return false;
+  if (op == OP_SCAN && has(FLAG_IN_USE) && (!has(FLAG_PEEK) || has(FLAG_WITH_META))) return false;
   if (op == OP_SCAN && has(FLAG_LIMIT)) {
     const limit = field(FLAG_LIMIT);
     if (limit == 0 || limit > u64(SCAN_LIMIT_MAX)) return false;
@@ -253,6 +255,7 @@ function isKeyedValid(op: u32): bool {
   if (keyLength == 0) return false;
   // The version in a PEEK is used only for routing.
   if (op == OP_GET) {
+    if (has(FLAG_USAGE) && flags != (FLAG_USAGE | FLAG_PEEK)) return false;
     return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION | FLAG_CURSOR));
   }
   if (op == OP_ELEMENTS) return true;

@@ -3,9 +3,9 @@ import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../b
 import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_PEEK, FLAG_VERSION, FLAG_WITH_META,
-  RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_ANY,
-  TYPE_MASK, TYPE_TAGGED,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_PEEK, FLAG_USAGE, FLAG_VERSION,
+  FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
+  TYPE_ANY, TYPE_MASK, TYPE_TAGGED,
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -14,8 +14,9 @@ import { isStub } from "../memory/stub";
 import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
 import { evictionWatermark } from "../table/evictionWatermark";
-import { entryItem, find, findAtHint, foundEntry } from "../table/table";
+import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table";
 import { onHit } from "../policy/policy";
+import { applyUsage } from "../policy/usage";
 import { rejectWrongType } from "./condition";
 import { DONE } from "./outcome";
 import { queueRead } from "./pendingReads";
@@ -42,6 +43,19 @@ export function get(hash: u64): u32 {
   else if (has(FLAG_NO_VALUE)) respondMeta(STATUS_OK, item);
   else if (isStub(item)) queueRead(item);
   else respondValue(STATUS_OK, item, has(FLAG_WITH_META));
+  return DONE;
+}
+
+/**
+ * Applies another owner's read notice. Responds NOT_FOUND only if the key has no entry at all, so
+ * that the sender does not offer its copy in place of a tombstone.
+ */
+export function readNotice(hash: u64): u32 {
+  const isFound = findAtHint(keyAt, keyLength) || find(hash, keyAt, keyLength);
+  if (isFound && isAlive(entryItem(foundEntry)) && !isStub(entryItem(foundEntry))) {
+    applyUsage(hash, foundAt, foundEntry, u32(field(FLAG_USAGE)));
+  }
+  respondStatus(isFound ? STATUS_OK : STATUS_NOT_FOUND);
   return DONE;
 }
 

@@ -16,13 +16,16 @@
  *
  * With WITH_RANK instead, it omits stubs, and has the item's rank (`rank.ts`) in place of the
  * version, and the memory that loading it takes in place of the length.
+ *
+ * With PEEK and IN_USE, it lists the keys in use, with their usage (`usage.ts`) as the fingerprint.
  */
 import { copyBytes, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_IN_USE, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META,
+  FLAG_WITH_RANK,
   RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
@@ -40,6 +43,7 @@ import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { rankOf } from "../policy/rank";
+import { isInUse, usageOf } from "../policy/usage";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
 import { field, has, keyAt, keyLength } from "./request";
@@ -197,6 +201,7 @@ function isListed(entry: u64): bool {
   if (!sameBytes(itemKeyAt(item), keyAt, keyLength)) return false;
   const isOneDatabase = !has(FLAG_PEEK) || has(FLAG_WITH_EXPIRY);
   if (isOneDatabase && itemDatabase(item) != databaseOf(keyAt, keyLength)) return false;
+  if (has(FLAG_IN_USE)) return isAlive(item) && isInUse(item);
   return has(FLAG_PEEK) && !has(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
 }
 
@@ -217,7 +222,8 @@ function append(item: u32): void {
   else if (has(FLAG_WITH_RANK)) describeRank(to + 2 + length, item);
   else if (has(FLAG_PEEK)) {
     store<u64>(to + 2 + length, replicatedVersion(item));
-    const last = has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
+    const last = has(FLAG_IN_USE) ? usageOf(hashOfItem(item), item)
+      : has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
     store<u32>(to + 2 + length + FIELD_BYTES, last);
   }
 }

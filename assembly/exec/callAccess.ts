@@ -23,6 +23,7 @@ import { sampleRead } from "../memory/keySample";
 import { followQuotas, storedValueCharge } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
+import { evictionWatermark } from "../table/evictionWatermark";
 import { readFeedConsumers } from "../table/feed";
 import { entryItem, find, foundEntry, setLookupHint } from "../table/table";
 import { beginBatch, endBatch, onHit } from "../policy/policy";
@@ -69,6 +70,15 @@ export function readItem(keyBytes: u32, isPeek: bool, copyBytesMax: u32, now: f6
   }
   unpin();
   return result;
+}
+
+/** Whether the key at `at` has no entry, in a slot from which something has been evicted. */
+export function mayHaveEvicted(at: u32, length: u32): bool {
+  const hash = hashKey(at, length);
+  pin();
+  const isAbsent = !isGateClosed() && !find(hash, at, length);
+  unpin();
+  return isAbsent && evictionWatermark(hash, at, length) != 0;
 }
 
 function describe(item: u32, copyBytesMax: u32): i32 {

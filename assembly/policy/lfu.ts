@@ -59,6 +59,18 @@ export function lfuHit(item: u32): void {
   if (after != policyState) store<u8>(item, u8(after), ITEM_POLICY_STATE);
 }
 
+/** How far the counter is above that of a new item. */
+export function lfuFrequency(policyState: u32): u32 {
+  return max<u32>(lfuCounter(policyState), COUNTER_INITIAL) - COUNTER_INITIAL;
+}
+
+/** Like a hit, but raises the counter to a given `lfuFrequency`. */
+export function lfuRaise(item: u32, frequency: u32): void {
+  const own = lfuCounter(u32(load<u8>(item, ITEM_POLICY_STATE)));
+  const counter = max<u32>(own, min<u32>(COUNTER_INITIAL + frequency, COUNTER_MAX));
+  store<u8>(item, u8((counter << COUNTER_SHIFT) | CREDIT_AFTER_HIT), ITEM_POLICY_STATE);
+}
+
 @inline
 function decayed(policyState: u32): u32 {
   return policyState == 0 ? 0 : policyState - (1 << COUNTER_SHIFT) + CREDIT_AFTER_DECAY;

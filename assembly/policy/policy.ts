@@ -23,6 +23,7 @@ import { poolOfItem } from "../table/entry";
 import { ghostAdd } from "./ghost";
 import { LFU_INITIAL, LFU_SAMPLE, lfuAfterHit, lfuAge, lfuCounter, lfuHit } from "./lfu";
 import { LRU_SAMPLE, lruEvicted, lruHit, lruScore } from "./lru";
+import { addNotice, isSampledHit, noticeBuffer, refreshNoticeBuffer } from "./readNotices";
 import { readRecency, stampAccess } from "./recency";
 import {
   S3FIFO_FREQUENCY_MAX, s3fifoFrequencyIfKept, s3fifoHit, s3fifoPool, s3fifoShouldKeep,
@@ -32,6 +33,7 @@ import {
   TINYLFU_NEW, TINYLFU_SAMPLE, tinylfuBegin, tinylfuCandidatePool, tinylfuEnd, tinylfuHit,
   tinylfuPool, tinylfuScore, tinylfuStateAfter, tinylfuWritten,
 } from "./tinylfu";
+import { reportChange, usageOf } from "./usage";
 
 /** The candidate pool (`candidates.ts`) for a sampled item, or NO_POOL. */
 @inline
@@ -78,11 +80,15 @@ export function initialPolicyState(): u32 {
 /** Called on a read hit. */
 @inline
 export function onHit(hash: u64, item: u32): void {
+  const before = itemPolicyState(item);
   if (policy == POLICY_S3FIFO) s3fifoHit(item);
   else if (policy == POLICY_LRU) lruHit(item);
   else if (policy == POLICY_LFU) lfuHit(item);
   else if (policy == POLICY_SIEVE) sieveHit(item);
   else if (policy == POLICY_TINYLFU) tinylfuHit(hash, item);
+  if (noticeBuffer == 0) return;
+  if (isSampledHit()) addNotice(item, usageOf(hash, item));
+  else if (itemPolicyState(item) != before) reportChange(hash, item, before);
 }
 
 /** Called after a write. `isNew` means that the key had no visible value. */
@@ -111,6 +117,7 @@ export function onAdded(): void {
 
 @inline
 export function beginBatch(): void {
+  refreshNoticeBuffer();
   if (policy == POLICY_LRU) readRecency();
   else if (policy == POLICY_TINYLFU) tinylfuBegin();
 }

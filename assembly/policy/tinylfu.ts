@@ -48,6 +48,12 @@ export const TINYLFU_NEW: u32 = WINDOW_NEW;
 export function tinylfuHit(hash: u64, item: u32): void {
   recordRequest(true);
   sketchAdd(hash);
+  tinylfuAccess(item);
+}
+
+/** Moves an item to the region and position that a hit gives it. */
+@inline
+export function tinylfuAccess(item: u32): void {
   const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
   const after = stateAfterHit(policyState);
   if (after == policyState || !swapPolicyState(item, policyState, after)) return;

@@ -22,6 +22,7 @@ import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.j
 import { RepairScheduler } from './repair/antiEntropy.js';
 import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/batches.js';
 import { ClusterClear, type ClusterClearDeps } from './repair/clusterClear.js';
+import { ReadNotifier } from './repair/readNotifier.js';
 import type { ShutdownMarker } from './repair/rejoin/recoveryGate.js';
 import type { LastContactStore } from './repair/rejoin/staleReplicaCheck.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
@@ -101,6 +102,7 @@ export class Replicator {
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
+  readonly notifier: ReadNotifier;
   readonly remotes: RemoteClusters | undefined;
   #stopped = false;
 
@@ -160,6 +162,7 @@ export class Replicator {
       fanOut: this.#fanOut,
     });
     this.cleanup = this.#createCleanup(sendLocalBatch);
+    this.notifier = this.#createNotifier(sendLocalBatch);
     this.#unsubscribe = view.onTopology(() => this.#syncWithTopology());
     this.#syncWithTopology();
     this.handover = this.#createHandover();
@@ -195,6 +198,15 @@ export class Replicator {
       request: (member, request, callback) => this.repairs.sendToPeer(member.id, request, callback),
       sendBatch: (member, batch) => this.repairs.sendBatchToPeer(member.id, batch),
       replicate: ({ id }, request) => this.#replicate(id, request),
+    });
+  }
+
+  #createNotifier(sendLocalBatch: SendBatch): ReadNotifier {
+    return new ReadNotifier({
+      ...this.#deps,
+      buffers: this.#deps.store.arenas.flatMap((arena) => arena.openNoticeBuffers()),
+      sendLocalBatch,
+      sendBatch: (id, batch) => this.repairs.sendBatchToPeer(id, batch),
     });
   }
 
@@ -303,6 +315,7 @@ export class Replicator {
     const hasWrites = this.#hasUnread();
     if (!this.#isAsleep || hasWrites) this.#pump();
     const nowMs = this.#deps.clock.monotonicMs();
+    this.notifier.tick(nowMs);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
       this.#runHousekeeping(nowMs);
     this.#scheduleNextTick();
@@ -344,8 +357,9 @@ export class Replicator {
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
 
-  /** Whether retries, hints or a rejoin are in progress, all of which advance with the ticks. */
+  /** Whether retries, hints, notices or a rejoin are in progress, which advance with the ticks. */
   #isWaiting(): boolean {
+    if (this.notifier.isBusy) return true;
     if (this.#deps.progress.replicaState.isCatchingUp || this.remotes?.isSending) return true;
     for (const [id, { sender }] of this.#peers) {
       if (sender.connected && (!sender.idle || this.#hints.countFor(id) > 0)) return true;
@@ -413,6 +427,7 @@ export class Replicator {
     this.repairs.stop();
     this.cleanup.stop();
     this.clusterClear.stop();
+    this.notifier.stop();
     this.remotes?.stop();
     for (const peer of this.#peers.values()) {
       peer.stop();

@@ -47,6 +47,7 @@ export function replicationFamilies(peers: PeersSource): Family[] {
     );
   const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
   const { dropped, handedOver, kept } = peers.cleanup.stats;
+  const { sent, copied } = peers.notifier.stats;
   const counter = (name: string, help: string, value: number): Family =>
     scalar('counter', `orlop_repair_${name}_total`, help, value);
   return [
@@ -67,6 +68,8 @@ export function replicationFamilies(peers: PeersSource): Family[] {
     counter('keys', 'Keys compared during repair', keys),
     counter('items', 'Items and tombstones received by repair', items),
     counter('item_bytes', 'Bytes of items received by repair', itemBytes),
+    counter('read_notices', 'Reads of which another owner was notified', sent),
+    counter('read_copies', 'Items in use that were sent to an owner that lacked them', copied),
     scalar('counter', 'orlop_cleanup_dropped_total', 'Unowned items dropped by cleanup', dropped),
     scalar(
       'counter',

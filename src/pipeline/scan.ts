@@ -7,7 +7,7 @@ import { u64Of } from '../protocol/bytes.js';
 import { requestFrame } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
-import { FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, OP_SCAN } from '../protocol/wire.js';
+import { FLAG_CURSOR, FLAG_IN_USE, FLAG_LIMIT, FLAG_PEEK, OP_SCAN } from '../protocol/wire.js';
 import type { ResponseCallback } from './localClient.js';
 
 /** Sends a request to a store. The callback is called once, asynchronously. */
@@ -36,6 +36,8 @@ export interface ScanOptions {
   /** 0n, or the cursor at which an earlier scan stopped. */
   readonly cursor: bigint;
   readonly pageKeys: number;
+  /** Lists only the keys in use, each with its usage in place of the fingerprint. */
+  readonly isInUseOnly?: boolean;
   /** Handles a page, then calls `next` with the delay before the following request. */
   readonly onPage: (page: Page, next: (pauseMs: number) => void) => void;
   readonly shouldContinue: () => boolean;
@@ -48,8 +50,8 @@ const ENTRY_TRAILER_BYTES = 12;
 /** Attempts per page. */
 const MAX_ATTEMPTS = 3;
 
-function pageRequest(cursor: bigint, limit: number): Uint8Array {
-  const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
+function pageRequest(cursor: bigint, limit: number, isInUseOnly = false): Uint8Array {
+  const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | (isInUseOnly ? FLAG_IN_USE : 0);
   return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
 }
 
@@ -67,7 +69,7 @@ export function scanPages(options: ScanOptions): void {
       done(false, cursor);
       return;
     }
-    send(pageRequest(cursor, pageKeys), (response) => {
+    send(pageRequest(cursor, pageKeys, options.isInUseOnly), (response) => {
       const page = readPage(response);
       if (page === undefined) {
         timers.soon(() => step(cursor, attempts + 1));

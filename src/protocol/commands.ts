@@ -14,6 +14,7 @@ import {
   FLAG_IF_EXPIRING,
   FLAG_IF_PERSISTENT,
   FLAG_IF_PRESENT,
+  FLAG_IN_USE,
   FLAG_INITIAL,
   FLAG_INSPECT,
   FLAG_KEEP_TTL,
@@ -26,6 +27,7 @@ import {
   FLAG_SHARDED,
   FLAG_TOMBSTONE,
   FLAG_TTL,
+  FLAG_USAGE,
   FLAG_VERSION,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
@@ -147,7 +149,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'read',
     permission: PERMISSION.get,
-    flags: READ_FLAGS | FLAG_NO_VALUE | FLAG_CURSOR,
+    flags: READ_FLAGS | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_USAGE,
   }),
   command(OP_SET, 'set', {
     access: 'write',
@@ -190,7 +192,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'read',
     category: 'read',
     permission: PERMISSION.scan,
-    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY,
+    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_IN_USE,
     key: 'optional',
   }),
   command(OP_CLEAR, 'clear', {

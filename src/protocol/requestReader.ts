@@ -18,6 +18,7 @@ import {
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
   FLAG_IF_PRESENT,
+  FLAG_IN_USE,
   FLAG_INITIAL,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
@@ -25,6 +26,7 @@ import {
   FLAG_PEEK,
   FLAG_TOMBSTONE,
   FLAG_TTL,
+  FLAG_USAGE,
   FLAG_VERSION,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
@@ -273,7 +275,7 @@ export class RequestReader {
     return (
       isInRange(this.field(FLAG_TTL), 1n, BigInt(MAX_TTL_MS)) &&
       isInRange(this.field(FLAG_EXPIRY), 1n, MAX_U64) &&
-      isInRange(this.field(FLAG_LIMIT), 1n, BigInt(MAX_SCAN_LIMIT))
+      (this.opcode === OP_GET || isInRange(this.field(FLAG_LIMIT), 1n, BigInt(MAX_SCAN_LIMIT)))
     );
   }
 
@@ -302,6 +304,9 @@ export class RequestReader {
   #areFlagsCompatible(): boolean {
     const { opcode, flags } = this;
     const isPeek = (flags & FLAG_PEEK) !== 0;
+    if (opcode === OP_GET && flags & FLAG_USAGE) return flags === (FLAG_USAGE | FLAG_PEEK);
+    if (opcode === OP_SCAN && flags & FLAG_IN_USE && (!isPeek || flags & FLAG_WITH_META))
+      return false;
     if (opcode === OP_GET && flags & (FLAG_VERSION | FLAG_CURSOR) && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_META && !isPeek) return false;
     if (opcode === OP_SCAN && flags & FLAG_WITH_EXPIRY && !(flags & FLAG_WITH_META)) return false;

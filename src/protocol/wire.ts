@@ -207,6 +207,10 @@ export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
 export const FLAG_IF_PERSISTENT = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_PRESENT` in TOUCH: only if the item has an expiry. */
 export const FLAG_IF_EXPIRING = FLAG_IF_PRESENT;
+/** The bit of `FLAG_IF_PRESENT` in a peer's SCAN: list the keys in use, with their usage. */
+export const FLAG_IN_USE = FLAG_IF_PRESENT;
+/** The field of `FLAG_LIMIT` in a peer's GET, which it makes a read notice: the key's usage. */
+export const FLAG_USAGE = FLAG_LIMIT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in GET and ELEMENTS: return the absolute expiry along with the remaining TTL. */

@@ -107,6 +107,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
         clearVersion: () =>
           lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b)),
         deliver: (session, responses) => pipeline.respond(session, responses),
+        mayHaveEvicted: (key) => lane.mayHaveEvicted(key),
         callLocal: (request, callback) => pipeline.callLocal(request, callback),
         callLocalFrame: pipeline.callLocalFrame.bind(pipeline),
       }),

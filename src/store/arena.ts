@@ -13,6 +13,7 @@ import { type FeedConsumer, FeedReader } from './feedReader.js';
 import { type ArenaGeometry, computeGeometry, type GeometryOptions } from './geometry.js';
 import { adviseHugePages } from './hugePages.js';
 import { Lane } from './lane.js';
+import { NoticeBuffer } from './readNotices.js';
 import { type ArenaStats, readStats } from './stats.js';
 import {
   type CoreBuild,
@@ -177,6 +178,16 @@ export class Arena {
     this.#checkFeeds();
     this.#checkLane(index);
     return new FeedReader(this.#core, this.handle.memory, index, consumer);
+  }
+
+  /** Opens each lane's buffer of read notices, which fill while `peers` is published. */
+  openNoticeBuffers(): NoticeBuffer[] {
+    this.#checkFeeds();
+    const { buffer } = this.handle.memory;
+    return Array.from(
+      { length: this.geometry.lanes },
+      (_, lane) => new NoticeBuffer(buffer, this.#core.functions.noticeBufferAt(lane) >>> 0),
+    );
   }
 
   #checkLane(index: number): void {

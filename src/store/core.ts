@@ -40,6 +40,9 @@ export interface CoreFunctions {
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
   readItem(keyLength: number, isPeek: number, maxCopyBytes: number, nowMs: number): number;
+  /** Returns 0 or 1. */
+  mayHaveEvicted(keyAt: number, keyLength: number): number;
+  noticeBufferAt(lane: number): number;
   runRequest(permissions: number, nowMs: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;

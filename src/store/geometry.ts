@@ -37,6 +37,9 @@ const CONTROL_BYTES = 64 * KIB;
 /** One eviction watermark per slot; allocated only if feeds are enabled. */
 const EVICTION_WATERMARK_BYTES = 8 * SLOTS;
 
+/** The read notices of one lane; allocated only if feeds are enabled. */
+export const NOTICE_BUFFER_BYTES = 128 * KIB;
+
 /** Every region of an arena is aligned to a cache line. */
 const CACHE_LINE_BYTES = 64;
 
@@ -120,8 +123,8 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const inboxBytes = alignUp(BATCH_BYTES + maxFrameBytes + INBOX_SLACK_BYTES);
   const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
-  const watermarkBytes = feedBytes > 0 ? EVICTION_WATERMARK_BYTES : 0;
-  const overheadBytes = bufferBytes + watermarkBytes + CONTROL_BYTES;
+  const peerBytes = feedBytes > 0 ? EVICTION_WATERMARK_BYTES + lanes * NOTICE_BUFFER_BYTES : 0;
+  const overheadBytes = bufferBytes + peerBytes + CONTROL_BYTES;
   return { maxValueBytes, maxFrameBytes, inboxBytes, outboxBytes, feedBytes, overheadBytes };
 }
 

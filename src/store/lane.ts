@@ -97,6 +97,9 @@ export interface StoreLane {
    */
   takeUnexecuted(nowMs: number): PendingFrame[];
 
+  /** See `Lane.mayHaveEvicted`. */
+  mayHaveEvicted(key: Uint8Array): boolean;
+
   /** Removes expired items from the next `lines` table lines and returns their number. */
   sweep(nowMs: number, lines: number): number;
 
@@ -306,6 +309,16 @@ export class Lane implements StoreLane {
   /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
   runRequest(permissions: number, nowMs: number): number {
     return this.#guard(() => this.#core.runRequest(permissions, nowMs));
+  }
+
+  /**
+   * Whether the key is absent, from a slot whose eviction watermark has been raised. The key is
+   * passed in the free part of the inbox; false if that is too small. Throws `LaneTrap`.
+   */
+  mayHaveEvicted(key: Uint8Array): boolean {
+    if (key.length > this.freeBytes) return false;
+    copyShared(this.memory, this.#inboxEnd, key);
+    return this.#guard(() => this.#core.mayHaveEvicted(this.#inboxEnd, key.length)) !== 0;
   }
 
   #fail(cause: unknown): LaneTrap {

@@ -52,6 +52,7 @@ import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
 import { applyDefaultLevel } from './defaultLevel.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
+import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
 import { detectTimeJumps, isLocalFrame } from './fastPath.js';
 import { FenceCheck, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
@@ -225,6 +226,7 @@ export class Coordinator implements Stage {
     }
     // Its relayed requests may be for keys that have become local since.
     if (session.forwardedBytes > 0 && !session.isPeer) return this.#routeEach(session, frame);
+    if (hasEvictedRead(this.#deps, session, frame)) return this.#routeEach(session, frame);
     const isLocal = isLocalFrame(this.#deps, session, frame, this.#ownsAll);
     if (isLocal || (session.isPeer && isCurrentPeekFrame(this.#deps, frame))) return frame;
     return this.#routeEach(session, frame);
@@ -251,7 +253,7 @@ export class Coordinator implements Stage {
       if (isRouted(opcode) && prefix !== 'fence') {
         const path = relay.route(frame, reader, copier, nowMs, toMaster);
         isLocal = path === 'local';
-        if (path === 'dispatcher') {
+        if (path === 'dispatcher' || (isLocal && isEvictedRead(this.#deps, session, reader))) {
           relay.lockKeys();
           isLocal = this.#routeKeyed(session, copier, reader, nowMs, local.length > 0, toMaster);
         }

@@ -14,10 +14,11 @@
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
 import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
   FLAG_NO_VALUE,
   FLAG_WITH_META,
@@ -28,7 +29,8 @@ import {
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
-import { Forwarding } from './forwarding.js';
+import { type EvictedReadDeps, ownerForEvictedRead } from './evictedRead.js';
+import { Forwarding, HEDGE_MS } from './forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import type { KeyRequest } from './keyRequest.js';
 import { OwnerSets } from './ownerSets.js';
@@ -54,7 +56,10 @@ import {
 import { VersionCheck } from './versionCheck.js';
 import type { AckCondition, WriteAcks } from './writeAcks.js';
 
-export interface DispatcherDeps extends ReplicaAccess, Pick<PeekBatcherDeps, 'callLocalFrame'> {
+export interface DispatcherDeps
+  extends ReplicaAccess,
+    EvictedReadDeps,
+    Pick<PeekBatcherDeps, 'callLocalFrame'> {
   /** The limit on one session's waiting request bytes. */
   readonly maxWaitingBytes: number;
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
@@ -412,7 +417,7 @@ export class Dispatcher {
   /** Involves as many owners as the level requires, for a request that this node coordinates. */
   #applyLevel(request: KeyRequest): boolean {
     if (!request.isRead) return this.#write(request);
-    if (request.level === 'one') return true;
+    if (request.level === 'one') return !this.#readEvicted(request);
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
     // A batch compares only versions, and two different joins of siblings can have the same one.
     const isPlain = request.type === 0 && (request.flags & ~BATCHED_READ_FLAGS) === 0;
@@ -430,6 +435,22 @@ export class Dispatcher {
     if (!counts && this.#awaitEarlierWrites(request)) return false;
     this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
     return false;
+  }
+
+  /** Asks the first owner for a key that was evicted here. Returns true if the read now waits. */
+  #readEvicted(request: KeyRequest): boolean {
+    const { session, key, bytes, deadlineMs } = request;
+    const owner = ownerForEvictedRead(this.#deps, session, key);
+    if (owner === undefined) return false;
+    if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return true;
+    const nowMs = this.#deps.clock.monotonicMs();
+    // A miss is a valid response, so a slow or failing owner must not fail the read.
+    const untilMs = nowMs + Math.min(HEDGE_MS, (deadlineMs - nowMs) / 2);
+    this.#deps.forwarder.request(owner, bytes, untilMs, (response) => {
+      if (response === undefined || response.status >= FIRST_ERROR) this.#execute(request);
+      else this.#respond(request, responseWithId(request.id, response));
+    });
+    return true;
   }
 
   /**

@@ -298,6 +298,9 @@ export class RepairScheduler {
         cluster,
         topologyVersion: version,
         isShared,
+        // It has missed read notices too. Otherwise peers would keep each other's keys in use.
+        pullsKeysInUse:
+          this.#deps.progress.replicaState.isCatchingUp && isShared !== NOTHING_SHARED,
         sendToHandler: (request, callback) => this.client.request(id, request, callback),
         shouldContinue: () => this.#mayContinue(id),
       },
@@ -422,7 +425,13 @@ export class RepairScheduler {
         this.#deps.log.warn({ database: fullDatabase }, WAITS_FOR_ROOM);
       request.done(end);
     };
-    const options = { ...request, shouldContinue, done, ignoreWatermark: true };
+    const options = {
+      ...request,
+      shouldContinue,
+      done,
+      ignoreWatermark: true,
+      pullsKeysInUse: true,
+    };
     streamFrom({ ...this.#streamDeps(source), waitsForRoom }, options);
   }
 

@@ -8,6 +8,7 @@ import { u32At } from '../../protocol/bytes.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import {
   FIELD_BYTES,
+  FLAG_USAGE,
   FLAG_VERSION,
   ID_AT,
   REQUEST_FLAGS_AT,
@@ -45,7 +46,7 @@ export function localBatchSender(callLocalFrame: CallLocalFrame): SendBatch {
 
 /**
  * Builds a frame with one request for each of a page's `entries`, as returned by `selectEntries`.
- * With `FLAG_VERSION`, the only field that is supported, a request carries its entry's version.
+ * A request may carry one field: its entry's version (`FLAG_VERSION`) or usage (`FLAG_USAGE`).
  */
 export function frameFor(
   { body }: Page,
@@ -53,7 +54,9 @@ export function frameFor(
   opcode: number,
   flags: number,
 ): Uint8Array {
-  const fieldBytes = flags & FLAG_VERSION ? FIELD_BYTES : 0;
+  const fieldBytes = flags & (FLAG_VERSION | FLAG_USAGE) ? FIELD_BYTES : 0;
+  // The usage follows the version, and has half as many bytes.
+  const [fieldAt, copiedBytes] = flags & FLAG_USAGE ? [FIELD_BYTES, 4] : [0, fieldBytes];
   const keyOffset = REQUEST_HEADER_BYTES + fieldBytes;
   let length = 0;
   for (const keyAt of entries) length += keyOffset + keyEndOf(body, keyAt) - keyAt;
@@ -69,7 +72,8 @@ export function frameFor(
     view.setUint16(at + REQUEST_KEY_LENGTH_AT, keyEnd - keyAt, true);
     at += REQUEST_HEADER_BYTES;
     // Keys are short, and `set` would need a new view for each.
-    for (let n = 0; n < fieldBytes; n++) frame[at++] = body[keyEnd + n] as number;
+    for (let n = 0; n < copiedBytes; n++) frame[at + n] = body[keyEnd + fieldAt + n] as number;
+    at += fieldBytes;
     for (let from = keyAt; from < keyEnd; from++) frame[at++] = body[from] as number;
   }
   return frame;

@@ -15,7 +15,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import { slotOf } from '../../base/slot.js';
-import { entriesOf, type ScanEntry, selectEntries } from '../../pipeline/scan.js';
+import { entriesOf, type KeyFilter, type ScanEntry, selectEntries } from '../../pipeline/scan.js';
 import {
   countKeys,
   type Depth,
@@ -25,6 +25,7 @@ import {
   HashTree,
 } from './hashTree.js';
 import { buildHashTree, listLeafKeys, type SharedKeyFilter } from './hashTreeBuilder.js';
+import { pullKeysInUse } from './keysInUse.js';
 import { type Applied, RecordFetcher } from './recordFetcher.js';
 import { LIST_KEYS_MAX } from './repairHandler.js';
 import {
@@ -50,6 +51,8 @@ export interface RepairSessionDeps extends StreamDeps {
   readonly cluster: string;
   readonly topologyVersion: number;
   readonly isShared: SharedKeyFilter;
+  /** Also takes over the keys that a healthy peer has in use; see `pullKeysInUse`. */
+  readonly pullsKeysInUse?: boolean;
   /** Returning false aborts the session. */
   readonly shouldContinue: () => boolean;
 }
@@ -125,9 +128,17 @@ class RepairSession {
       applyMissedClear(this.#deps, ({ failed, deferredUntilMs }) => {
         this.#deferredUntilMs = deferredUntilMs;
         if (failed) this.#finish(false);
-        else this.#buildLocalTree();
+        else this.#pullKeysInUse(() => this.#buildLocalTree());
       });
     });
+  }
+
+  #pullKeysInUse(done: () => void): void {
+    const { pullsKeysInUse, isShared, shouldContinue } = this.#deps;
+    const isWanted: KeyFilter = (bytes, start, end) =>
+      isShared(slotOf(bytes, start, end), bytes, start, end);
+    if (!pullsKeysInUse || !this.#peerHealthy) done();
+    else pullKeysInUse(this.#deps, this.#fetcher, { isWanted, shouldContinue }, done);
   }
 
   #buildLocalTree(): void {
@@ -138,6 +149,11 @@ class RepairSession {
   }
 
   #finish(complete: boolean): void {
+    if (complete && this.#repaired > 0) this.#pullKeysInUse(() => this.#report(true));
+    else this.#report(complete);
+  }
+
+  #report(complete: boolean): void {
     this.#done({
       complete: complete && !this.#failed,
       failed: this.#failed,

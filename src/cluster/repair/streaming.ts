@@ -14,8 +14,9 @@
  */
 import { type ClearVersions, clearVersionOf, databaseOf, NO_CLEARS } from '../../base/databases.js';
 import { versionTimeMs } from '../../base/versionTime.js';
-import { type SendRequest, scanPages, selectEntries } from '../../pipeline/scan.js';
+import { type KeyFilter, type SendRequest, scanPages, selectEntries } from '../../pipeline/scan.js';
 import { isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
+import { pullKeysInUse } from './keysInUse.js';
 import type { StreamPage, StreamRequest } from './operations.js';
 import { type Applied, RecordFetcher, type RecordFetcherDeps } from './recordFetcher.js';
 import { compareVersions } from './versionComparison.js';
@@ -33,6 +34,8 @@ export interface StreamDeps extends RecordFetcherDeps {
 export interface StreamOptions extends Omit<StreamRequest, 'source' | 'onPage'> {
   /** Set for newly owned partitions, where the local eviction watermark does not apply. */
   readonly ignoreWatermark?: boolean;
+  /** Also takes over the peer's keys in use; see `pullKeysInUse`. */
+  readonly pullsKeysInUse?: boolean;
   /** Keys that these clears have removed are skipped. */
   readonly cleared?: ClearVersions;
   readonly onPage: (page: StreamPage & Applied & { readonly keys: number }) => number;
@@ -50,8 +53,23 @@ const NOTHING_APPLIED = { repaired: 0, bytes: 0, deferredUntilMs: Number.POSITIV
 export function streamFrom(deps: StreamDeps, options: StreamOptions): void {
   applyMissedClear(deps, ({ failed }) => {
     if (failed) options.done({ complete: false, cursor: options.cursor });
+    else if (options.pullsKeysInUse) streamWithKeysInUse(deps, options);
     else streamKeys(deps, options);
   });
+}
+
+function streamWithKeysInUse(deps: StreamDeps, options: StreamOptions): void {
+  const { cursor, shouldContinue, onPage, done } = options;
+  const fetcher = new RecordFetcher(deps, {
+    shouldContinue,
+    onBatch: ({ repaired, bytes, deferredUntilMs }) =>
+      onPage({ cursor, keys: 0, repaired, bytes, deferredUntilMs }),
+  });
+  const isWanted: KeyFilter = (bytes, start, end) => options.isWanted(bytes.subarray(start, end));
+  const pull = (next: () => void): void =>
+    pullKeysInUse(deps, fetcher, { isWanted, shouldContinue }, next);
+  const finish: typeof done = (end) => (end.complete ? pull(() => done(end)) : done(end));
+  pull(() => streamKeys(deps, { ...options, done: finish }));
 }
 
 function streamKeys(deps: StreamDeps, options: StreamOptions): void {

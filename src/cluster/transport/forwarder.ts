@@ -153,7 +153,7 @@ export class Forwarder {
     const peer = this.#peerFor(member);
     const opcode = batch.frame[REQUEST_OPCODE_AT] ?? 0;
     const sender = { callback: () => batch.done(false) };
-    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender)) return;
+    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender, batch.fence)) return;
     const { frame, nextId: firstId } = peer;
     frame.data(batch.frame);
     for (let at = frame.at - batch.frame.length; at < frame.at; ) {

@@ -2,8 +2,10 @@
 import type { ResponseReader } from '../../protocol/responseReader.js';
 
 export interface RequestBatch {
-  /** Whole requests, at least one and at most 256 KiB. Their ids are replaced. */
+  /** Whole requests, at least one, that fit a frame. Their ids are replaced. */
   readonly frame: Uint8Array;
+  /** An epoch fence, which merges need under a strategy with primaries. */
+  readonly fence?: Uint8Array | undefined;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   /** Called at most once per request, in any order, with its position in the frame. */

@@ -15,6 +15,7 @@
  *
  * Requests for keys in different arenas may be reordered.
  */
+import { slotOf } from '../../base/slot.js';
 import type { Arena } from '../arena.js';
 import type { MessageSummary, StoreLane } from '../lane.js';
 import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
@@ -27,7 +28,7 @@ import {
   readBarrierCodes,
 } from './barrierRequest.js';
 import { MultiArenaClear } from './clear.js';
-import { arenaOfFrame, NO_ARENA, readU32, SIZE_AT } from './placement.js';
+import { arenaOfFrame, arenaOfSlot, NO_ARENA, readU32, SIZE_AT } from './placement.js';
 import { ResponseJoiner } from './responseJoiner.js';
 import { scanArenas } from './scan.js';
 
@@ -218,6 +219,11 @@ export class SplitLane implements StoreLane {
     this.#joiner.clear();
     this.#joiner.finish();
     return rest;
+  }
+
+  mayHaveEvicted(key: Uint8Array): boolean {
+    const { arenaLanes } = this;
+    return (arenaLanes[arenaOfSlot(slotOf(key), arenaLanes.length)] as Lane).mayHaveEvicted(key);
   }
 
   /** Divides `lines` evenly among the arenas. */

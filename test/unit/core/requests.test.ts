@@ -75,6 +75,20 @@ describeBuilds('a request', (open) => {
     expect(status(rig, { op: OP.SCAN, flags })).toBe(STATUS.FORBIDDEN);
   });
 
+  test.each([
+    ['a read notice', { op: OP.GET, key: 'k', limit: 1 }, 0],
+    ['a scan of the keys in use', { op: OP.SCAN }, FLAG.IF_PRESENT],
+  ])('that is %s needs PEEK, and so is forbidden to clients', (_, request, flag) => {
+    const rig = open();
+    rig.set('k', 'v');
+    const flags = flag | FLAG.PEEK;
+    expect(status(rig, { ...request, flags })).toBe(STATUS.OK);
+    expect(status(rig, { ...request, flags: flag })).toBe(STATUS.BAD_REQUEST);
+    expect(status(rig, { ...request, flags: flags | FLAG.WITH_META })).toBe(STATUS.BAD_REQUEST);
+    rig.permissions = rig.store.constant('PERMISSIONS_CLIENT');
+    expect(status(rig, { ...request, flags })).toBe(STATUS.FORBIDDEN);
+  });
+
   test('with a consistency level or a namespace is rejected', () => {
     const rig = open();
     expect(status(rig, { op: OP.GET, key: 'k', level: 4 })).toBe(STATUS.UNSUPPORTED);

@@ -107,6 +107,7 @@ function withoutStore(timers: ManualTimers) {
     callLocalFrame: () => expect.fail('unexpected local read'),
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     clearVersion: () => 0n,
+    mayHaveEvicted: () => false,
     defaultLevel: () => 'one' as const,
     calls: {
       keysOf: () => expect.fail('unexpected call'),

@@ -1,0 +1,57 @@
+/**
+ * Owners agree on the hot keys, but each evicts the others at its own time. So a read at level
+ * `one` of a key that this node may have evicted is answered by the key's first owner, as are the
+ * reads of the Redis port and the key listings.
+ *
+ * Native connections are left out: their clients send a read to the first owner themselves, and
+ * could not afford a second lookup for each. So is a session with a token, whose writes the first
+ * owner may lack.
+ */
+import type { Session } from '../../pipeline/session.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { OP_GET } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
+import { canReach, type ReplicaAccess } from './quorumRead.js';
+
+export interface EvictedReadDeps extends Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder'> {
+  /** See `Lane.mayHaveEvicted`. */
+  readonly mayHaveEvicted: (key: Uint8Array) => boolean;
+}
+
+function readsAnyOwner({ isPeer, routesToMaster, protocol, tokenState }: Session): boolean {
+  return protocol !== 'websocket' && !routesToMaster && !isPeer && tokenState === undefined;
+}
+
+/** Whether the reader's current request is such a read. */
+export function isEvictedRead(
+  deps: EvictedReadDeps,
+  session: Session,
+  reader: RequestReader,
+): boolean {
+  return reader.opcode === OP_GET && readsAnyOwner(session) && deps.mayHaveEvicted(reader.key());
+}
+
+export function hasEvictedRead(
+  deps: EvictedReadDeps,
+  session: Session,
+  frame: Uint8Array,
+): boolean {
+  if (!readsAnyOwner(session)) return false;
+  for (const reader = new RequestReader(frame); reader.next(); )
+    if (isEvictedRead(deps, session, reader)) return true;
+  return false;
+}
+
+/** The peer that is to answer a read which was routed to this node, if there is one. */
+export function ownerForEvictedRead(
+  deps: EvictedReadDeps,
+  session: Session,
+  key: Uint8Array,
+): Member | undefined {
+  const { view, progress, mayHaveEvicted } = deps;
+  if (!readsAnyOwner(session) || !mayHaveEvicted(key)) return undefined;
+  const first = view
+    .candidatesFor('read', key)
+    .find((it) => it.id === view.self || (canReach(deps, it) && !progress.isPeerCatchingUp(it.id)));
+  return first?.id === view.self ? undefined : first;
+}

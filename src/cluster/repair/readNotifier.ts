@@ -1,0 +1,163 @@
+/**
+ * Sends this node's read notices to the other owners of their keys, and then copies of the keys
+ * that those lack (`keysInUse.ts`). Notices are dropped if a peer is down or slow.
+ */
+import type { Runtime } from '../../base/runtime.js';
+import { KIB, MIB } from '../../base/sizes.js';
+import { TokenBucket } from '../../base/tokenBucket.js';
+import { keyEndOf, type Page, selectEntries } from '../../pipeline/scan.js';
+import type { NoticeBuffer } from '../../store/readNotices.js';
+import type { ClusterView } from '../../topology/view.js';
+import { fenceOf } from '../replication/epochFence.js';
+import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { Batch, SendBatch } from './batches.js';
+import { sendNotices } from './keysInUse.js';
+import { RecordFetcher } from './recordFetcher.js';
+
+export interface ReadNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly view: ClusterView;
+  readonly progress: Pick<ReplicationProgress, 'replicaState'>;
+  readonly buffers: readonly NoticeBuffer[];
+  readonly sendLocalBatch: SendBatch;
+  /** Fails the batch if the peer is not connected. */
+  readonly sendBatch: (id: string, batch: Batch) => void;
+}
+
+/** Totals since the node started. */
+export interface NoticeStats {
+  /** Notices sent, counted once for each peer. */
+  sent: number;
+  /** Items that a peer lacked and has accepted. */
+  copied: number;
+}
+
+interface Peer {
+  /** The size of the pages whose notices have no response yet. */
+  unansweredBytes: number;
+  /** The keys that the peer lacks. The first of them are being copied. */
+  readonly copies: { readonly page: Page; readonly absent: readonly number[] }[];
+}
+
+/** Lets frames fill, since a frame costs both sides as much as a hundred notices. */
+const INTERVAL_MS = 20;
+/** A buffer with this much may overflow if the replicator sleeps. */
+const BUSY_BYTES = 32 * KIB;
+/** These two limit the memory for each peer. */
+const MAX_UNANSWERED_BYTES = 2 * MIB;
+const MAX_QUEUED_PAGES = 32;
+/** For all peers together. One with far less memory would otherwise be sent every value read. */
+const COPY_BYTES_PER_SECOND = 32 * MIB;
+
+export class ReadNotifier {
+  readonly stats: NoticeStats = { sent: 0, copied: 0 };
+  /** Whether notices arrive so fast that `tick` must be called often. */
+  isBusy = false;
+  readonly #deps: ReadNotifierDeps;
+  readonly #bandwidth: TokenBucket;
+  readonly #peers = new Map<string, Peer>();
+  #dueMs = 0;
+  #isStopped = false;
+
+  constructor(deps: ReadNotifierDeps) {
+    this.#deps = deps;
+    const rate = { perSecond: COPY_BYTES_PER_SECOND, burstSeconds: 1 };
+    this.#bandwidth = new TokenBucket(deps.clock, rate);
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + INTERVAL_MS;
+    this.isBusy = false;
+    for (const buffer of this.#deps.buffers) {
+      const body = buffer.take();
+      if (body === undefined) continue;
+      this.isBusy ||= body.length >= BUSY_BYTES;
+      const page = { cursor: 0n, body };
+      for (const [id, entries] of this.#entriesByOwner(page)) this.#notify(id, page, entries);
+    }
+  }
+
+  /** A node that may have missed writes must not spread values whose successors were evicted. */
+  #mayCopy(): boolean {
+    const { view, progress } = this.#deps;
+    return !this.#isStopped && !progress.replicaState.isCatchingUp && !view.isDemoted;
+  }
+
+  #entriesByOwner(page: Page): Map<string, number[]> {
+    const { view } = this.#deps;
+    const byOwner = new Map<string, number[]>();
+    for (const entry of selectEntries(page, () => true)) {
+      for (const owners of view.groupsOf(page.body.subarray(entry, keyEndOf(page.body, entry)))) {
+        for (const { id } of owners) {
+          const entries = byOwner.get(id);
+          if (entries === undefined) byOwner.set(id, [entry]);
+          else if (entries.at(-1) !== entry) entries.push(entry);
+        }
+      }
+    }
+    byOwner.delete(view.self);
+    return byOwner;
+  }
+
+  #notify(id: string, page: Page, entries: readonly number[]): void {
+    const peer = this.#peers.get(id) ?? { unansweredBytes: 0, copies: [] };
+    if (peer.unansweredBytes > MAX_UNANSWERED_BYTES || !this.#deps.view.isAlive(id)) return;
+    this.#peers.set(id, peer);
+    peer.unansweredBytes += page.body.length;
+    this.stats.sent += entries.length;
+    sendNotices(this.#senderTo(id), page, entries, (absent) => {
+      peer.unansweredBytes -= page.body.length;
+      const isCopying = peer.copies.length > 0;
+      if (absent.length > 0 && peer.copies.length < MAX_QUEUED_PAGES)
+        peer.copies.push({ page, absent });
+      if (!isCopying) this.#copyNext(id, peer);
+    });
+  }
+
+  #senderTo(id: string): SendBatch {
+    return (batch) => this.#deps.sendBatch(id, batch);
+  }
+
+  #copyNext(id: string, peer: Peer): void {
+    const [next] = peer.copies;
+    if (next === undefined) {
+      if (peer.unansweredBytes === 0) this.#peers.delete(id);
+      return;
+    }
+    this.#fetcherFor(id).fetch(next.page, next.absent, () =>
+      sendNotices(this.#senderTo(id), next.page, next.absent, () => {
+        peer.copies.shift();
+        this.#copyNext(id, peer);
+      }),
+    );
+  }
+
+  /** A fetcher with its two sides swapped: it reads this node's store and merges at the peer. */
+  #fetcherFor(id: string): RecordFetcher {
+    const { view, clock, timers, sendLocalBatch, sendBatch } = this.#deps;
+    const merge: SendBatch = (batch) => {
+      // Charged whether or not the peer has room for them.
+      this.#bandwidth.take(batch.frame.length);
+      sendBatch(id, { ...batch, fence: view.hasPrimaries ? fenceOf(view, 0, 0) : undefined });
+    };
+    return new RecordFetcher(
+      {
+        timers,
+        nowMs: () => clock.nowMs(),
+        sendRemoteBatch: sendLocalBatch,
+        sendLocalBatch: merge,
+      },
+      {
+        shouldContinue: () => this.#mayCopy(),
+        onBatch: ({ repaired }) => {
+          this.stats.copied += repaired;
+          return Math.ceil(this.#bandwidth.take(0));
+        },
+      },
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+}
