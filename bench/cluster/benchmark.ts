@@ -3,12 +3,37 @@ import { mergeHistograms, percentilesOf } from '../lib/latencies.js';
 import { median, type Row } from '../lib/report.js';
 import type { ClusterResult } from './localCluster.js';
 
+/** The rows of `full`, by their names on the command line. */
+export const EVENTS = {
+  steady: 'three nodes, steady',
+  stopped: 'one node stopped',
+  killed: 'one node killed',
+  rolling: 'rolling restart with data directories',
+  'rolling-empty': 'rolling restart without them',
+  restart: 'one node alone, orderly restart',
+  crash: 'one node alone, kill -9 and restart',
+  join: 'a fourth node joins',
+  leave: 'one of four leaves',
+} as const;
+export type Event = keyof typeof EVENTS;
+export const EVENT_NAMES = Object.keys(EVENTS) as Event[];
+
+/** Before the first compaction of the data log, and after several. */
+export const PHASES = ['before', 'after'] as const;
+export type Phase = (typeof PHASES)[number];
+
 /** The command-line options, shared by all cluster benchmarks. */
 export interface Flags {
-  /** Another built checkout, which `idle` compares with. */
+  /** Another built checkout, which `idle` and `full` compare with. */
   readonly baseline?: string;
   /** The etcd binary, which `strong` compares with. */
   readonly etcd?: string;
+  /** The Redis binary that `full` compares with, or false for none. */
+  readonly redis?: string | false;
+  /** The parts of `full` to run. */
+  readonly policy?: readonly string[];
+  readonly phase?: readonly Phase[];
+  readonly event?: readonly Event[];
   readonly json: boolean;
   readonly keys: number;
   readonly rounds: number;

@@ -1,5 +1,6 @@
 /** Entry point of `npm run bench -- cluster`, which runs the named cluster benchmarks. */
 import { Command } from 'commander';
+import { POLICIES } from '../../src/config/config.js';
 import {
   createPrinter,
   oneOf,
@@ -10,8 +11,9 @@ import {
   startRun,
 } from '../lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from '../lib/report.js';
-import type { Benchmark, Flags } from './benchmark.js';
+import { type Benchmark, EVENT_NAMES, type Flags, PHASES } from './benchmark.js';
 import { benchConsistency } from './consistency.js';
+import { benchFull } from './full.js';
 import { benchIdle } from './idle.js';
 import { benchJoin } from './join.js';
 import { benchLocks } from './locks.js';
@@ -35,6 +37,7 @@ const BENCHMARKS = {
 /** Also has the benchmarks, and parts of the default ones, that run only when named. */
 const ALL = {
   ...BENCHMARKS,
+  full: benchFull,
   sizes: benchSizes,
   slots: benchSlots,
   'quorum-get': benchQuorum('GET'),
@@ -59,7 +62,12 @@ async function main(): Promise<void> {
       `any of ${names.join(', ')} (default: ${defaults.join(', ')})`,
       oneOf('benches', names),
     )
-    .option('--baseline <directory>', 'idle: also measure another built checkout')
+    .option('--baseline <directory>', 'idle, full: also measure another built checkout')
+    .option('--redis <path>', 'full: Redis binary (default: from conda-forge)')
+    .option('--no-redis', 'full: measure only Orlop')
+    .option('--policy <names...>', 'full: (default: s3fifo, lru)', oneOf('policies', POLICIES))
+    .option('--phase <names...>', `full: ${PHASES.join(', ')}`, oneOf('phases', PHASES))
+    .option('--event <names...>', `full: ${EVENT_NAMES.join(', ')}`, oneOf('events', EVENT_NAMES))
     .option('--etcd <path>', 'strong: etcd binary (default: from conda-forge)')
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 100_000)
@@ -77,7 +85,8 @@ async function main(): Promise<void> {
   for (const name of selectedOr(program, defaults)) {
     const rounds = flags.rounds ?? defaultRoundsOf(name);
     const rows = await ALL[name]({ ...flags, rounds }, print);
-    writeReport(name === 'replication' ? 'cluster' : `cluster-${name}`, rows, about);
+    if (rows.length > 0)
+      writeReport(name === 'replication' ? 'cluster' : `cluster-${name}`, rows, about);
     all.push(...rows);
   }
   if (flags.json) process.stdout.write(rowsJson(all));

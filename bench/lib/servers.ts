@@ -33,6 +33,8 @@ export interface ServerOptions {
   readonly path?: string | undefined;
   /** The Node.js binary for Orlop. Defaults to the one running the benchmark. */
   readonly node?: string | undefined;
+  /** A free one by default. */
+  readonly port?: number | undefined;
   /** I/O threads of Orlop, Redis or Valkey; worker threads of memcached. */
   readonly threads: number;
   /** Memory limit in MiB; default 1024. Redis and Valkey run without a limit. */
@@ -170,9 +172,9 @@ export class Server<P extends Program = System> {
     });
   }
 
-  /** Starts a server on a free local port and waits until it is ready. */
+  /** Starts a server on a local port and waits until it is ready. */
   static async start<P extends Program>(system: P, options: ServerOptions): Promise<Server<P>> {
-    const port = await freePort();
+    const port = options.port ?? (await freePort());
     const [program, ...args] = commandLine(system, port, options);
     const server = new Server(
       system,

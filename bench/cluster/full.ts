@@ -1,0 +1,182 @@
+/**
+ * The hit ratio of full nodes after failures, restarts and changes of membership. Three true copies
+ * hold no more than one node does, so each result is compared with the steady state of one node.
+ *
+ * A start takes seconds and so does filling the nodes, so the events share deployments. No load
+ * runs during an event, since it would refill what was lost.
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Row, table, writeResult } from '../lib/report.js';
+import {
+  EVENT_NAMES,
+  EVENTS,
+  type Event,
+  type Flags,
+  PHASES,
+  type Phase,
+  type Print,
+} from './benchmark.js';
+import { type Deployment, OrlopDeployment, RedisDeployment } from './fullDeployments.js';
+import { CacheAside, measureHits } from './fullLoad.js';
+
+/** Writes two thirds of the log that Orlop's first compaction waits for. */
+const WARM_READS = 500_000;
+/** Between events. It writes about as much as a node holds. */
+const REWARM_READS = 100_000;
+const COMPACTIONS = 3;
+const BASELINE = 'one node alone, steady';
+
+/** The hit ratios, in percent, of one server with one policy in one phase. */
+class Series {
+  readonly hits = new Map<Event | typeof BASELINE, number>();
+  readonly binary: Binary;
+  readonly policy: string;
+  readonly phase: Phase;
+  readonly #events: readonly Event[];
+  readonly #print: Print;
+
+  constructor(binary: Binary, policy: string, phase: Phase, flags: Flags, print: Print) {
+    this.binary = binary;
+    this.policy = policy;
+    this.phase = phase;
+    this.#events = flags.event ?? EVENT_NAMES;
+    this.#print = print;
+  }
+
+  #wants(...events: Event[]): boolean {
+    return events.some((event) => this.#events.includes(event));
+  }
+
+  async #measure(event: Event | typeof BASELINE, { port }: Deployment): Promise<void> {
+    if (event !== BASELINE && !this.#wants(event)) return;
+    const hits = await measureHits(port);
+    this.hits.set(event, hits);
+    const name = [this.binary.name, this.policy, this.phase, event].join(', ');
+    this.#print(`${process.uptime().toFixed(0)} s: ${name}: ${hits.toFixed(1)} %`);
+  }
+
+  /** Runs `use` on full nodes. Its second argument runs the load again. */
+  async #withNodes(
+    count: number,
+    hasData: boolean,
+    use: (nodes: Deployment, rewarm: () => Promise<void>) => Promise<void>,
+  ): Promise<void> {
+    const directory = hasData ? await mkdtemp(join(tmpdir(), 'orlop-full-')) : undefined;
+    const options = { binary: this.binary, policy: this.policy, directory };
+    const nodes = new (this.binary.system === 'orlop' ? OrlopDeployment : RedisDeployment)(options);
+    const load = new CacheAside();
+    const rewarm = (): Promise<void> => load.run(nodes.port, REWARM_READS);
+    try {
+      await nodes.form(count);
+      await load.run(nodes.port, WARM_READS);
+      if (hasData && this.phase === 'after') {
+        while ((await nodes.countCompactions()) < COMPACTIONS) await rewarm();
+        await rewarm();
+      }
+      await use(nodes, rewarm);
+    } finally {
+      await nodes.close();
+      if (directory !== undefined) await rm(directory, { recursive: true });
+    }
+  }
+
+  async run(): Promise<void> {
+    await this.#withNodes(1, true, (node, rewarm) => this.#runAlone(node, rewarm));
+    if (this.#wants('steady', 'stopped', 'killed', 'rolling', 'join', 'leave'))
+      await this.#withNodes(3, true, (nodes, rewarm) => this.#runCluster(nodes, rewarm));
+    // Without a data log there is no second phase.
+    if (!this.#wants('rolling-empty') || this.phase === 'after') return;
+    await this.#withNodes(3, false, async (nodes) => {
+      for (const n of [0, 1, 2]) await restart(nodes, n, 'SIGTERM');
+      await this.#measure('rolling-empty', nodes);
+    });
+  }
+
+  async #runAlone(node: Deployment, rewarm: () => Promise<void>): Promise<void> {
+    await this.#measure(BASELINE, node);
+    if (this.#wants('restart')) await restart(node, 0, 'SIGTERM');
+    await this.#measure('restart', node);
+    if (!this.#wants('crash')) return;
+    await rewarm();
+    await restart(node, 0, 'SIGKILL');
+    await this.#measure('crash', node);
+  }
+
+  async #runCluster(nodes: Deployment, rewarm: () => Promise<void>): Promise<void> {
+    await this.#measure('steady', nodes);
+    if (this.#wants('stopped', 'rolling')) {
+      await nodes.stop(0, 'SIGTERM');
+      await this.#measure('stopped', nodes);
+      await nodes.start(0);
+      if (this.#wants('rolling')) for (const n of [1, 2]) await restart(nodes, n, 'SIGTERM');
+      await this.#measure('rolling', nodes);
+      await rewarm();
+    }
+    if (this.#wants('killed')) {
+      await nodes.stop(0, 'SIGKILL');
+      await this.#measure('killed', nodes);
+      await nodes.start(0);
+      await rewarm();
+    }
+    if (!(nodes instanceof OrlopDeployment) || !this.#wants('join', 'leave')) return;
+    await nodes.start(3);
+    await this.#measure('join', nodes);
+    if (!this.#wants('leave')) return;
+    // Until each node has filled its memory with the keys that it owns now.
+    for (let n = 0; n < 3; n++) await rewarm();
+    await nodes.leave(1);
+    await this.#measure('leave', nodes);
+  }
+
+  /** The hit ratio, and in parentheses its points below the baseline. */
+  cell(event: Event | typeof BASELINE): string {
+    const hits = this.hits.get(event);
+    if (hits === undefined) return '–';
+    const below = (this.hits.get(BASELINE) ?? Number.NaN) - hits;
+    return `${hits.toFixed(1)} %${event === BASELINE ? '' : ` (${below.toFixed(1)})`}`;
+  }
+}
+
+async function restart(nodes: Deployment, n: number, signal: NodeJS.Signals): Promise<void> {
+  await nodes.stop(n, signal);
+  await nodes.start(n);
+}
+
+function tableOf(policy: string, all: readonly Series[]): string {
+  const measured = [BASELINE, ...EVENT_NAMES] as const;
+  const lines = measured
+    .filter((event) => all.some(({ hits }) => hits.has(event)))
+    .map((event) => [
+      event === BASELINE ? event : EVENTS[event],
+      ...all.map((series) => series.cell(event)),
+    ]);
+  const columns = all.map(({ binary, phase }) => `${binary.name}\n${phase} compaction`);
+  return table([`${policy}: reads that hit\n(points below one node)`, ...columns], lines);
+}
+
+/** Hit ratios do not fit a `Row`, so they have a file of their own. */
+export async function benchFull(flags: Flags, print: Print): Promise<Row[]> {
+  const { redis } = flags;
+  const binaries = [
+    ORLOP,
+    ...(flags.baseline === undefined ? [] : [baselineAt(flags.baseline)]),
+    ...(redis === false
+      ? []
+      : await findPeers(redis === undefined ? {} : { redis }, print, ['redis'])),
+  ];
+  const results = [];
+  for (const policy of flags.policy ?? ['s3fifo', 'lru']) {
+    const all = binaries.flatMap((binary) =>
+      (flags.phase ?? PHASES).map((phase) => new Series(binary, policy, phase, flags, print)),
+    );
+    for (const series of all) await series.run();
+    print(tableOf(policy, all));
+    for (const { binary, phase, hits } of all)
+      results.push({ server: binary.name, policy, phase, hits: Object.fromEntries(hits) });
+  }
+  writeResult('cluster-full-hits.json', `${JSON.stringify(results, undefined, 2)}\n`);
+  return [];
+}
