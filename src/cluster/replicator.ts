@@ -206,7 +206,8 @@ export class Replicator {
       ...this.#deps,
       buffers: this.#deps.store.arenas.flatMap((arena) => arena.openNoticeBuffers()),
       sendLocalBatch,
-      sendBatch: (id, batch) => this.repairs.sendBatchToPeer(id, batch),
+      isConnected: (id) => !this.#stopped && this.#connectedPeer(id) !== undefined,
+      senderTo: (id) => (batch) => this.repairs.sendBatchToPeer(id, batch),
     });
   }
 
@@ -427,7 +428,6 @@ export class Replicator {
     this.repairs.stop();
     this.cleanup.stop();
     this.clusterClear.stop();
-    this.notifier.stop();
     this.remotes?.stop();
     for (const peer of this.#peers.values()) {
       peer.stop();

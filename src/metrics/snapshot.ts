@@ -8,7 +8,7 @@ import type { CleanupStats } from '../cluster/rebalance/cleanup.js';
 import type { Rebalancer } from '../cluster/rebalance/rebalancer.js';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
 import type { RepairStats } from '../cluster/repair/antiEntropy.js';
-import type { NoticeStats } from '../cluster/repair/readNotifier.js';
+import type { ReadNotifier } from '../cluster/repair/readNotifier.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { RaftGroups } from '../cluster/strong/raftGroups.js';
@@ -74,7 +74,7 @@ export interface PeersSource {
   lags(): readonly PeerLag[];
   readonly remotes?: { reports(): readonly RemoteReport[] } | undefined;
   readonly repairs: { readonly stats: RepairStats };
-  readonly notifier: { readonly stats: NoticeStats };
+  readonly notifier: Pick<ReadNotifier, 'stats'>;
   readonly cleanup: { readonly stats: CleanupStats };
 }
 

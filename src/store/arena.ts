@@ -183,11 +183,9 @@ export class Arena {
   /** Opens each lane's buffer of read notices, which fill while `peers` is published. */
   openNoticeBuffers(): NoticeBuffer[] {
     this.#checkFeeds();
-    const { buffer } = this.handle.memory;
-    return Array.from(
-      { length: this.geometry.lanes },
-      (_, lane) => new NoticeBuffer(buffer, this.#core.functions.noticeBufferAt(lane) >>> 0),
-    );
+    const open = (lane: number): NoticeBuffer =>
+      new NoticeBuffer(this.handle.memory.buffer, this.#core.functions.noticeBufferAt(lane) >>> 0);
+    return Array.from({ length: this.geometry.lanes }, (_, lane) => open(lane));
   }
 
   #checkLane(index: number): void {

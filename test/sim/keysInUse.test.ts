@@ -147,14 +147,10 @@ it('keeps every copy of values and collections in use, with more nodes than copi
   const cluster = new FullCluster('s3fifo', 'multi-master', 'abcd');
   const values = Array.from({ length: 20 }, (_, n) => `${'long '.repeat(n * n)}${n}`);
   const fields = Array.from({ length: 400 }, (_, n) => [`field ${n}`, 'value']).flat();
-  const hashes = callRequest(0, [['HSET', '{h}small', 'a', 'b']]);
-  // Calls load their code in real time.
-  let isLoaded = false;
-  cluster.node('a').send(hashes, () => {
-    isLoaded = true;
-  });
-  await expect.poll(() => cluster.world.run(ROUND_MS) ?? isLoaded).toBe(true);
   const reader = cluster.readerOf('{h}');
+  // Calls load their code in real time.
+  await new Promise<void>((done) => cluster.node(reader).thread.pipeline.calls.whenLoaded(done));
+  cluster.call(reader, callRequest(0, [['HSET', '{h}small', 'a', 'b']]));
   cluster.call(reader, callRequest(0, [['HSET', '{h}large', ...fields]]));
   cluster.call(reader, set('unread'));
   cluster.flood(() => {

@@ -29,19 +29,14 @@ import {
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
-import { type EvictedReadDeps, ownerForEvictedRead } from './evictedRead.js';
+import { ownerForEvictedRead, type ReadDeps } from './evictedRead.js';
 import { Forwarding, HEDGE_MS } from './forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import type { KeyRequest } from './keyRequest.js';
 import { OwnerSets } from './ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
 import { intermediaryFor } from './peerRequests.js';
-import {
-  canReach,
-  type QuorumReadRequest,
-  type ReplicaAccess,
-  readFromOwners,
-} from './quorumRead.js';
+import { canReach, type QuorumReadRequest, readFromOwners } from './quorumRead.js';
 import { ReadComparison } from './readBatch.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './readYourWrites.js';
 import {
@@ -56,10 +51,7 @@ import {
 import { VersionCheck } from './versionCheck.js';
 import type { AckCondition, WriteAcks } from './writeAcks.js';
 
-export interface DispatcherDeps
-  extends ReplicaAccess,
-    EvictedReadDeps,
-    Pick<PeekBatcherDeps, 'callLocalFrame'> {
+export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLocalFrame'> {
   /** The limit on one session's waiting request bytes. */
   readonly maxWaitingBytes: number;
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;

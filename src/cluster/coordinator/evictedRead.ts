@@ -10,10 +10,9 @@
 import type { Session } from '../../pipeline/session.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { OP_GET } from '../../protocol/wire.js';
-import type { Member } from '../../topology/topology.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 
-export interface EvictedReadDeps extends Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder'> {
+export interface ReadDeps extends ReplicaAccess {
   /** See `Lane.mayHaveEvicted`. */
   readonly mayHaveEvicted: (key: Uint8Array) => boolean;
 }
@@ -23,19 +22,11 @@ function readsAnyOwner({ isPeer, routesToMaster, protocol, tokenState }: Session
 }
 
 /** Whether the reader's current request is such a read. */
-export function isEvictedRead(
-  deps: EvictedReadDeps,
-  session: Session,
-  reader: RequestReader,
-): boolean {
+export function isEvictedRead(deps: ReadDeps, session: Session, reader: RequestReader): boolean {
   return reader.opcode === OP_GET && readsAnyOwner(session) && deps.mayHaveEvicted(reader.key());
 }
 
-export function hasEvictedRead(
-  deps: EvictedReadDeps,
-  session: Session,
-  frame: Uint8Array,
-): boolean {
+export function hasEvictedRead(deps: ReadDeps, session: Session, frame: Uint8Array): boolean {
   if (!readsAnyOwner(session)) return false;
   for (const reader = new RequestReader(frame); reader.next(); )
     if (isEvictedRead(deps, session, reader)) return true;
@@ -43,15 +34,10 @@ export function hasEvictedRead(
 }
 
 /** The peer that is to answer a read which was routed to this node, if there is one. */
-export function ownerForEvictedRead(
-  deps: EvictedReadDeps,
-  session: Session,
-  key: Uint8Array,
-): Member | undefined {
+export function ownerForEvictedRead(deps: ReadDeps, session: Session, key: Uint8Array) {
   const { view, progress, mayHaveEvicted } = deps;
   if (!readsAnyOwner(session) || !mayHaveEvicted(key)) return undefined;
-  const first = view
-    .candidatesFor('read', key)
-    .find((it) => it.id === view.self || (canReach(deps, it) && !progress.isPeerCatchingUp(it.id)));
+  const owners = view.candidatesFor('read', key).filter((owner) => canReach(deps, owner));
+  const first = owners.find(({ id }) => id === view.self || !progress.isPeerCatchingUp(id));
   return first?.id === view.self ? undefined : first;
 }

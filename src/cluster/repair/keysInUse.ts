@@ -7,16 +7,11 @@
  * The eviction watermark does not apply, because the store evicted these keys by mistake. A copy is
  * a merge, so it passes neither a tombstone nor a clear.
  */
-import {
-  type KeyFilter,
-  type Page,
-  type SendRequest,
-  scanPages,
-  selectEntries,
-} from '../../pipeline/scan.js';
+import type { KeyFilter, Page, SendRequest } from '../../pipeline/scan.js';
+import { scanPages, selectEntries } from '../../pipeline/scan.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_PEEK, FLAG_USAGE, OP_GET } from '../../protocol/wire.js';
-import { frameFor, type SendBatch } from './batches.js';
+import { type Batch, frameFor, type SendBatch } from './batches.js';
 import type { RecordFetcher, RecordFetcherDeps } from './recordFetcher.js';
 
 /** A page's copies get their usage only at its end, and until then are the first to be evicted. */
@@ -30,17 +25,12 @@ export function sendNotices(
   done: (absent: number[]) => void,
 ): void {
   const absent: number[] = [];
-  if (entries.length === 0) {
-    done(absent);
-    return;
-  }
-  send({
-    frame: frameFor(page, entries, OP_GET, FLAG_PEEK | FLAG_USAGE),
-    onResponse: (index, { status }) => {
-      if (status === STATUS.NOT_FOUND) absent.push(entries[index] as number);
-    },
-    done: () => done(absent),
-  });
+  const frame = frameFor(page, entries, OP_GET, FLAG_PEEK | FLAG_USAGE);
+  const onResponse: Batch['onResponse'] = (index, { status }) => {
+    if (status === STATUS.NOT_FOUND) absent.push(entries[index] as number);
+  };
+  if (entries.length === 0) done(absent);
+  else send({ frame, onResponse, done: () => done(absent) });
 }
 
 /**
@@ -53,7 +43,8 @@ export function sendNotices(
 export function pullKeysInUse(
   { timers, sendRemote, sendLocalBatch }: RecordFetcherDeps & { readonly sendRemote: SendRequest },
   fetcher: RecordFetcher,
-  options: { readonly isWanted: KeyFilter; readonly shouldContinue: () => boolean },
+  isWanted: KeyFilter,
+  shouldContinue: () => boolean,
   done: () => void,
 ): void {
   scanPages({
@@ -62,9 +53,9 @@ export function pullKeysInUse(
     cursor: 0n,
     pageKeys: PAGE_KEYS,
     isInUseOnly: true,
-    shouldContinue: options.shouldContinue,
+    shouldContinue,
     onPage: (page, next) =>
-      sendNotices(sendLocalBatch, page, selectEntries(page, options.isWanted), (absent) =>
+      sendNotices(sendLocalBatch, page, selectEntries(page, isWanted), (absent) =>
         fetcher.fetch(page, absent, () => sendNotices(sendLocalBatch, page, absent, () => next(0))),
       ),
     done,

@@ -10,7 +10,7 @@ import type { NoticeBuffer } from '../../store/readNotices.js';
 import type { ClusterView } from '../../topology/view.js';
 import { fenceOf } from '../replication/epochFence.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
-import type { Batch, SendBatch } from './batches.js';
+import type { SendBatch } from './batches.js';
 import { sendNotices } from './keysInUse.js';
 import { RecordFetcher } from './recordFetcher.js';
 
@@ -19,16 +19,8 @@ export interface ReadNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly progress: Pick<ReplicationProgress, 'replicaState'>;
   readonly buffers: readonly NoticeBuffer[];
   readonly sendLocalBatch: SendBatch;
-  /** Fails the batch if the peer is not connected. */
-  readonly sendBatch: (id: string, batch: Batch) => void;
-}
-
-/** Totals since the node started. */
-export interface NoticeStats {
-  /** Notices sent, counted once for each peer. */
-  sent: number;
-  /** Items that a peer lacked and has accepted. */
-  copied: number;
+  readonly isConnected: (id: string) => boolean;
+  readonly senderTo: (id: string) => SendBatch;
 }
 
 interface Peer {
@@ -49,14 +41,14 @@ const MAX_QUEUED_PAGES = 32;
 const COPY_BYTES_PER_SECOND = 32 * MIB;
 
 export class ReadNotifier {
-  readonly stats: NoticeStats = { sent: 0, copied: 0 };
+  /** Since the start: the notices sent to each peer, and the copies that peers have accepted. */
+  readonly stats = { sent: 0, copied: 0 };
   /** Whether notices arrive so fast that `tick` must be called often. */
   isBusy = false;
   readonly #deps: ReadNotifierDeps;
   readonly #bandwidth: TokenBucket;
   readonly #peers = new Map<string, Peer>();
   #dueMs = 0;
-  #isStopped = false;
 
   constructor(deps: ReadNotifierDeps) {
     this.#deps = deps;
@@ -77,12 +69,6 @@ export class ReadNotifier {
     }
   }
 
-  /** A node that may have missed writes must not spread values whose successors were evicted. */
-  #mayCopy(): boolean {
-    const { view, progress } = this.#deps;
-    return !this.#isStopped && !progress.replicaState.isCatchingUp && !view.isDemoted;
-  }
-
   #entriesByOwner(page: Page): Map<string, number[]> {
     const { view } = this.#deps;
     const byOwner = new Map<string, number[]>();
@@ -101,21 +87,17 @@ export class ReadNotifier {
 
   #notify(id: string, page: Page, entries: readonly number[]): void {
     const peer = this.#peers.get(id) ?? { unansweredBytes: 0, copies: [] };
-    if (peer.unansweredBytes > MAX_UNANSWERED_BYTES || !this.#deps.view.isAlive(id)) return;
+    if (peer.unansweredBytes > MAX_UNANSWERED_BYTES || !this.#deps.isConnected(id)) return;
     this.#peers.set(id, peer);
     peer.unansweredBytes += page.body.length;
     this.stats.sent += entries.length;
-    sendNotices(this.#senderTo(id), page, entries, (absent) => {
+    sendNotices(this.#deps.senderTo(id), page, entries, (absent) => {
       peer.unansweredBytes -= page.body.length;
       const isCopying = peer.copies.length > 0;
       if (absent.length > 0 && peer.copies.length < MAX_QUEUED_PAGES)
         peer.copies.push({ page, absent });
       if (!isCopying) this.#copyNext(id, peer);
     });
-  }
-
-  #senderTo(id: string): SendBatch {
-    return (batch) => this.#deps.sendBatch(id, batch);
   }
 
   #copyNext(id: string, peer: Peer): void {
@@ -125,7 +107,7 @@ export class ReadNotifier {
       return;
     }
     this.#fetcherFor(id).fetch(next.page, next.absent, () =>
-      sendNotices(this.#senderTo(id), next.page, next.absent, () => {
+      sendNotices(this.#deps.senderTo(id), next.page, next.absent, () => {
         peer.copies.shift();
         this.#copyNext(id, peer);
       }),
@@ -134,30 +116,22 @@ export class ReadNotifier {
 
   /** A fetcher with its two sides swapped: it reads this node's store and merges at the peer. */
   #fetcherFor(id: string): RecordFetcher {
-    const { view, clock, timers, sendLocalBatch, sendBatch } = this.#deps;
-    const merge: SendBatch = (batch) => {
+    const { view, progress, clock, timers, isConnected, senderTo } = this.#deps;
+    const sendLocalBatch: SendBatch = (batch) => {
       // Charged whether or not the peer has room for them.
       this.#bandwidth.take(batch.frame.length);
-      sendBatch(id, { ...batch, fence: view.hasPrimaries ? fenceOf(view, 0, 0) : undefined });
+      senderTo(id)({ ...batch, fence: view.hasPrimaries ? fenceOf(view, 0, 0) : undefined });
     };
-    return new RecordFetcher(
-      {
-        timers,
-        nowMs: () => clock.nowMs(),
-        sendRemoteBatch: sendLocalBatch,
-        sendLocalBatch: merge,
+    const sides = { sendRemoteBatch: this.#deps.sendLocalBatch, sendLocalBatch };
+    const deps = { timers, nowMs: () => clock.nowMs(), ...sides };
+    return new RecordFetcher(deps, {
+      // A node that may have missed writes must not spread values whose successors were evicted.
+      shouldContinue: () =>
+        isConnected(id) && !progress.replicaState.isCatchingUp && !view.isDemoted,
+      onBatch: ({ repaired }) => {
+        this.stats.copied += repaired;
+        return Math.ceil(this.#bandwidth.take(0));
       },
-      {
-        shouldContinue: () => this.#mayCopy(),
-        onBatch: ({ repaired }) => {
-          this.stats.copied += repaired;
-          return Math.ceil(this.#bandwidth.take(0));
-        },
-      },
-    );
-  }
-
-  stop(): void {
-    this.#isStopped = true;
+    });
   }
 }

@@ -138,7 +138,7 @@ class RepairSession {
     const isWanted: KeyFilter = (bytes, start, end) =>
       isShared(slotOf(bytes, start, end), bytes, start, end);
     if (!pullsKeysInUse || !this.#peerHealthy) done();
-    else pullKeysInUse(this.#deps, this.#fetcher, { isWanted, shouldContinue }, done);
+    else pullKeysInUse(this.#deps, this.#fetcher, isWanted, shouldContinue, done);
   }
 
   #buildLocalTree(): void {

@@ -53,23 +53,8 @@ const NOTHING_APPLIED = { repaired: 0, bytes: 0, deferredUntilMs: Number.POSITIV
 export function streamFrom(deps: StreamDeps, options: StreamOptions): void {
   applyMissedClear(deps, ({ failed }) => {
     if (failed) options.done({ complete: false, cursor: options.cursor });
-    else if (options.pullsKeysInUse) streamWithKeysInUse(deps, options);
     else streamKeys(deps, options);
   });
-}
-
-function streamWithKeysInUse(deps: StreamDeps, options: StreamOptions): void {
-  const { cursor, shouldContinue, onPage, done } = options;
-  const fetcher = new RecordFetcher(deps, {
-    shouldContinue,
-    onBatch: ({ repaired, bytes, deferredUntilMs }) =>
-      onPage({ cursor, keys: 0, repaired, bytes, deferredUntilMs }),
-  });
-  const isWanted: KeyFilter = (bytes, start, end) => options.isWanted(bytes.subarray(start, end));
-  const pull = (next: () => void): void =>
-    pullKeysInUse(deps, fetcher, { isWanted, shouldContinue }, next);
-  const finish: typeof done = (end) => (end.complete ? pull(() => done(end)) : done(end));
-  pull(() => streamKeys(deps, { ...options, done: finish }));
 }
 
 function streamKeys(deps: StreamDeps, options: StreamOptions): void {
@@ -82,7 +67,10 @@ function streamKeys(deps: StreamDeps, options: StreamOptions): void {
     onBatch: ({ repaired, bytes, deferredUntilMs }) =>
       onPage({ cursor, keys: 0, repaired, bytes, deferredUntilMs }),
   });
-  scanPages({
+  const isListed: KeyFilter = (bytes, start, end) => isWanted(bytes.subarray(start, end));
+  const pull = (next: () => void): void =>
+    options.pullsKeysInUse ? pullKeysInUse(deps, fetcher, isListed, shouldContinue, next) : next();
+  const scan: Parameters<typeof scanPages>[0] = {
     timers: deps.timers,
     send: deps.sendRemote,
     cursor,
@@ -95,7 +83,7 @@ function streamKeys(deps: StreamDeps, options: StreamOptions): void {
         keys++;
         const clearVersion = clearVersionOf(cleared, databaseOf(bytes, start, end));
         if (clearVersion > 0n && view.getBigUint64(end, true) <= clearVersion) return false;
-        return isWanted(bytes.subarray(start, end));
+        return isListed(bytes, start, end);
       });
       compareVersions(deps.sendLocalBatch, page, wanted, ignoreWatermark, ({ missing, known }) => {
         fetcher.fetch(page, missing, (isComplete) => {
@@ -108,8 +96,10 @@ function streamKeys(deps: StreamDeps, options: StreamOptions): void {
         });
       });
     },
-    done: (complete, stoppedAt) => done({ complete, cursor: stoppedAt }),
-  });
+    done: (complete, stoppedAt) =>
+      complete ? pull(() => done({ complete, cursor: 0n })) : done({ complete, cursor: stoppedAt }),
+  };
+  pull(() => scanPages(scan));
 }
 
 /** Runs `task` on all items concurrently, then calls back with the results in order. */
