@@ -78,6 +78,7 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
         command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
+        ...['RANK', 'WITH_RANK'],
         ...(command.name === 'get' ? ['LIMIT'] : ['USAGE']),
         command.name === 'scan' ? 'IF_PRESENT' : 'IN_USE',
         ...(command.name === 'touch'
