@@ -357,10 +357,11 @@ export function feedBytes(maxValueBytes: number, keysOnly = false): number {
   return 2 ** Math.ceil(Math.log2(bytes));
 }
 
-/** Size of one thread's inbox, outbox and feed, rounded up. */
+/** Size of one thread's inbox, outbox, read notices and feed, rounded up. */
 export function laneBytes(maxValueBytes: number, keysOnlyFeed = false): number {
   const [batchBytes, pageBytes] = [1024 * 1024, 65_536];
   const inboxBytes = batchBytes + maxFrameBytes(maxValueBytes) + pageBytes;
   const outboxBytes = batchBytes + maxValueBytes + 4 * pageBytes;
-  return inboxBytes + outboxBytes + feedBytes(maxValueBytes, keysOnlyFeed);
+  const noticeBytes = 2 * pageBytes;
+  return inboxBytes + outboxBytes + noticeBytes + feedBytes(maxValueBytes, keysOnlyFeed);
 }

@@ -27,7 +27,8 @@ describe('arena geometry', () => {
     const geometry = computeGeometry({ memoryBytes: 256 * MIB, lanes: 3, feedBytes: MIB });
     expect(geometry.storeBytes).toBe(256 * MIB);
     expect(geometry.maxFrameBytes).toBe(16 * MIB + 128 * 1024);
-    const laneBytes = geometry.inboxBytes + geometry.outboxBytes + geometry.feedBytes;
+    const noticeBytes = 128 * 1024;
+    const laneBytes = geometry.inboxBytes + geometry.outboxBytes + geometry.feedBytes + noticeBytes;
     const watermarkBytes = 16_384 * 8;
     const requiredBytes = 256 * MIB + 3 * laneBytes + watermarkBytes + 65_536;
     expect(geometry.pages * PAGE_BYTES).toBeGreaterThanOrEqual(requiredBytes);
