@@ -43,8 +43,8 @@ export class Volume implements ShutdownMarker {
   readonly acksBeforeSync = false;
   #isUnclean = false;
 
-  constructor(host: Host) {
-    this.store = createStore(host, 2);
+  constructor(host: Host, store = createStore(host, 2)) {
+    this.store = store;
   }
 
   load(): boolean {

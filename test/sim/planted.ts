@@ -16,6 +16,13 @@ export interface Bug {
 }
 
 export const PLANTED: Readonly<Record<string, Bug>> = {
+  'no-read-notices': {
+    file: 'src/cluster/repair/keysInUse.js',
+    find: 'if (entries.length === 0)',
+    replace: 'if (true)',
+    description: 'owners do not learn which keys are read at another',
+    scenario: 'full',
+  },
   'no-refutation': {
     file: 'src/cluster/membership/memberList.js',
     find: 'this.#setIncarnation(record.incarnation + 1);',

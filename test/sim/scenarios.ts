@@ -3,6 +3,7 @@ import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runEdits } from './editsScenario.js';
 import { runFailover } from './failoverScenario.js';
+import { runFull } from './fullScenario.js';
 import { runHandover } from './handoverScenario.js';
 import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
@@ -29,6 +30,7 @@ export const SCENARIOS: Readonly<Record<string, (seed: number) => Report>> = {
   combined: runCombined,
   relay: runRelay,
   handover: runHandover,
+  full: runFull,
   raft: runRaft,
   strong: runStrong,
   'strong-cases': runStrongCases,

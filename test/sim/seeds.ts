@@ -19,6 +19,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   combined: byTier({ ci: 2, nightly: 60 }),
   relay: byTier({ ci: 2, nightly: 100 }),
   handover: byTier({ ci: 4, nightly: 100 }),
+  full: byTier({ ci: 1, nightly: 2 }),
   siblings: byTier({ ci: 2, nightly: 30 }),
 };
 const AT_A_TIME = byTier({ ci: 2, nightly: 10 });
@@ -28,12 +29,10 @@ const REPEATED = byTier({ ci: ['combined', 'strong'], nightly: Object.keys(SEEDS
 /** Defines tests that run a scenario's seeds in batches. */
 export function testAllSeeds(name: string): void {
   const run = SCENARIOS[name];
-  const firsts = Array.from(
-    { length: Math.ceil(((SEEDS[name] ?? 0) / AT_A_TIME) * Math.max(1, effort)) },
-    (_, n) => 1 + n * AT_A_TIME,
-  );
-  it.each(firsts)(`${AT_A_TIME} seeds from %i keep all invariants`, async (first) => {
-    for (let seed = first; seed < first + AT_A_TIME; seed++) {
+  const last = Math.ceil((SEEDS[name] ?? 0) * Math.max(1, effort));
+  const firsts = Array.from({ length: Math.ceil(last / AT_A_TIME) }, (_, n) => 1 + n * AT_A_TIME);
+  it.each(firsts)('the seeds from %i keep all invariants', async (first) => {
+    for (let seed = first; seed < first + AT_A_TIME && seed <= last; seed++) {
       const report = run?.(seed);
       const again = `npm run sim -- --scenario ${name} --seed ${seed}`;
       expect(report && problemsOf(report), again).toEqual([]);
