@@ -28,6 +28,7 @@ import type { StreamRequest, StreamResult } from '../repair/operations.js';
 import type { Rpc } from '../transport/rpc.js';
 import { isInRange, type Migration, migrationsBetween, type Partition } from './migrations.js';
 import {
+  keyOf,
   type MigrationProgress,
   type SourceState,
   StreamPlan,
@@ -128,6 +129,8 @@ export class Rebalancer {
   #current: StreamTask | undefined;
   /** Scan cursors by source id and boot id. Valid for the current plan only. */
   readonly #cursors = new Map<string, bigint>();
+  /** The partitions of this migration for which a stream has started. */
+  readonly #started = new Set<number | string>();
   /** The latest report of each peer. */
   readonly #reports = new Map<string, MigrationReport>();
   /** No stream starts before this monotonic time. */
@@ -215,6 +218,7 @@ export class Rebalancer {
     const previousPlan =
       isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
     this.#previousOwnership = leaving;
+    if (previousPlan === undefined) this.#started.clear();
     this.#targets = [...new Set(migrations.map(({ target }) => target))];
     this.#plan = new StreamPlan(
       migrations.filter(({ target }) => target === self),
@@ -285,12 +289,16 @@ export class Rebalancer {
     const cursorKey = `${task.source} ${boot}`;
     const isSourceUp = (): boolean =>
       view.isAlive(task.source) && this.#reports.get(task.source)?.bootId === boot;
+    const partitionOf = (key: Uint8Array): number => view.partitionOf(key);
+    const fresh = task.partitions.filter((partition) => !this.#started.has(keyOf(partition)));
+    for (const partition of fresh) this.#started.add(keyOf(partition));
     this.#current = task;
     onStreamEvent('started', task);
     this.#deps.stream({
       source: task.source,
       cursor: this.#cursors.get(cursorKey) ?? 0n,
-      isWanted: keyFilter(task.partitions, (key) => view.partitionOf(key)),
+      isWanted: keyFilter(task.partitions, partitionOf),
+      isLeftover: fresh.length > 0 ? keyFilter(fresh, partitionOf) : undefined,
       isMigration: true,
       shouldContinue: () => !this.#stopped && this.#plan === plan && isSourceUp(),
       onPage: ({ cursor, repaired, bytes }) => {

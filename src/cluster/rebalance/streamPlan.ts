@@ -57,7 +57,7 @@ interface PartitionGroup {
   readonly partitions: Partition[];
 }
 
-function keyOf(partition: Partition): number | string {
+export function keyOf(partition: Partition): number | string {
   if (partition.kind === 'slot') return partition.slot;
   return `${partition.from.join('.')}-${partition.to?.join('.') ?? ''}`;
 }

@@ -27,6 +27,7 @@ import type { Rpc } from '../transport/rpc.js';
 import type { Batch, SendBatch } from './batches.js';
 import { CommitRepair } from './commitRepair.js';
 import { NOTHING_SHARED, type SharedKeyFilter } from './hashTreeBuilder.js';
+import { dropEvictedLeftovers } from './leftovers.js';
 import type { RollbackRequest, StreamRequest } from './operations.js';
 import { CatchUpGate, type CatchUpGateDeps } from './rejoin/catchUpGate.js';
 import { RecoveryGate, type ShutdownMarker } from './rejoin/recoveryGate.js';
@@ -432,7 +433,10 @@ export class RepairScheduler {
       ignoreWatermark: true,
       pullsKeysInUse: true,
     };
-    streamFrom({ ...this.#streamDeps(source), waitsForRoom }, options);
+    const deps = { ...this.#streamDeps(source), waitsForRoom };
+    const start = (): void => streamFrom(deps, options);
+    if (request.isLeftover === undefined) start();
+    else dropEvictedLeftovers(deps, request.isLeftover, shouldContinue, start);
   }
 
   /** Rolls back local writes that no in-sync owner has. Never throws. */

@@ -27,6 +27,8 @@ export interface StreamRequest {
   readonly isWanted: (key: Uint8Array) => boolean;
   /** The source may drop its copies afterwards, so a key that a quota refuses ends the stream. */
   readonly isMigration?: boolean;
+  /** The wanted keys that no stream has brought yet, so that local copies are old ones. */
+  readonly isLeftover?: ((key: Uint8Array) => boolean) | undefined;
   /** Called after each page or part of it. Returns the pause before the next, in milliseconds. */
   readonly onPage: (page: StreamPage) => number;
   readonly shouldContinue: () => boolean;

@@ -11,6 +11,8 @@ export interface Comparison {
   readonly missing: number[];
   /** The store has this version or a newer one, or has evicted it. */
   readonly known: number[];
+  /** Those of `known` that only the eviction watermark covers. */
+  readonly evicted: number[];
 }
 
 /**
@@ -24,7 +26,7 @@ export function compareVersions(
   ignoreWatermark: boolean,
   done: (comparison: Comparison) => void,
 ): void {
-  const comparison: Comparison = { missing: [], known: [] };
+  const comparison: Comparison = { missing: [], known: [], evicted: [] };
   if (entries.length === 0) {
     done(comparison);
     return;
@@ -37,11 +39,11 @@ export function compareVersions(
       if (response.status !== STATUS.OK && response.status !== STATUS.NOT_FOUND) return;
       const entry = entries[index] as number;
       const version = view.getBigUint64(keyEndOf(body, entry), true);
-      const isMissing =
-        version > (response.version() ?? 0n) &&
-        (ignoreWatermark || version > (response.cursor() ?? 0n));
+      const isNewer = version > (response.version() ?? 0n);
+      const isMissing = isNewer && (ignoreWatermark || version > (response.cursor() ?? 0n));
       const mustJoin = response.encoding === TYPE_SIBLINGS;
       (isMissing || mustJoin ? comparison.missing : comparison.known).push(entry);
+      if (isNewer && !isMissing && !mustJoin) comparison.evicted.push(entry);
     },
     done: () => done(comparison),
   });

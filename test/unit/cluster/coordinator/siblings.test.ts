@@ -87,5 +87,5 @@ test.each([-1n, 0n])('repair and streaming fetch a copy whose version differs by
   const send = localBatchSender((frame, callback) => pipeline.callLocalFrame(frame, callback));
   compareVersions(send, { cursor: 0n, body }, [2], false, (result) => results.push(result));
   cluster.run();
-  expect(results).toEqual([{ missing: [2], known: [] }]);
+  expect(results).toEqual([{ missing: [2], known: [], evicted: [] }]);
 });
