@@ -163,6 +163,27 @@ it('keeps every copy of values and collections in use, with more nodes than copi
     expect(cluster.nodesWith(key)).toEqual(cluster.ownersOf(key).sort());
 });
 
+it('a node that owns a key again does not serve its old copy if the new one was evicted', () => {
+  const cluster = new FullCluster('sieve', 'multi-master', 'abcd');
+  const key = cluster.keyWithOwners('a', 'b', 'd');
+  // As left behind by the join of d.
+  const flags = wire.FLAG_VERSION;
+  cluster.runAlone('c', { opcode: wire.OP_MERGE, flags, key, value: 'old', version: 1n });
+  cluster.call('a', set(key, 'new'));
+  cluster.world.run(SECOND_MS);
+  for (const id of 'abd') cluster.evict(id, key);
+  expect(cluster.nodesWith(key)).toEqual(['c']);
+  cluster.changeTopology({ kind: 'setWeight', id: 'd', weight: 0 });
+  const addressOf = (id: string): string => cluster.world.host(id).address;
+  for (const [id, node] of cluster.nodes) {
+    const commit = (): void => cluster.commit();
+    node.createRebalancer(addressOf, { isController: () => id === 'a', commit }).start();
+  }
+  cluster.world.run(SETTLE_MS);
+  expect(cluster.node('c').view.holds(Buffer.from(key))).toBe(true);
+  expect(cluster.nodesWith(key)).toEqual([]);
+});
+
 describe.each(['multi-master', 'primary-replica'] as const)('%s: an evicted key', (strategy) => {
   /** Nodes b and c have evicted the key, which clients read at a. */
   function setUp(): { cluster: FullCluster; key: string } {
