@@ -69,7 +69,7 @@ export class SkewedLoad {
     return keys.filter((_, n) => values[n] === undefined);
   }
 
-  /** The distinct keys of the next reads. `fillsFor` checks their values, and says what to store. */
+  /** The distinct keys of the next reads. `fillsFor` checks their values, and gives the fills. */
   read(reads: number) {
     const keys = [...new Set(this.#draw(reads))];
     const fillsFor = (values: Values): [key: string, value: string][] =>

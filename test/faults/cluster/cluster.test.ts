@@ -4,7 +4,7 @@ import { seed } from '../../support/seed.js';
 import { byTier } from '../../support/tier.js';
 import { History } from './history.js';
 import { emptyResults, problemsOf } from './results.js';
-import { runScenario, SCENARIOS } from './scenarios/index.js';
+import { FULL_SCENARIOS, runScenario, SCENARIOS } from './scenarios/index.js';
 import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 
 /**
@@ -21,7 +21,7 @@ const VARIANTS = [
   'handover-chain',
 ];
 const scenarios = byTier({
-  ci: SCENARIOS.filter(({ name }) => !VARIANTS.includes(name)),
+  ci: SCENARIOS.filter((it) => !VARIANTS.includes(it.name) && !FULL_SCENARIOS.includes(it)),
   nightly: SCENARIOS,
 });
 

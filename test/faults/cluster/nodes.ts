@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { systemClock } from '../../../src/base/clock.js';
+import { messageOf } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { createClient } from '../../../src/client/client.js';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
@@ -291,6 +292,9 @@ export class Nodes {
     });
     await until('all nodes are ready', async () => {
       return (await Promise.all(this.running.map((n) => this.isReady(n)))).every(Boolean);
+    }).catch(async (error) => {
+      const reasons = this.running.map(async (n) => (await this.request(n, '/readyz')).text());
+      throw new Error(`${messageOf(error)}: ${await Promise.all(reasons)}`);
     });
     await until('all peer connections are up', async () => {
       const puts = this.running.map((n) => this.put(n, `settled ${n}`, '1', 'all'));

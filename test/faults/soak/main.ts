@@ -1,5 +1,5 @@
 /**
- * `npm run test:soak -- [--minutes N] [--seed N] [--light] [--bail]`
+ * `npm run test:soak -- [--minutes N] [--seed N] [--light] [--full] [--bail]`
  *
  * Exits with 1 if a guarantee is violated.
  */
@@ -26,10 +26,17 @@ const command = new Command('test:soak')
   )
   .option('--seed <number>', 'random seed (default: random)', parseSeed)
   .option('--light', 'as in CI: a fifth of the load, and no earlier build', false)
+  .option('--full', 'add skewed reads of far more data than fits; check the hit ratio', false)
   .option('--bail', 'stop after the first round with a violation', false)
   .parse();
-const flags = command.opts<{ minutes: number; seed?: number; light: boolean; bail: boolean }>();
-const { minutes, seed = Math.floor(Math.random() * 2 ** 31), light, bail } = flags;
+const flags = command.opts<{
+  minutes: number;
+  seed?: number;
+  light: boolean;
+  full: boolean;
+  bail: boolean;
+}>();
+const { minutes, seed = Math.floor(Math.random() * 2 ** 31), light, full, bail } = flags;
 
 const problem = networkProblem();
 if (problem !== undefined) command.error(`not supported on this machine: ${problem}`);
@@ -44,7 +51,7 @@ print(`seed ${seed}; logs and histories are in ${report.folder}`);
 const size = light
   ? { tickMs: LIGHT_TICK_MS }
   : { tickMs: FULL_TICK_MS, earlierMain: await buildEarlierCommit() };
-await runSoak(report, { seed, minutes, bail, ...size });
+await runSoak(report, { seed, minutes, full, bail, ...size });
 
 for (const [name, count] of [...report.counts].sort()) print(`${`${count}`.padStart(9)}  ${name}`);
 for (const violation of report.violations) print(`VIOLATION ${violation}`);

@@ -23,6 +23,7 @@ import { NearCaches } from './workloads/nearCaches.js';
 import { QuorumKeys } from './workloads/quorumKeys.js';
 import { Refusals } from './workloads/refusals.js';
 import { Sequences } from './workloads/sequences.js';
+import { SkewedKeys } from './workloads/skewedKeys.js';
 import { StrongKeys } from './workloads/strongKeys.js';
 import { TierKeys } from './workloads/tierKeys.js';
 import type { Context, Workload } from './workloads/workload.js';
@@ -36,6 +37,8 @@ export interface SoakOptions {
   readonly tickMs: number;
   /** The entry point of the build that runs until the upgrade. Default: the current one. */
   readonly earlierMain?: string | undefined;
+  /** Adds skewed reads of far more data than fits, and checks their hit ratio in each round. */
+  readonly full?: boolean;
   /** Ends the run after the first round with a violation. */
   readonly bail?: boolean;
 }
@@ -73,13 +76,14 @@ class Soak {
 
   async run(): Promise<void> {
     const { report, cluster } = this.#context;
-    const { minutes, bail } = this.#options;
+    const { minutes, full, bail } = this.#options;
     await cluster.settle();
     const connected = [NearCaches, CacheAside, Locks, StrongKeys].map((it) =>
       it.connect(this.#context),
     );
     this.#workloads.push(...(await Promise.all(connected)));
     await this.#tierKeys.fill();
+    if (full) this.#workloads.push(await SkewedKeys.warmUp(this.#context));
     const faults = schedule(this.#faultRandom);
     try {
       for (let round = 1; round <= FAULT_NAMES.length || this.#minutes < minutes; round++) {

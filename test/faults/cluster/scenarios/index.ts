@@ -7,6 +7,14 @@ import { networkProblem } from '../network.js';
 import { Nodes, type NodesOptions } from '../nodes.js';
 import { emptyResults, problemsOf, type Results } from '../results.js';
 import { Skew, skewProblem } from '../skew.js';
+import {
+  changeFullCluster,
+  FULL,
+  FULL_REGIONS,
+  FULL_TIER,
+  restartFullRegion,
+  restartFullTiers,
+} from './full.js';
 import { breakLink, changeMasters, cutOff, LAGGING } from './handover.js';
 import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
 import { contendForLock } from './lock.js';
@@ -68,6 +76,13 @@ function handover(name: string, large: number, options: NodesOptions): Scenario 
   return { name, small: 1, large, problem, run };
 }
 
+/** These have one size. */
+export const FULL_SCENARIOS: readonly Scenario[] = [
+  { name: 'full', run: onCluster(FULL, changeFullCluster) },
+  { name: 'full-tier', run: onCluster(FULL_TIER, restartFullTiers) },
+  { name: 'full-regions', run: onCluster(FULL_REGIONS, restartFullRegion, 1) },
+].map((scenario) => ({ ...scenario, small: 1, large: 1, problem }));
+
 export const SCENARIOS: readonly Scenario[] = [
   { name: 'kill', small: 18, large: 60, problem, run: onCluster({}, killOne(false)) },
   {
@@ -121,6 +136,7 @@ export const SCENARIOS: readonly Scenario[] = [
     problem,
     run: onCluster({ spares: 1 }, replaceNode),
   },
+  ...FULL_SCENARIOS,
 ];
 
 /**
