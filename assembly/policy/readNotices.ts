@@ -1,7 +1,7 @@
 /**
  * Lists the keys whose reads the other owners must learn of, or they would evict them as unread
  * (docs/adr/0072-owners-learn-of-reads.md). Each lane has a buffer after the eviction watermarks,
- * which the host empties. Nobody waits: a notice that does not fit is dropped.
+ * which the host empties. No thread waits: a notice that does not fit is dropped.
  *
  *   buffer   0 bytes of notices u32; NOTICE_BUFFER_BYTES while the host copies them | 4 notices
  *   notice   as in a page of `scan.ts`: key length u16 | key | version u64 | usage u32
@@ -25,7 +25,7 @@ const NOTICE_OVERHEAD: u32 = 14;
 const SAMPLE_INTERVAL: u32 = 251;
 const CREDIT_PER_NEW_KEY: u64 = 8;
 
-/** This lane's buffer; 0 while there is nobody to notify. */
+/** This lane's buffer; 0 while there is no peer to notify. */
 export let noticeBuffer: u32 = 0;
 let hitsUntilSample: u32 = 1;
 /** See `takeCredit`. */

@@ -1,5 +1,5 @@
 /**
- * What a policy knows of an item's reads, in the form in which the owners of a key tell each other:
+ * A policy's record of an item's reads, in the form in which the owners of a key exchange it:
  *
  *   usage   8      7          0
  *           +------+-----------+

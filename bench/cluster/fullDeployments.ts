@@ -1,4 +1,4 @@
-/** What `full.ts` measures: an Orlop cluster, or a Redis primary with replicas. */
+/** The deployments of `full.ts`: an Orlop cluster, or a Redis primary with replicas. */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

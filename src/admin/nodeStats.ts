@@ -41,7 +41,7 @@ export interface NodeStats {
   readonly recovering?: boolean;
   /** Whether the node has neither seeds nor a data directory. */
   readonly mayForgetCluster?: boolean | undefined;
-  /** What the node waits for, while it is being decommissioned. */
+  /** The condition that the node waits for, while it is being decommissioned. */
   readonly leaveWaitsFor?: string | undefined;
   /** See `RunningSettings.shared`. */
   readonly sharedSettings?: Readonly<Record<string, string>> | undefined;

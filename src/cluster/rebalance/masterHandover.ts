@@ -175,7 +175,7 @@ export class MasterHandover {
     const isReturning = progress.rank === RANK.catchingUp && catchUpGate.isReturning;
     const rank = isReturning ? RANK.returning : progress.rank;
     this.#ranks.set(self, Math.max(rank, this.#isStopping ? RANK.stopping : 0));
-    // Those that are down are listed, so that they stay passed over at the moment of their return.
+    // Those that are down are listed, so that they do not become masters the moment they return.
     const rankOf = (id: string): number =>
       view.isAlive(id) ? (this.#ranks.get(id) ?? RANK.unknown) : RANK.down;
     const ranks = new Map([...ids, self].map((id) => [id, rankOf(id)]));
