@@ -14,7 +14,7 @@
  *
  *   0 expiry u64 | 8 length of the value u32 | 12 bytes in memory u32 | 16 kind u8 | 17 is stub u8
  *
- * With WITH_RANK instead, it omits stubs, and has the item's rank (`rank.ts`) in place of the
+ * With WITH_RANK instead, it omits stubs, and has the item's rank (`usage.ts`) in place of the
  * version, and the memory that loading it takes in place of the length.
  *
  * With PEEK and IN_USE, it lists the keys in use, with their usage (`usage.ts`) as the fingerprint.
@@ -42,8 +42,7 @@ import { isTree } from "../memory/treeNode";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
-import { rankOf } from "../policy/rank";
-import { isInUse, usageOf } from "../policy/usage";
+import { isInUse, rankOf, usageOf } from "../policy/usage";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
 import { field, has, keyAt, keyLength } from "./request";

@@ -33,7 +33,7 @@ import {
 import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
-import { poolOfRank, stateOfRank } from "../policy/rank";
+import { poolOfRank, stateOfRank } from "../policy/usage";
 import { abortUpdate, beginUpdate, addedBytes, openedSegments } from "../collection/treeUpdate";
 import {
   buildHead, cursorOfHead, discardHead, openTree, swapHead, treeCount, treeLength, treeNodeBytes,
@@ -164,7 +164,7 @@ function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMe
   return checkQuota(database, added - removed, persistent, isMerge || holdsGate());
 }
 
-/** Publishes a value for the key passed to `lookUp`. A `rank` (`rank.ts`) of -1 is none. */
+/** Publishes a value for the key passed to `lookUp`. A `rank` (`usage.ts`) of -1 is none. */
 export function write(
   hash: u64, keyAt: u32, keyLength: u32, valueAt: u32, length: u32, kind: u32, flags: u32,
   version: u64, expiryMs: u64, rank: i32 = -1,

@@ -24,12 +24,12 @@ import { entryItem, isTentative } from "../table/table";
 import { lfuFrequency, lfuRaise } from "./lfu";
 import { lruHit } from "./lru";
 import { addNotice, takeCredit } from "./readNotices";
-import { AGE_TARGET, ageOfStamp } from "./recency";
+import { AGE_MAX, AGE_TARGET, ageOfStamp, clampAge, stampOfAge } from "./recency";
 import { REGION_PROTECTED, REGION_WINDOW } from "./regions";
 import { S3FIFO_FREQUENCY_MAX } from "./s3fifo";
 import { sieveHit } from "./sieve";
 import { sketchAdd, sketchFrequency } from "./sketch";
-import { tinylfuAccess } from "./tinylfu";
+import { tinylfuAccess, tinylfuScore, tinylfuStateOfScore } from "./tinylfu";
 
 const USAGE_FREQUENCY: u32 = 0xff;
 const USAGE_MAIN: u32 = 1 << 8;
@@ -95,4 +95,26 @@ function applyToS3fifo(hash: u64, at: u32, entry: u64, usage: u32): void {
     frequency = max<u32>(frequency, 1);
   }
   store<u8>(item, u8(frequency), ITEM_POLICY_STATE);
+}
+
+/**
+ * An item's rank: what the policy knows of it, in a byte that does not depend on the arena's
+ * clocks, so that a restart can restore it. The lowest rank is evicted first.
+ */
+export function rankOf(item: u32): u32 {
+  if (policy == POLICY_S3FIFO) return (itemPolicyState(item) << 1) | (poolOfItem(item) & 1);
+  if (policy == POLICY_LRU) return AGE_MAX - clampAge(item);
+  return policy == POLICY_TINYLFU ? tinylfuScore(item) : itemPolicyState(item);
+}
+
+/** The inverse of `rankOf`. The result is a valid policy state for any byte. */
+export function stateOfRank(rank: u32): u32 {
+  if (policy == POLICY_S3FIFO) return min<u32>(rank >> 1, S3FIFO_FREQUENCY_MAX);
+  if (policy == POLICY_LRU) return stampOfAge(AGE_MAX - min<u32>(rank, AGE_MAX));
+  if (policy == POLICY_TINYLFU) return tinylfuStateOfScore(rank);
+  return policy == POLICY_LFU ? rank : u32(rank != 0);
+}
+
+export function poolOfRank(rank: u32): u32 {
+  return policy == POLICY_S3FIFO ? rank & 1 : POOL_MAIN;
 }

@@ -103,6 +103,7 @@ export class Replicator {
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
   readonly notifier: ReadNotifier;
+  readonly #notices: Parameters<ReadNotifier['tick']>[1];
   readonly remotes: RemoteClusters | undefined;
   #stopped = false;
 
@@ -111,6 +112,7 @@ export class Replicator {
     const { store, view, progress, clock, timers, random, log, forwarder, sendLocal } = deps;
     this.#pumpSoon = coalesce(timers, () => this.#pump());
     this.#feeds = openFeeds(deps);
+    this.#notices = store.arenas.flatMap((arena) => arena.openNoticeBuffers());
     const sendLocalBatch = localBatchSender(deps.callLocalFrame);
     this.#clockMonitor = this.#createClockMonitor();
     this.remotes = deps.createRemotes?.({ ...deps, sendLocalBatch, clocks: this.#clockMonitor });
@@ -204,7 +206,6 @@ export class Replicator {
   #createNotifier(sendLocalBatch: SendBatch): ReadNotifier {
     return new ReadNotifier({
       ...this.#deps,
-      buffers: this.#deps.store.arenas.flatMap((arena) => arena.openNoticeBuffers()),
       sendLocalBatch,
       isConnected: (id) => !this.#stopped && this.#connectedPeer(id) !== undefined,
       senderTo: (id) => (batch) => this.repairs.sendBatchToPeer(id, batch),
@@ -316,7 +317,7 @@ export class Replicator {
     const hasWrites = this.#hasUnread();
     if (!this.#isAsleep || hasWrites) this.#pump();
     const nowMs = this.#deps.clock.monotonicMs();
-    this.notifier.tick(nowMs);
+    this.notifier.tick(nowMs, this.#notices, this.remotes?.clusters);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
       this.#runHousekeeping(nowMs);
     this.#scheduleNextTick();

@@ -11,6 +11,7 @@ import type { RemoteState } from '../../protocol/remoteStates.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
+import { ReadNotifier } from '../repair/readNotifier.js';
 import { HINT_LIMITS, HintStore } from '../replication/hints/hintedHandoff.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
@@ -18,7 +19,7 @@ import type { ReplicationProgress } from '../replication/replicationProgress.js'
 import { Forwarder } from '../transport/forwarder.js';
 import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
-import { Resync, type ResyncDeps } from './resync.js';
+import { FETCH_TIMEOUT_MS, Resync, type ResyncDeps } from './resync.js';
 import { resyncRequest } from './resyncRequest.js';
 import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
 
@@ -29,7 +30,10 @@ export interface RemoteClusterDeps
     Pick<RemoteMemberDeps, 'clocks'> {
   /** The name of the local cluster. */
   readonly localName: string;
-  readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'wakeIfAsleep'>;
+  readonly progress: Pick<
+    ReplicationProgress,
+    'maxVersionLeadMs' | 'wakeIfAsleep' | 'replicaState'
+  >;
   /** The memory for queued writes and for hints, each over all members. */
   readonly queueBytes: number;
   readonly hintBytes: number;
@@ -63,6 +67,8 @@ function withClientAddress(member: Member): Member {
 }
 
 export class RemoteCluster {
+  /** Without it, a standby cluster would evict the hot keys as unread. */
+  readonly notifier: ReadNotifier;
   readonly #deps: RemoteClusterDeps;
   readonly #remoteView = new ClusterView();
   readonly #members = new Map<string, RemoteMember>();
@@ -92,9 +98,22 @@ export class RemoteCluster {
     // Hints need no file: after a restart of this node, the remote members resync from it.
     this.#hintStore = new HintStore({ ...deps, limits, location: undefined });
     this.#lastContact = new RemoteContacts(deps);
+    const forwarder = new Forwarder({ ...deps, self: () => `of ${deps.localName}` });
+    this.notifier = new ReadNotifier({
+      ...deps,
+      view: this.#remoteView,
+      // In any other state, this node may have values that are outdated there.
+      isConnected: (id) => this.#members.has(id) && this.#state === 'replicating',
+      senderTo: (id) => (batch) => {
+        const { member } = this.#members.get(id) ?? {};
+        const deadlineMs = deps.clock.monotonicMs() + FETCH_TIMEOUT_MS;
+        if (member === undefined) deps.timers.soon(() => batch.done(false));
+        else forwarder.requestBatch(member, { ...batch, deadlineMs });
+      },
+    });
     this.#resync = new Resync({
       ...deps,
-      forwarder: new Forwarder({ ...deps, self: () => `of ${deps.localName}` }),
+      forwarder,
       lastContact: this.#lastContact,
       connected: (id) => {
         const remoteMember = this.#members.get(id);

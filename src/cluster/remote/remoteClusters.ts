@@ -33,7 +33,7 @@ export interface RemoteClustersDeps
 /** All remote clusters of a node. */
 export class RemoteClusters {
   readonly #deps: RemoteClustersDeps;
-  readonly #clusters: readonly RemoteCluster[];
+  readonly clusters: RemoteCluster[];
   readonly #keyrings: LinkKeyring[] = [];
   /** The keys that were given for remote clusters. The others use this cluster's keys. */
   #keys = new Map<string, Uint8Array>();
@@ -59,7 +59,7 @@ export class RemoteClusters {
       queueBytes: budget.replicationBytes / 2 / remotes.length,
       hintBytes: budget.hintBytes / 2 / remotes.length,
     };
-    this.#clusters = remotes.map(({ name, seeds, key }) => {
+    this.clusters = remotes.map(({ name, seeds, key }) => {
       if (key !== undefined) this.#keys.set(name, key);
       const keys = new LinkKeyring(this.#keysFor(name), name);
       this.#keyrings.push(keys);
@@ -93,7 +93,7 @@ export class RemoteClusters {
 
   /** Queues the feed's current record, a local write. `nowMs` is Unix time. */
   put(feed: FeedReader, nowMs: number): void {
-    for (const cluster of this.#clusters) cluster.put(feed, nowMs);
+    for (const cluster of this.clusters) cluster.put(feed, nowMs);
   }
 
   /** Sends the queued writes and starts resyncs. `nowMs` is monotonic. */
@@ -101,7 +101,7 @@ export class RemoteClusters {
     const { progress } = this.#deps;
     const resyncRequests = progress.takeResyncRequests();
     let [done, pending] = [0, 0];
-    for (const cluster of this.#clusters) {
+    for (const cluster of this.clusters) {
       cluster.tick(nowMs, resyncRequests);
       const bits = cluster.resyncBits;
       done |= bits.done;
@@ -112,16 +112,16 @@ export class RemoteClusters {
 
   /** Whether writes are on their way to a connected node. */
   get isSending(): boolean {
-    return this.#clusters.some(({ isSending }) => isSending);
+    return this.clusters.some(({ isSending }) => isSending);
   }
 
   reports(): RemoteReport[] {
-    return this.#clusters.map((cluster) => cluster.report());
+    return this.clusters.map((cluster) => cluster.report());
   }
 
   stop(): void {
     this.#keyWatch?.cancel();
     this.#unsubscribe?.();
-    for (const cluster of this.#clusters) cluster.stop();
+    for (const cluster of this.clusters) cluster.stop();
   }
 }

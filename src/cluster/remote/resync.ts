@@ -85,7 +85,7 @@ const DEFERRED_MIN_DELAY_MS = 10_000;
 const UNREADABLE_RETRY_MS = 60_000;
 const REQUEST_TIMEOUT_MS = 30_000;
 /** The largest value must get through a slow link. The link itself detects a silent member. */
-const FETCH_TIMEOUT_MS = 600_000;
+export const FETCH_TIMEOUT_MS = 600_000;
 /** Pause between pages, to limit the impact on client traffic. */
 const PAGE_PAUSE_MS = 4;
 /** The listed size of a key, as an estimate for the rate limit. */

@@ -15,9 +15,9 @@ import { sendNotices } from './keysInUse.js';
 import { RecordFetcher } from './recordFetcher.js';
 
 export interface ReadNotifierDeps extends Pick<Runtime, 'clock' | 'timers'> {
+  /** Of the cluster to notify, which may be a remote one. */
   readonly view: ClusterView;
   readonly progress: Pick<ReplicationProgress, 'replicaState'>;
-  readonly buffers: readonly NoticeBuffer[];
   readonly sendLocalBatch: SendBatch;
   readonly isConnected: (id: string) => boolean;
   readonly senderTo: (id: string) => SendBatch;
@@ -56,16 +56,18 @@ export class ReadNotifier {
     this.#bandwidth = new TokenBucket(deps.clock, rate);
   }
 
-  tick(nowMs: number): void {
+  /** Empties the buffers, and also sends their notices to the `remotes`. */
+  tick(nowMs: number, buffers: NoticeBuffer[], remotes: { notifier: ReadNotifier }[] = []): void {
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + INTERVAL_MS;
     this.isBusy = false;
-    for (const buffer of this.#deps.buffers) {
+    for (const buffer of buffers) {
       const body = buffer.take();
       if (body === undefined) continue;
       this.isBusy ||= body.length >= BUSY_BYTES;
       const page = { cursor: 0n, body };
-      for (const [id, entries] of this.#entriesByOwner(page)) this.#notify(id, page, entries);
+      for (const it of [this, ...remotes.map(({ notifier }) => notifier)])
+        for (const [id, entries] of it.#entriesByOwner(page)) it.#notify(id, page, entries);
     }
   }
 

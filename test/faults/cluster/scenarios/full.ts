@@ -178,7 +178,7 @@ export async function restartFullTiers(context: ScenarioContext): Promise<void> 
     context.results.problems.push('no value was read from a tier');
 }
 
-/** Eviction is local, so a region must keep only the keys that its own clients read. */
+/** A region keeps the hot keys, whether its own clients read them or only the other's. */
 export async function restartFullRegion(context: ScenarioContext): Promise<void> {
   const { nodes, results } = context;
   const run = new FullRun(context, VALUE_BYTES.memory);
@@ -201,7 +201,7 @@ export async function restartFullRegion(context: ScenarioContext): Promise<void>
   await run.warm(WARM_READS, 0);
   await run.expectHits('steady', 0);
   await replicate(0);
-  await run.measure('standby', 1);
+  await run.expectHits('standby', 1);
   for (let turn = 1; turn <= 10; turn++) {
     await run.warm(WARM_READS / 10, turn % 2);
     await replicate(turn % 2);

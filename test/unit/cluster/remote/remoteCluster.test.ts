@@ -5,6 +5,7 @@ import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import type { Contact } from '../../../../src/cluster/remote/remoteContacts.js';
+import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
@@ -27,6 +28,7 @@ import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
 
+const replicaState = new ReplicaState(new Int32Array(new SharedArrayBuffer(64)));
 const HOUR_MS = 3_600_000;
 const SEED_PORT = 1;
 const ignore = (): void => {};
@@ -115,7 +117,7 @@ function setUp(
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
-    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore },
+    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore, replicaState },
     store: { clearVersions: NO_CLEARS, isRejectingWrites: false },
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,

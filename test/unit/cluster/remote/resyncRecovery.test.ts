@@ -8,6 +8,7 @@ import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import { resyncBitOf } from '../../../../src/cluster/remote/resyncRequest.js';
 import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
+import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
@@ -29,6 +30,7 @@ import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { firstTopology, member } from '../support/clusters.js';
 
+const replicaState = new ReplicaState(new Int32Array(new SharedArrayBuffer(64)));
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
 const KEYS = 500;
@@ -138,7 +140,7 @@ function setUp() {
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => remote.makeLink(deps),
-    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore },
+    progress: { maxVersionLeadMs: () => 500, wakeIfAsleep: ignore, replicaState },
     store,
     maxValueBytes: MIB,
     clocks: { minFutureVersion: 2n ** 64n },
