@@ -95,6 +95,8 @@ return cjson.encode(0/0)
 return cjson.encode(type)
 return cjson.encode({[true]=1})
 return cjson.encode()
+return {select(2, xpcall(function() cjson.encode({1, type}) end, cjson.encode)), cjson.encode(2)}
+return {cjson.decode(12), pcall(cjson.decode, '1\0x')}
 local t={} t[1]=t return cjson.encode(t)
 return cjson.encode(cjson.decode(' [1, -2.5e3, "\\u00e9\\ud83d\\ude00\\u0000\\/é", {"a": [null,
   false]}, []] '))

@@ -14,6 +14,7 @@ import {
   verbatim,
 } from '../../protocol/resp/reply.js';
 import { expandRanges, formatDouble, isShortAscii } from '../../protocol/resp/replyWriter.js';
+import { readText } from '../../protocol/text.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
   BOOLEAN,
@@ -29,7 +30,6 @@ import {
 export const MAX_DEPTH = 1000;
 /** The memory of a converted value besides its bytes. */
 const VALUE_OVERHEAD_BYTES = 32;
-const SHORT_ARRAY_LENGTH = 8;
 
 /** Bounds one conversion: a small Lua table can refer to the same large value many times. */
 export class ConversionSize {
@@ -154,19 +154,6 @@ export class ReplyReader {
     return bytes;
   }
 
-  /** Looking at the keys of a short array takes less time than looking each tag up. */
-  #mayHaveFields(): boolean {
-    const vm = this.#vm;
-    chargeWork(2 * COST.object);
-    vm.pushNil();
-    for (let seen = 0; vm.c.lua_next(vm.state, -2) !== 0; seen++) {
-      const stops = seen === SHORT_ARRAY_LENGTH || vm.typeAt(-2) === STRING;
-      vm.pop(stops ? 2 : 1);
-      if (stops) return true;
-    }
-    return false;
-  }
-
   #field(name: string, type: number, read: () => Reply | undefined): Reply | undefined {
     const reply = this.#vm.getField(name) === type ? read() : undefined;
     this.#vm.pop();
@@ -174,9 +161,10 @@ export class ReplyReader {
   }
 
   #tagged(depth: number): Reply | undefined {
-    if (!this.#mayHaveFields()) return undefined;
     const vm = this.#vm;
-    const text = (): string => this.#bytes().toString();
+    chargeWork(2 * COST.object);
+    if (!vm.mayHaveFields()) return undefined;
+    const text = (): string => readText(this.#bytes());
     return (
       this.#field('err', STRING, () => error(text())) ??
       this.#field('ok', STRING, () => status(text())) ??
@@ -207,7 +195,7 @@ export class ReplyReader {
     const vm = this.#vm;
     const items: Reply[] = [];
     for (;;) {
-      vm.c.lua_rawgeti(vm.state, -1, items.length + 1);
+      vm.getElement(items.length + 1);
       const isEnd = vm.typeAt(-1) === NIL;
       if (!isEnd) items.push(this.read(depth));
       vm.pop();

@@ -8,6 +8,8 @@ const SPECIFIER = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?(.)/gs;
 const RADIXES: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 };
 const PREFIXES: Readonly<Record<string, string>> = { o: '0', x: '0x', X: '0X' };
 
+const isNarrow = (value: number): boolean => value >= 0 && value < 2 ** 31;
+
 /** C's conversion of a double to a 64-bit integer on x86: the minimum if it is out of range. */
 export function truncateToInt64(value: number): bigint {
   return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : -(2n ** 63n);
@@ -32,8 +34,11 @@ function format(
 
 /** Rewrites the arguments of `string.format`: integers beyond 31 bits become strings for `%s`. */
 export function widenIntegerFormats(vm: LuaVm): void {
-  const template = vm.textArgument(1);
   const { top } = vm;
+  let wide = 2;
+  while (wide <= top && isNarrow(vm.numberAt(wide))) wide++;
+  if (wide > top) return;
+  const template = vm.textArgument(1);
   let rewritten = '';
   let copied = 0;
   let index = 1;
@@ -43,7 +48,7 @@ export function widenIntegerFormats(vm: LuaVm): void {
     if (type === '%') continue;
     if (++index > top) break;
     const value = type in RADIXES ? vm.numberAt(index) : 0;
-    if (value >= 0 && value < 2 ** 31) continue;
+    if (isNarrow(value)) continue;
     vm.pushString(format(value, match));
     vm.c.lua_replace(vm.state, index);
     rewritten += `${template.slice(copied, match.index)}%s`;

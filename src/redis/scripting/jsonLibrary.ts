@@ -2,7 +2,9 @@
  * The `cjson` table of scripts: Lua CJSON with its default settings. Strings are bytes that need
  * not be UTF-8, and the order of an object's keys is Lua's, so `JSON` cannot do the work.
  */
+import { copyInto } from '../../base/byteRanges.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { ConversionSize, MAX_DEPTH } from './conversions.js';
 import {
   BOOLEAN,
@@ -17,101 +19,148 @@ import {
 
 /** A longer array is an error if over half of its elements are nil. */
 const SPARSE_SAFE_LENGTH = 10;
+/** Strings are escaped in pieces, because that can multiply both the size and the time. */
+const PIECE_BYTES = 16_384;
+/** The longest is `\u0000`. */
+const MAX_ESCAPE_BYTES = 6;
+
+const code = (character: string): number => character.charCodeAt(0);
+const QUOTE = code('"');
+const BACKSLASH = code('\\');
+const MINUS = code('-');
+const POINT = code('.');
+const ZERO = code('0');
+
+const ESCAPED = '"\\/\b\f\n\r\t';
+const ESCAPE_LETTERS = '"\\/bfnrt';
+/** By byte. Empty for one that stands for itself. */
+const ESCAPES = Array.from({ length: 256 }, (_, byte) => {
+  const letter = ESCAPE_LETTERS[ESCAPED.indexOf(String.fromCharCode(byte))];
+  if (letter !== undefined) return `\\${letter}`;
+  return byte < 0x20 || byte === 0x7f ? `\\u${byte.toString(16).padStart(4, '0')}` : '';
+});
+const ESCAPE_LENGTHS = Uint8Array.from(ESCAPES, ({ length }) => length);
+const ESCAPE_BYTES = Buffer.from(ESCAPES.map((text) => text.padEnd(MAX_ESCAPE_BYTES)).join(''));
+
+/** Appends what `%.14g` prints, if that is exact and has no exponent. C's code is much slower. */
+function writeShortNumber(out: FrameWriter, value: number): boolean {
+  const magnitude = Math.abs(value);
+  if (magnitude < 1e-4 && !Object.is(value, 0)) return false;
+  for (let scale = 1, decimals = 0; magnitude * scale < 1e14; scale *= 10, decimals++) {
+    let rest = Math.round(magnitude * scale);
+    if (rest / scale !== magnitude) continue;
+    if (value < 0) out.u8(MINUS);
+    let digits = 1;
+    for (let limit = 10; magnitude >= limit; limit *= 10) digits++;
+    const start = out.extend(decimals > 0 ? digits + 1 + decimals : digits);
+    for (let to = out.at - 1; to >= start; to--) {
+      const higher = to === start + digits ? rest : Math.floor(rest / 10);
+      out.bytes[to] = to === start + digits ? POINT : ZERO + rest - 10 * higher;
+      rest = higher;
+    }
+    return true;
+  }
+  return false;
+}
 
 class Encoder {
   readonly #vm: LuaVm;
+  readonly #out: FrameWriter;
   readonly #size = new ConversionSize();
 
-  constructor(vm: LuaVm) {
+  constructor(vm: LuaVm, out: FrameWriter) {
     this.#vm = vm;
+    this.#out = out;
   }
 
-  /** Encodes the value on top. */
-  encode(depth: number): string {
+  /** Appends the value on top. */
+  encode(depth: number): void {
     const vm = this.#vm;
     const type = vm.typeAt(-1);
     this.#size.add();
-    if (type === STRING) return this.#string(-1);
-    if (type === NUMBER) return this.#number(-1);
-    if (type === BOOLEAN) return `${vm.booleanAt(-1)}`;
-    if (type === NIL || type === LIGHT_USERDATA) return 'null';
-    if (type !== TABLE) vm.raise(`Cannot serialise ${TYPE_NAMES[type]}: type not supported`);
+    if (type === STRING) this.#string(-1);
+    else if (type === NUMBER) this.#number(-1);
+    else if (type === BOOLEAN) this.#out.data(vm.booleanAt(-1) ? 'true' : 'false');
+    else if (type === NIL || type === LIGHT_USERDATA) this.#out.data('null');
+    else if (type === TABLE) this.#table(depth);
+    else vm.raise(`Cannot serialise ${TYPE_NAMES[type]}: type not supported`);
+  }
+
+  #string(index: number): void {
+    const out = this.#out;
+    let at = this.#vm.addressAt(index);
+    const end = at + this.#vm.chargeString(at, COST.textByte);
+    const { heap } = this.#vm;
+    out.u8(QUOTE);
+    while (at < end) {
+      const pieceEnd = Math.min(at + PIECE_BYTES, end);
+      const start = out.extend(MAX_ESCAPE_BYTES * (pieceEnd - at));
+      const { bytes } = out;
+      let to = start;
+      for (; at < pieceEnd; at++) {
+        const byte = heap[at] as number;
+        const length = ESCAPE_LENGTHS[byte] as number;
+        const from = byte * MAX_ESCAPE_BYTES;
+        if (length === 0) bytes[to++] = byte;
+        else to = copyInto(bytes, to, ESCAPE_BYTES, from, from + length);
+      }
+      out.truncate(to);
+      chargeWork((to - start) * COST.step);
+      this.#size.add(to - start);
+    }
+    out.u8(QUOTE);
+  }
+
+  #number(index: number): void {
+    const vm = this.#vm;
+    const value = vm.numberAt(index);
+    if (!Number.isFinite(value)) vm.raise('Cannot serialise number: must not be NaN or Inf');
+    chargeWork(COST.object);
+    if (writeShortNumber(this.#out, value)) return;
+    // Lua's own format is also CJSON's. It converts in place, so it gets a copy.
+    vm.pushNumber(value);
+    vm.appendString(-1, this.#out);
+    vm.pop();
+  }
+
+  #table(depth: number): void {
+    const vm = this.#vm;
+    const out = this.#out;
     if (depth > MAX_DEPTH || !vm.reserve())
       vm.raise(`Cannot serialise, excessive nesting (${depth})`);
-    const length = this.#arrayLength();
-    return length > 0 ? this.#array(length, depth + 1) : this.#object(depth + 1);
-  }
-
-  #string(index: number): string {
-    const text = this.#vm.textAt(index);
-    let quoted = '';
-    // In pieces, because escaping can multiply both the size and the time.
-    for (let at = 0; at < text.length; at += 65_536) {
-      const piece = JSON.stringify(text.slice(at, at + 65_536)).slice(1, -1);
-      const escaped = piece.replaceAll('/', '\\/').replaceAll('\x7f', '\\u007f');
-      chargeWork(escaped.length * COST.step);
-      this.#size.add(escaped.length);
-      quoted += escaped;
-    }
-    return `"${quoted}"`;
-  }
-
-  /** Lua's own format, `%.14g`, is also CJSON's. It converts in place, so it gets a copy. */
-  #number(index: number): string {
-    const vm = this.#vm;
-    if (!Number.isFinite(vm.numberAt(index)))
-      vm.raise('Cannot serialise number: must not be NaN or Inf');
-    vm.c.lua_pushvalue(vm.state, index);
-    const text = vm.textAt(-1);
-    vm.pop();
-    return text;
-  }
-
-  /** The highest key if all keys are positive integers, and otherwise 0. */
-  #arrayLength(): number {
-    const vm = this.#vm;
-    let length = 0;
-    let count = 0;
-    vm.forEachPair(() => {
-      const key = vm.typeAt(-2) === NUMBER ? vm.numberAt(-2) : 0;
-      length = Number.isInteger(key) && key >= 1 ? Math.max(length, key) : Number.NaN;
-      count++;
-    });
-    if (length > Math.max(2 * count, SPARSE_SAFE_LENGTH))
+    const { count, highest } = vm.countKeys();
+    if (highest > Math.max(2 * count, SPARSE_SAFE_LENGTH))
       vm.raise('Cannot serialise table: excessively sparse array');
-    return length || 0;
+    out.u8(code(highest > 0 ? '[' : '{'));
+    if (highest > 0) {
+      for (let position = 1; position <= highest; position++) {
+        vm.getElement(position);
+        this.encode(depth + 1);
+        out.u8(code(','));
+        vm.pop();
+      }
+    } else vm.forEachPair(() => this.#member(depth + 1));
+    // The last comma.
+    if (count > 0) out.truncate(out.at - 1);
+    out.u8(code(highest > 0 ? ']' : '}'));
   }
 
-  #array(length: number, depth: number): string {
-    const vm = this.#vm;
-    let text = '';
-    for (let position = 1; position <= length; position++) {
-      vm.c.lua_rawgeti(vm.state, -1, position);
-      text += (position > 1 ? ',' : '') + this.encode(depth);
-      vm.pop();
-    }
-    return `[${text}]`;
-  }
-
-  #object(depth: number): string {
-    const vm = this.#vm;
-    let text = '';
-    vm.forEachPair(() => {
-      const type = vm.typeAt(-2);
-      if (type !== STRING && type !== NUMBER)
-        vm.raise(`Cannot serialise ${TYPE_NAMES[type]}: table key must be a number or string`);
-      const key = type === STRING ? this.#string(-2) : `"${this.#number(-2)}"`;
-      text += `${text ? ',' : ''}${key}:${this.encode(depth)}`;
-    });
-    return `{${text}}`;
+  #member(depth: number): void {
+    const out = this.#out;
+    const type = this.#vm.typeAt(-2);
+    if (type === STRING) this.#string(-2);
+    else if (type === NUMBER) {
+      out.u8(QUOTE);
+      this.#number(-2);
+      out.u8(QUOTE);
+    } else
+      this.#vm.raise(`Cannot serialise ${TYPE_NAMES[type]}: table key must be a number or string`);
+    out.u8(code(':'));
+    this.encode(depth);
+    out.u8(code(','));
   }
 }
 
-const WHITESPACE = /[ \t\r\n]*/y;
-/** CJSON also accepts what else `strtod` does. */
-const SCALAR = /true|false|null|[-+]?(?:0x[\da-f]+|\d+\.?\d*(?:e[-+]?\d+)?|inf(?:inity)?|nan)/iy;
-const PLAIN_TEXT = /[^"\\\0]*/y;
-const ESCAPE = /\\(?:["\\/bfnrt]|ud[89ab][\da-f]{2}\\ud[c-f][\da-f]{2}|u(?!d[89a-f])[\da-f]{4})/iy;
 const PUNCTUATION: Readonly<Record<string, string>> = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
@@ -119,99 +168,170 @@ const PUNCTUATION: Readonly<Record<string, string>> = {
   ']': 'T_ARR_END',
   ':': 'T_COLON',
   ',': 'T_COMMA',
-  '': 'T_END',
+  '\0': 'T_END',
 };
+const TOKENS = Array.from({ length: 256 }, (_, byte) => PUNCTUATION[String.fromCharCode(byte)]);
+const HEXADECIMAL = /0x(?:[\da-f]+\.?[\da-f]*|\.[\da-f]+)(?:p[-+]?\d+)?/.source;
+const DECIMAL = /(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan(?:\(\w*\))?/.source;
+/** CJSON accepts all that `strtod` does, except a point at the start. */
+const OTHER_NUMBER = new RegExp(`^(?!\\.)[-+]?(?:${HEXADECIMAL}|${DECIMAL})`, 'i');
+const UNICODE_ESCAPE =
+  /^\\u(?:[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|(?![dD][89a-fA-F])[\da-fA-F]{4})/;
+/** An integer of so many digits, and the power of ten to divide it by, are exact doubles. */
+const EXACT_DIGITS = 15;
 
+const isSpace = (byte?: number): boolean => byte === 32 || byte === 10 || byte === 13 || byte === 9;
+
+/** Reads the first argument where it is in Lua's heap. The zero behind it ends every loop. */
 class Decoder {
   readonly #vm: LuaVm;
-  readonly #text: string;
-  #at = 0;
-  /** The current token: its name in CJSON's messages, its position and its content. */
+  readonly #start: number;
+  #at: number;
+  /** The current token: its name in CJSON's messages, and its address. */
   #token = '';
   #tokenAt = 0;
-  #content = '';
 
-  constructor(vm: LuaVm, text: string) {
+  constructor(vm: LuaVm) {
     this.#vm = vm;
-    this.#text = text;
+    this.#start = vm.c.luaL_checklstring(vm.state, 1, 0);
+    this.#at = this.#start;
   }
 
   /** Pushes the value. */
   decode(): void {
+    const vm = this.#vm;
+    const at = this.#start;
+    if (vm.chargeString(at, COST.textByte) >= 2 && (vm.heap[at] === 0 || vm.heap[at + 1] === 0))
+      vm.raise('JSON parser does not support UTF-16 or UTF-32');
     this.#next();
     this.#value(1);
     if (this.#next() !== 'T_END') this.#fail('the end');
   }
 
   #fail(expected: string): never {
-    const position = this.#tokenAt + 1;
+    const position = this.#tokenAt - this.#start + 1;
     return this.#vm.raise(`Expected ${expected} but found ${this.#token} at character ${position}`);
   }
 
-  #match(pattern: RegExp): string {
-    pattern.lastIndex = this.#at;
-    const text = pattern.exec(this.#text)?.[0] ?? '';
-    this.#at += text.length;
-    return text;
-  }
-
+  /** Also pushes the value of a string or a scalar. */
   #next(): string {
     chargeWork(COST.object);
-    this.#match(WHITESPACE);
-    this.#tokenAt = this.#at;
-    const first = this.#text.charAt(this.#at);
-    const punctuation = PUNCTUATION[first];
-    if (punctuation !== undefined || first === '"') this.#at++;
-    this.#token = punctuation ?? (first === '"' ? this.#string() : this.#scalar());
+    const { heap } = this.#vm;
+    let at = this.#at;
+    while (isSpace(heap[at])) at++;
+    const first = heap[at] as number;
+    this.#tokenAt = at;
+    this.#at = at + 1;
+    this.#token = TOKENS[first] ?? (first === QUOTE ? this.#string() : this.#scalar());
     return this.#token;
   }
 
+  #isWord(word: string): boolean {
+    for (let n = 0; n < word.length; n++)
+      if (this.#vm.heap[this.#tokenAt + n] !== word.charCodeAt(n)) return false;
+    this.#at = this.#tokenAt + word.length;
+    return true;
+  }
+
   #scalar(): string {
-    const text = this.#match(SCALAR);
-    this.#content = text;
-    if (text === 'true' || text === 'false') return 'T_BOOLEAN';
-    if (text === 'null') return 'T_NULL';
-    if (text === '' && this.#text[this.#at] === '-') return 'invalid number';
-    return /^(true|false|null|)$/i.test(text) ? 'invalid token' : 'T_NUMBER';
+    const vm = this.#vm;
+    const isTrue = this.#isWord('true');
+    if (isTrue || this.#isWord('false')) {
+      vm.pushBoolean(isTrue);
+      return 'T_BOOLEAN';
+    }
+    if (!this.#isWord('null')) return this.#number();
+    vm.c.lua_pushlightuserdata(vm.state, 0);
+    return 'T_NULL';
+  }
+
+  #number(): string {
+    const vm = this.#vm;
+    const { heap } = vm;
+    const start = this.#tokenAt;
+    const first = heap[start] === MINUS ? start + 1 : start;
+    let end = first;
+    let integer = 0;
+    // It is 0 before the point.
+    let scale = 0;
+    chargeWork(COST.object);
+    for (; TOKENS[heap[end] as number] === undefined && !isSpace(heap[end]); end++) {
+      const digit = (heap[end] as number) - ZERO;
+      if (heap[end] === POINT && scale === 0 && end > first) scale = 1;
+      else {
+        integer = digit >= 0 && digit <= 9 ? 10 * integer + digit : Number.NaN;
+        scale *= 10;
+      }
+    }
+    this.#at = end;
+    if (integer >= 0 && end > first && end - first <= EXACT_DIGITS) {
+      vm.pushNumber((first > start ? -integer : integer) / (scale || 1));
+      return 'T_NUMBER';
+    }
+    const text = OTHER_NUMBER.exec(heap.toString('latin1', start, end))?.[0];
+    if (text === undefined)
+      return first > start || heap[start] === code('+') ? 'invalid number' : 'invalid token';
+    this.#at = start + text.length;
+    vm.pushRange(heap, start, this.#at);
+    // Lua's conversion is slower, but also knows the forms that are not decimal.
+    const value = Number(text) || vm.numberAt(-1);
+    vm.pop();
+    vm.pushNumber(value);
+    return 'T_NUMBER';
   }
 
   #string(): string {
-    this.#content = this.#match(PLAIN_TEXT);
-    while (this.#text[this.#at] === '\\') {
+    const vm = this.#vm;
+    const { heap } = vm;
+    let end = this.#at;
+    while (heap[end] !== QUOTE && heap[end] !== BACKSLASH && heap[end] !== 0) end++;
+    let token = 'T_STRING';
+    if (heap[end] === QUOTE) {
+      vm.pushRange(heap, this.#at, end);
+      this.#at = end + 1;
+    } else vm.pushWritten((out) => (token = this.#unescape(out)));
+    return token;
+  }
+
+  /** Appends the rest of a string, and returns the token. */
+  #unescape(out: FrameWriter): string {
+    const { heap } = this.#vm;
+    const start = this.#tokenAt;
+    for (let byte = heap[this.#at++] as number; byte !== QUOTE; byte = heap[this.#at++] as number) {
+      if (byte !== BACKSLASH && byte !== 0) {
+        out.u8(byte);
+        continue;
+      }
+      const at = this.#at - 1;
+      this.#tokenAt = at;
+      if (byte === 0) return 'unexpected end of string';
       chargeWork(COST.number);
       chargeObjects(1);
-      const letter = this.#text.charAt(this.#at + 1);
-      const sequence = /["\\/bfnrtu]/.test(letter) ? this.#match(ESCAPE) : '';
-      if (sequence === '' || sequence[7] === 'U') {
-        this.#tokenAt = this.#at - sequence.length;
-        return letter === 'u' ? 'invalid unicode escape code' : 'invalid escape code';
-      }
-      const character: string = JSON.parse(`"${sequence}"`);
-      this.#content += Buffer.from(character).toString('latin1') + this.#match(PLAIN_TEXT);
+      const letter = String.fromCharCode(heap[at + 1] as number);
+      const unicode = letter === 'u' && UNICODE_ESCAPE.exec(heap.toString('latin1', at, at + 12));
+      const text = unicode
+        ? JSON.parse(`"${unicode[0]}"`)
+        : ESCAPED[ESCAPE_LETTERS.indexOf(letter)];
+      if (text === undefined) return `invalid ${letter === 'u' ? 'unicode ' : ''}escape code`;
+      out.data(text);
+      this.#at = at + (unicode ? unicode[0].length : 2);
     }
-    if (this.#text[this.#at++] === '"') return 'T_STRING';
-    this.#tokenAt = this.#at - 1;
-    return 'unexpected end of string';
+    this.#tokenAt = start;
+    return 'T_STRING';
   }
 
   #value(depth: number): void {
     const vm = this.#vm;
     const token = this.#token;
-    if (token === 'T_STRING') vm.pushString(this.#content);
-    else if (token === 'T_BOOLEAN') vm.pushBoolean(this.#content === 'true');
-    else if (token === 'T_NULL') vm.c.lua_pushlightuserdata(vm.state, 0);
-    else if (token === 'T_NUMBER') {
-      vm.pushString(this.#content);
-      const value = vm.numberAt(-1);
-      vm.pop();
-      vm.pushNumber(value);
-    } else if (token === 'T_ARR_BEGIN' || token === 'T_OBJ_BEGIN') {
-      if (depth > MAX_DEPTH || !vm.reserve())
-        vm.raise(`Found too many nested data structures (${depth}) at character ${this.#at}`);
-      vm.pushTable();
-      if (token === 'T_ARR_BEGIN') this.#array(depth + 1);
-      else this.#object(depth + 1);
-    } else this.#fail('value');
+    if (token === 'T_STRING' || token === 'T_NUMBER' || token === 'T_BOOLEAN') return;
+    if (token === 'T_NULL') return;
+    if (token !== 'T_ARR_BEGIN' && token !== 'T_OBJ_BEGIN') this.#fail('value');
+    const position = this.#at - this.#start;
+    if (depth > MAX_DEPTH || !vm.reserve())
+      vm.raise(`Found too many nested data structures (${depth}) at character ${position}`);
+    vm.pushTable();
+    if (token === 'T_ARR_BEGIN') this.#array(depth + 1);
+    else this.#object(depth + 1);
   }
 
   #array(depth: number): void {
@@ -230,7 +350,6 @@ class Decoder {
     if (this.#next() === 'T_OBJ_END') return;
     for (let token = this.#token; ; token = this.#next()) {
       if (token !== 'T_STRING') this.#fail('object key string');
-      vm.pushString(this.#content);
       if (this.#next() !== 'T_COLON') this.#fail('colon');
       this.#next();
       this.#value(depth);
@@ -248,8 +367,8 @@ export function openJsonLibrary(vm: LuaVm): void {
     return 1;
   };
   vm.setFunctions({
-    encode: withOneArgument(() => vm.pushString(new Encoder(vm).encode(1))),
-    decode: withOneArgument(() => new Decoder(vm, vm.textArgument(1)).decode()),
+    encode: withOneArgument(() => vm.pushWritten((out) => new Encoder(vm, out).encode(1))),
+    decode: withOneArgument(() => new Decoder(vm).decode()),
   });
   vm.c.lua_pushlightuserdata(vm.state, 0);
   vm.setField('null');

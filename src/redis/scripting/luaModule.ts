@@ -9,10 +9,10 @@ import { meterLoops } from './metering.js';
 export type CFunction = (state: number) => number;
 
 type Name =
-  | `lua_${'gettop' | 'settop' | 'type' | 'checkstack' | 'pushvalue' | 'insert' | 'replace'}`
-  | `lua_push${'nil' | 'number' | 'boolean' | 'lstring' | 'cclosure' | 'lightuserdata'}`
-  | `lua_to${'number' | 'integer' | 'boolean' | 'lstring' | 'pointer' | 'cfunction'}`
-  | `lua_${'createtable' | 'rawget' | 'rawgeti' | 'rawset' | 'rawseti' | 'next' | 'objlen'}`
+  | `lua_${'settop' | 'checkstack' | 'pushvalue' | 'insert' | 'replace'}`
+  | `lua_push${'lstring' | 'cclosure' | 'lightuserdata'}`
+  | `lua_to${'number' | 'integer' | 'lstring' | 'pointer' | 'cfunction'}`
+  | `lua_${'createtable' | 'rawget' | 'rawgeti' | 'rawset' | 'rawseti' | 'objlen'}`
   | `lua_${'isnumber' | 'setmetatable' | 'getmetatable' | 'call' | 'pcall' | 'error' | 'concat'}`
   | `luaL_${'newstate' | 'loadbuffer' | 'ref' | 'where' | 'argerror' | 'checknumber'}`
   | `luaL_${'checklstring' | 'checktype'}`

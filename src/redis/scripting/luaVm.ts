@@ -8,13 +8,14 @@
 import { copyInto, pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
-import { u32At } from '../../protocol/bytes.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { CallAborted } from '../datatypes/keyspace.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
 import { ITERATIONS_PER_CALL } from './metering.js';
 
+const NONE = -1;
 export const NIL = 0;
 export const BOOLEAN = 1;
 export const LIGHT_USERDATA = 2;
@@ -34,6 +35,7 @@ export const MAX_MEMORY_BYTES = 64 * MIB;
  */
 const C_STACK_BYTES = 2 * MIB;
 const SCRATCH_BYTES = 16 * 1024;
+const KEPT_OUTPUT_BYTES = MIB / 4;
 /** The module's data and both stacks, which are mostly untouched. */
 const RESERVED_BYTES = 6 * MIB;
 /** In units of work: an iteration of any loop of the interpreter, and raising a Lua error. */
@@ -42,25 +44,42 @@ const LONG_JUMP_COST = 10;
 /** Thrown to unwind the stack for C's `longjmp`, with which Lua raises errors. */
 const LONG_JUMP = Symbol('longjmp');
 
+/**
+ * Offsets and sizes in Lua's structures (`lstate.h` and `lobject.h`). A call into WebAssembly takes
+ * longer than most functions of the C API, so those that cannot allocate are done here instead.
+ */
+const STATE_AT = { top: 8, base: 12 } as const;
+const TABLE_AT = { log2Nodes: 7, array: 12, nodes: 16, arrayLength: 28 } as const;
+const TYPE_AT = 8;
+const VALUE_BYTES = 16;
+/** It ends with the length. */
+const STRING_HEADER_BYTES = 16;
+
+const output = new FrameWriter(SCRATCH_BYTES);
+
 export function outOfMemory(): CallAborted {
   const limit = `${MAX_MEMORY_BYTES / MIB} MiB`;
   return new CallAborted(`ERR the script exceeded the memory limit of ${limit}${NOTHING_STORED}`);
 }
 
-/** Text in this class is Latin-1: one character for each byte. Indexes are those of Lua's stack. */
+/** Text here is Latin-1: one character for each byte. Indexes are real ones of Lua's stack. */
 export class LuaVm {
   readonly c: LuaExports;
   /** The `lua_State` of the running coroutine. */
   state: number;
-  #heap: Buffer;
+  /** Whatever allocates in Lua may replace it. */
+  heap: Buffer;
+  #view: DataView;
   readonly #scratch: number;
   /** By pointer. Asking the table takes a call into the runtime. */
   readonly #functions = new Map<number, (...args: number[]) => number>();
 
   constructor(module: WasmModule) {
     const c = new webAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
-    this.c = c;
-    this.#heap = Buffer.from(c.memory.buffer);
+    // V8 keeps exports in a hash table, but gives a copy fixed offsets.
+    this.c = Object.fromEntries(Object.entries(c)) as LuaExports;
+    this.heap = Buffer.from(c.memory.buffer);
+    this.#view = new DataView(c.memory.buffer);
     c.emscripten_stack_init();
     c.__wasm_call_ctors();
     c.stackRestore((c.malloc(C_STACK_BYTES) + C_STACK_BYTES) & ~15);
@@ -74,7 +93,7 @@ export class LuaVm {
       emscripten_resize_heap: (bytes) => this.#grow(bytes >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
         chargeWork(4 * COST.step + length * COST.byte);
-        this.#heap.copyWithin(to, from, from + length);
+        this.heap.copyWithin(to, from, from + length);
       },
       _emscripten_throw_longjmp: () => {
         chargeWork(LONG_JUMP_COST);
@@ -93,8 +112,8 @@ export class LuaVm {
       },
       // The environment is empty: both counts are zero.
       environ_sizes_get: (count, bytes) => {
-        this.#heap.writeUInt32LE(0, count);
-        this.#heap.writeUInt32LE(0, bytes);
+        this.heap.writeUInt32LE(0, count);
+        this.heap.writeUInt32LE(0, bytes);
       },
       environ_get: () => 0,
     };
@@ -111,17 +130,18 @@ export class LuaVm {
   #grow(bytes: number): number {
     if (bytes > MAX_MEMORY_BYTES) throw outOfMemory();
     const { memory } = this.c;
-    const { length } = this.#heap;
+    const { length } = this.heap;
     const target = Math.min(Math.max(bytes, 2 * length), MAX_MEMORY_BYTES);
     chargeWork((target - length) * COST.byte);
     memory.grow(Math.ceil((target - length) / PAGE_BYTES));
-    this.#heap = Buffer.from(memory.buffer);
+    this.heap = Buffer.from(memory.buffer);
+    this.#view = new DataView(memory.buffer);
     return 1;
   }
 
   /** An upper bound on the memory in use. WebAssembly memory never shrinks. */
   get memoryBytes(): number {
-    return this.#heap.length - RESERVED_BYTES;
+    return this.heap.length - RESERVED_BYTES;
   }
 
   functionAt(pointer: number): (...args: number[]) => number {
@@ -133,12 +153,22 @@ export class LuaVm {
     return found;
   }
 
+  #word(at: number): number {
+    return this.#view.getInt32(at, true);
+  }
+
+  /** The address of a value on the stack, or with 0 that of the first free slot. */
+  #slot(index: number): number {
+    if (index > 0) return this.#word(this.state + STATE_AT.base) + (index - 1) * VALUE_BYTES;
+    return this.#word(this.state + STATE_AT.top) + index * VALUE_BYTES;
+  }
+
   get top(): number {
-    return this.c.lua_gettop(this.state);
+    return (this.#slot(0) - this.#slot(1)) / VALUE_BYTES;
   }
 
   pop(count = 1): void {
-    this.c.lua_settop(this.state, -count - 1);
+    this.#view.setInt32(this.state + STATE_AT.top, this.#slot(-count), true);
   }
 
   /** Returns whether there is room for the few values that one level of a conversion pushes. */
@@ -147,31 +177,61 @@ export class LuaVm {
   }
 
   typeAt(index: number): number {
-    return this.c.lua_type(this.state, index);
+    const slot = this.#slot(index);
+    return index > 0 && slot >= this.#slot(0) ? NONE : this.#word(slot + TYPE_AT);
   }
 
   numberAt(index: number): number {
+    if (this.typeAt(index) === NUMBER) return this.#view.getFloat64(this.#slot(index), true);
     return this.c.lua_tonumber(this.state, index);
   }
 
   booleanAt(index: number): boolean {
-    return this.c.lua_toboolean(this.state, index) !== 0;
+    const type = this.typeAt(index);
+    return type === BOOLEAN ? this.#word(this.#slot(index)) !== 0 : type > NIL;
   }
 
-  /** A copy of a string. A number is first converted in place, and any other value is empty. */
+  /**
+   * Where a string's bytes are in `heap`, followed by a zero, for as long as it is on the stack. A
+   * number is first converted in place. Any other value counts as empty, here and below.
+   */
+  addressAt(index: number): number {
+    const slot = this.#slot(index);
+    if (this.#word(slot + TYPE_AT) !== STRING || (index > 0 && slot >= this.#slot(0)))
+      return this.c.lua_tolstring(this.state, index, 0);
+    return this.#word(slot) + STRING_HEADER_BYTES;
+  }
+
+  /** In bytes. */
+  lengthAt(index: number): number {
+    return this.#lengthOf(this.addressAt(index));
+  }
+
+  #lengthOf(address: number): number {
+    return address === 0 ? 0 : this.#word(address - 4);
+  }
+
+  /** A copy of a string. */
   bytesAt(index: number): Buffer {
-    const at = this.c.lua_tolstring(this.state, index, this.#scratch);
-    return pooledCopy(this.#heap, at, at + this.#lengthToCopy(COST.byte));
+    const at = this.addressAt(index);
+    return pooledCopy(this.heap, at, at + this.chargeString(at, COST.byte));
   }
 
   textAt(index: number): string {
-    const at = this.c.lua_tolstring(this.state, index, this.#scratch);
-    return this.#heap.toString('latin1', at, at + this.#lengthToCopy(COST.textByte));
+    const at = this.addressAt(index);
+    return this.heap.toString('latin1', at, at + this.chargeString(at, COST.textByte));
   }
 
-  /** The length that `lua_tolstring` has reported. */
-  #lengthToCopy(costPerByte: number): number {
-    const length = u32At(this.#heap, this.#scratch);
+  appendString(index: number, target: FrameWriter): void {
+    const at = this.addressAt(index);
+    const length = this.chargeString(at, COST.byte);
+    const to = target.extend(length);
+    copyInto(target.bytes, to, this.heap, at, at + length);
+  }
+
+  /** Charges for reading the string at an address, and returns its length. */
+  chargeString(address: number, costPerByte: number): number {
+    const length = this.#lengthOf(address);
     chargeWork(COST.object + length * costPerByte);
     return length;
   }
@@ -186,27 +246,62 @@ export class LuaVm {
     return this.c.luaL_checknumber(this.state, index);
   }
 
+  /** Returns the address of the new value. */
+  #push(type: number): number {
+    const slot = this.#slot(0);
+    this.#view.setInt32(slot + TYPE_AT, type, true);
+    this.#view.setInt32(this.state + STATE_AT.top, slot + VALUE_BYTES, true);
+    return slot;
+  }
+
+  #pushCopy(from: number): void {
+    const slot = this.#push(this.#word(from + TYPE_AT));
+    this.#view.setInt32(slot, this.#word(from), true);
+    this.#view.setInt32(slot + 4, this.#word(from + 4), true);
+  }
+
   pushNil(): void {
-    this.c.lua_pushnil(this.state);
+    this.#push(NIL);
   }
 
   pushNumber(value: number): void {
-    this.c.lua_pushnumber(this.state, value);
+    this.#view.setFloat64(this.#push(NUMBER), value, true);
   }
 
   pushBoolean(value: boolean): void {
-    this.c.lua_pushboolean(this.state, Number(value));
+    this.#view.setInt32(this.#push(BOOLEAN), value ? 1 : 0, true);
   }
 
   pushString(value: Uint8Array | string): void {
-    const { length } = value;
+    this.pushRange(value, 0, value.length);
+  }
+
+  /** Pushes `source[at, end)` as a string. The source may be shared memory, or `heap`. */
+  pushRange(source: Uint8Array | string, at: number, end: number): void {
+    const length = end - at;
     if (length > MAX_MEMORY_BYTES) throw outOfMemory();
     chargeWork(COST.object + length * COST.byte);
-    const at = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
-    if (typeof value === 'string') writeLatin1(this.#heap, at, value);
-    else copyInto(this.#heap, at, value, 0, length);
-    this.c.lua_pushlstring(this.state, at, length);
-    if (at !== this.#scratch) this.c.free(at);
+    if (source === this.heap) {
+      this.c.lua_pushlstring(this.state, at, length);
+      return;
+    }
+    const copy = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
+    if (typeof source === 'string') writeLatin1(this.heap, copy, source.slice(at, end));
+    else copyInto(this.heap, copy, source, at, end);
+    this.c.lua_pushlstring(this.state, copy, length);
+    if (copy !== this.#scratch) this.c.free(copy);
+  }
+
+  /** Pushes the bytes that `write` appends as a string. Calls cannot be nested. */
+  pushWritten(write: (target: FrameWriter) => void): void {
+    // The handler of an error in `write` runs before the `finally`.
+    output.clear();
+    try {
+      write(output);
+      this.pushRange(output.bytes, 0, output.at);
+    } finally {
+      output.clear(KEPT_OUTPUT_BYTES);
+    }
   }
 
   pushTable(arrayLength = 0): void {
@@ -238,6 +333,14 @@ export class LuaVm {
     return this.typeAt(-1);
   }
 
+  /** Pushes an element of the table on top, without metamethods. `position` is 1 or more. */
+  getElement(position: number): void {
+    const table = this.#word(this.#slot(-1));
+    if (position > this.#word(table + TABLE_AT.arrayLength))
+      this.c.lua_rawgeti(this.state, -1, position);
+    else this.#pushCopy(this.#word(table + TABLE_AT.array) + (position - 1) * VALUE_BYTES);
+  }
+
   /** Pops a value into the table below it. */
   setField(name: string): void {
     this.pushString(name);
@@ -258,14 +361,46 @@ export class LuaVm {
     }
   }
 
-  /** Visits the table on top, with each key at -2 and its value at -1. */
+  /** False if the table on top has nothing but an array part, and so no string as a key. */
+  mayHaveFields(): boolean {
+    const table = this.#word(this.#slot(-1));
+    const firstType = this.#word(this.#word(table + TABLE_AT.nodes) + TYPE_AT);
+    return firstType !== NIL || this.#view.getUint8(table + TABLE_AT.log2Nodes) > 0;
+  }
+
+  /**
+   * Visits the table on top in the order of `next`, with each key at -2 and its value at -1.
+   * `visit` must not change the table.
+   */
   forEachPair(visit: () => void): void {
-    this.pushNil();
-    while (this.c.lua_next(this.state, -2) !== 0) {
+    const table = this.#word(this.#slot(-1));
+    const array = this.#word(table + TABLE_AT.array);
+    const nodes = this.#word(table + TABLE_AT.nodes);
+    const length = this.#word(table + TABLE_AT.arrayLength);
+    const slots = length + (1 << this.#view.getUint8(table + TABLE_AT.log2Nodes));
+    chargeWork(slots * ITERATION_COST);
+    for (let n = 0; n < slots; n++) {
+      // A node is a value and then its key.
+      const value = n < length ? array + n * VALUE_BYTES : nodes + (n - length) * 2 * VALUE_BYTES;
+      if (this.#word(value + TYPE_AT) === NIL) continue;
       chargeWork(4 * COST.step);
+      if (n < length) this.pushNumber(n + 1);
+      else this.#pushCopy(value + VALUE_BYTES);
+      this.#pushCopy(value);
       visit();
-      this.pop();
+      this.pop(2);
     }
+  }
+
+  /** Of the table on top. `highest` is NaN unless all keys are positive integers. */
+  countKeys(): { count: number; highest: number } {
+    const keys = { count: 0, highest: 0 };
+    this.forEachPair(() => {
+      const key = this.typeAt(-2) === NUMBER ? this.numberAt(-2) : 0;
+      keys.highest = Number.isInteger(key) && key >= 1 ? Math.max(keys.highest, key) : Number.NaN;
+      keys.count++;
+    });
+    return keys;
   }
 
   /** Pushes the compiled function, or pushes the error message and returns false. */
@@ -273,7 +408,7 @@ export class LuaVm {
     const { c, state } = this;
     this.pushString(chunkName);
     this.pushString(source);
-    const [name, text] = [c.lua_tolstring(state, -2, 0), c.lua_tolstring(state, -1, 0)];
+    const [name, text] = [this.addressAt(-2), this.addressAt(-1)];
     const status = c.luaL_loadbuffer(state, text, source.length, name);
     c.lua_insert(state, -3);
     this.pop(2);
@@ -295,10 +430,6 @@ export class LuaVm {
 
   raiseBadArgument(index: number, message: string): never {
     this.pushString(message);
-    return this.c.luaL_argerror(
-      this.state,
-      index,
-      this.c.lua_tolstring(this.state, -1, 0),
-    ) as never;
+    return this.c.luaL_argerror(this.state, index, this.addressAt(-1)) as never;
   }
 }

@@ -3,6 +3,7 @@
  * MessagePack libraries treat as UTF-8. The format is at https://msgpack.org.
  */
 import { COST, chargeWork } from '../../base/workBudget.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { ConversionSize, MAX_DEPTH } from './conversions.js';
 import { BOOLEAN, type LuaVm, NUMBER, STRING, TABLE } from './luaVm.js';
 
@@ -24,101 +25,104 @@ const ARRAY = { short: 0x90, limit: 16, tags: [undefined, 0xdc, 0xdd] };
 const MAP = { short: 0x80, limit: 16, tags: [undefined, 0xde, 0xdf] };
 type Family = typeof STR | typeof ARRAY;
 
-/** Bytes are Latin-1 text in this file. */
-const byte = String.fromCharCode;
-const scratch = Buffer.alloc(8);
-
-function bigEndian(value: number, bytes: number): string {
-  scratch.writeBigUInt64BE(BigInt.asUintN(64, BigInt(value)));
-  return scratch.toString('latin1', 8 - bytes);
+/** Appends a tag, and an integer of `2 ** size` bytes. */
+function packInteger(out: FrameWriter, tag: number, size: number, value: number): void {
+  out.u8(tag);
+  const at = out.extend(1 << size);
+  const high = Math.floor(value / 2 ** 32);
+  for (let n = 0, to = out.at - 1; to >= at; n++, to--)
+    out.bytes[to] = (n < 4 ? value : high) >> (8 * (n & 3));
 }
 
-function header({ short, limit, tags }: Family, length: number): string {
-  if (length < limit) return byte(short + length);
-  const size = tags.findIndex((tag, n) => tag !== undefined && length < 256 ** (2 ** n));
-  return byte(tags[size] as number) + bigEndian(length, 2 ** size);
+function packHeader(out: FrameWriter, { short, limit, tags }: Family, length: number): void {
+  const size = length < 2 ** 8 && tags[0] !== undefined ? 0 : length < 2 ** 16 ? 1 : 2;
+  if (length < limit) out.u8(short + length);
+  else packInteger(out, tags[size] as number, size, length);
 }
 
-function packNumber(value: number): string {
+function packNumber(out: FrameWriter, value: number): void {
   if (!Number.isInteger(value) || value >= 2 ** 63 || value < -(2 ** 63)) {
     const isSingle = Math.fround(value) === value;
-    const end = isSingle ? scratch.writeFloatBE(value) : scratch.writeDoubleBE(value);
-    return byte(isSingle ? FLOAT32_TAG : FLOAT64_TAG) + scratch.toString('latin1', 0, end);
+    out.u8(isSingle ? FLOAT32_TAG : FLOAT64_TAG);
+    const at = out.extend(isSingle ? 4 : 8);
+    if (isSingle) out.view.setFloat32(at, value);
+    else out.view.setFloat64(at, value);
+  } else if (value >= -32 && value < 128) out.u8(value);
+  else {
+    const range = value < 0 ? -2 * value - 1 : value;
+    const size = range < 2 ** 8 ? 0 : range < 2 ** 16 ? 1 : range < 2 ** 32 ? 2 : 3;
+    packInteger(out, (value < 0 ? INT8_TAG : UINT8_TAG) + size, size, value);
   }
-  if (value >= -32 && value < 128) return byte(value & 0xff);
-  const fits = (range: number): boolean => (value < 0 ? value >= -range / 2 : value < range);
-  const size = [2 ** 8, 2 ** 16, 2 ** 32, 2 ** 64].findIndex(fits);
-  return byte((value < 0 ? INT8_TAG : UINT8_TAG) + size) + bigEndian(value, 2 ** size);
 }
 
-/** Packs the value at `index`. */
-function pack(vm: LuaVm, size: ConversionSize, index: number, depth: number): string {
+function pack(vm: LuaVm, out: FrameWriter, size: ConversionSize, index: number, depth = 0): void {
   const type = vm.typeAt(index);
-  const text = type === STRING ? vm.textAt(index) : '';
-  size.add(text.length);
-  if (type === STRING) return header(STR, text.length) + text;
-  if (type === NUMBER) return packNumber(vm.numberAt(index));
-  if (type === BOOLEAN) return byte(vm.booleanAt(index) ? TRUE_TAG : FALSE_TAG);
-  if (type !== TABLE || depth === MAX_PACKED_DEPTH || !vm.reserve()) return byte(NIL_TAG);
-  vm.c.lua_pushvalue(vm.state, index);
-  let count = 0;
-  let highest = 0;
-  vm.forEachPair(() => {
-    const key = vm.typeAt(-2) === NUMBER ? vm.numberAt(-2) : 0;
-    highest = Number.isInteger(key) && key >= 1 ? Math.max(highest, key) : Number.NaN;
-    count++;
-  });
-  let packed = header(highest === count ? ARRAY : MAP, count);
-  if (highest === count) {
-    for (let position = 1; position <= count; position++) {
-      vm.c.lua_rawgeti(vm.state, -1, position);
-      packed += pack(vm, size, -1, depth + 1);
-      vm.pop();
+  const length = type === STRING ? vm.lengthAt(index) : 0;
+  size.add(length);
+  if (type === STRING) {
+    packHeader(out, STR, length);
+    vm.appendString(index, out);
+  } else if (type === NUMBER) packNumber(out, vm.numberAt(index));
+  else if (type === BOOLEAN) out.u8(vm.booleanAt(index) ? TRUE_TAG : FALSE_TAG);
+  else if (type !== TABLE || depth === MAX_PACKED_DEPTH || !vm.reserve()) out.u8(NIL_TAG);
+  else {
+    vm.c.lua_pushvalue(vm.state, index);
+    const { count, highest } = vm.countKeys();
+    packHeader(out, highest === count ? ARRAY : MAP, count);
+    if (highest === count) {
+      for (let position = 1; position <= count; position++) {
+        vm.getElement(position);
+        pack(vm, out, size, -1, depth + 1);
+        vm.pop();
+      }
+    } else {
+      vm.forEachPair(() => {
+        pack(vm, out, size, -2, depth + 1);
+        pack(vm, out, size, -1, depth + 1);
+      });
     }
-  } else {
-    vm.forEachPair(() => {
-      packed += pack(vm, size, -2, depth + 1) + pack(vm, size, -1, depth + 1);
-    });
+    vm.pop();
   }
-  vm.pop();
-  return packed;
 }
 
+/** Reads the first argument where it is in Lua's heap. */
 class Unpacker {
   readonly #vm: LuaVm;
-  readonly #bytes: Buffer;
-  #at = 0;
+  #at: number;
+  readonly #end: number;
 
-  constructor(vm: LuaVm, bytes: Buffer) {
+  constructor(vm: LuaVm) {
     this.#vm = vm;
-    this.#bytes = bytes;
+    this.#at = vm.c.luaL_checklstring(vm.state, 1, 0);
+    this.#end = this.#at + vm.chargeString(this.#at, COST.textByte);
   }
 
   get isAtEnd(): boolean {
-    return this.#at === this.#bytes.length;
+    return this.#at === this.#end;
   }
 
-  #take(length: number): Buffer {
-    if (this.#at + length > this.#bytes.length) this.#vm.raise('Missing bytes in input.');
+  /** Returns the address of the bytes. */
+  #take(length: number): number {
+    if (length > this.#end - this.#at) this.#vm.raise('Missing bytes in input.');
     this.#at += length;
-    return this.#bytes.subarray(this.#at - length, this.#at);
+    return this.#at - length;
+  }
+
+  /** Of `2 ** size` bytes. */
+  #integer(size: number, isSigned = false): number {
+    if (size === 3) return this.#integer(2, isSigned) * 2 ** 32 + this.#integer(2);
+    const { heap } = this.#vm;
+    let at = this.#take(1 << size);
+    let value = isSigned ? heap.readInt8(at) : (heap[at] as number);
+    while (++at < this.#at) value = value * 256 + (heap[at] as number);
+    return value;
   }
 
   /** Undefined if the tag is of another family. */
   #lengthOf({ short, limit, tags }: Family, tag: number): number | undefined {
     if (tag >= short && tag < short + limit) return tag - short;
     const size = tags.indexOf(tag);
-    return size < 0 ? undefined : this.#take(2 ** size).readUIntBE(0, 2 ** size);
-  }
-
-  #numberOf(tag: number): number | undefined {
-    if (tag < 0x80 || tag >= 0xe0) return (tag << 24) >> 24;
-    if (tag === FLOAT32_TAG) return this.#take(4).readFloatBE();
-    if (tag === FLOAT64_TAG) return this.#take(8).readDoubleBE();
-    if (tag < UINT8_TAG || tag > INT8_TAG + 3) return undefined;
-    const bytes = 2 ** (tag & 3);
-    const value = BigInt(`0x${this.#take(bytes).toString('hex')}`);
-    return Number(tag < INT8_TAG ? value : BigInt.asIntN(8 * bytes, value));
+    return size < 0 ? undefined : this.#integer(size);
   }
 
   /** Pushes the next value. */
@@ -126,11 +130,14 @@ class Unpacker {
     const vm = this.#vm;
     chargeWork(2 * COST.number);
     if (depth > MAX_DEPTH || !vm.reserve()) vm.raise('too many or too deeply nested values');
-    const tag = this.#take(1).readUInt8();
-    const number = this.#numberOf(tag);
+    const tag = this.#integer(0);
     const length = this.#lengthOf(STR, tag);
-    if (number !== undefined) vm.pushNumber(number);
-    else if (length !== undefined) vm.pushString(this.#take(length));
+    if (length !== undefined) vm.pushRange(vm.heap, this.#take(length), this.#at);
+    else if (tag < 0x80 || tag >= 0xe0) vm.pushNumber((tag << 24) >> 24);
+    else if (tag >= UINT8_TAG && tag <= INT8_TAG + 3)
+      vm.pushNumber(this.#integer(tag & 3, tag >= INT8_TAG));
+    else if (tag === FLOAT32_TAG) vm.pushNumber(vm.heap.readFloatBE(this.#take(4)));
+    else if (tag === FLOAT64_TAG) vm.pushNumber(vm.heap.readDoubleBE(this.#take(8)));
     else if (tag === NIL_TAG) vm.pushNil();
     else if (tag === TRUE_TAG || tag === FALSE_TAG) vm.pushBoolean(tag === TRUE_TAG);
     else this.#unpackTable(tag, depth + 1);
@@ -156,13 +163,13 @@ export function openMessagePackLibrary(vm: LuaVm): void {
       const { top } = vm;
       if (top === 0) vm.raiseBadArgument(0, 'MessagePack pack needs input.');
       const size = new ConversionSize();
-      let packed = '';
-      for (let index = 1; index <= top; index++) packed += pack(vm, size, index, 0);
-      vm.pushString(packed);
+      vm.pushWritten((out) => {
+        for (let index = 1; index <= top; index++) pack(vm, out, size, index);
+      });
       return 1;
     },
     unpack: () => {
-      const unpacker = new Unpacker(vm, Buffer.from(vm.textArgument(1), 'latin1'));
+      const unpacker = new Unpacker(vm);
       let count = 0;
       for (; !unpacker.isAtEnd; count++) unpacker.unpack(1);
       return count;

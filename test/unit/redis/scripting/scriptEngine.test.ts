@@ -149,6 +149,7 @@ describe('limits', () => {
     'local t = {} for i = 1, 100 do t[i] = ARGV[1] end return t',
     "local t = {} for i = 1, 100 do t[i] = ARGV[1] end redis.pcall('del', unpack(t))",
     'local t = {} for i = 1, 100 do t[i] = ARGV[1] end cmsgpack.pack(t)',
+    'local t = {} for i = 1, 11 do t[i] = ARGV[1] end cjson.encode(t)',
   ])('bounds the memory of %s', (script) => {
     expect(() => run(script, { values: [Buffer.alloc(2 ** 20)] })).toThrow(
       'memory limit of 64 MiB',
