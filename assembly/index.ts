@@ -1,10 +1,10 @@
 /**
  * The core: the cache's store on one shared memory. Host and core communicate through offsets into
- * that memory. The core has no strings, managed allocations, clock or I/O. Layout constants are
+ * that memory. The core has no managed allocations, clock or I/O. Layout constants are
  * exported so that the host does not have to repeat them.
  *
- * Layers, lowest first: base, memory, table, policy, collection, eviction, commands, exec. A folder
- * imports only from itself and from lower layers.
+ * Layers, lowest first: base, memory, table, policy, collection, eviction, commands, redis, exec.
+ * A folder imports only from itself and from lower layers.
  */
 export * from "./base/wire";
 export {
@@ -46,7 +46,7 @@ export {
   H_MAX_WORK, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
   PACKED_BYTES_MAX, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES,
-  H_RECENCY_QUANTUM,
+  H_RECENCY_QUANTUM, H_WORKSPACES_AT, H_LARGE_STAGE_BYTES, STATIC_END,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -58,6 +58,7 @@ export {
 } from "./base/policyKind";
 export { rejectWrites } from "./base/readOnly";
 export { sipHash13 } from "./base/siphash";
+export { SLOTS, fillCrcTables, slotOf } from "./base/slot";
 export {
   CURSOR_SMALL, CURSOR_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_MAIN, CURSOR_STUB,
   CURSOR_COMPACT_STUB, CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT, CURSOR_LEAF,
@@ -125,19 +126,22 @@ export {
 } from "./commands/pendingReads";
 export { TTL_MS_MAX } from "./commands/request";
 export { MESSAGE_HEADER_BYTES } from "./commands/response";
-export { chargeFor, checkFits, checkQuotaAt } from "./commands/write";
+export * from "./redis/outcome";
+export * from "./redis/workspace";
+export { attachWorkspace } from "./redis/rows";
+export { skipArguments, serve, recover } from "./redis/serve";
+export { begin, run, listKeys } from "./redis/runner";
+export { serveForeignKey } from "./redis/keyspace";
+export { pause } from "./redis/transaction";
+export { seal, validate, prepareCommit, commit, finish } from "./redis/commit";
 export {
   attach, observe, inboxAt, inboxBytes, outboxAt, outboxBytes, countersAt, feedAt, feedBytes,
   feedHeadAt, feedTailAt, feedPeersTailAt,
 } from "./exec/attach";
 export { BATCH_SIZE } from "./exec/batch";
 export {
-  readItem, runRequest, DIRECT_DONE, DIRECT_ON_DISK, READ_ITEM_LENGTH, READ_ITEM_VERSION,
-  READ_ITEM_EXPIRY, READ_ITEM_FOOTPRINT, READ_ITEM_CHARGE, READ_ITEM_VALUE, mayHaveEvicted,
-} from "./exec/callAccess";
-export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,
-  DIRECT_FALLBACK,
+  DIRECT_FALLBACK, mayHaveEvicted,
 } from "./exec/directCalls";
 export {
   execute, outboxEnd, pendingConnection, pendingArrival, pendingAt, pendingEnd, skipPending, DONE,
@@ -154,8 +158,7 @@ export {
 export { recoverLane } from "./exec/laneRecovery";
 export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
-export { readKeys, areKeysUnchanged } from "./exec/snapshot";
 export {
-  split, splitFormat, splitPrepare, splitPartsAt, splitStop, slotOf, SPLIT_ARENAS_MAX,
-  SPLIT_FRAME_AT, SPLIT_COMPLETE, SPLIT_MALFORMED, SLOTS,
+  split, splitFormat, splitPartsAt, splitStop, SPLIT_ARENAS_MAX, SPLIT_FRAME_AT, SPLIT_COMPLETE,
+  SPLIT_MALFORMED,
 } from "./exec/split";

@@ -78,3 +78,12 @@ function differenceOfWords(a: u32, b: u32, length: u32): u64 {
   for (let i: u32 = 0; diff == 0 && i < length - 8; i += 8) diff = difference8(a, b, i);
   return diff | difference8(a, b, length - 8);
 }
+
+/** The offset of the first occurrence of `byte`, or `end`. It may load 15 bytes beyond that. */
+export function indexOf(at: u32, end: u32, byte: u32): u32 {
+  for (; at < end; at += 16) {
+    const found = i8x16.bitmask(i8x16.eq(v128.load(at), i8x16.splat(i8(byte))));
+    if (found != 0) return min<u32>(at + ctz(found), end);
+  }
+  return end;
+}

@@ -2,6 +2,8 @@
  * The layout of the arena: one shared memory, laid out once by `format` and never moved.
  *
  *   0          header            HEADER_BYTES: geometry, then the shared words, one cache line each
+ *   4096       CRC tables        see `slot.ts`
+ *   8192       static data       the texts of `redis/`, up to STATIC_END
  *   lanesAt    lanes             LANE_BYTES each: one per thread
  *   floorsAt   version floors    FLOORS x 8
  *   ghostAt    ghost buckets     8 each
@@ -13,13 +15,16 @@
  *   buffersAt  inbox, outbox and feed ring of each lane
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
  *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
+ *   workspaces one per lane, and the large stage: see `redis/workspace.ts`
  *   samples    the ring of `keySample.ts`, at the end of the memory
  *
- * The module has no static data, because every new instance would rewrite it in the shared memory.
+ * All static data is constant, because every new instance rewrites it in the shared memory.
  * Each instance copies the geometry into its own globals when it attaches.
  */
 
 export const HEADER_BYTES: u32 = 4096;
+/** `memoryBase` and `initialMemory` of `asconfig.json` enclose the static data. */
+export const STATIC_END: u32 = 128 << 10;
 export const LANE_BYTES: u32 = 8192;
 export const LANES_MAX: u32 = 64;
 export const LINE_BYTES: u32 = 64;
@@ -97,6 +102,9 @@ export const H_TIER_MIB: u32 = 180;
 export const H_WATERMARKS_AT: u32 = 184;
 /** The offset of the ring of `keySample.ts`. Written by the host. */
 export const H_SAMPLES_AT: u32 = 188;
+/** The offset of the workspaces, and the size of the large stage. Written by the host. */
+export const H_WORKSPACES_AT: u32 = 192;
+export const H_LARGE_STAGE_BYTES: u32 = 196;
 
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;

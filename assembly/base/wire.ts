@@ -109,7 +109,7 @@ export const EDIT_DROP_LEFT: u32 = 6;
 export const EDIT_DROP_RIGHT: u32 = 7;
 export const EDIT_SET: u32 = 8;
 export const EDIT_LIMIT: u32 = 9;
-export const EDIT_OPERATIONS_MAX: u32 = 256;
+export const EDIT_OPERATIONS_MAX: u32 = 4096;
 
 /** The responses to both describe the item, and how the node holds it. */
 export const COLLECTION_HEADER_BYTES: u32 = 20;

@@ -5,11 +5,11 @@
  */
 export const WORK_BUDGET: u32 = 16384;
 
-let spent: u32 = 0;
+export let spent: u32 = 0;
 
 @inline
-export function resetBudget(): void {
-  spent = 0;
+export function resetBudget(units: u32 = 0): void {
+  spent = units;
 }
 
 @inline

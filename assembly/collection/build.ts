@@ -14,7 +14,7 @@ import {
 } from "../base/layout";
 import { TYPE_LIST, TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
-import { itemBytesFor, itemKind } from "../memory/item";
+import { itemBytesFor } from "../memory/item";
 import {
   PACKED_HEADER_BYTES, compareMember, digestOfElements, fixedHash, memberAt, memberLength,
   parsedScore, readElement, scoreKey,
@@ -78,16 +78,16 @@ export function prepareBuild(kind: u32, scratchAt: u32, scratchEnd: u32): bool {
 }
 
 /**
- * Builds and opens the tree of the open packed collection, which is the value of `item`. Returns
+ * Builds and opens the tree of the open packed collection, which has this version. Returns
  * false if the update has failed, or else if members are repeated or out of order.
  */
-export function buildTree(item: u32): bool {
+export function buildTree(version: u64): bool {
   const byMember = type == TYPE_LIST ? buildInOrder(0) : buildByHash();
   if (byMember == 0) return false;
   const byScore = type == TYPE_SORTED_SET ? buildInOrder(NODE_BY_SCORE) : 0;
   if (type == TYPE_SORTED_SET && byScore == 0) return false;
-  const digest = digestOfElements(itemKind(item), packedAt + PACKED_HEADER_BYTES, packedEnd);
-  openBuiltTree(item, packedEnd - packedAt, packedCount, digest, byMember, byScore);
+  const digest = digestOfElements(type, packedAt + PACKED_HEADER_BYTES, packedEnd);
+  openBuiltTree(type, version, packedEnd - packedAt, packedCount, digest, byMember, byScore);
   return true;
 }
 

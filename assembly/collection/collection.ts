@@ -28,11 +28,21 @@ export function openCollection(item: u32, scratchAt: u32): bool {
   return openPacked(type, scratchAt, valueLength(item));
 }
 
-export function openEmpty(kind: u32, scratchAt: u32): void {
+/** Opens a packed value. False if it is damaged. */
+export function openValue(kind: u32, at: u32, length: u32): bool {
   type = kind;
   isTreeOpen = false;
+  return openPacked(kind, at, length);
+}
+
+export function openEmpty(kind: u32, scratchAt: u32): void {
   store<u32>(scratchAt, 0);
-  openPacked(kind, scratchAt, PACKED_HEADER_BYTES);
+  openValue(kind, scratchAt, PACKED_HEADER_BYTES);
+}
+
+/** Continues with the tree that `buildTree` has made of the packed collection. */
+export function useBuiltTree(): void {
+  isTreeOpen = true;
 }
 
 /** Continues with a packed copy at `scratchAt`, which can be changed. */

@@ -3,7 +3,7 @@
  * of `wire.ts` and its operands, with elements and members in packed form.
  */
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_LIMIT, EDIT_OPERATIONS_MAX, EDIT_PUSH_LEFT,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_LIMIT, EDIT_PUSH_LEFT,
   EDIT_PUSH_RIGHT, EDIT_PUT, EDIT_REMOVE, EDIT_SET, STATUS_OK, STATUS_OUT_OF_RANGE,
   STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET,
 } from "../base/wire";
@@ -32,6 +32,7 @@ export let largestOperand: u32 = 0;
 export let lengthLimit: u32 = 0;
 export let workLimit: u32 = 0;
 let type: u32 = 0;
+let nextOperation: u32 = 0;
 
 /** The outcome of `applyOperations`. */
 export let added: u32 = 0;
@@ -52,9 +53,14 @@ export function readOperations(kind: u32, at: u32, end: u32): bool {
   hasIncrement = false;
   while (at != end) {
     at = readOperands(u32(load<u8>(at)), at + 1, end);
-    if (at == 0 || ++operationCount > EDIT_OPERATIONS_MAX) return false;
+    if (at == 0) return false;
+    operationCount++;
   }
   return true;
+}
+
+export function limitLength(bytes: u32): void {
+  lengthLimit = bytes;
 }
 
 /** Returns the end of the operands, or 0. */
@@ -85,25 +91,38 @@ function readOperand(at: u32, end: u32): u32 {
  * has room for `capacity` bytes. In a tree, the update may have failed instead.
  */
 export function applyOperations(capacity: u32): u32 {
+  let status = STATUS_OK;
+  rewindOperations();
+  while (status == STATUS_OK && hasOperation()) status = applyOperation(capacity);
+  return status;
+}
+
+export function rewindOperations(): void {
   added = removed = 0;
   isChanged = false;
-  for (let at = operationsAt; at != operationsEnd;) {
-    if (isTreeOpen && updateResult != UPDATE_OK) break;
-    const code = u32(load<u8>(at++));
-    if (code == EDIT_REMOVE) {
-      at = removeMember(at);
-    } else if (code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT) {
-      drop(code == EDIT_DROP_LEFT, min<u32>(load<u32>(at), elementCount()));
-      at += NUMBER_BYTES;
-    } else {
-      const element = code == EDIT_SET ? at + NUMBER_BYTES : at;
-      const bytes = readElement(type, element);
-      const status = code == EDIT_PUT
-        ? put(element, bytes, capacity)
-        : putInList(code, at, element, bytes, capacity);
-      if (status != STATUS_OK) return status;
-      at = element + bytes;
-    }
+  nextOperation = operationsAt;
+}
+
+@inline
+export function hasOperation(): bool {
+  return nextOperation != operationsEnd && (!isTreeOpen || updateResult == UPDATE_OK);
+}
+
+/** Like `applyOperations`, for the next one. */
+export function applyOperation(capacity: u32): u32 {
+  const code = u32(load<u8>(nextOperation));
+  const at = nextOperation + 1;
+  if (code == EDIT_REMOVE) {
+    nextOperation = removeMember(at);
+  } else if (code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT) {
+    drop(code == EDIT_DROP_LEFT, min<u32>(load<u32>(at), elementCount()));
+    nextOperation = at + NUMBER_BYTES;
+  } else {
+    const element = code == EDIT_SET ? at + NUMBER_BYTES : at;
+    const bytes = readElement(type, element);
+    nextOperation = element + bytes;
+    if (code == EDIT_PUT) return put(element, bytes, capacity);
+    return putInList(code, at, element, bytes, capacity);
   }
   return STATUS_OK;
 }

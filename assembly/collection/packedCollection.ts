@@ -3,11 +3,11 @@
  * its start. It can be changed once it is in scratch space.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
-import { TYPE_SORTED_SET } from "../base/wire";
+import { TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
-  PACKED_HEADER_BYTES, compareMember, memberAt, memberLength, parseElement, parsedScore,
-  readElement, scoreKey, stringsOf,
+  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, memberAt, memberLength, parseString, parsedScore,
+  readElement, scoreKey, stringAt, stringsOf,
 } from "../memory/packed";
 
 export let packedAt: u32 = 0;
@@ -25,6 +25,25 @@ export function passCost(): u32 {
   return (packedCount >> 5) + ((packedEnd - packedAt) >> 10);
 }
 
+/** `parseString` without its stores, for the loops over all elements. */
+@inline
+function skipString(at: u32, end: u32): u32 {
+  const length = u32(load<u8>(at));
+  if (length >= 0x80) return parseString(at, end);
+  return length < end - at ? at + 1 + length : 0;
+}
+
+/** The start of the bytes of the string that `skipString` has just passed. */
+@inline
+function contentOf(at: u32): u32 {
+  return load<u8>(at) < 0x80 ? at + 1 : stringAt;
+}
+
+@inline
+function hasScore(element: u32, next: u32): bool {
+  return next - contentOf(element) >= SCORE_BYTES && !isNaN<f64>(load<f64>(contentOf(element)));
+}
+
 /** Returns false if the value is damaged. */
 export function openPacked(kind: u32, at: u32, length: u32): bool {
   if (length < PACKED_HEADER_BYTES) return false;
@@ -33,8 +52,9 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
   let largest: u32 = 0;
   let element = at + PACKED_HEADER_BYTES;
   for (; element != end; count++) {
-    const next = parseElement(kind, element, end);
-    if (next == 0) break;
+    let next = skipString(element, end);
+    if (kind == TYPE_HASH && next != 0) next = skipString(next, end);
+    if (next == 0 || (kind == TYPE_SORTED_SET && !hasScore(element, next))) break;
     largest = max<u32>(largest, next - element);
     element = next;
   }
@@ -57,16 +77,25 @@ export function movePacked(to: u32): void {
 
 /** Returns the element of a member, or 0. */
 export function findInPacked(at: u32, length: u32): u32 {
+  const skipped = type == TYPE_SORTED_SET ? SCORE_BYTES : 0;
+  const end = packedEnd;
   let element = packedAt + PACKED_HEADER_BYTES;
-  for (let rank: u32 = 0; element != packedEnd; rank++) {
-    const bytes = readElement(type, element);
-    if (memberLength == length && sameBytes(memberAt, at, length)) {
+  for (let rank: u32 = 0; element != end; rank++) {
+    const next = skipString(element, end);
+    // Members often share a prefix, so their last bytes tell most of them apart.
+    if (next - contentOf(element) == skipped + length && endsWith(next, at, length)) {
       packedRank = rank;
       return element;
     }
-    element += bytes;
+    element = type == TYPE_HASH ? skipString(next, end) : next;
   }
   return 0;
+}
+
+@inline
+function endsWith(end: u32, at: u32, length: u32): bool {
+  if (length != 0 && load<u8>(end - 1) != load<u8>(at + length - 1)) return false;
+  return sameBytes(end - length, at, length);
 }
 
 /** In a sorted set: the first element that is not before this sort key and member, or the end. */
@@ -83,7 +112,7 @@ export function seekPacked(key: u64, at: u32, length: u32): u32 {
 
 /** The element that is `count` after `element`, or the end. */
 export function skipElements(element: u32, count: u32): u32 {
-  for (; count != 0; count--) element += readElement(type, element);
+  for (count = stringsOf(type, count); count != 0; count--) element = skipString(element, packedEnd);
   return element;
 }
 

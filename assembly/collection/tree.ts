@@ -60,17 +60,17 @@ export function openTree(head: u32): void {
   publishedBytes = load<u32>(at, HEAD_NODE_BYTES);
 }
 
-/** Opens the tree that the update has built from the packed `item`. */
+/** Opens the tree that the update has built from a packed value of this version. */
 export function openBuiltTree(
-  item: u32, length: u32, count: u32, digest: u64, byMember: u32, byScore: u32,
+  kind: u32, version: u64, length: u32, count: u32, digest: u64, byMember: u32, byScore: u32,
 ): void {
-  type = itemKind(item);
+  type = kind;
   treeLength = length;
   treeCount = count;
   root = byMember;
   scoreRoot = byScore;
   treeDigest = digest;
-  baseVersion = itemVersion(item);
+  baseVersion = version;
   publishedBytes = 0;
 }
 
@@ -211,7 +211,14 @@ export function buildHead(
   const state = STATE_LIVE | ITEM_TREE | flags;
   writeItemHeader(head, version, lifetime, state, keyLength, HEAD_BYTES, type, policyState);
   copyBytes(itemKeyAt(head), itemKeyAt(old), keyLength);
-  const at = itemInlineAt(head);
+  writeHead(itemInlineAt(head));
+  if (flags & ITEM_LOCATED) setLocation(head, LOCATION_NONE);
+  commitItem(cursor, expiryFrom(version, lifetime));
+  return head;
+}
+
+/** Writes the fields of the open tree as the value of a head. */
+export function writeHead(at: u32): void {
   store<u32>(at, treeLength, HEAD_LENGTH);
   store<u32>(at, treeCount, HEAD_COUNT);
   store<u32>(at, root, HEAD_ROOT);
@@ -220,9 +227,6 @@ export function buildHead(
   store<u64>(at, baseVersion, HEAD_BASE_VERSION);
   store<u32>(at, treeNodeBytes(), HEAD_NODE_BYTES);
   store<u32>(at, 0, HEAD_SEEN);
-  if (flags & ITEM_LOCATED) setLocation(head, LOCATION_NONE);
-  commitItem(cursor, expiryFrom(version, lifetime));
-  return head;
 }
 
 /** Like `buildHead`, for the same value, version and disk location. `flags` are added. */

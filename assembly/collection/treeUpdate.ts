@@ -8,6 +8,9 @@
  *
  * The list of replaced nodes grows down from the end of the outbox, which responses never reach
  * while a request runs.
+ *
+ * A staged update takes its nodes from the stage instead, and leaves the store as it is. There, the
+ * hash of a node holds the number of its update and the link of a list.
  */
 import { alignUp, outboxAt_, outboxBytes_, segments } from "../base/layout";
 import {
@@ -17,6 +20,7 @@ import {
 import {
   SEGMENT_NEXT_HELD, SEGMENT_PUBLISHED, SEGMENT_USED, retireSegment, sealSegment, segmentBase,
 } from "../memory/segment";
+import { allocateBlock, freeBlock, isInStage } from "../memory/stage";
 import { NODE_ALIGN, NODE_ENTRIES, NODE_HASH, markDead, nodeBytes } from "../memory/treeNode";
 
 /** The part of the outbox that the list of replaced nodes may take. */
@@ -42,6 +46,12 @@ let keyHash: u64 = 0;
 let replacedAt: u32 = 0;
 /** The header of the segment that was held last, or 0. */
 let held: u32 = 0;
+let isStaged: bool = false;
+let stagedUpdates: u32 = 0;
+/** The replaced nodes of the stage: those of this update, and those of earlier ones. */
+let replacedNew: u32 = 0;
+let replacedOld: u32 = 0;
+const NODE_LINK: u32 = NODE_HASH + 4;
 
 @inline
 function replacedEnd(): u32 {
@@ -64,6 +74,7 @@ export function resetOpenedSegment(): void {
 
 /** Begins a change of the collection whose key has `hash`. */
 export function beginUpdate(hash: u64, reserve: u32): void {
+  isStaged = false;
   keyHash = hash;
   updateReserve = reserve;
   updateResult = UPDATE_OK;
@@ -73,12 +84,34 @@ export function beginUpdate(hash: u64, reserve: u32): void {
   markUpdateStart(CURSOR_BRANCH);
 }
 
+export function beginStagedUpdate(): void {
+  isStaged = true;
+  keyHash = ++stagedUpdates;
+  updateResult = UPDATE_OK;
+  addedBytes = replacedNew = replacedOld = 0;
+}
+
+/** Frees the replaced nodes of a staged update. Its result must be kept if `isFinal`. */
+export function freeReplacedNodes(isFinal: bool): void {
+  replacedNew = freeNodes(replacedNew);
+  if (isFinal) replacedOld = freeNodes(replacedOld);
+}
+
+function freeNodes(node: u32): u32 {
+  for (; node != 0; node = load<u32>(node, NODE_LINK)) freeBlock(node, nodeBytes(node));
+  return 0;
+}
+
 /** Allocates a node and writes its header; returns 0 on failure. */
 export function newNode(level: u32, order: u32, entries: u32, length: u32): u32 {
   const cursor = level == 0 ? CURSOR_LEAF : CURSOR_BRANCH;
   const bytes = alignUp(length, NODE_ALIGN);
-  if (!hasSpace(cursor, bytes) && !openNodeSegment(cursor)) return 0;
-  const node = bump(cursor, bytes);
+  if (!isStaged && !hasSpace(cursor, bytes) && !openNodeSegment(cursor)) return 0;
+  const node = isStaged ? allocateBlock(bytes) : bump(cursor, bytes);
+  if (node == 0) {
+    updateResult = UPDATE_TOO_LARGE;
+    return 0;
+  }
   store<u32>(node, bytes);
   store<u32>(node, entries | (level << 16) | (order << 24), NODE_ENTRIES);
   store<u64>(node, keyHash, NODE_HASH);
@@ -107,19 +140,29 @@ function holdSegment(cursor: u32): void {
 
 /** Whether a branch is known to be part of the update, and so may be changed in place. */
 export function isNewBranch(branch: u32): bool {
+  if (isStaged) return isInStage(branch) && load<u32>(branch, NODE_HASH) == stagedUpdates;
   const start = updateStart(CURSOR_BRANCH);
   return branch - start < load<u32>(cursorAt(CURSOR_BRANCH), CURSOR_NEXT) - start;
 }
 
 /** Notes that the changed tree no longer has `node`, which may itself be part of the update. */
 export function replaceNode(node: u32): void {
-  if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) {
-    updateResult = UPDATE_TOO_LARGE;
-    return;
-  }
-  replacedAt -= 4;
-  store<u32>(replacedAt, node);
   addedBytes -= nodeBytes(node);
+  if (isStaged) {
+    if (isInStage(node)) replaceStagedNode(node);
+  } else if (replacedEnd() - replacedAt == REPLACED_BYTES_MAX) {
+    updateResult = UPDATE_TOO_LARGE;
+  } else {
+    replacedAt -= 4;
+    store<u32>(replacedAt, node);
+  }
+}
+
+function replaceStagedNode(node: u32): void {
+  const isNew = load<u32>(node, NODE_HASH) == stagedUpdates;
+  store<u32>(node, isNew ? replacedNew : replacedOld, NODE_LINK);
+  if (isNew) replacedNew = node;
+  else replacedOld = node;
 }
 
 /** Call before the compare-and-swap, so that the nodes survive the death of this thread. */

@@ -14,7 +14,7 @@ import {
   COLLECTION_HEADER_BYTES, FLAG_WITH_META, FORM_PACKED, FORM_TREE, STATUS_CORRUPT,
 } from "../base/wire";
 import { chargeCursor, hasTrees, survivorReserve } from "../memory/allocator";
-import { itemKeyLength, itemKind } from "../memory/item";
+import { itemKeyLength, itemKind, itemVersion } from "../memory/item";
 import { PACKED_HEADER_BYTES, stringsOf } from "../memory/packed";
 import { needSegments } from "../memory/pendingItem";
 import { freeHint } from "../memory/segment";
@@ -83,7 +83,7 @@ function mayBuild(): bool {
 }
 
 function build(hash: u64): u32 {
-  const isBuilt = buildTree(current);
+  const isBuilt = buildTree(itemVersion(current));
   if (!isBuilt && updateResult == UPDATE_OK) return REFUSED | STATUS_CORRUPT;
   const head = isBuilt ? buildSameHead(current, 0) : 0;
   if (head == 0) return deferUpdate();

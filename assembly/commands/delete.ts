@@ -2,11 +2,8 @@
 import {
   COUNTER_DELETE_ERROR, COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count,
 } from "../base/counters";
-import {
-  FLAG_IF_PRESENT, FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK,
-  STATUS_VERSION_MISMATCH,
-} from "../base/wire";
-import { ITEM_TOMBSTONE, itemFlags, markUnlinked } from "../memory/item";
+import { FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
+import { ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, markUnlinked } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, raiseFloor, versionAfter, versionOfInsert } from "../memory/version";
@@ -14,7 +11,7 @@ import { removeEntry } from "../table/entry";
 import {
   dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
 } from "../table/feed";
-import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
+import { checkConditions, rejectWrongType, returnsWrongType } from "./condition";
 import { abortInserts } from "./insert";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
@@ -25,73 +22,11 @@ import {
   present, write,
 } from "./write";
 
-/** Another thread changed the key concurrently: retry. */
-const CHANGED: u32 = 2;
-
 /**
  * Deletes a key. The delete has its own version, which is kept in the version floor or, with
  * replication, in a tombstone, so that older writes arriving from peers lose.
  */
 export function remove(hash: u64): u32 {
-  if (isReplicating()) return removeWithTombstone(hash);
-  while (true) {
-    lookUp(hash, keyAt, keyLength);
-    const old = current;
-    if (old == 0) {
-      if (has(FLAG_IF_PRESENT)) return rejectWith(COUNTER_DELETE_MISS, STATUS_NOT_FOUND);
-      let outcome = DONE;
-      if (present != 0 && isLease(present)) outcome = removePresent(hash);
-      else if (isFeedEnabled()) outcome = publishAbsentDelete(hash);
-      if (outcome == DEFERRED) return DEFERRED;
-      if (outcome == CHANGED) continue;
-      count(COUNTER_DELETE_MISS);
-      respondStatus(STATUS_NOT_FOUND);
-      return DONE;
-    }
-    if (returnsWrongType(old)) return rejectWrongType(COUNTER_DELETE_ERROR);
-    if (has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
-    if (checkConditions(old) != STATUS_OK) {
-      count(COUNTER_DELETE_MISS);
-      respondWrite(STATUS_VERSION_MISMATCH, old, true, has(FLAG_RETURN_OLD) ? old : 0);
-      return DONE;
-    }
-    const removed = removePresent(hash);
-    if (removed == DEFERRED) return DEFERRED;
-    if (removed == CHANGED) continue;
-    count(COUNTER_DELETE_OK);
-    respondWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
-    return DONE;
-  }
-}
-
-/** Removes the entry found by `lookUp` and publishes the removal to the feed. */
-function removePresent(hash: u64): u32 {
-  const old = present;
-  const version = versionAfter(old);
-  if (!prepareRemoval(keyAt, keyLength, version)) return DEFERRED;
-  if (!removeEntry(entryAt(), entryWord(), hash, version)) {
-    dropRecord();
-    return CHANGED;
-  }
-  markUnlinked(old);
-  publishRecord();
-  return DONE;
-}
-
-function writeTombstone(hash: u64): u32 {
-  const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
-  return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), expiryMs);
-}
-
-/** Deletes the live item that `lookUp` found, and returns a result of `write.ts`. */
-export function removeCurrent(hash: u64): u32 {
-  if (isReplicating()) return writeTombstone(hash);
-  const outcome = removePresent(hash);
-  return outcome == DONE ? WRITTEN : outcome == CHANGED ? CONFLICT : NO_MEMORY;
-}
-
-/** Writes a tombstone, even for an absent key, since a peer may still have it. */
-function removeWithTombstone(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
@@ -105,7 +40,7 @@ function removeWithTombstone(hash: u64): u32 {
       else respondWrite(status, old, true, has(FLAG_RETURN_OLD) ? old : 0);
       return DONE;
     }
-    const result = writeTombstone(hash);
+    const result = removeKey(hash, keyAt, keyLength);
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;
     count(old == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK);
@@ -116,24 +51,51 @@ function removeWithTombstone(hash: u64): u32 {
 }
 
 /**
+ * Deletes the key passed to `lookUp`, and returns a result of `write.ts`. With replication it
+ * writes a tombstone, even for an absent key, since a peer may still have it.
+ */
+export function removeKey(hash: u64, keyAt: u32, keyLength: u32): u32 {
+  if (isReplicating()) {
+    const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
+    return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), expiryMs);
+  }
+  if (current != 0 || (present != 0 && isLease(present))) return removePresent(hash);
+  return isFeedEnabled() ? publishAbsentDelete(hash, keyAt, keyLength) : WRITTEN;
+}
+
+/** Removes the entry found by `lookUp` and publishes the removal to the feed. */
+function removePresent(hash: u64): u32 {
+  const old = present;
+  const version = versionAfter(old);
+  if (!prepareRemoval(itemKeyAt(old), itemKeyLength(old), version)) return NO_MEMORY;
+  if (!removeEntry(entryAt(), entryWord(), hash, version)) {
+    dropRecord();
+    return CONFLICT;
+  }
+  markUnlinked(old);
+  publishRecord();
+  return WRITTEN;
+}
+
+/**
  * Publishes the delete of an absent key. The key may have been evicted, or recovery may have left a
  * tombstone for a value that did not fit. The data log still has the value and would resurrect it.
  * Without an entry the floor is raised first, so that later inserts are ordered after the delete.
  * Inserts in progress are aborted, and a second lookup detects completed ones.
  */
-function publishAbsentDelete(hash: u64): u32 {
+function publishAbsentDelete(hash: u64, keyAt: u32, keyLength: u32): u32 {
   if (present != 0) {
-    return (itemFlags(present) & ITEM_TOMBSTONE) != 0 ? removePresent(hash) : DONE;
+    return (itemFlags(present) & ITEM_TOMBSTONE) != 0 ? removePresent(hash) : WRITTEN;
   }
   const version = versionOfInsert(hash);
-  if (!prepareRemoval(keyAt, keyLength, version)) return DEFERRED;
+  if (!prepareRemoval(keyAt, keyLength, version)) return NO_MEMORY;
   raiseFloor(hash, version);
   abortInserts(hash, keyAt, keyLength);
   lookUp(hash, keyAt, keyLength);
   if (present != 0) {
     dropRecord();
-    return CHANGED;
+    return CONFLICT;
   }
   publishRecord();
-  return DONE;
+  return WRITTEN;
 }

@@ -11,47 +11,31 @@ import {
   COUNTER_SET_OK, count,
 } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { H_MAX_WORK, packedBytesMax } from "../base/layout";
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUT, FIELD_BYTES, FLAG_KEEP_TTL,
-  FLAG_RETURN_OLD, FLAG_VERSION, OP_MERGE, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND,
-  STATUS_CORRUPT, STATUS_EXISTS, STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
-  STATUS_OUT_OF_RANGE, STATUS_TOO_LARGE, STATUS_VERSION_MISMATCH, TYPE_SORTED_SET,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_OPERATIONS_MAX, EDIT_PUT, FIELD_BYTES,
+  FLAG_KEEP_TTL, FLAG_RETURN_OLD, FLAG_VERSION, OP_MERGE, RESPONSE_VERSION, STATUS_BAD_REQUEST,
+  STATUS_BEHIND, STATUS_CORRUPT, STATUS_EXISTS, STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND,
+  STATUS_NO_SPACE, STATUS_OK, STATUS_OUT_OF_RANGE, STATUS_VERSION_MISMATCH, TYPE_SORTED_SET,
 } from "../base/wire";
-import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
-import { survivorReserve } from "../memory/allocator";
-import { holdsGate } from "../memory/exclusiveSection";
-import {
-  ITEM_LOCATED, ITEM_MERGED, expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor,
-} from "../memory/item";
-import { valueLength as lengthOf } from "../memory/itemStatus";
+import { expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor } from "../memory/item";
 import { SCORE_BYTES, memberAt, memberLength, parsedScore, readElement } from "../memory/packed";
 import { isStub } from "../memory/stub";
-import { clearVersionOf, recordMerged } from "../memory/version";
+import { clearVersionOf } from "../memory/version";
 import {
-  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, isFeedEnabled,
-  recordedDigest,
+  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, recordedDigest,
 } from "../table/feed";
-import { elementBytesMax, fitsAsTree } from "../collection/build";
 import {
-  collectionDigest, elementCount, findMember, isTreeOpen, openCollection, openEmpty, packInScratch,
-  packedLength,
+  collectionDigest, elementCount, findMember, openCollection, openEmpty,
 } from "../collection/collection";
 import {
-  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, beginUpdate, addedBytes, updateResult,
-} from "../collection/treeUpdate";
-import {
-  added, applyOperations, hasIncrement, isChanged, largestOperand, lengthLimit, operationCount,
-  operationsAt, operationsEnd, readOperations, removed, workLimit,
+  added, hasIncrement, operationCount, operationsAt, operationsEnd, readOperations, removed,
 } from "../collection/operations";
-import { packedAt, passCost } from "../collection/packedCollection";
 import { rankRoot } from "../collection/tree";
+import { change, edited } from "./change";
 import {
-  OPENED, REFUSED, deferUpdate, describeOpen, openCurrent, respondElements, respondRanks,
-  scratchEnd,
+  OPENED, REFUSED, describeOpen, openCurrent, respondElements, respondRanks,
 } from "./collectionAccess";
 import { checkConditions, rejectWith, rejectWrongType } from "./condition";
-import { removeCurrent } from "./delete";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import {
@@ -59,15 +43,9 @@ import {
 } from "./request";
 import { respond, respondWrite, scratchAt } from "./response";
 import {
-  CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion,
-  present, write, writeTree, written,
+  CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, present,
 } from "./write";
 
-/** Each operation on a packed value is a pass over it. Several may cost at most this together. */
-const PACKED_COST_MAX: u64 = 64 * WORK_BUDGET;
-
-/** The key's item after the edit, or 0. */
-let edited: u32 = 0;
 /** The result of an increment. */
 let score: f64 = 0;
 
@@ -94,7 +72,7 @@ export function edit(hash: u64): u32 {
     if (current != 0 && isStub(current)) return awaitValue(current);
     if (current == 0) openEmpty(kind(), scratchAt());
     result = current == 0 ? OPENED : openCurrent(hash);
-    if (result == OPENED) result = hasIncrement ? increment(hash) : change(hash);
+    if (result == OPENED) result = hasIncrement ? increment(hash) : changeAsRequested(hash);
   }
   if (result != WRITTEN) return fail(result, COUNTER_SET_ERROR);
   if (current == 0 && edited == 0) return rejectWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
@@ -158,7 +136,7 @@ export function mergeEdit(hash: u64): u32 {
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
     result = isPrevious ? openCurrent(hash) : REFUSED | STATUS_BEHIND;
-    if (result == OPENED) result = hasPreviousDigest() ? change(hash) : REFUSED | STATUS_BEHIND;
+    if (result == OPENED) result = hasPreviousDigest() ? changeAsRequested(hash) : REFUSED | STATUS_BEHIND;
   }
   if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);
   const status = result - REFUSED;
@@ -202,111 +180,14 @@ function increment(hash: u64): u32 {
   if (isNaN<f64>(score)) return REFUSED | STATUS_NOT_A_NUMBER;
   store<u8>(operationsAt, u8(EDIT_PUT));
   store<f64>(scoreAt, score);
-  const result = change(hash);
+  const result = changeAsRequested(hash);
   store<u8>(operationsAt, u8(EDIT_INCREMENT));
   store<f64>(scoreAt, delta);
   return result;
 }
 
-/** Applies the operations to the open collection and stores the result. */
-function change(hash: u64): u32 {
-  edited = current;
-  if (!isTreeOpen || !mayChangeTree()) return changePacked(hash);
-  beginUpdate(hash, survivorReserve());
-  const status = applyOperations(u32.MAX_VALUE);
-  chargeBudget(operationCount * 4 + (u32(max<i32>(addedBytes, 0)) >> 10));
-  if (updateResult == UPDATE_TOO_LARGE) {
-    abortUpdate();
-    openCollection(current, scratchAt());
-    return changePacked(hash);
-  }
-  if (updateResult == UPDATE_NO_MEMORY) return abortWith(deferUpdate());
-  if (status != STATUS_OK) return abortWith(REFUSED | status);
-  if (packedLength() > packedBytesMax) return storeTree(hash);
-  packInScratch(scratchAt());
-  abortUpdate();
-  return storePacked(hash);
-}
-
-function abortWith(result: u32): u32 {
-  abortUpdate();
-  return result;
-}
-
-/** Whether the elements fit in leaves, the record in the feed, and the tree in the arena. */
-function mayChangeTree(): bool {
-  return largestOperand <= elementBytesMax()
-    && checkFits(keyLength, EDIT_HEADER_BYTES + operationsEnd - operationsAt) == STATUS_OK
-    && fitsAsTree(kind(), keyLength, packedLength(), elementCount());
-}
-
-/** A record has been accepted by another node, and a call has paid for its edits already. */
-function exceedsMaxWork(cost: u64): bool {
-  const maxWork = atomic.load<u32>(H_MAX_WORK);
-  return maxWork != 0 && cost > maxWork && !isRecord() && !holdsGate();
-}
-
-function changePacked(hash: u64): u32 {
-  packInScratch(scratchAt());
-  const cost = u64(operationCount) * passCost();
-  if (cost > workLimit || exceedsMaxWork(cost) || (operationCount > 1 && cost > PACKED_COST_MAX)) {
-    return REFUSED | (isRecord() ? STATUS_BEHIND : STATUS_TOO_LARGE);
-  }
-  chargeBudget(u32(cost) + operationCount);
-  const status = applyOperations(scratchEnd() - packedAt);
-  return status == STATUS_OK ? storePacked(hash) : REFUSED | status;
-}
-
-@inline
-function newExpiryMs(): u64 {
-  return has(FLAG_KEEP_TTL) && current != 0 ? itemExpiryMs(current) : expiryMs();
-}
-
-function needsWrite(): bool {
-  return isChanged || isRecord() || (current != 0 && newExpiryMs() != itemExpiryMs(current));
-}
-
-/** The status with which a value of the open collection's length is refused, or STATUS_OK. */
-function checkLength(): u32 {
-  const length = packedLength();
-  if (length > lengthLimit && (current == 0 || length > lengthOf(current))) return STATUS_TOO_LARGE;
-  return checkFits(keyLength, length);
-}
-
-function newVersion(hash: u64): u64 {
-  if (!isRecord()) return nextVersion(hash);
-  recordMerged(field(FLAG_VERSION));
-  return field(FLAG_VERSION);
-}
-
-function storeTree(hash: u64): u32 {
-  if (!needsWrite()) return abortWith(WRITTEN);
-  const status = checkLength();
-  if (status != STATUS_OK) return abortWith(REFUSED | status);
-  const result = writeTree(
-    hash, isRecord() ? ITEM_MERGED : 0, newVersion(hash), newExpiryMs(), operationsAt,
-    operationsEnd - operationsAt,
-  );
-  edited = written;
-  return result;
-}
-
-function storePacked(hash: u64): u32 {
-  if (!needsWrite()) return WRITTEN;
-  // Recovery has no feed, so the value would lack the whole record that compaction expects.
-  if (isRecord() && !isFeedEnabled()) return REFUSED | STATUS_BEHIND;
-  if (elementCount() == 0) {
-    edited = 0;
-    // The last element is removed with a record of its own.
-    if (isRecord()) return REFUSED | STATUS_BEHIND;
-    return current == 0 ? WRITTEN : removeCurrent(hash);
-  }
-  const status = checkLength();
-  if (status != STATUS_OK) return REFUSED | status;
-  const result = write(
-    hash, keyAt, keyLength, packedAt, packedLength(), kind(),
-    ITEM_LOCATED | (isRecord() ? ITEM_MERGED : 0), newVersion(hash), newExpiryMs(),
-  );
-  edited = written;
-  return result;
+function changeAsRequested(hash: u64): u32 {
+  if (operationCount > EDIT_OPERATIONS_MAX) return REFUSED | STATUS_BAD_REQUEST;
+  const expiry = has(FLAG_KEEP_TTL) && current != 0 ? itemExpiryMs(current) : expiryMs();
+  return change(hash, keyAt, keyLength, kind(), expiry, isRecord() ? field(FLAG_VERSION) : 0);
 }

@@ -36,8 +36,9 @@ let connection: u32 = 0;
 let lastStatus: u32 = 0;
 const NO_STATUS: u32 = 0xff;
 
-export function openOutbox(): void {
-  next = outboxAt_;
+/** The first `reserved` bytes are kept free of responses and of scratch space. */
+export function openOutbox(reserved: u32 = 0): void {
+  next = outboxAt_ + reserved;
   message = 0;
   messageLimit = next - 1;
 }

@@ -6,8 +6,6 @@ import { databaseOf } from "../base/database";
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
-import { pin, unpin } from "../memory/epoch";
-import { holdsGate } from "../memory/exclusiveSection";
 import {
   ITEM_MERGED, ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, itemKind,
 } from "../memory/item";
@@ -17,14 +15,12 @@ import {
   releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, followQuotas, isPersistent, mayExceedQuota,
+  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota,
   newValueCharge, storedValueCharge, usesQuota, valueCharge,
 } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
-import {
-  readClearVersion, readFloor, setClock, versionAfter, versionOfInsert,
-} from "../memory/version";
+import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { replaceEntry } from "../table/entry";
 import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";
 import {
@@ -61,6 +57,7 @@ export let current: u32 = 0;
 export let written: u32 = 0;
 /** The pool chosen for a new key. Cached across retries, since a ghost lookup is destructive. */
 let chosenPool: i32 = -1;
+let isQuotaChecked: bool = false;
 
 @inline
 export function beginWrite(): void {
@@ -119,7 +116,7 @@ function poolFor(hash: u64, policyState: u32): u32 {
  * Returns WRITTEN if the quota has room for a change by `bytes`, of which `persistentBytes` have no
  * TTL. Expired and cleared items use the quota until they are swept, so it sweeps before refusing.
  */
-function checkQuota(database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool): u32 {
+export function checkQuota(database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool): u32 {
   if (!exceedsQuota(database, bytes, persistentBytes, hasSlack)) return WRITTEN;
   if (!beginQuotaSweep(database)) {
     countRefusal(database);
@@ -132,28 +129,14 @@ function checkQuota(database: u32, bytes: i64, persistentBytes: i64, hasSlack: b
   return isQuotaSweepPaused ? NO_MEMORY : CONFLICT;
 }
 
-/** `checkQuota` for the host, before it commits several writes together. `now` is Unix ms. */
-export function checkQuotaAt(database: u32, bytes: f64, persistentBytes: f64, now: f64): u32 {
-  setClock(u64(now));
-  pin();
-  readClearVersion();
-  followQuotas();
-  let result = CONFLICT;
-  while (result == CONFLICT) result = checkQuota(database, i64(bytes), i64(persistentBytes), false);
-  unpin();
-  return result;
+/** Exempts the following writes from quotas, because they have been checked together. */
+export function setQuotaChecked(isChecked: bool): void {
+  isQuotaChecked = isChecked;
 }
 
-/** `valueCharge` for the host. */
-export function chargeFor(kind: u32, length: u32, count: u32): f64 {
-  return f64(valueCharge(kind, length, count, 0));
-}
-
-/**
- * `checkQuota` for replacing `present`. A merge has slack, because replicas are not equally full.
- * So has a write in the exclusive section, which the host has checked together with the others.
- */
+/** `checkQuota` for replacing `present`. A merge has slack: replicas are not equally full. */
 function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMerge: bool): u32 {
+  if (isQuotaChecked) return WRITTEN;
   const overhead = keyLength + ITEM_CHARGE;
   const added = charge + overhead;
   let removed = present != 0 && usesQuota(present) ? storedValueCharge(present) + overhead : 0;
@@ -161,7 +144,7 @@ function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMe
   if (current == 0) removed = min<i64>(removed, added - 1);
   const persistent = (expiryMs == 0 ? added : 0) - (removed && isPersistent(present) ? removed : 0);
   const database = databaseOf(keyAt, keyLength);
-  return checkQuota(database, added - removed, persistent, isMerge || holdsGate());
+  return checkQuota(database, added - removed, persistent, isMerge);
 }
 
 /** Publishes a value for the key passed to `lookUp`. A `rank` (`usage.ts`) of -1 is none. */

@@ -27,6 +27,7 @@ import { copyValue, isAlive, valueLength } from "../memory/itemStatus";
 import { isLargeCollection } from "../memory/packed";
 import { isStub } from "../memory/stub";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
+import { evictionWatermark } from "../table/evictionWatermark";
 import { readFeedConsumers } from "../table/feed";
 import { entryItem, find, foundAt, foundEntry, setLookupHint } from "../table/table";
 import { beginBatch, endBatch, onHit } from "../policy/policy";
@@ -149,4 +150,13 @@ function finishWrite(hasClock: bool): void {
   }
   writesLeft--;
   sealFull();
+}
+
+/** Whether the key at `at` has no entry, in a slot from which something has been evicted. */
+export function mayHaveEvicted(at: u32, length: u32): bool {
+  const hash = hashKey(at, length);
+  pin();
+  const isAbsent = !isGateClosed() && !find(hash, at, length);
+  unpin();
+  return isAbsent && evictionWatermark(hash, at, length) != 0;
 }

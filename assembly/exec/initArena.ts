@@ -8,8 +8,9 @@ import {
   H_TABLE_AT, H_TABLE_BUCKETS, H_TIER_MIB, H_TIER_MIN_BYTES, H_VALUE_BYTES_MAX,
   ITEMS_PER_BUCKET_TARGET, LANES_MAX, LANE_BYTES, MAGIC, PAGES_PER_SEGMENT,
   SEGMENTS_MIN, SEGMENTS_TARGET, SEGMENT_BYTES_AUTO_MAX, SEGMENT_BYTES_AUTO_MIN, SEGMENT_BYTES_MIN,
-  SEGMENT_HEADER_BYTES, alignUp,
+  SEGMENT_HEADER_BYTES, STATIC_END, alignUp,
 } from "../base/layout";
+import { fillCrcTables } from "../base/slot";
 import { firstGhostShape } from "../policy/ghost";
 
 /** The log2 of the segment size that gives an arena of `storeBytes` 512 to 1024 segments. */
@@ -62,7 +63,7 @@ function minStoreBytes(lanes: u32, shift: u32, itemBytes: u32, stubs: u32): u32 
 }
 
 /**
- * Formats a zeroed memory of at least `storeBytes + lanes * (inbox + outbox + feed)` bytes. The
+ * Formats a zeroed memory that has room for the static data, `storeBytes` and the buffers. The
  * table is sized for items of `itemBytes`, and with a disk tier (`tierMinBytes` not 0) for `stubs`
  * additional entries. Returns 0, or the minimum `storeBytes` if the given one is too small.
  */
@@ -95,13 +96,15 @@ export function format(
   store<u64>(H_KEY0, u64(key0) | (u64(key1) << 32));
   store<u64>(H_KEY1, u64(key2) | (u64(key3) << 32));
   writeOffsets(storeBytes, lanes, shift, itemBytes, stubs);
+  fillCrcTables();
   store<u32>(H_MAGIC, MAGIC);
   return 0;
 }
 
 /** Writes the offset of each part and the initial values of the shared words. */
 function writeOffsets(storeBytes: u32, lanes: u32, shift: u32, itemBytes: u32, stubs: u32): void {
-  let at = HEADER_BYTES;
+  let at = STATIC_END;
+  const end = STATIC_END - HEADER_BYTES + storeBytes;
   store<u32>(H_LANES_AT, at);
   at += lanes * LANE_BYTES;
   store<u32>(H_FLOORS_AT, at);
@@ -114,7 +117,7 @@ function writeOffsets(storeBytes: u32, lanes: u32, shift: u32, itemBytes: u32, s
   store<u32>(H_TABLE_AT, at);
   store<u32>(H_TABLE_BUCKETS, buckets);
   at += buckets * BUCKET_BYTES;
-  const segments = (storeBytes - at - BUCKET_BYTES) / segmentCost(shift, lanes);
+  const segments = (end - at - BUCKET_BYTES) / segmentCost(shift, lanes);
   store<u32>(H_SEGMENTS, segments);
   store<u32>(H_SEGMENTS_AT, at);
   at += segments * SEGMENT_HEADER_BYTES;

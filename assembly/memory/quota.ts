@@ -224,6 +224,10 @@ function isProtectedInDatabase(item: u32): bool {
   return includes(mask, itemDatabase(item)) && usesQuota(item);
 }
 
+export function canQuotaRefuse(database: u32): bool {
+  return includes(noevictionQuotas | volatileQuotas, database);
+}
+
 /** Whether a write of a value with this `charge` has to be checked with `exceedsQuota`. */
 @inline
 export function mayExceedQuota(keyAt: u32, keyLength: u32, charge: i64): bool {
@@ -241,7 +245,7 @@ export function mayExceedQuota(keyAt: u32, keyLength: u32, charge: i64): bool {
 export function exceedsQuota(
   database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool,
 ): bool {
-  if (!includes(noevictionQuotas | volatileQuotas, database)) return false;
+  if (!canQuotaRefuse(database)) return false;
   const added = includes(volatileQuotas, database) ? persistentBytes : bytes;
   const quota = quotaOf(database);
   const limit = hasSlack ? i64(f64(quota) * f64(load<f32>(H_QUOTA_SLACK))) : quota;

@@ -15,46 +15,16 @@
  * A database with a quota also has a watermark of its own, and the lower of the two applies.
  * Otherwise the evictions of other databases would keep its missed writes from being repaired.
  */
-import { databaseOf, prefixLength } from "../base/database";
+import { databaseOf } from "../base/database";
 import {
   FEED_PEERS, H_DATABASE_WATERMARKS, H_FEED_CONSUMERS, H_WATERMARKS_AT, enforcedQuotas,
 } from "../base/layout";
+import { SLOTS, slotOf } from "../base/slot";
 import { itemDatabase, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { isCleared } from "../memory/itemStatus";
 import { floorVersion, raise } from "../memory/version";
 
-export const WATERMARK_SLOTS: u32 = 16384;
-
-const OPEN_BRACE: u32 = 0x7b;
-const CLOSE_BRACE: u32 = 0x7d;
-
-/** CRC16/XMODEM without tables: the module has no static data, and removals are not a hot path. */
-function crcBetween(at: u32, end: u32): u32 {
-  let crc: u32 = 0;
-  for (; at < end; at++) {
-    let byte = (crc >> 8) ^ u32(load<u8>(at));
-    byte ^= byte >> 4;
-    crc = ((crc << 8) ^ (byte << 12) ^ (byte << 5) ^ byte) & 0xffff;
-  }
-  return crc;
-}
-
-/** The offset of the first occurrence of `byte`, or `end`. */
-function indexOf(at: u32, end: u32, byte: u32): u32 {
-  while (at < end && u32(load<u8>(at)) != byte) at++;
-  return at;
-}
-
-/** The slot of a key, as in `split.ts`, whose CRC tables are in a different memory. */
-export function slotOfKey(keyAt: u32, length: u32): u32 {
-  const end = keyAt + length;
-  const at = keyAt + prefixLength(keyAt, length);
-  const open = indexOf(at, end, OPEN_BRACE);
-  const close = indexOf(open, end, CLOSE_BRACE);
-  const tagged = close < end && close > open + 1;
-  const crc = tagged ? crcBetween(open + 1, close) : crcBetween(at, end);
-  return crc & (WATERMARK_SLOTS - 1);
-}
+export const WATERMARK_SLOTS: u32 = SLOTS;
 
 /** Raises the watermark for an item that is about to be removed. */
 @inline
@@ -66,7 +36,7 @@ function raiseSlotWatermark(item: u32): void {
   const table = load<u32>(H_WATERMARKS_AT);
   // The clear version covers a cleared item, and unlike the slot's watermark only in its database.
   if (table == 0 || isCleared(item)) return;
-  const slot = slotOfKey(itemKeyAt(item), itemKeyLength(item));
+  const slot = slotOf(itemKeyAt(item), itemKeyLength(item));
   raise(table + (slot << 3), itemVersion(item));
   const database = itemDatabase(item);
   if (((enforcedQuotas() >> database) & 1) == 0) return;
@@ -77,7 +47,7 @@ function raiseSlotWatermark(item: u32): void {
 export function evictionWatermark(hash: u64, keyAt: u32, keyLength: u32): u64 {
   const table = load<u32>(H_WATERMARKS_AT);
   if (table == 0) return floorVersion(hash);
-  const watermark = atomic.load<u64>(table + (slotOfKey(keyAt, keyLength) << 3));
+  const watermark = atomic.load<u64>(table + (slotOf(keyAt, keyLength) << 3));
   const database = databaseOf(keyAt, keyLength);
   if (((enforcedQuotas() >> database) & 1) == 0) return watermark;
   return min<u64>(watermark, atomic.load<u64>(H_DATABASE_WATERMARKS + (database << 3)));

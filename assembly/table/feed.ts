@@ -138,7 +138,7 @@ function recordBytes(keyLength: u32, length: u32): u32 {
 
 /** How many bytes of a value of `length` bytes its record holds. */
 @inline
-function recordedLength(length: u32): u32 {
+export function recordedLength(length: u32): u32 {
   return batchConsumers & FEED_KEYS_ONLY ? 0 : length;
 }
 

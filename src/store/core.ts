@@ -78,7 +78,7 @@ export interface CoreFunctions {
   /** As a signed 64-bit integer. */
   highestVersion(): bigint;
   splitFormat(frameBytes: number): number;
-  splitPrepare(): void;
+  fillCrcTables(): void;
   split(length: number, arenas: number): number;
   splitStop(): number;
   splitPartsAt(): number;

@@ -28,7 +28,7 @@ export class ArenaSplitter {
     const memory = createMemory(Math.ceil(bytes / PAGE_BYTES));
     this.#core = instantiateCore(module, memory);
     this.#core.functions.splitFormat(frameBytesMax);
-    this.#core.functions.splitPrepare();
+    this.#core.functions.fillCrcTables();
     this.#memory = new Uint8Array(memory.buffer);
     this.#ends = new Uint32Array(memory.buffer, 0, arenas);
     this.#frameAt = this.#core.constant('SPLIT_FRAME_AT');

@@ -47,7 +47,7 @@ describe('FrameSplitter', () => {
     const instance = instantiateCore(loadCore(build), memory);
     const bytes = new Uint8Array(memory.buffer);
     instance.functions.splitFormat(65_536);
-    instance.functions.splitPrepare();
+    instance.functions.fillCrcTables();
     const at = core.constant('SPLIT_FRAME_AT');
     const random = seededRandom(seed);
     for (let n = 0; n < 20_000; n++) {

@@ -1,0 +1,147 @@
+/**
+ * Applies operations to a collection and stores the result atomically.
+ *
+ * A packed collection is changed in scratch space and written whole. A tree publishes an edit
+ * record, which names the exact state that it applies to. Peers and recovery apply such a record
+ * with the same code.
+ */
+import { packedBytesMax } from "../base/layout";
+import { STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
+import { survivorReserve } from "../memory/allocator";
+import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs } from "../memory/item";
+import { valueLength } from "../memory/itemStatus";
+import { recordMerged } from "../memory/version";
+import { EDIT_HEADER_BYTES, isFeedEnabled } from "../table/feed";
+import { elementBytesMax, fitsAsTree } from "../collection/build";
+import {
+  elementCount, isTreeOpen, openCollection, packInScratch, packedLength,
+} from "../collection/collection";
+import {
+  applyOperations, isChanged, largestOperand, lengthLimit, operationCount, operationsAt,
+  operationsEnd,
+} from "../collection/operations";
+import { packedAt, passCost } from "../collection/packedCollection";
+import {
+  UPDATE_NO_MEMORY, UPDATE_TOO_LARGE, abortUpdate, addedBytes, beginUpdate, updateResult,
+} from "../collection/treeUpdate";
+import { REFUSED, deferUpdate, scratchEnd } from "./collectionAccess";
+import { removeKey } from "./delete";
+import { scratchAt } from "./response";
+import { WRITTEN, checkFits, current, nextVersion, write, writeTree, written } from "./write";
+
+/** Each operation on a packed value is a pass over it. A record's may cost at most this. */
+const PACKED_COST_MAX: u64 = 64 * WORK_BUDGET;
+
+/** The key's item after the edit, or 0. */
+export let edited: u32 = 0;
+/** The parameters of the running change. */
+let keyAt: u32 = 0;
+let keyLength: u32 = 0;
+let type: u32 = 0;
+let expiryMs: u64 = 0;
+let recordVersion: u64 = 0;
+
+/**
+ * Applies the operations of `readOperations` to the open collection, which is that of the key
+ * passed to `lookUp`. `version` is that of an edit record, or 0. Returns a result of `write.ts`,
+ * or REFUSED plus a status.
+ */
+export function change(hash: u64, at: u32, length: u32, kind: u32, expiry: u64, version: u64): u32 {
+  keyAt = at;
+  keyLength = length;
+  type = kind;
+  expiryMs = expiry;
+  recordVersion = version;
+  edited = current;
+  if (!isTreeOpen || !mayChangeTree(kind, length)) return changePacked(hash);
+  beginUpdate(hash, survivorReserve());
+  const status = applyOperations(u32.MAX_VALUE);
+  chargeBudget(operationCount * 4 + (u32(max<i32>(addedBytes, 0)) >> 10));
+  if (updateResult == UPDATE_TOO_LARGE) {
+    abortUpdate();
+    openCollection(current, scratchAt());
+    return changePacked(hash);
+  }
+  if (updateResult == UPDATE_NO_MEMORY) return abortWith(deferUpdate());
+  if (status != STATUS_OK) return abortWith(REFUSED | status);
+  if (packedLength() > packedBytesMax) return storeTree(hash);
+  packInScratch(scratchAt());
+  abortUpdate();
+  return storePacked(hash);
+}
+
+function abortWith(result: u32): u32 {
+  abortUpdate();
+  return result;
+}
+
+/** Whether the elements fit in leaves, the record in the feed, and the tree in the arena. */
+export function mayChangeTree(kind: u32, keyBytes: u32): bool {
+  return largestOperand <= elementBytesMax()
+    && checkFits(keyBytes, EDIT_HEADER_BYTES + operationsEnd - operationsAt) == STATUS_OK
+    && fitsAsTree(kind, keyBytes, packedLength(), elementCount());
+}
+
+@inline
+function isRecord(): bool {
+  return recordVersion != 0;
+}
+
+function changePacked(hash: u64): u32 {
+  packInScratch(scratchAt());
+  const cost = u64(operationCount) * passCost();
+  if (isRecord() && operationCount > 1 && cost > PACKED_COST_MAX) return REFUSED | STATUS_BEHIND;
+  chargeBudget(u32(cost) + operationCount);
+  const status = applyOperations(scratchEnd() - packedAt);
+  return status == STATUS_OK ? storePacked(hash) : REFUSED | status;
+}
+
+function needsWrite(): bool {
+  return isChanged || isRecord() || (current != 0 && expiryMs != itemExpiryMs(current));
+}
+
+/** The status with which a value of the open collection's length is refused, or STATUS_OK. */
+function checkLength(): u32 {
+  const length = packedLength();
+  const isLonger = current == 0 || length > valueLength(current);
+  return length > lengthLimit && isLonger ? STATUS_TOO_LARGE : checkFits(keyLength, length);
+}
+
+function newVersion(hash: u64): u64 {
+  if (!isRecord()) return nextVersion(hash);
+  recordMerged(recordVersion);
+  return recordVersion;
+}
+
+function storeTree(hash: u64): u32 {
+  if (!needsWrite()) return abortWith(WRITTEN);
+  const status = checkLength();
+  if (status != STATUS_OK) return abortWith(REFUSED | status);
+  const result = writeTree(
+    hash, isRecord() ? ITEM_MERGED : 0, newVersion(hash), expiryMs, operationsAt,
+    operationsEnd - operationsAt,
+  );
+  edited = written;
+  return result;
+}
+
+function storePacked(hash: u64): u32 {
+  if (!needsWrite()) return WRITTEN;
+  // Recovery has no feed, so the value would lack the whole record that compaction expects.
+  if (isRecord() && !isFeedEnabled()) return REFUSED | STATUS_BEHIND;
+  if (elementCount() == 0) {
+    edited = 0;
+    // The last element is removed with a record of its own.
+    if (isRecord()) return REFUSED | STATUS_BEHIND;
+    return current == 0 ? WRITTEN : removeKey(hash, keyAt, keyLength);
+  }
+  const status = checkLength();
+  if (status != STATUS_OK) return REFUSED | status;
+  const result = write(
+    hash, keyAt, keyLength, packedAt, packedLength(), type,
+    ITEM_LOCATED | (isRecord() ? ITEM_MERGED : 0), newVersion(hash), expiryMs,
+  );
+  edited = written;
+  return result;
+}

@@ -1,0 +1,278 @@
+/** The commands on lists. A list is packed from left to right. */
+import {
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_SET, TYPE_LIST,
+} from "../../base/wire";
+import { memberAt, memberLength } from "../../memory/packed";
+import { elementCount } from "../../collection/collection";
+import {
+  SYNTAX_ERROR, areSameArguments, atMost, choice, equalsArgument, integerArgument, integerAtLeast,
+  negatableInteger, parseMultiPop, popCount, popKeysEnd, popSide, rangeFrom, rangeTo, setIndexRange,
+} from "../arguments";
+import { temporary } from "../context";
+import {
+  addArgument, addCode, addElement, addNumber, applyEdit, beginOperations, beginPacked,
+  beginReading, chargeElements, openElements, openTyped, putPacked, readRank, replyCount,
+  replyMember, replyMembers,
+} from "../elements";
+import {
+  AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeIfEvicted, selectKey,
+} from "../keyspace";
+import { argumentAt, argumentCount, argumentLength } from "../parser";
+import {
+  beginError, fail, replyArray, replyBulk, replyInteger, replyNull, replyNullArray, replyOk,
+  throwError,
+} from "../reply";
+import {
+  ADDS, COUNTED_KEYS, ONE_KEY, READS, REMOVES, TWO_KEYS, beginGroup, command, failArity,
+} from "../table";
+import { NO_SUCH_KEY } from "./keys";
+
+const ENDS = "LEFT RIGHT";
+const LEFT: u32 = 0;
+const RIGHT: u32 = 1;
+
+function addPush(end: u32): void {
+  addCode(end == LEFT ? EDIT_PUSH_LEFT : EDIT_PUSH_RIGHT);
+}
+
+function addDrop(end: u32, count: u32): void {
+  if (count == 0) return;
+  addCode(end == LEFT ? EDIT_DROP_LEFT : EDIT_DROP_RIGHT);
+  addNumber(count);
+}
+
+function drop(end: u32, count: u32): void {
+  beginOperations();
+  addDrop(end, count);
+  applyEdit();
+}
+
+function push(end: u32, creates: bool): void {
+  if (!openTyped(1, TYPE_LIST, WRITE) && !creates) {
+    replyInteger(0);
+    return;
+  }
+  beginOperations();
+  for (let n: u32 = 2; n < argumentCount; n++) {
+    addPush(end);
+    addArgument(n);
+  }
+  applyEdit();
+  replyInteger(editedCount);
+}
+
+/** Replies with `count` elements of the open list in the order of their removal, and removes them. */
+function popElements(end: u32, count: u32): void {
+  replyMembers(end == LEFT ? 0 : elementCount() - count, count, end == RIGHT);
+  drop(end, count);
+}
+
+function pop(end: u32): void {
+  if (argumentCount > 3) failArity();
+  const hasCount = argumentCount == 3;
+  const limit: i64 = hasCount ? integerAtLeast(2, 0) : 1;
+  const size = openElements(1, TYPE_LIST, READ);
+  if (size == 0) {
+    if (hasCount) replyNullArray();
+    else replyNull();
+    return;
+  }
+  if (hasCount) replyArray(atMost(limit, size));
+  popElements(end, atMost(limit, size));
+}
+
+function lmpop(): void {
+  parseMultiPop(ENDS);
+  for (let n: u32 = 2; n < popKeysEnd; n++) {
+    const count = atMost(popCount, openElements(n, TYPE_LIST, READ));
+    if (count == 0) continue;
+    replyArray(2);
+    replyBulk(argumentAt(n), argumentLength(n));
+    replyArray(count);
+    popElements(popSide, count);
+    return;
+  }
+  replyNullArray();
+}
+
+function move(from: u32, to: u32): void {
+  const size = openElements(1, TYPE_LIST, READ);
+  if (size == 0) {
+    replyNull();
+    return;
+  }
+  const element = readRank(from == LEFT ? 0 : size - 1);
+  const isRotation = areSameArguments(1, 2);
+  replyMember();
+  beginOperations();
+  addPush(to);
+  addElement(element);
+  // Pushing first keeps a list of one element from being removed, and from losing its expiry.
+  if (isRotation && from != to) addDrop(from, 1);
+  selectKey(1, WRITE);
+  if (isRotation && from == to) return;
+  // The target is first, because it can be refused as too large.
+  openTyped(2, TYPE_LIST, WRITE);
+  applyEdit();
+  if (isRotation) return;
+  openTyped(1, TYPE_LIST, AGAIN);
+  drop(from, 1);
+}
+
+/** The rank for an index, which counts from the right if negative; -1 if there is none. */
+function parseRank(n: u32): i32 {
+  const index = integerArgument(n);
+  const rank = index < 0 ? index + elementCount() : index;
+  return u64(rank) < elementCount() ? i32(rank) : -1;
+}
+
+function lindex(): void {
+  const rank = openElements(1, TYPE_LIST, READ) == 0 ? -1 : parseRank(2);
+  if (rank < 0) replyNull();
+  else replyMembers(rank, 1, false);
+}
+
+function lset(): void {
+  if (openElements(1, TYPE_LIST, WRITE) == 0) fail(NO_SUCH_KEY);
+  const rank = parseRank(2);
+  if (rank < 0) fail("ERR index out of range");
+  beginOperations();
+  addCode(EDIT_SET);
+  addNumber(rank);
+  addArgument(3);
+  applyEdit();
+  replyOk();
+}
+
+function linsert(): void {
+  const isAfter = choice(2, "BEFORE AFTER") == 1;
+  const size = openElements(1, TYPE_LIST, READ, true);
+  let isInserted = false;
+  chargeElements(size);
+  beginPacked();
+  for (let rank: u32 = 0; rank < size; rank++) {
+    const element = readRank(rank);
+    const isPivot = !isInserted && equalsArgument(3, memberAt, memberLength);
+    if (isPivot && !isAfter) addArgument(4);
+    addElement(element);
+    if (isPivot && isAfter) addArgument(4);
+    if (isPivot) isInserted = true;
+  }
+  if (isInserted) putPacked(1, TYPE_LIST, size + 1, expiryMs);
+  replyInteger(isInserted ? i64(size) + 1 : -i64(size != 0));
+}
+
+function openRange(access: u32): u32 {
+  const start = integerArgument(2);
+  const stop = integerArgument(3);
+  setIndexRange(start, stop, openElements(1, TYPE_LIST, access));
+  return rangeTo - rangeFrom;
+}
+
+function lrange(): void {
+  const count = openRange(READ);
+  replyArray(count);
+  replyMembers(rangeFrom, count, false);
+}
+
+function ltrim(): void {
+  openRange(WRITE);
+  beginOperations();
+  addDrop(RIGHT, elementCount() - rangeTo);
+  addDrop(LEFT, rangeFrom);
+  if (exists) applyEdit();
+  else removeIfEvicted();
+  replyOk();
+}
+
+function isMatch(rank: u32, n: u32): bool {
+  readRank(rank);
+  return equalsArgument(n, memberAt, memberLength);
+}
+
+function lrem(): void {
+  const count = negatableInteger(2);
+  const size = openElements(1, TYPE_LIST, READ, true);
+  chargeElements(2 * size);
+  // From the right, the matches before the last `count` stay.
+  let kept: i64 = min<i64>(count, 0);
+  for (let rank: u32 = 0; rank < size && count < 0; rank++) kept += i64(isMatch(rank, 3));
+  beginReading(TYPE_LIST);
+  beginPacked();
+  let removed: u32 = 0;
+  for (let rank: u32 = 0; rank < size; rank++) {
+    const element = readRank(rank);
+    const isCandidate = (count <= 0 || i64(removed) < count) && equalsArgument(3, memberAt, memberLength);
+    if (isCandidate && kept-- <= 0) removed++;
+    else addElement(element);
+  }
+  if (removed != 0) putPacked(1, TYPE_LIST, size - removed, expiryMs);
+  else if (!exists) removeIfEvicted();
+  replyInteger(removed);
+}
+
+/** A COUNT or a MAXLEN of 0 means no limit. */
+function lpos(): void {
+  let rank: i64 = 1;
+  let count: i64 = -1;
+  let maxLength: i64 = 0;
+  for (let n: u32 = 3; n < argumentCount; n += 2) {
+    if (n + 1 == argumentCount) fail(SYNTAX_ERROR);
+    const option = choice(n, "RANK COUNT MAXLEN");
+    if (option == 0) rank = negatableInteger(n + 1);
+    else if (option == 1) count = integerAtLeast(n + 1, 0, "ERR COUNT can't be negative");
+    else maxLength = integerAtLeast(n + 1, 0, "ERR MAXLEN can't be negative");
+    if (rank != 0) continue;
+    beginError("ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ");
+    throwError("... or use negative to start from the end of the list");
+  }
+  const size = openElements(1, TYPE_LIST, READ);
+  const compared = maxLength == 0 ? size : atMost(maxLength, size);
+  const wanted = count == 0 ? compared : atMost(abs(count), compared);
+  const positions = temporary(wanted, 4);
+  let found: u32 = 0;
+  for (let n: u32 = 0, skipped = abs(rank) - 1; n < compared && found < wanted; n++) {
+    if ((n & 63) == 63) chargeElements(64);
+    const position = rank < 0 ? size - 1 - n : n;
+    if (isMatch(position, 2) && skipped-- <= 0) store<u32>(positions + (found++ << 2), position);
+  }
+  if (count >= 0) replyArray(found);
+  else if (found == 0) replyNull();
+  for (let n: u32 = 0; n < found; n++) replyInteger(load<u32>(positions + (n << 2)));
+}
+
+export function addListCommands(): void {
+  beginGroup("list");
+  command("lpush", -3, ADDS, ONE_KEY, () => push(LEFT, true), "Prepends elements to a list.",
+    "LPUSH list value; RPOP list");
+  command("rpush", -3, ADDS, ONE_KEY, () => push(RIGHT, true), "Appends elements to a list.",
+    "RPUSH list value; LPOP list");
+  command("lpushx", -3, ADDS, ONE_KEY, () => push(LEFT, false),
+    "Prepends elements to an existing list.", "LPUSHX list value; RPOP list");
+  command("rpushx", -3, ADDS, ONE_KEY, () => push(RIGHT, false),
+    "Appends elements to an existing list.", "RPUSHX list value; LPOP list");
+  command("lpop", -2, REMOVES, ONE_KEY, () => pop(LEFT),
+    "Removes and returns the first elements of a list.", "LPOP list; RPUSH list e0");
+  command("rpop", -2, REMOVES, ONE_KEY, () => pop(RIGHT),
+    "Removes and returns the last elements of a list.", "RPOP list; LPUSH list e9");
+  command("lmpop", -4, REMOVES, COUNTED_KEYS, lmpop,
+    "Pops elements from the first list that exists.", "LMPOP 1 list LEFT; RPUSH list e0");
+  command("lmove", 5, ADDS, TWO_KEYS, () => move(choice(3, ENDS), choice(4, ENDS)),
+    "Pops an element from one list and pushes it onto another.",
+    "LMOVE list other LEFT RIGHT; LMOVE other list LEFT RIGHT");
+  command("rpoplpush", 3, ADDS, TWO_KEYS, () => move(RIGHT, LEFT),
+    "The same as LMOVE with RIGHT LEFT.", "RPOPLPUSH list other; RPOPLPUSH other list");
+  command("llen", 2, READS, ONE_KEY, () => replyCount(TYPE_LIST), "Returns the length of a list.",
+    "LLEN list");
+  command("lindex", 3, READS, ONE_KEY, lindex, "Returns the element at an index.", "LINDEX list 5");
+  command("lset", 4, ADDS, ONE_KEY, lset, "Replaces the element at an index.", "LSET list 5 e5");
+  command("linsert", 5, ADDS, ONE_KEY, linsert, "Inserts an element before or after another.",
+    "LINSERT list BEFORE e5 new; LREM list 1 new");
+  command("lrange", 4, READS, ONE_KEY, lrange, "Returns a range of elements.", "LRANGE list 0 -1");
+  command("ltrim", 4, REMOVES, ONE_KEY, ltrim, "Removes the elements outside a range.",
+    "LTRIM list 0 9; LPUSH list e0");
+  command("lrem", 4, REMOVES, ONE_KEY, lrem, "Removes elements that equal a value.",
+    "LREM list 1 e5; RPUSH list e5");
+  command("lpos", -3, READS, ONE_KEY, lpos, "Returns the indexes of elements that equal a value.",
+    "LPOS list e5");
+}

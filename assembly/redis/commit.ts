@@ -1,0 +1,315 @@
+/**
+ * Ends a transaction. Its commands have run without any lock, so their reads are checked first
+ * (Kung and Robinson, "On optimistic methods for concurrency control", 1981).
+ *
+ *   one key        write it if its version is unchanged
+ *   several reads  look them up again: the double collect of Afek et al., "Atomic snapshots", 1993
+ *   several keys   close the gate ─▶ check the versions and the room ─▶ write ─▶ open the gate
+ *
+ * `finish` does all that within one arena. Across arenas, the host calls the steps in each.
+ */
+import {
+  COUNTER_DELETE_MISS, COUNTER_DELETE_OK, COUNTER_SET_OK, COUNTER_TOUCH_OK, count,
+} from "../base/counters";
+import { RECORD_HEADER_BYTES, feedBytes_, lane, packedBytesMax } from "../base/layout";
+import { readOnlyStatus } from "../base/readOnly";
+import {
+  EDIT_OPERATIONS_MAX, STATUS_NO_SPACE, STATUS_OK, STATUS_OUTCOME_UNKNOWN,
+} from "../base/wire";
+import { pin, safeEpoch } from "../memory/epoch";
+import { closeGate, haveLanesLeft, openGate } from "../memory/exclusiveSection";
+import { ITEM_LOCATED, itemInlineAt, itemKind, itemVersion } from "../memory/item";
+import { copyValue, statedCount, valueLength } from "../memory/itemStatus";
+import { sampleWrite } from "../memory/keySample";
+import { blockedEpoch, clearBlockedEpoch } from "../memory/pendingItem";
+import { ITEM_CHARGE, canQuotaRefuse, isPersistent, valueCharge } from "../memory/quota";
+import { growFreeReserve } from "../memory/segment";
+import { isStub } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
+import { versionOfTouch } from "../memory/version";
+import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
+import { openCollection, packedLength } from "../collection/collection";
+import { operationCount, readOperations } from "../collection/operations";
+import { cleanOnDemand } from "../eviction/cleaner";
+import { isQuotaSweepPaused } from "../eviction/sweep";
+import { change, edited, mayChangeTree } from "../commands/change";
+import { REFUSED } from "../commands/collectionAccess";
+import { removeKey } from "../commands/delete";
+import {
+  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, rewrite,
+  setQuotaChecked, write, written,
+} from "../commands/write";
+import { database, hasMode, setWord } from "./context";
+import { sizeOf } from "./dictionary";
+import {
+  HAS_KEYS, HAS_REMOVALS, HAS_SEVERAL_KEYS, HAS_WRITES, OUTCOME_CLEANED, OUTCOME_CONFLICT,
+  OUTCOME_DONE, OUTCOME_STATUS, OUTCOME_WAIT,
+} from "./outcome";
+import {
+  Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, currentWitness, entries,
+  firstEntry, isCurrent, isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume,
+  setItem, statusOfResult, tryResume,
+} from "./transaction";
+import { MODE_EXCLUSIVE, W_DETAIL } from "./workspace";
+
+/** So many operations make an edit record in any case. */
+const FEW_OPERATIONS: u32 = 256;
+/** An operation on a tree costs about as much as writing this many bytes of a whole value. */
+const OPERATION_COST_BYTES: u32 = 2048;
+/** Other lanes are outside the section, so only a sweep can hold memory back from a commit. */
+const COMMIT_ATTEMPTS: u32 = 100_000;
+
+/** The epoch that last kept this lane from getting memory. */
+let lastBlockedEpoch: u64 = 0;
+/** The item that the last `store…` has published, or 0. */
+let stored: u32 = 0;
+
+/** These four follow a `lookUp` of the key, and return a result like `change`. */
+export function storeValue(
+  hash: u64, keyAt: u32, keyLength: u32, kind: u32, at: u32, length: u32, expiryMs: u64,
+): u32 {
+  const fit = checkFits(keyLength, length);
+  if (fit != STATUS_OK) return REFUSED | fit;
+  const version = nextVersion(hash);
+  const result = write(hash, keyAt, keyLength, at, length, kind, ITEM_LOCATED, version, expiryMs);
+  return counted(result, COUNTER_SET_OK, hash, keyAt, keyLength, written);
+}
+
+export function storeExpiry(hash: u64, keyAt: u32, keyLength: u32, expiryMs: u64): u32 {
+  const result = rewrite(hash, versionOfTouch(current), expiryMs);
+  return counted(result, COUNTER_TOUCH_OK, hash, keyAt, keyLength, written);
+}
+
+export function storeEdit(hash: u64, keyAt: u32, keyLength: u32, type: u32, expiryMs: u64): u32 {
+  const result = change(hash, keyAt, keyLength, type, expiryMs, 0);
+  return counted(result, COUNTER_SET_OK, hash, keyAt, keyLength, edited);
+}
+
+export function storeRemoval(hash: u64, keyAt: u32, keyLength: u32): u32 {
+  const counter = current == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK;
+  return counted(removeKey(hash, keyAt, keyLength), counter, hash, keyAt, keyLength, 0);
+}
+
+function counted(result: u32, counter: u32, hash: u64, keyAt: u32, keyLength: u32, item: u32): u32 {
+  if (result != WRITTEN) return result;
+  stored = item;
+  count(counter);
+  sampleWrite(hash, keyAt, keyLength, item);
+  return WRITTEN;
+}
+
+/** Whether the operations cost less as an edit of the open tree than its whole value would. */
+export function isWorthEditing(type: u32, keyLength: u32): bool {
+  if (!mayChangeTree(type, keyLength)) return operationCount <= PACKED_OPERATIONS_MAX;
+  const affordable = max<u32>(FEW_OPERATIONS, packedLength() / OPERATION_COST_BYTES);
+  return operationCount <= min<u32>(affordable, EDIT_OPERATIONS_MAX);
+}
+
+/** Cleans after a write that found no memory. Returns false if it has to wait instead. */
+export function makeRoom(): bool {
+  pin();
+  const isBlocked = blockedEpoch != 0 && safeEpoch() == blockedEpoch;
+  if (isBlocked && blockedEpoch != lastBlockedEpoch) growFreeReserve();
+  if (isBlocked) lastBlockedEpoch = blockedEpoch;
+  const isCleaned = !isBlocked && !isQuotaSweepPaused && cleanOnDemand();
+  clearBlockedEpoch();
+  return isCleaned;
+}
+
+@inline
+function isEdit(entry: Entry): bool {
+  return (entry.state & IS_WHOLE) == 0 && entry.operationCount != 0;
+}
+
+function readEdits(entry: Entry): void {
+  const at = entry.operationsAt;
+  readOperations(itemKind(entry.item), at, at + entry.operationBytes);
+}
+
+/**
+ * The last step that may be interrupted: packs the staged trees that are to be written whole.
+ * Returns the `HAS_…` bits.
+ */
+export function seal(): u32 {
+  let bits: u32 = entries == 0 ? 0 : sizeOf(entries) > 1 ? HAS_KEYS | HAS_SEVERAL_KEYS : HAS_KEYS;
+  for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
+    if ((entry.state & IS_WRITTEN) == 0) continue;
+    bits |= entry.item == 0 ? HAS_WRITES | HAS_REMOVALS : HAS_WRITES;
+    if (isEdit(entry)) {
+      readEdits(entry);
+      openCollection(entry.item, 0);
+      if (isWorthEditing(itemKind(entry.item), entry.keyLength)) continue;
+      resume();
+      readEntry(entry);
+    } else if ((entry.state & IS_WHOLE) == 0 || entry.item == 0 || !isTree(entry.item)) continue;
+    const packed = newStagedItem(itemKind(entry.item), valueLength(entry.item));
+    copyValue(itemInlineAt(packed), entry.item, valueLength(entry.item));
+    setItem(entry, packed, IS_WHOLE);
+  }
+  return bits;
+}
+
+/** For a transaction without writes: whether there was an instant at which all it read held. */
+export function validate(): u32 {
+  if (!tryResume()) return OUTCOME_WAIT;
+  for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
+    if ((entry.state & IS_READ) == 0) continue;
+    if (!isCurrent(entry) || currentWitness(entry.hash) != entry.witness) return OUTCOME_CONFLICT;
+  }
+  return OUTCOME_DONE;
+}
+
+function endWith(status: u32): u32 {
+  setWord(W_DETAIL, status);
+  return OUTCOME_STATUS;
+}
+
+/** A write that refers to the stored value cannot be made once that has moved to disk. */
+function canWrite(entry: Entry): bool {
+  if (!isCurrent(entry)) return false;
+  return (entry.state & (IS_WRITTEN | IS_WHOLE)) != IS_WRITTEN || !isStub(current);
+}
+
+function chargeOf(item: u32, keyLength: u32): i64 {
+  if (item == 0 || isStub(item)) return 0;
+  const charge = valueCharge(itemKind(item), valueLength(item), statedCount(item), 0);
+  return charge + keyLength + ITEM_CHARGE;
+}
+
+/**
+ * In the exclusive section: checks the versions, and that the arena, its feed and the quota can
+ * take all writes. Commands that Redis allows when it is full get the slack of the quota.
+ */
+export function prepareCommit(hasSlack: bool): u32 {
+  if (!tryResume()) return OUTCOME_WAIT;
+  let recordBytes: u64 = 0;
+  let largestRecord: u32 = 0;
+  let bytes: i64 = 0;
+  let persistentBytes: i64 = 0;
+  const hasQuota = canQuotaRefuse(database());
+  for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
+    if ((hasQuota || (entry.state & IS_READ) != 0) && !canWrite(entry)) return OUTCOME_CONFLICT;
+    if ((entry.state & IS_WRITTEN) == 0) continue;
+    const item = (entry.state & IS_WHOLE) != 0 || isEdit(entry) ? entry.item : current;
+    const length: u32 = item == 0 ? 0 : valueLength(item);
+    const fit = readOnlyStatus != STATUS_OK ? readOnlyStatus : checkFits(entry.keyLength, length);
+    if (fit != STATUS_OK) return endWith(fit);
+    // A tree that has become small is recorded whole.
+    const hasEditRecord = (entry.state & IS_WHOLE) == 0 && isTree(item) && length > packedBytesMax;
+    const record = RECORD_HEADER_BYTES + 7 + entry.keyLength + EDIT_HEADER_BYTES
+      + recordedLength(hasEditRecord ? entry.operationBytes : length);
+    recordBytes += record;
+    largestRecord = max<u32>(largestRecord, record);
+    if (!hasQuota) continue;
+    const added = chargeOf(item, entry.keyLength);
+    const removed = chargeOf(current, entry.keyLength);
+    bytes += added - removed;
+    if (entry.expiryMs == 0) persistentBytes += added;
+    if (removed != 0 && isPersistent(current)) persistentBytes -= removed;
+  }
+  // Records do not wrap, so the end of the ring can waste almost one.
+  recordBytes += largestRecord;
+  if (feedFreeBytes() >= 0 && recordBytes > u64(feedFreeBytes())) {
+    return recordBytes > feedBytes_ ? endWith(STATUS_NO_SPACE) : OUTCOME_WAIT;
+  }
+  let result = CONFLICT;
+  while (result == CONFLICT) result = checkQuota(database(), bytes, persistentBytes, hasSlack);
+  if (result == WRITTEN) return OUTCOME_DONE;
+  return result == NO_MEMORY ? OUTCOME_WAIT : endWith(STATUS_NO_SPACE);
+}
+
+/** Writes an entry whose key has just been looked up. */
+function storeEntry(entry: Entry): u32 {
+  const hash = entry.hash;
+  const keyAt = entry.keyAt;
+  const keyLength = entry.keyLength;
+  const item = entry.item;
+  const isWhole = (entry.state & IS_WHOLE) != 0;
+  let result = WRITTEN;
+  // If an earlier write has evicted the value, the log and the replicas must not keep it unchanged.
+  if (isWhole ? item == 0 : current == 0 || isStub(current)) {
+    result = storeRemoval(hash, keyAt, keyLength);
+  } else if (isWhole) {
+    result = storeValue(
+      hash, keyAt, keyLength, itemKind(item), itemInlineAt(item), valueLength(item), entry.expiryMs,
+    );
+  } else if (!isEdit(entry)) {
+    result = storeExpiry(hash, keyAt, keyLength, entry.expiryMs);
+  } else if ((result = openStored(hash, keyAt, keyLength)) == WRITTEN) {
+    readEdits(entry);
+    result = storeEdit(hash, keyAt, keyLength, itemKind(item), entry.expiryMs);
+  }
+  if (result == WRITTEN) entry.version = stored == 0 ? 0 : itemVersion(stored);
+  return result;
+}
+
+/** The outcome of a write that has stored nothing. */
+function outcomeOfResult(result: u32): u32 {
+  if (result == NO_MEMORY) return makeRoom() ? OUTCOME_CLEANED : OUTCOME_WAIT;
+  return endWith(statusOfResult(result));
+}
+
+function commitOne(entry: Entry): u32 {
+  if (!tryResume()) return OUTCOME_WAIT;
+  beginWrite();
+  let result = CONFLICT;
+  while (result == CONFLICT) {
+    if (!canWrite(entry)) return OUTCOME_CONFLICT;
+    result = storeEntry(entry);
+  }
+  return result == WRITTEN ? OUTCOME_DONE : outcomeOfResult(result);
+}
+
+/**
+ * Stores the writes after `prepareCommit`. Edits come first, before other writes can evict their
+ * trees. Removals come last, so that a RENAME which is cut short leaves a copy rather than nothing.
+ * With `isFirst`, no other arena has stored anything, so the first write may still give up.
+ */
+export function commit(isFirst: bool): u32 {
+  let result = WRITTEN;
+  setQuotaChecked(true);
+  for (let turn: u32 = 0; turn < 3; turn++) {
+    for (let entry = firstEntry(); isEntry(entry) && result == WRITTEN; entry = nextEntry(entry)) {
+      const own: u32 = (entry.state & IS_WHOLE) == 0 ? 0 : entry.item != 0 ? 1 : 2;
+      if ((entry.state & IS_WRITTEN) == 0 || own != turn) continue;
+      result = storeInSection(entry, isFirst ? 1 : COMMIT_ATTEMPTS);
+      if (result == WRITTEN) isFirst = false;
+    }
+  }
+  setQuotaChecked(false);
+  if (result == WRITTEN) return OUTCOME_DONE;
+  return isFirst ? outcomeOfResult(result) : endWith(STATUS_OUTCOME_UNKNOWN);
+}
+
+function storeInSection(entry: Entry, attempts: u32): u32 {
+  beginWrite();
+  while (true) {
+    isCurrent(entry);
+    const result = storeEntry(entry);
+    if (result == CONFLICT) continue;
+    if (result != NO_MEMORY || --attempts == 0) return result;
+    makeRoom();
+  }
+}
+
+function enterSection(): bool {
+  pause();
+  for (let spins: u32 = 0; spins < GATE_SPINS; spins++) {
+    if (closeGate() && haveLanesLeft()) return true;
+  }
+  openGate(lane);
+  return false;
+}
+
+/** Commits a transaction whose keys are all in this arena. See `prepareCommit` for `hasSlack`. */
+export function finish(hasSlack: bool): u32 {
+  const bits = seal();
+  if ((bits & HAS_WRITES) == 0) return bits & HAS_SEVERAL_KEYS ? validate() : OUTCOME_DONE;
+  if ((bits & HAS_SEVERAL_KEYS) == 0) return commitOne(firstEntry());
+  // After some conflicts the host enters the section first, and waits for it in a fair way.
+  if (!hasMode(MODE_EXCLUSIVE) && !enterSection()) return OUTCOME_CONFLICT;
+  let outcome = prepareCommit(hasSlack);
+  if (outcome == OUTCOME_DONE) outcome = commit(true);
+  if (!hasMode(MODE_EXCLUSIVE)) openGate(lane);
+  return outcome;
+}

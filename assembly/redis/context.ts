@@ -1,0 +1,101 @@
+/**
+ * The circumstances of the running command, its budget of work, and the way to end it early.
+ *
+ * AssemblyScript has no exceptions, so `interrupt` has the host throw one through the core, like
+ * `longjmp`. The host then calls `recover`. No change of the store may be in progress meanwhile.
+ */
+import { DATABASES } from "../base/database";
+import { H_LARGE_STAGE_BYTES, H_WORKSPACES_AT, lane, lanes } from "../base/layout";
+import { chargeBudget, resetBudget, spent } from "../base/workBudget";
+import { allocateTemporary, openStage } from "../memory/stage";
+import { OUTCOME_OVER_BUDGET, OUTCOME_STAGE_FULL } from "./outcome";
+import {
+  MODE_EXCLUSIVE, STAGE_BYTES, WORKSPACE_BYTES, W_DETAIL, W_STAGE, W_STAGE_BYTES_MAX,
+} from "./workspace";
+
+/** Never returns. */
+@external("env", "unwind")
+declare function unwind(): void;
+
+export let workspace: u32 = 0;
+let mode: u32 = 0;
+/** The reason of the last `interrupt`. */
+export let interruption: u32 = 0;
+/** In the units of `workBudget.ts`. */
+let workLimit: u32 = 0;
+
+export function findWorkspace(): void {
+  workspace = load<u32>(H_WORKSPACES_AT) + lane * WORKSPACE_BYTES;
+}
+
+@inline
+export function word(offset: u32): u32 {
+  return load<u32>(workspace + offset);
+}
+
+@inline
+export function setWord(offset: u32, value: u32): void {
+  store<u32>(workspace + offset, value);
+}
+
+@inline
+export function setMode(bits: u32): void {
+  mode = bits;
+}
+
+@inline
+export function hasMode(bits: u32): bool {
+  return (mode & bits) != 0;
+}
+
+@inline
+export function database(): u32 {
+  return mode & (DATABASES - 1);
+}
+
+export function clearStage(): void {
+  if (!hasMode(MODE_EXCLUSIVE)) {
+    openStage(workspace + W_STAGE, STAGE_BYTES);
+    return;
+  }
+  const bytes = min<u32>(load<u32>(H_LARGE_STAGE_BYTES), word(W_STAGE_BYTES_MAX));
+  openStage(load<u32>(H_WORKSPACES_AT) + lanes * WORKSPACE_BYTES, bytes & ~7);
+}
+
+/** Ends the command with an outcome. It must have written nothing. */
+export function interrupt(outcome: u32, detail: u32 = 0): void {
+  interruption = outcome;
+  setWord(W_DETAIL, detail);
+  unwind();
+}
+
+@inline
+export function startBudget(units: u32): void {
+  resetBudget();
+  workLimit = units;
+}
+
+/** Charges for work that is about to be done. Four units are about a microsecond. */
+@inline
+export function charge(units: u32): void {
+  chargeBudget(units);
+  if (spent > workLimit) interrupt(OUTCOME_OVER_BUDGET);
+}
+
+/** Charges for copying or comparing bytes. */
+@inline
+export function chargeBytes(bytes: u32): void {
+  charge(bytes >> 9);
+}
+
+/** Checks the result of an allocation in the stage. */
+@inline
+export function allocated(at: u32): u32 {
+  if (at == 0) interrupt(OUTCOME_STAGE_FULL);
+  return at;
+}
+
+/** Memory for `count` objects until the command ends. It is not zeroed. */
+export function temporary(count: u32, bytes: u32 = 1): u32 {
+  return allocated(allocateTemporary(u64(count) * bytes));
+}

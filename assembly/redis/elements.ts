@@ -1,0 +1,274 @@
+/** Reads the elements of the open collection, and builds operations and packed values. */
+import { copyVectors } from "../base/bytes";
+import { EDIT_PUT, EDIT_REMOVE, TYPE_HASH } from "../base/wire";
+import { hashKey } from "../memory/hash";
+import {
+  PACKED_HEADER_BYTES, SCORE_BYTES, memberAt, memberLength, readElement, stringAt,
+} from "../memory/packed";
+import { leafElement, nodeEntries } from "../memory/treeNode";
+import { elementCount, findMember, isTreeOpen } from "../collection/collection";
+import { packedAt, passCost, skipElements } from "../collection/packedCollection";
+import { pathIndex, pathNode, seekRank } from "../collection/path";
+import { rankRoot } from "../collection/tree";
+import { charge, chargeBytes, temporary } from "./context";
+import { findOrAdd } from "./dictionary";
+import {
+  READ, WRITE, WRONG_TYPE, edit, kind, open, openContents, put, remove, removeIfEvicted,
+  removedCount, selectKey, statedSize,
+} from "./keyspace";
+import { argumentAt, argumentCount, argumentLength } from "./parser";
+import { fail, replyBulk, replyInteger } from "./reply";
+
+let type: u32 = 0;
+/** The end of the element that was read last. `memberAt` and `memberLength` describe it too. */
+export let elementEnd: u32 = 0;
+/** In a tree: the root that defines the ranks, and the leaf that was read last. */
+let root: u32 = 0;
+let leaf: u32 = 0;
+let leafRank: u32 = 0;
+let leafEntries: u32 = 0;
+/** In a packed value: where reading forward continues and, after a step back, all offsets. */
+let nextRank: u32 = 0;
+let nextAt: u32 = 0;
+let offsets: u32 = 0;
+
+/** Opens a key, and fails unless it is absent or a collection of this type. */
+export function openTyped(n: u32, collectionType: u32, access: u32): bool {
+  type = collectionType;
+  if (!open(n, access)) return false;
+  if (kind != type) fail(WRONG_TYPE);
+  return true;
+}
+
+/** HLEN and its like, in constant time. */
+export function replyCount(collectionType: u32): void {
+  replyInteger(openTyped(1, collectionType, READ) ? statedSize() : 0);
+}
+
+/** Opens a key's collection and returns its count. An absent key has no elements. */
+export function openElements(n: u32, collectionType: u32, access: u32, isWhole: bool = false): u32 {
+  openTyped(n, collectionType, access);
+  openContents(type, isWhole);
+  beginReading(type);
+  return elementCount();
+}
+
+export function beginReading(collectionType: u32): void {
+  type = collectionType;
+  setOrder(rankRoot());
+  nextRank = offsets = 0;
+  nextAt = packedAt + PACKED_HEADER_BYTES;
+}
+
+/** Makes the ranks of an open tree those below this root. */
+export function setOrder(treeRoot: u32): void {
+  root = treeRoot;
+  leafEntries = 0;
+}
+
+/** Must precede a loop that reads so many elements. */
+@inline
+export function chargeElements(count: u32): void {
+  charge(count >> 2);
+}
+
+/** Reads an element, and returns its offset. Neighbours take constant time. */
+export function readRank(rank: u32): u32 {
+  if (rank >= elementCount()) unreachable();
+  if (isTreeOpen) {
+    if (rank - leafRank >= leafEntries) findLeaf(rank);
+    return read(leafElement(leaf, rank - leafRank));
+  }
+  if (offsets == 0 && rank < nextRank) findOffsets();
+  if (offsets != 0) return read(load<u32>(offsets + (rank << 2)));
+  const element = read(rank == nextRank ? nextAt : skipElements(nextAt, rank - nextRank));
+  nextRank = rank + 1;
+  nextAt = elementEnd;
+  return element;
+}
+
+@inline
+export function read(element: u32): u32 {
+  elementEnd = element + readElement(type, element);
+  return element;
+}
+
+function findLeaf(rank: u32): void {
+  charge(1);
+  seekRank(root, rank);
+  leaf = pathNode(0);
+  leafRank = rank - pathIndex(0);
+  leafEntries = nodeEntries(leaf);
+}
+
+function findOffsets(): void {
+  offsets = temporary(elementCount(), 4);
+  let element = packedAt + PACKED_HEADER_BYTES;
+  for (let rank: u32 = 0; rank < elementCount(); rank++, element = skipElements(element, 1)) {
+    store<u32>(offsets + (rank << 2), element);
+  }
+}
+
+/** Reads the element of a member. Returns its offset, or 0 if there is none. */
+export function find(at: u32, length: u32): u32 {
+  charge(isTreeOpen ? 2 : passCost());
+  const element = findMember(at, length);
+  return element == 0 ? 0 : read(element);
+}
+
+export function findArgument(n: u32): u32 {
+  return find(argumentAt(n), argumentLength(n));
+}
+
+/** The value of the field that was read last. */
+@inline
+export function fieldValueAt(): u32 {
+  return stringAt;
+}
+
+@inline
+export function fieldValueLength(): u32 {
+  return elementEnd - stringAt;
+}
+
+@inline
+export function replyMember(): void {
+  replyBulk(memberAt, memberLength);
+}
+
+@inline
+export function replyFieldValue(): void {
+  replyBulk(stringAt, elementEnd - stringAt);
+}
+
+/** Replies with each of `count` members from `from` on. Reversed, it starts with the last. */
+export function replyMembers(from: u32, count: u32, isReversed: bool): void {
+  chargeElements(count);
+  for (let n: u32 = 0; n < count; n++) {
+    readRank(isReversed ? from + count - 1 - n : from + n);
+    replyMember();
+  }
+}
+
+/** The record of an argument in a dictionary of members. */
+export function recordOfArgument(dictionary: u32, n: u32): u32 {
+  const at = argumentAt(n);
+  return findOrAdd(dictionary, hashKey(at, argumentLength(n)), at, argumentLength(n));
+}
+
+/** A growing buffer in temporary memory, for the operations of an edit or for a packed value. */
+let bufferAt: u32 = 0;
+let bufferLength: u32 = 0;
+let bufferCapacity: u32 = 0;
+const VARINT_BYTES_MAX: u32 = 5;
+
+@inline
+export function beginOperations(): void {
+  bufferLength = bufferCapacity = 0;
+}
+
+/** Returns the offset at which `bytes` can be appended. */
+@inline
+function reserve(bytes: u32): u32 {
+  if (bytes > bufferCapacity - bufferLength) grow(bytes);
+  return bufferAt + bufferLength;
+}
+
+function grow(bytes: u32): void {
+  chargeBytes(bufferLength + bytes);
+  bufferCapacity = 2 * bufferLength + bytes + 512;
+  const at = temporary(bufferCapacity);
+  copyVectors(at, bufferAt, bufferLength);
+  bufferAt = at;
+}
+
+export function addCode(code: u32): void {
+  store<u8>(reserve(1), u8(code));
+  bufferLength++;
+}
+
+export function addNumber(n: u32): void {
+  store<u32>(reserve(4), n);
+  bufferLength += 4;
+}
+
+/** Appends a string of the packed form except for its bytes, and returns their offset. */
+function addLength(length: u32): u32 {
+  let at = reserve(VARINT_BYTES_MAX + length);
+  let rest = length;
+  for (; rest >= 0x80; rest >>= 7) store<u8>(at++, u8(rest | 0x80));
+  store<u8>(at++, u8(rest));
+  bufferLength = at + length - bufferAt;
+  return at;
+}
+
+export function addString(at: u32, length: u32): void {
+  copyVectors(addLength(length), at, length);
+}
+
+export function addArgument(n: u32): void {
+  addString(argumentAt(n), argumentLength(n));
+}
+
+/** Appends an element of a sorted set. Like Redis, it stores a score of -0 as 0. */
+export function addScored(score: f64, at: u32, length: u32): void {
+  const to = addLength(SCORE_BYTES + length);
+  store<f64>(to, score + 0.0);
+  copyVectors(to + SCORE_BYTES, at, length);
+}
+
+/** Appends the element that was read last, which is at `element`. */
+export function addElement(element: u32): void {
+  copyVectors(reserve(elementEnd - element), element, elementEnd - element);
+  bufferLength += elementEnd - element;
+}
+
+/** Appends the operation that removes the member which was read last. */
+export function addRemoval(): void {
+  addCode(EDIT_REMOVE);
+  addString(memberAt, memberLength);
+}
+
+export function addPut(n: u32): void {
+  addCode(EDIT_PUT);
+  addArgument(n);
+}
+
+/** Applies the operations, if there are any, to the key of the last `openTyped`. */
+export function applyEdit(): void {
+  if (bufferLength != 0) edit(type, bufferAt, bufferLength);
+}
+
+export function beginPacked(): void {
+  beginOperations();
+  addNumber(0);
+}
+
+/** Replaces key `n` by the packed value of `count` elements, or removes it if there are none. */
+export function putPacked(n: u32, collectionType: u32, count: u32, expiryMs: u64): void {
+  store<u32>(bufferAt, collectionType == TYPE_HASH ? 2 * count : count);
+  selectKey(n, WRITE);
+  if (count == 0) remove();
+  else put(collectionType, bufferAt, bufferLength, expiryMs);
+}
+
+export function replyPacked(count: u32): void {
+  store<u32>(bufferAt, type == TYPE_HASH ? 2 * count : count);
+  replyBulk(bufferAt, bufferLength);
+}
+
+/** HDEL, SREM and ZREM. */
+export function removeArguments(collectionType: u32): void {
+  if (!openTyped(1, collectionType, WRITE)) {
+    removeIfEvicted();
+    replyInteger(0);
+    return;
+  }
+  beginOperations();
+  for (let n: u32 = 2; n < argumentCount; n++) {
+    addCode(EDIT_REMOVE);
+    addArgument(n);
+  }
+  applyEdit();
+  replyInteger(removedCount);
+}

@@ -1,0 +1,498 @@
+/**
+ * All that a command may do with keys: select or open one, read it, and `put`, `edit`, `expire` or
+ * `remove` it. A command keeps no state, and may be repeated. It writes last, and checks before its
+ * first write whatever could refuse a later one.
+ *
+ * A lone command on one key works on the store itself. Any other works on the stage
+ * (`transaction.ts`). For a key of another arena, the host passes each call on to that arena's
+ * instance.
+ */
+import { copyVectors } from "../base/bytes";
+import {
+  COUNTER_EVICTED_POLICY, COUNTER_GET_MISS, COUNTER_GET_OK, count, countTotal,
+} from "../base/counters";
+import { PREFIX_BYTES, PREFIX_MARK, prefixLength } from "../base/database";
+import {
+  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
+} from "../base/layout";
+import { readOnlyStatus } from "../base/readOnly";
+import { slotOfName } from "../base/slot";
+import { STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
+import { hashKey } from "../memory/hash";
+import { itemBytesFor, itemExpiryMs, itemInlineAt, itemKind, itemVersion } from "../memory/item";
+import {
+  copyValue, isIndirect, isPaged, itemFootprint, statedCount, valueLength,
+} from "../memory/itemStatus";
+import { sampleRead } from "../memory/keySample";
+import { PAGE_LIST_HEADER } from "../memory/pages";
+import { isInStage, releaseTemporary } from "../memory/stage";
+import { isStub, stubLength } from "../memory/stub";
+import { isTree } from "../memory/treeNode";
+import { nowMs } from "../memory/version";
+import { evictionWatermark } from "../table/evictionWatermark";
+import { onHit } from "../policy/policy";
+import {
+  elementCount, isTreeOpen, openCollection, openEmpty, openValue, packedLength,
+} from "../collection/collection";
+import {
+  added, limitLength, operationCount, readOperations, removed,
+} from "../collection/operations";
+import { passCost } from "../collection/packedCollection";
+import { TTL_MS_MAX } from "../commands/request";
+import { scratchAt } from "../commands/response";
+import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/write";
+import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
+import {
+  charge, chargeBytes, database, hasMode, interrupt, setWord, startBudget, temporary, word,
+  workspace,
+} from "./context";
+import { isInScope, valueBytesLimit } from "./limits";
+import {
+  OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, OUTCOME_STATUS, REFUSAL_KEY,
+} from "./outcome";
+import { argumentAt, argumentHash, argumentLength, setArgumentHash } from "./parser";
+import { fail, failWithNumber, openReplies, replyBulk, reserveBulk } from "./reply";
+import { LOOKS_UP, rowFlags } from "./table";
+import {
+  CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, adoptCurrent,
+  checkResult, editEntry, entryOf, failTooLarge, isCurrent, lookUpKey, newStagedItem, openStored,
+  readEntry, resume, setItem, stageValue,
+} from "./transaction";
+import {
+  FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
+  FOREIGN_KEY_LENGTH, FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_VERSION,
+  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
+} from "./workspace";
+
+/** Copies the value of this version to `to`, if the host has read it from the disk tier. */
+@external("env", "fetch")
+declare function fetch(keyAt: u32, keyLength: u32, version: u64, to: u32, length: u32): bool;
+/** Has another arena's instance run `serveForeignKey` on a copy of W_FOREIGN and of its data. */
+@external("env", "askArena")
+declare function askArena(arena: u32): void;
+
+export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
+const KEY_BYTES_MAX: u32 = 0xffff;
+
+/** The permission with which a key is used. A read is a lookup if the command's row says so. */
+export const READ: u32 = 1;
+export const WRITE: u32 = 2;
+/** The command has opened the key before. */
+export const AGAIN: u32 = 0;
+/** With READ: an absent key is no miss. */
+export const NO_MISS: u32 = 4;
+const IS_LOOKUP: u32 = 8;
+
+/** The operations of W_FOREIGN. */
+const OPEN: u32 = 0;
+const GET_VALUE: u32 = 1;
+const PUT: u32 = 2;
+const EDIT: u32 = 3;
+const EXPIRE: u32 = 4;
+const REMOVE: u32 = 5;
+
+/** Of the open key. The expiry is in Unix ms; it is 0 if there is none. */
+export let exists: bool = false;
+export let kind: u32 = 0;
+export let expiryMs: u64 = 0;
+/** The outcome of `edit`. */
+export let addedCount: u32 = 0;
+export let removedCount: u32 = 0;
+export let editedCount: u32 = 0;
+/** Those of the current command. */
+export let hits: u32 = 0;
+export let misses: u32 = 0;
+export let isStaging: bool = false;
+
+/** The selected key, in its stored form. */
+let argument: u32 = 0;
+let keyAt: u32 = 0;
+let keyLength: u32 = 0;
+let hash: u64 = 0;
+/** Its arena if that is another, or else -1. */
+let foreignArena: i32 = -1;
+let item: u32 = 0;
+let entry: Entry = changetype<Entry>(0);
+/** Without the stage, a command looks its key up once, and its write depends on that. */
+let isLookedUp: bool = false;
+let isCollectionOpen: bool = false;
+/** A command may read an argument twice in a row, which is one lookup. */
+let lastLookup: u32 = 0;
+
+@inline
+export function beginCommand(usesStage: bool): void {
+  releaseTemporary();
+  beginWrite();
+  isStaging = usesStage;
+  isLookedUp = false;
+  hits = misses = lastLookup = 0;
+}
+
+@inline
+function prefixBytesOf(n: u32): u32 {
+  return database() != 0 ? PREFIX_BYTES : prefixLength(argumentAt(n), argumentLength(n));
+}
+
+/** Sets `keyAt` and `keyLength`. A key with a prefix is put together in W_FOREIGN. */
+@inline
+function findStoredKey(n: u32): void {
+  keyAt = argumentAt(n);
+  keyLength = argumentLength(n);
+  if (prefixBytesOf(n) == 0) return;
+  const to = workspace + W_FOREIGN + FOREIGN_KEY;
+  store<u16>(to, PREFIX_MARK | (database() << 8));
+  copyVectors(to + PREFIX_BYTES, keyAt, keyLength);
+  keyAt = to;
+  keyLength += PREFIX_BYTES;
+}
+
+/** Must precede any use of argument `n` as a key. */
+export function hashArgument(n: u32): void {
+  if (argumentLength(n) - 1 >= KEY_BYTES_MAX - prefixBytesOf(n)) return;
+  findStoredKey(n);
+  setArgumentHash(n, hashKey(keyAt, keyLength));
+}
+
+@inline
+function checkAccess(access: u32): void {
+  if (!hasMode(MODE_LIMITS) || (access & (READ | WRITE)) == 0) return;
+  if (!isInScope(argument, (access & WRITE) != 0)) interrupt(OUTCOME_REFUSED, REFUSAL_KEY);
+}
+
+/** Makes argument `n` the key of the calls below, without looking it up. */
+export function selectKey(n: u32, access: u32): void {
+  argument = n;
+  checkAccess(access);
+  hash = argumentHash(n);
+  if (hash == 0) {
+    failWithNumber("ERR a key must have 1 to ", KEY_BYTES_MAX - prefixBytesOf(n), " bytes");
+  }
+  findStoredKey(n);
+  foreignArena = -1;
+  if (word(W_ARENAS) > 1) {
+    const arena = slotOfName(argumentAt(n), argumentLength(n)) % word(W_ARENAS);
+    if (arena != word(W_ARENA)) foreignArena = i32(arena);
+  }
+  entry = changetype<Entry>(0);
+  isCollectionOpen = false;
+}
+
+/** Selects a key and looks it up. Returns whether it exists. */
+export function open(n: u32, access: u32): bool {
+  selectKey(n, access);
+  if ((access & READ) != 0 && (rowFlags & LOOKS_UP) != 0 && n != lastLookup) access |= IS_LOOKUP;
+  if (foreignArena < 0) find(access);
+  else ask(OPEN, access, 0, 0, 0);
+  if ((access & IS_LOOKUP) == 0) return exists;
+  lastLookup = n;
+  if (exists) hits++;
+  else if ((access & NO_MISS) == 0) misses++;
+  return exists;
+}
+
+function find(access: u32): void {
+  if (isStaging) {
+    readEntry(stagedEntry());
+    if (access & READ) entry.state |= IS_REVEALED;
+    item = entry.item;
+    expiryMs = entry.expiryMs;
+  } else {
+    if (!isLookedUp) lookUpKey(hash, keyAt, keyLength);
+    isLookedUp = true;
+    item = current;
+    expiryMs = item == 0 ? 0 : itemExpiryMs(item);
+  }
+  exists = item != 0;
+  kind = exists ? itemKind(item) : 0;
+  if ((access & IS_LOOKUP) == 0 || isInStage(item)) return;
+  count(exists ? COUNTER_GET_OK : COUNTER_GET_MISS);
+  // A value read from disk is new to the policy once it is promoted.
+  if (exists && !isStub(item)) onHit(hash, item);
+  sampleRead(hash, keyAt, keyLength, item);
+}
+
+/** The entry of the selected key. A command that has not used the stage so far does from now on. */
+function stagedEntry(): Entry {
+  if (changetype<u32>(entry) == 0) entry = entryOf(hash, keyAt, keyLength);
+  if (!isStaging) adoptCurrent(entry);
+  isStaging = true;
+  return entry;
+}
+
+/** The length of the open key's value, which is 0 if it is absent. */
+export function length(): u32 {
+  if (foreignArena >= 0) return word(W_FOREIGN + FOREIGN_LENGTH);
+  return item == 0 ? 0 : isStub(item) ? stubLength(item) : valueLength(item);
+}
+
+/** The number of elements that the open key's collection states. */
+export function statedSize(): u32 {
+  if (foreignArena >= 0 && word(W_FOREIGN + FOREIGN_STATE) == KEY_ON_DISK) value();
+  if (foreignArena >= 0) return word(W_FOREIGN + FOREIGN_COUNT);
+  return item == 0 ? 0 : statedCount(residentItem());
+}
+
+/** The memory that the open key occupies. It exists, and is the command's only key. */
+export function footprint(): u32 {
+  return isInStage(item) ? itemBytesFor(keyLength, length()) : itemFootprint(item);
+}
+
+/** The version of such a key, as the transaction first found it. */
+export function version(): u64 {
+  return isStaging ? entry.version : itemVersion(item);
+}
+
+/** The open item, which exists, with its value in memory. */
+@inline
+function residentItem(): u32 {
+  if (isStub(item)) fetchValue();
+  return item;
+}
+
+function fetchValue(): void {
+  const copy = newStagedItem(kind, stubLength(item));
+  if (!fetch(keyAt, keyLength, itemVersion(item), itemInlineAt(copy), stubLength(item))) {
+    interrupt(OUTCOME_ON_DISK);
+  }
+  setItem(stagedEntry(), item = copy, IS_WHOLE);
+}
+
+/** The offset of the open key's value. It may be in scratch space, until another key is opened. */
+export function value(): u32 {
+  if (!exists) return scratchAt();
+  if (foreignArena >= 0) {
+    if (word(W_FOREIGN + FOREIGN_DATA_LENGTH) != length()) ask(GET_VALUE, 0, 0, 0, 0);
+    return scratchAt();
+  }
+  if (!isIndirect(residentItem())) return itemInlineAt(item);
+  chargeBytes(length());
+  copyValue(scratchAt(), item, length());
+  return scratchAt();
+}
+
+/** Like `value`, for `bytes` from `offset` on, which must be within it. */
+export function valuePart(offset: u32, bytes: u32): u32 {
+  const inPage = offset & (pageBytes - 1);
+  if (foreignArena >= 0 || !exists || !isPaged(item) || bytes == 0 || inPage + bytes > pageBytes) {
+    return value() + offset;
+  }
+  return load<u32>(itemInlineAt(item) + ((offset >> pageShift) << 2), PAGE_LIST_HEADER) + inPage;
+}
+
+/** Replies with the value of the open key, which exists. */
+export function replyValue(): void {
+  const to = foreignArena < 0 && isPaged(item) ? reserveBulk(length()) : 0;
+  if (to != 0) copyValue(to, item, length());
+  else replyBulk(value(), length());
+}
+
+/**
+ * Makes the open key's value, which is absent or of this type, the open collection. A large one
+ * becomes a tree, unless the command is to visit all of it anyway.
+ */
+export function openContents(type: u32, isWhole: bool): void {
+  let isValid = true;
+  if (!exists) openEmpty(type, scratchAt());
+  else if (foreignArena >= 0) isValid = openValue(type, value(), length());
+  else if (isInStage(residentItem()) || isTree(item) || isWhole || length() <= packedBytesMax) {
+    isValid = openCollection(item, scratchAt());
+  } else {
+    if (isStaging && !isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
+    checkResult(openStored(hash, keyAt, keyLength));
+    item = current;
+    if (isStaging) entry.item = item;
+  }
+  if (!isValid) fail(CORRUPT);
+  charge(0);
+  isCollectionOpen = true;
+}
+
+function beginWriting(): void {
+  checkAccess(WRITE);
+  if (readOnlyStatus != STATUS_OK) interrupt(OUTCOME_STATUS, readOnlyStatus);
+}
+
+/** Replaces the selected key by a value. An expiry that has passed removes the key. */
+export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
+  beginWriting();
+  if (bytes > valueBytesLimit()) failTooLarge();
+  // Their contexts are valid for one key only.
+  if (valueKind == TYPE_SIBLINGS) fail(WRONG_TYPE);
+  if (expiry - 1 < nowMs) remove();
+  else putValue(valueKind, at, bytes, min<u64>(expiry, nowMs + TTL_MS_MAX));
+}
+
+function putValue(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
+  if (foreignArena >= 0) {
+    setWord(W_FOREIGN + FOREIGN_KIND, valueKind);
+    ask(PUT, 0, at, bytes, expiry);
+  } else if (isStaging) {
+    setItem(stagedEntry(), stageValue(valueKind, at, bytes), IS_WRITTEN | IS_WHOLE);
+    entry.expiryMs = expiry;
+  } else {
+    chargeBytes(bytes);
+    let result = CONFLICT;
+    // A write that has read nothing need not repeat its command.
+    do {
+      if (!isLookedUp) lookUpKey(hash, keyAt, keyLength);
+      result = storeValue(hash, keyAt, keyLength, valueKind, at, bytes, expiry);
+    } while (result == CONFLICT && !isLookedUp);
+    checkResult(result);
+  }
+}
+
+/** Changes the expiry of the open key, which exists, like `put`. */
+export function expire(expiry: u64): void {
+  beginWriting();
+  if (kind == TYPE_SIBLINGS) fail(WRONG_TYPE);
+  if (expiry - 1 < nowMs) remove();
+  else setExpiry(min<u64>(expiry, nowMs + TTL_MS_MAX));
+}
+
+function setExpiry(expiry: u64): void {
+  if (foreignArena >= 0) {
+    ask(EXPIRE, 0, 0, 0, expiry);
+    return;
+  }
+  residentItem();
+  if (isStaging) {
+    entry.state |= IS_WRITTEN;
+    entry.expiryMs = expiry;
+  } else {
+    checkResult(storeExpiry(hash, keyAt, keyLength, expiry));
+  }
+}
+
+/** An absent key is removed too: after an eviction, the log or a peer may still have it. */
+export function remove(): void {
+  beginWriting();
+  removeValue();
+}
+
+function removeValue(): void {
+  if (foreignArena >= 0) {
+    ask(REMOVE, 0, 0, 0, 0);
+  } else if (isStaging) {
+    setItem(stagedEntry(), 0, IS_WRITTEN | IS_WHOLE);
+  } else {
+    if (!isLookedUp) lookUpKey(hash, keyAt, keyLength);
+    checkResult(storeRemoval(hash, keyAt, keyLength));
+  }
+}
+
+/**
+ * For a command that was to remove data from the open key, and has found it absent. If it may have
+ * been evicted, a restart or a failover must not bring that data back.
+ */
+export function removeIfEvicted(): void {
+  if ((atomic.load<u32>(H_FEED_CONSUMERS) & (FEED_LOG | FEED_PEERS)) == 0) return;
+  if (readOnlyStatus != STATUS_OK || foreignArena >= 0) return;
+  if (isStaging) lookUp(hash, keyAt, keyLength);
+  if (present != 0) return;
+  const mayBeEvicted = countTotal(COUNTER_EVICTED_POLICY) != 0
+    || evictionWatermark(hash, keyAt, keyLength) != 0;
+  if (mayBeEvicted) remove();
+}
+
+/**
+ * Applies the operations of `collection/operations.ts` to the open key, which is absent or of this
+ * type. They must not be in scratch space. The key is removed if no element is left.
+ */
+export function edit(type: u32, at: u32, bytes: u32): void {
+  beginWriting();
+  if (foreignArena < 0) {
+    editValue(type, at, bytes);
+    return;
+  }
+  setWord(W_FOREIGN + FOREIGN_KIND, type);
+  ask(EDIT, 0, at, bytes, 0);
+  addedCount = word(W_FOREIGN + FOREIGN_ADDED);
+  removedCount = word(W_FOREIGN + FOREIGN_REMOVED);
+  editedCount = word(W_FOREIGN + FOREIGN_COUNT);
+}
+
+function editValue(type: u32, at: u32, bytes: u32): void {
+  if (!isCollectionOpen) openContents(type, false);
+  isCollectionOpen = false;
+  if (!readOperations(type, at, at + bytes)) unreachable();
+  const isFew = isTreeOpen ? isWorthEditing(type, keyLength)
+    : operationCount <= PACKED_OPERATIONS_MAX;
+  if (isStaging || !isFew) {
+    editEntry(stagedEntry(), type);
+  } else {
+    charge(isTreeOpen ? operationCount : operationCount * passCost() + (packedLength() >> 9));
+    limitLength(valueBytesLimit());
+    checkResult(storeEdit(hash, keyAt, keyLength, type, expiryMs));
+  }
+  addedCount = added;
+  removedCount = removed;
+  editedCount = elementCount();
+}
+
+/** Sends a request for the selected key to its arena, and opens the key as the response has it. */
+function ask(operation: u32, access: u32, at: u32, bytes: u32, expiry: u64): void {
+  const request = workspace + W_FOREIGN;
+  charge(4 + (bytes >> 9));
+  store<u32>(request, operation);
+  store<u32>(request, keyLength, FOREIGN_KEY_LENGTH);
+  store<u32>(request, at, FOREIGN_DATA_AT);
+  store<u32>(request, bytes, FOREIGN_DATA_LENGTH);
+  store<u32>(request, access, FOREIGN_STATE);
+  store<u64>(request, expiry, FOREIGN_EXPIRY);
+  if (keyAt != request + FOREIGN_KEY) copyVectors(request + FOREIGN_KEY, keyAt, keyLength);
+  askArena(u32(foreignArena));
+  if (operation > GET_VALUE) return;
+  chargeBytes(load<u32>(request, FOREIGN_DATA_LENGTH));
+  exists = load<u32>(request, FOREIGN_STATE) != KEY_ABSENT;
+  kind = load<u32>(request, FOREIGN_KIND);
+  expiryMs = load<u64>(request, FOREIGN_EXPIRY);
+}
+
+/**
+ * Serves the request in W_FOREIGN within the running transaction. Its data is in scratch space. The
+ * work is bounded by the size of one value, and is charged where the command runs.
+ */
+export function serveForeignKey(): void {
+  const request = workspace + W_FOREIGN;
+  const operation = load<u32>(request);
+  const bytes = load<u32>(request, FOREIGN_DATA_LENGTH);
+  const expiry = load<u64>(request, FOREIGN_EXPIRY);
+  const type = load<u32>(request, FOREIGN_KIND);
+  startBudget(i32.MAX_VALUE);
+  openReplies(false);
+  resume();
+  beginCommand(true);
+  keyAt = request + FOREIGN_KEY;
+  keyLength = load<u32>(request, FOREIGN_KEY_LENGTH);
+  hash = hashKey(keyAt, keyLength);
+  foreignArena = -1;
+  entry = changetype<Entry>(0);
+  isCollectionOpen = false;
+  let operations: u32 = 0;
+  if (operation == EDIT) memory.copy(operations = temporary(bytes), scratchAt(), bytes);
+  if (operation != PUT && operation != REMOVE) find(load<u32>(request, FOREIGN_STATE));
+  if (operation == PUT) putValue(type, scratchAt(), bytes, expiry);
+  else if (operation == EDIT) editValue(type, operations, bytes);
+  else if (operation == EXPIRE) setExpiry(expiry);
+  else if (operation == REMOVE) removeValue();
+  store<u32>(request, 0, FOREIGN_DATA_LENGTH);
+  store<u32>(request, addedCount, FOREIGN_ADDED);
+  store<u32>(request, removedCount, FOREIGN_REMOVED);
+  store<u32>(request, editedCount, FOREIGN_COUNT);
+  if (operation <= GET_VALUE) describe(request, operation == GET_VALUE);
+}
+
+/** A small value comes along, which costs less than another request. */
+function describe(response: u32, needsValue: bool): void {
+  if (needsValue || (exists && !isStub(item) && length() <= packedBytesMax)) {
+    store<u32>(response, value(), FOREIGN_DATA_AT);
+    store<u32>(response, length(), FOREIGN_DATA_LENGTH);
+  }
+  const state = !exists ? KEY_ABSENT : isStub(item) ? KEY_ON_DISK : KEY_IN_MEMORY;
+  store<u32>(response, state, FOREIGN_STATE);
+  store<u32>(response, kind, FOREIGN_KIND);
+  store<u64>(response, expiryMs, FOREIGN_EXPIRY);
+  store<u64>(response, entry.version, FOREIGN_VERSION);
+  store<u32>(response, length(), FOREIGN_LENGTH);
+  store<u32>(response, state == KEY_IN_MEMORY ? statedCount(item) : 0, FOREIGN_COUNT);
+}

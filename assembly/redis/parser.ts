@@ -1,0 +1,173 @@
+/**
+ * Parses RESP commands, with Redis' protocol errors, and gives access to the arguments of one. No
+ * other file reads a length from the network.
+ *
+ *   argument   0 offset u32 | 4 length u32 | 8 hash u64, if it is a key that can be stored, else 0
+ */
+import { indexOf } from "../base/bytes";
+import { parseNumber, parsed } from "../base/decimal";
+import { hasMode, word } from "./context";
+import {
+  OUTCOME_DONE, OUTCOME_INCOMPLETE, OUTCOME_INLINE, OUTCOME_MALFORMED, OUTCOME_NEEDS_LOGIN,
+} from "./outcome";
+import { appendQuoted, appendText, beginError } from "./reply";
+import { MODE_ANONYMOUS, W_COMMAND_BYTES_MAX } from "./workspace";
+
+export const ARGUMENT_BYTES: u32 = 16;
+const ARGUMENTS_MAX: i32 = 1 << 20;
+/** The next three are Redis' limits. */
+const LINE_BYTES_MAX: u32 = 64 << 10;
+const ANONYMOUS_ARGUMENTS_MAX: i32 = 10;
+const ANONYMOUS_BULK_BYTES_MAX: i32 = 16 << 10;
+
+const CR: u32 = 0x0d;
+const ARRAY: u32 = 0x2a;
+const BULK: u32 = 0x24;
+/** Results of `readLength` that are not lengths. */
+const NEGATIVE: i32 = -1;
+const INVALID: i32 = -2;
+const UNFINISHED: i32 = -3;
+const TOO_LONG: i32 = -4;
+
+/** The arguments of the current command, with its name. An empty command has none. */
+export let argumentCount: u32 = 0;
+/** Those that are in the table, which may have been too small. */
+export let storedCount: u32 = 0;
+let table: u32 = 0;
+/** The end of what has been parsed. It may lie beyond the input. */
+export let parsedEnd: u32 = 0;
+/** Of an incomplete command: the arguments after `parsedEnd`. With none before, its first line. */
+export let argumentsLeft: u32 = 0;
+let problem: string = "";
+let lineEnd: u32 = 0;
+
+/** Makes a command that was parsed earlier the current one. */
+@inline
+export function selectCommand(at: u32, count: u32): void {
+  table = at;
+  argumentCount = storedCount = count;
+}
+
+@inline
+function entryOf(n: u32): u32 {
+  if (n >= storedCount) unreachable();
+  return table + n * ARGUMENT_BYTES;
+}
+
+@inline
+export function argumentAt(n: u32): u32 {
+  return load<u32>(entryOf(n));
+}
+
+@inline
+export function argumentLength(n: u32): u32 {
+  return load<u32>(entryOf(n), 4);
+}
+
+@inline
+export function argumentHash(n: u32): u64 {
+  return load<u64>(entryOf(n), 8);
+}
+
+@inline
+export function setArgumentHash(n: u32, hash: u64): void {
+  store<u64>(entryOf(n), hash, 8);
+}
+
+/** Reads the line at `at`, which is before `end`: a type byte, a number and CRLF. */
+@inline
+function readLength(at: u32, end: u32): i32 {
+  const first = u32(load<u8>(at, 1)) - 0x30;
+  const second = u32(load<u8>(at, 2));
+  let length = i32(first);
+  lineEnd = at + 4;
+  if (second != CR) {
+    length = i32(10 * first + second - 0x30);
+    lineEnd++;
+    if (first == 0 || second - 0x30 > 9 || u32(load<u8>(at, 3)) != CR) return readAnyLength(at, end);
+  }
+  return first <= 9 && lineEnd <= end ? length : readAnyLength(at, end);
+}
+
+function readAnyLength(at: u32, end: u32): i32 {
+  const cr = indexOf(at, at + min<u32>(end - at, LINE_BYTES_MAX + 1), CR);
+  if (cr - at > LINE_BYTES_MAX) return TOO_LONG;
+  if (end - cr < 2) return UNFINISHED;
+  lineEnd = cr + 2;
+  if (!parseNumber(at + 1, cr - at - 1) || parsed > i32.MAX_VALUE) return INVALID;
+  return parsed < 0 ? NEGATIVE : i32(parsed);
+}
+
+function refuse(text: string, outcome: u32 = OUTCOME_MALFORMED): u32 {
+  problem = text;
+  return outcome;
+}
+
+/** Parses the command at `at`, which is before `end`, into a table for `capacity` arguments. */
+export function parseCommand(at: u32, end: u32, tableAt: u32, capacity: u32): u32 {
+  parsedEnd = at;
+  argumentsLeft = 0;
+  if (u32(load<u8>(at)) != ARRAY) return OUTCOME_INLINE;
+  const count = readLength(at, end);
+  if (count == UNFINISHED) return OUTCOME_INCOMPLETE;
+  if (count == TOO_LONG) return refuse("too big mbulk count string");
+  if (count == INVALID || count > ARGUMENTS_MAX) return refuse("invalid multibulk length");
+  if (count > ANONYMOUS_ARGUMENTS_MAX && hasMode(MODE_ANONYMOUS)) {
+    return refuse("unauthenticated multibulk length", OUTCOME_NEEDS_LOGIN);
+  }
+  table = tableAt;
+  argumentCount = u32(max<i32>(count, 0));
+  storedCount = min<u32>(argumentCount, capacity);
+  return parseArguments(lineEnd, end, argumentCount, lineEnd - at, storedCount);
+}
+
+/** Parses `count` arguments that follow `bytesBefore` of a command, and stores the first ones. */
+export function parseArguments(at: u32, end: u32, count: u32, bytesBefore: u32, stored: u32): u32 {
+  const start = at - bytesBefore;
+  const bytesMax = word(W_COMMAND_BYTES_MAX);
+  const lengthMax = hasMode(MODE_ANONYMOUS) ? u32(ANONYMOUS_BULK_BYTES_MAX) : bytesMax;
+  let n: u32 = 0;
+  for (; n < count && at < end; n++) {
+    const length = readLength(at, end);
+    if (length == UNFINISHED) break;
+    if (u32(length) > lengthMax || u32(load<u8>(at)) != BULK) return refuseArgument(at, length);
+    // Like Redis, skip the two bytes after an argument without looking at them.
+    if (lineEnd - start + u32(length) + 2 > bytesMax) return refuse("too big request");
+    if (n < stored) {
+      store<u64>(table + n * ARGUMENT_BYTES, u64(lineEnd) | (u64(length) << 32));
+      store<u64>(table + n * ARGUMENT_BYTES, 0, 8);
+    }
+    const isCut = u32(length) + 2 > end - lineEnd;
+    at = lineEnd + u32(length) + 2;
+    // The offset may have wrapped around.
+    if (isCut) return stopAt(at, count - n - 1, OUTCOME_INCOMPLETE);
+  }
+  return stopAt(at, count - n, n == count ? OUTCOME_DONE : OUTCOME_INCOMPLETE);
+}
+
+@inline
+function stopAt(at: u32, left: u32, outcome: u32): u32 {
+  parsedEnd = at;
+  argumentsLeft = left;
+  return outcome;
+}
+
+function refuseArgument(at: u32, length: i32): u32 {
+  parsedEnd = at;
+  if (length == TOO_LONG) return refuse("too big bulk count string");
+  if (u32(load<u8>(at)) != BULK) return refuse("");
+  if (u32(length) > word(W_COMMAND_BYTES_MAX)) return refuse("invalid bulk length");
+  return refuse("unauthenticated bulk length", OUTCOME_NEEDS_LOGIN);
+}
+
+/** Appends the error for the input that has just been refused. */
+export function replyProtocolError(): void {
+  beginError("ERR Protocol error: ");
+  appendText(problem);
+  if (problem.length == 0) {
+    appendText("expected '$', got '");
+    appendQuoted(parsedEnd, 1, 1);
+    appendText("'");
+  }
+  appendText("\r\n");
+}

@@ -1,0 +1,208 @@
+/**
+ * Checks and runs one command. The host drives a transaction through `begin`, `run`, a commit
+ * (`commit.ts`) and `pause`; `serve.ts` uses the same steps for each command of a socket.
+ */
+import { slotOfName } from "../base/slot";
+import { spent } from "../base/workBudget";
+import { allocateBlock, freeBlock } from "../memory/stage";
+import { setClock } from "../memory/version";
+import { bucketOf, candidateIn, peekItem, prefetchBucket } from "../table/table";
+import { openOutbox } from "../commands/response";
+import {
+  allocated, charge, hasMode, setMode, setWord, startBudget, word, workspace,
+} from "./context";
+import { beginCommand, hashArgument, hits, misses } from "./keyspace";
+import { refusalOfCommand } from "./limits";
+import {
+  OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA, OUTCOME_OTHER_NODE,
+  OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN, OUTCOME_WRONG_ARITY,
+} from "./outcome";
+import {
+  ARGUMENT_BYTES, argumentAt, argumentCount, argumentHash, argumentLength, parseCommand, parsedEnd,
+  storedCount,
+} from "./parser";
+import { REPLY_BYTES, appendBytes, openReplies, reportReplies } from "./reply";
+import {
+  IS_SCRIPT, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags, rowIndex, runRow,
+  selectRow,
+} from "./table";
+import {
+  IS_REVEALED, IS_WRITTEN, beginTransaction, firstEntry, isEntry, nextEntry, resume,
+} from "./transaction";
+import {
+  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_WRITES, NO_KEY, SEVERAL_SLOTS,
+  W_ARENA, W_ARENAS, W_ARGUMENTS, W_DETAIL, W_HITS, W_MISSES, W_ROW, W_TEXT, W_WORK,
+} from "./workspace";
+
+/** Whether the transaction may use the key with this name on this node. */
+@external("env", "isLocal")
+declare function isLocal(at: u32, length: u32): bool;
+
+export const ARGUMENTS_CAPACITY: u32 = ARGUMENTS_BYTES / ARGUMENT_BYTES;
+/** The kinds of `src/protocol/changes.ts`. */
+const CHANGE_SET: u8 = 1;
+const CHANGE_DELETE: u8 = 2;
+const CHANGE_READ: u8 = 5;
+
+/** Set by `checkCommand`: the first key that is not empty, or 0, and where the keys are. */
+export let routingKey: u32 = 0;
+export let keySlot: i32 = 0;
+export let keyArena: u32 = 0;
+export let spansArenas: bool = false;
+export let isServing: bool = false;
+/** The block with the arguments of the last command, if there were too many for the workspace. */
+let largeTable: u32 = 0;
+let largeTableBytes: u32 = 0;
+/** Receives prefetched words, so that the compiler keeps the loads. */
+let sink: u64 = 0;
+
+/** Starts `serve` or a transaction. `now` is Unix ms, and stays the same throughout. */
+export function prepare(mode: u32, now: f64, serves: bool): void {
+  setMode(mode);
+  setClock(u64(now));
+  openOutbox(REPLY_BYTES);
+  isServing = serves;
+  largeTable = 0;
+}
+
+/** Finds the row of the parsed command, and makes the checks that need no stored data. */
+export function checkCommand(): u32 {
+  routingKey = 0;
+  keySlot = NO_KEY;
+  const found = findRow();
+  setWord(W_ROW, -1);
+  if (found == 0) return OUTCOME_UNKNOWN;
+  const hasArity = selectRow(found);
+  setWord(W_ROW, rowIndex());
+  if (!hasArity) return OUTCOME_WRONG_ARITY;
+  locateKeys();
+  const refusal = hasMode(MODE_LIMITS) && rowFlags != 0 ? refusalOfCommand() : 0;
+  setWord(W_DETAIL, refusal);
+  return refusal == 0 ? OUTCOME_DONE : OUTCOME_REFUSED;
+}
+
+function locateKeys(): void {
+  const arenas = word(W_ARENAS);
+  const needsSlots = arenas > 1 || hasMode(MODE_CLUSTER);
+  keyArena = word(W_ARENA);
+  spansArenas = false;
+  for (let n = firstKey(); n != 0; n = nextKey(n)) {
+    // A script may declare an empty key. Using one is an error.
+    if (argumentLength(n) == 0) continue;
+    const slot = needsSlots ? slotOfName(argumentAt(n), argumentLength(n)) : 0;
+    if (routingKey == 0) {
+      routingKey = n;
+      keySlot = i32(slot);
+      if (!needsSlots) return;
+      keyArena = slot % arenas;
+    } else if (i32(slot) != keySlot) {
+      keySlot = SEVERAL_SLOTS;
+      if (slot % arenas != keyArena) spansArenas = true;
+    }
+  }
+  if (storedCount < argumentCount && hasSeveralKeys()) keySlot = SEVERAL_SLOTS;
+}
+
+/** Returns the number of keys. */
+export function hashKeys(): u32 {
+  let keys: u32 = 0;
+  for (let n = firstKey(); n != 0; n = nextKey(n), keys++) hashArgument(n);
+  return keys;
+}
+
+/** Loads the buckets of all keys among the arguments, then their items, so that misses overlap. */
+export function prefetchKeys(): void {
+  let loaded: u64 = 0;
+  for (let n: u32 = 1; n < storedCount; n++) {
+    if (argumentHash(n) != 0) loaded += prefetchBucket(bucketOf(argumentHash(n)));
+  }
+  for (let n: u32 = 1; n < storedCount; n++) {
+    const hash = argumentHash(n);
+    const at = hash == 0 ? 0 : candidateIn(bucketOf(hash), hash);
+    if (at == 0) continue;
+    const item = peekItem(at);
+    loaded += load<u64>(item) + load<u64>(item, 64) + load<u64>(item, 128);
+  }
+  sink += loaded;
+}
+
+export function begin(mode: u32, now: f64): void {
+  prepare(mode, now, false);
+  beginTransaction();
+}
+
+/**
+ * Runs the command from `at` to `end` in the transaction, with `work` units. `mode` may differ from
+ * that of `begin` in its RESP version and in MODE_WRITES. The reply starts at the outbox.
+ */
+export function run(at: u32, end: u32, mode: u32, work: u32): u32 {
+  setMode(mode);
+  openOutbox(REPLY_BYTES);
+  openReplies(true);
+  startBudget(work);
+  beginCommand(true);
+  return report(checkAndRun(at, end));
+}
+
+function checkAndRun(at: u32, end: u32): u32 {
+  if (!parseWhole(at, end)) return OUTCOME_MALFORMED;
+  const outcome = checkCommand();
+  if (outcome != OUTCOME_DONE) return outcome;
+  if ((rowFlags & (WRITES | IS_SCRIPT)) == WRITES && !hasMode(MODE_WRITES)) return OUTCOME_NOT_NOW;
+  if (keyArena != word(W_ARENA) && (rowFlags & IS_SCRIPT) == 0) {
+    setWord(W_DETAIL, keyArena);
+    return OUTCOME_OTHER_ARENA;
+  }
+  charge(8 + argumentCount + ((end - at) >> 9));
+  for (let n = firstKey(); n != 0 && hasMode(MODE_CLUSTER); n = nextKey(n)) {
+    const length = argumentLength(n);
+    if (length != 0 && !isLocal(argumentAt(n), length)) return OUTCOME_OTHER_NODE;
+  }
+  if (rowFlags & IS_SCRIPT) return OUTCOME_SCRIPT;
+  resume();
+  const keys = hashKeys();
+  if (keys > 1) prefetchKeys();
+  beginCommand(keys > 1 || !hasMode(MODE_ALONE));
+  runRow();
+  return OUTCOME_DONE;
+}
+
+function parseWhole(at: u32, end: u32): bool {
+  if (largeTable != 0) freeBlock(largeTable, largeTableBytes);
+  largeTable = 0;
+  const outcome = parseCommand(at, end, workspace + W_ARGUMENTS, ARGUMENTS_CAPACITY);
+  if (outcome != OUTCOME_DONE || parsedEnd != end || argumentCount == 0) return false;
+  if (storedCount == argumentCount) return true;
+  largeTableBytes = argumentCount * ARGUMENT_BYTES;
+  largeTable = allocated(allocateBlock(largeTableBytes));
+  return parseCommand(at, end, largeTable, argumentCount) == OUTCOME_DONE;
+}
+
+/** Sets the words of the result that describe what the last command has done. */
+export function report(outcome: u32): u32 {
+  reportReplies();
+  setWord(W_WORK, spent);
+  setWord(W_HITS, hits);
+  setWord(W_MISSES, misses);
+  return outcome;
+}
+
+/**
+ * Writes, like a reply, the keys that the transaction has written, and with `withReads` those that
+ * it has read, as in `src/protocol/changes.ts`. The versions of writes are known after the commit.
+ */
+export function listKeys(withReads: bool): void {
+  openReplies(true);
+  startBudget(i32.MAX_VALUE);
+  const header = workspace + W_TEXT;
+  for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
+    const isWritten = (entry.state & IS_WRITTEN) != 0;
+    if (!isWritten && !(withReads && (entry.state & IS_REVEALED) != 0)) continue;
+    store<u8>(header, !isWritten ? CHANGE_READ : entry.item == 0 ? CHANGE_DELETE : CHANGE_SET);
+    store<u16>(header, entry.keyLength, 1);
+    store<u64>(header, entry.version, 3);
+    appendBytes(header, 11);
+    appendBytes(entry.keyAt, entry.keyLength);
+  }
+  reportReplies();
+}

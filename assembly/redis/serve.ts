@@ -1,0 +1,239 @@
+/**
+ * Runs the commands that a socket has received, each as a transaction of its own, until one needs
+ * the host. It parses up to 64, prefetches all their keys, and only then runs them.
+ */
+import { randomBelow } from "../base/random";
+import { spent } from "../base/workBudget";
+import { finish, makeRoom } from "./commit";
+import { hasMode, interruption, setMode, setWord, startBudget, word, workspace } from "./context";
+import { beginCommand, hits, misses } from "./keyspace";
+import {
+  OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_INCOMPLETE, OUTCOME_INLINE,
+  OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
+  OUTCOME_OTHER_NODE, OUTCOME_UNKNOWN, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
+} from "./outcome";
+import {
+  ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, argumentsLeft, parseArguments,
+  parseCommand, parsedEnd, replyProtocolError, selectCommand, storedCount,
+} from "./parser";
+import { dropReply, keepReply, openReplies, replyBytes } from "./reply";
+import {
+  ARGUMENTS_CAPACITY, checkCommand, hashKeys, isServing, keyArena, keySlot, prefetchKeys, prepare,
+  report, routingKey, spansArenas,
+} from "./runner";
+import {
+  GROWS, IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, hasSeveralKeys, nextKey, row, rowFlags, rowIndex,
+  runRow, selectRow,
+} from "./table";
+import { beginTransaction, entries, pause, tryResume } from "./transaction";
+import {
+  MODE_CLUSTER, MODE_READS, MODE_SAMPLE, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES, SEVERAL_SLOTS,
+  SLOT_KNOWN, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
+  W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_DETAIL, W_END,
+  W_KEY_AT, W_KEY_LENGTH, W_ROW, W_SAMPLED_KEYS, W_SAMPLE_KEY_AT, W_SAMPLE_KEY_LENGTH, W_SAMPLE_ROW,
+  W_SLOT, W_SLOTS, W_WORK,
+} from "./workspace";
+
+/** A command of the batch:   0 its arguments u32 | 4 their number u32 | 8 row u32 | 12 end u32 */
+const QUEUED_BYTES: u32 = 16;
+const BATCH_COMMANDS: u32 = 64;
+/** Replies of this size are sent before more commands run. */
+const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
+/** The work that each command may do without a fair turn, and the most that one may do at all. */
+const WORK_PER_COMMAND: u32 = 16;
+const COMMAND_WORK_MAX: u32 = 4000;
+
+/** The start of the first command that has not run, its end once it runs, and that of the input. */
+let position: u32 = 0;
+let commandEnd: u32 = 0;
+let inputEnd: u32 = 0;
+let allowance: u32 = 0;
+
+/**
+ * Runs commands from `at` on, and returns why it has stopped. The replies start at the outbox.
+ * Together, the commands may do `work` units beyond their own share; W_WORK has the rest.
+ */
+export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
+  prepare(mode, now, true);
+  openReplies(false);
+  position = at;
+  inputEnd = end;
+  allowance = work;
+  while (position != end) {
+    if (replyBytes() >= REPLY_BYTES_ENOUGH) return stop(OUTCOME_MORE);
+    let outcome = admit(position, 0);
+    if (outcome != OUTCOME_DONE) return stopBefore(outcome);
+    // An empty array gets no reply.
+    if (argumentCount == 0) position = parsedEnd;
+    else if ((outcome = runBatch(fillBatch())) != OUTCOME_DONE) return stopAtCurrent(outcome);
+  }
+  return stop(OUTCOME_DONE);
+}
+
+/** Parses a command behind `used` arguments of the table. Returns DONE if it may run here now. */
+function admit(at: u32, used: u32): u32 {
+  const table = workspace + W_ARGUMENTS + used * ARGUMENT_BYTES;
+  let outcome = parseCommand(at, inputEnd, table, ARGUMENTS_CAPACITY - used);
+  if (outcome != OUTCOME_DONE || argumentCount == 0) return outcome;
+  if (used != 0 && storedCount < argumentCount) return OUTCOME_NOT_NOW;
+  outcome = checkCommand();
+  if (outcome != OUTCOME_UNKNOWN && (rowFlags & IS_INTERNAL) != 0) return OUTCOME_UNKNOWN;
+  if (outcome != OUTCOME_DONE) return outcome;
+  const needed = rowFlags & WRITES ? MODE_WRITES : MODE_READS;
+  if (!hasMode(needed) || storedCount < argumentCount || spansArenas) return OUTCOME_NOT_NOW;
+  if (hasMode(MODE_CLUSTER) && keySlot != NO_KEY) {
+    if (keySlot == SEVERAL_SLOTS) return OUTCOME_NOT_NOW;
+    const allowed = u32(load<u8>(workspace + W_SLOTS + keySlot));
+    if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
+    if ((allowed & needed) == 0) return allowed == SLOT_KNOWN ? OUTCOME_OTHER_NODE : OUTCOME_NOT_NOW;
+  }
+  if (rowFlags & IS_SCRIPT) return OUTCOME_NOT_NOW;
+  if (keyArena == word(W_ARENA)) return OUTCOME_DONE;
+  setWord(W_DETAIL, keyArena);
+  return OUTCOME_OTHER_ARENA;
+}
+
+/** Queues the admitted command and those that may follow it. Returns the end of the batch. */
+function fillBatch(): u32 {
+  let queued = workspace + W_BATCH;
+  const full = queued + BATCH_COMMANDS * QUEUED_BYTES;
+  let used: u32 = 0;
+  do {
+    hashKeys();
+    store<u32>(queued, workspace + W_ARGUMENTS + used * ARGUMENT_BYTES);
+    store<u32>(queued, argumentCount, 4);
+    store<u32>(queued, row, 8);
+    store<u32>(queued, parsedEnd, 12);
+    queued += QUEUED_BYTES;
+    used += argumentCount;
+    if (queued == full || parsedEnd == inputEnd) break;
+  } while (admit(parsedEnd, used) == OUTCOME_DONE && argumentCount != 0);
+  selectCommand(workspace + W_ARGUMENTS, used);
+  return queued;
+}
+
+function runBatch(end: u32): u32 {
+  if (!tryResume()) return OUTCOME_WAIT;
+  prefetchKeys();
+  for (let queued = workspace + W_BATCH; queued != end; queued += QUEUED_BYTES) {
+    selectCommand(load<u32>(queued), load<u32>(queued, 4));
+    selectRow(load<u32>(queued, 8));
+    commandEnd = load<u32>(queued, 12);
+    allowance += WORK_PER_COMMAND;
+    startBudget(min<u32>(allowance, COMMAND_WORK_MAX));
+    beginTransaction();
+    beginCommand(hasSeveralKeys());
+    runRow();
+    const outcome = entries == 0 ? OUTCOME_DONE : finish((rowFlags & GROWS) == 0);
+    if (outcome != OUTCOME_DONE) return outcome;
+    countCommand();
+    endCommand();
+    if (replyBytes() >= REPLY_BYTES_ENOUGH) break;
+  }
+  pause();
+  return OUTCOME_DONE;
+}
+
+@inline
+function endCommand(): void {
+  noteKeys();
+  keepReply();
+  allowance -= min<u32>(allowance, spent);
+  position = commandEnd;
+}
+
+@inline
+function increase(at: u32, by: u32): void {
+  store<u32>(at, load<u32>(at) + by);
+}
+
+function countCommand(): void {
+  const counts = workspace + W_COUNTS + rowIndex() * ROW_COUNTS_BYTES;
+  if (load<u32>(counts) == 0) {
+    store<u8>(workspace + W_COUNTED + word(W_COUNTED_ROWS), u8(rowIndex()));
+    increase(workspace + W_COUNTED_ROWS, 1);
+  }
+  increase(counts, 1);
+  const first = hits + misses == 1 ? counts + 4 : counts + 12;
+  increase(first, hits);
+  increase(first + 4, misses);
+}
+
+/** Keeps the key of the costliest command for the slow log, and a sample for the hot keys. */
+function noteKeys(): void {
+  const work: u32 = 1 + spent + (argumentCount >> 2) + ((commandEnd - position) >> 9);
+  if (work > word(W_COSTLIEST_WORK)) {
+    setWord(W_COSTLIEST_WORK, work);
+    setWord(W_COSTLIEST_ROW, rowIndex());
+    setWord(W_COSTLIEST_KEY_AT, argumentAt(firstKey()));
+    setWord(W_COSTLIEST_KEY_LENGTH, firstKey() == 0 ? 0 : argumentLength(firstKey()));
+  }
+  if (hasMode(MODE_SAMPLE)) sampleKeys();
+}
+
+/** A reservoir sample of one key. */
+function sampleKeys(): void {
+  for (let n = firstKey(); n != 0; n = nextKey(n)) {
+    increase(workspace + W_SAMPLED_KEYS, 1);
+    if (randomBelow(word(W_SAMPLED_KEYS)) != 0) continue;
+    setWord(W_SAMPLE_ROW, rowIndex());
+    setWord(W_SAMPLE_KEY_AT, argumentAt(n));
+    setWord(W_SAMPLE_KEY_LENGTH, argumentLength(n));
+  }
+}
+
+function stop(outcome: u32): u32 {
+  pause();
+  report(outcome);
+  setWord(W_AT, position);
+  setWord(W_WORK, allowance);
+  return outcome;
+}
+
+/** Stops, and describes the command that `admit` has just looked at. */
+function stopBefore(outcome: u32): u32 {
+  setWord(W_END, parsedEnd);
+  setWord(W_COUNT, argumentsLeft);
+  if (outcome == OUTCOME_MALFORMED || outcome == OUTCOME_NEEDS_LOGIN) replyProtocolError();
+  else if (outcome != OUTCOME_INCOMPLETE && outcome != OUTCOME_INLINE) describeCommand(outcome);
+  return stop(outcome);
+}
+
+function describeCommand(outcome: u32): void {
+  const n = outcome == OUTCOME_UNKNOWN ? 0 : routingKey;
+  setWord(W_COUNT, argumentCount);
+  setWord(W_KEY_AT, argumentAt(n));
+  setWord(W_KEY_LENGTH, argumentLength(n));
+  setWord(W_SLOT, keySlot);
+  const isPassedOn = outcome == OUTCOME_NOT_NOW || outcome == OUTCOME_OTHER_NODE;
+  if (isPassedOn && hasMode(MODE_SAMPLE)) sampleKeys();
+}
+
+/** Stops before a command that has run without any effect. */
+function stopAtCurrent(outcome: u32): u32 {
+  dropReply();
+  admit(position, 0);
+  return stopBefore(outcome);
+}
+
+/**
+ * Continues to parse a command that was incomplete: `count` arguments from `at` on, which follow
+ * `bytesBefore` of it. So the time is linear however the input is split. Returns like `serve`.
+ */
+export function skipArguments(at: u32, end: u32, count: u32, bytesBefore: u32, mode: u32): u32 {
+  setMode(mode);
+  openReplies(false);
+  const outcome = parseArguments(at, end, count, bytesBefore, 0);
+  return stopBefore(outcome == OUTCOME_DONE ? OUTCOME_INCOMPLETE : outcome);
+}
+
+/** Returns the outcome of the call that `interrupt` has ended. */
+export function recover(): u32 {
+  const outcome = interruption == OUTCOME_CLEANED && !makeRoom() ? OUTCOME_WAIT : interruption;
+  if (outcome != OUTCOME_FAILED) dropReply();
+  if (!isServing) return report(outcome);
+  if (outcome != OUTCOME_FAILED) return stopAtCurrent(outcome);
+  setWord(W_ROW, rowIndex());
+  endCommand();
+  return stop(outcome);
+}

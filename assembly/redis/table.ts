@@ -1,0 +1,220 @@
+/**
+ * The command table. Each lane builds it in its workspace, where the host reads it too.
+ *
+ *   row   0 name up to a `|`, 24 bytes | 24 flags u32 | 28 arity i32 | 32 keys u32
+ *         36 function u32 | 40 name | 44 group | 48 summary | 52 example, each a string u32
+ *   keys  first u8 | last i8, from the end if negative | step u8 | position of `numkeys` u8
+ */
+import { parseNumber, parsed } from "../base/decimal";
+import { setWord, word, workspace } from "./context";
+import { argumentAt, argumentCount, argumentLength, storedCount } from "./parser";
+import { appendText, beginError, throwError } from "./reply";
+import { ROWS_MAX, ROW_BYTES, W_ROWS, W_ROW_COUNT, W_ROW_INDEX } from "./workspace";
+
+/** It may write, and needs the category `write`. */
+export const WRITES: u32 = 1;
+/** Its reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
+export const LOOKS_UP: u32 = 2;
+/** Redis refuses it when memory is full. */
+export const GROWS: u32 = 4;
+/** The host runs it. */
+export const IS_SCRIPT: u32 = 8;
+/** Only a CALL may have it. */
+export const IS_INTERNAL: u32 = 16;
+/** The native commands whose denial by the firewall denies it too. */
+export const AS_GET: u32 = 1 << 8;
+export const AS_SET: u32 = 1 << 9;
+export const AS_DELETE: u32 = 1 << 10;
+export const AS_TOUCH: u32 = 1 << 11;
+export const AS_INCR: u32 = 1 << 12;
+
+/** The flags of most commands. */
+export const READS: u32 = LOOKS_UP | AS_GET;
+export const ADDS: u32 = WRITES | GROWS | AS_SET;
+export const REMOVES: u32 = WRITES | AS_SET;
+
+export const NO_KEYS: u32 = 0;
+export const ONE_KEY: u32 = 0x010101;
+export const SECOND_IS_KEY: u32 = 0x010202;
+export const TWO_KEYS: u32 = 0x010201;
+export const ALL_KEYS: u32 = 0x01ff01;
+export const KEYS_WITH_VALUES: u32 = 0x02ff01;
+export const COUNTED_KEYS: u32 = 0x01010000;
+export const COUNTED_KEYS_WITH_VALUES: u32 = 0x01020000;
+export const SCRIPT_KEYS: u32 = 0x02010000;
+export const DESTINATION_AND_COUNTED_KEYS: u32 = 0x02010001;
+
+const NAME_BYTES: u32 = 24;
+const ROW_FLAGS: u32 = 24;
+const ROW_ARITY: u32 = 28;
+const ROW_KEYS: u32 = 32;
+const ROW_FUNCTION: u32 = 36;
+const ROW_NAME: u32 = 40;
+const ROW_GROUP: u32 = 44;
+const ROW_SUMMARY: u32 = 48;
+const ROW_EXAMPLE: u32 = 52;
+const ROW_NAME_LENGTH: u32 = 56;
+/** The index has a u16 per position: the number of a row plus 1, or 0. */
+const INDEX_BITS: u32 = 10;
+const LOWER_CASE: u64 = 0x2020202020202020;
+const BAR: u32 = 0x7c;
+
+/** The row of the current command. */
+export let row: u32 = 0;
+export let rowFlags: u32 = 0;
+/** Its keys: that at argument 1 if it has a destination, and those of a sequence. */
+let hasDestination: bool = false;
+let keysFrom: u32 = 0;
+let keysTo: u32 = 0;
+let keyStep: u32 = 0;
+let group: string = "";
+
+export function clearTable(): void {
+  setWord(W_ROW_COUNT, 0);
+  memory.fill(workspace + W_ROW_INDEX, 0, 2 << INDEX_BITS);
+}
+
+export function beginGroup(name: string): void {
+  group = name;
+}
+
+/**
+ * Adds a command. `name` is in lower case, and a subcommand is `parent|name`. `arity` counts the
+ * name, and is the minimum if negative. `example` is what `bench/commands/` measures.
+ */
+export function command(
+  name: string, arity: i32, flags: u32, keys: u32, run: () => void, summary: string,
+  example: string,
+): void {
+  const index = word(W_ROW_COUNT);
+  if (index == ROWS_MAX) unreachable();
+  const at = workspace + W_ROWS + index * ROW_BYTES;
+  let length: u32 = 0;
+  for (; length < u32(name.length) && letterOf(name, length) != BAR; length++) {
+    store<u8>(at + length, u8(letterOf(name, length)));
+  }
+  store<u32>(at, length, ROW_NAME_LENGTH);
+  store<u32>(at, flags, ROW_FLAGS);
+  store<i32>(at, arity, ROW_ARITY);
+  store<u32>(at, keys, ROW_KEYS);
+  store<u32>(at, run.index, ROW_FUNCTION);
+  store<u32>(at, changetype<u32>(name), ROW_NAME);
+  store<u32>(at, changetype<u32>(group), ROW_GROUP);
+  store<u32>(at, changetype<u32>(summary), ROW_SUMMARY);
+  store<u32>(at, changetype<u32>(example), ROW_EXAMPLE);
+  let position = hashOfName(at, length);
+  while (load<u16>(indexAt(position)) != 0) position++;
+  store<u16>(indexAt(position), u16(index + 1));
+  setWord(W_ROW_COUNT, index + 1);
+}
+
+@inline
+function letterOf(text: string, n: u32): u32 {
+  return u32(load<u8>(changetype<usize>(text) + (n << 1)));
+}
+
+@inline
+function indexAt(position: u32): u32 {
+  return workspace + W_ROW_INDEX + ((position & ((1 << INDEX_BITS) - 1)) << 1);
+}
+
+/** Up to eight letters in lower case. `length` is not 0. */
+@inline
+function lettersAt(at: u32, length: u32): u64 {
+  return (load<u64>(at) | LOWER_CASE) << u64(64 - 8 * min<u32>(length, 8));
+}
+
+@inline
+function hashOfName(at: u32, length: u32): u32 {
+  return u32(((lettersAt(at, length) + length) * 0x9e3779b97f4a7c15) >> (64 - INDEX_BITS));
+}
+
+function isNameOf(candidate: u32, at: u32, length: u32): bool {
+  if (load<u32>(candidate, ROW_NAME_LENGTH) != length) return false;
+  for (let n: u32 = 0; n < length; n += 8) {
+    if (lettersAt(candidate + n, length - n) != lettersAt(at + n, length - n)) return false;
+  }
+  const name = changetype<string>(load<u32>(candidate, ROW_NAME));
+  if (u32(name.length) == length) return true;
+  if (storedCount < 2 || argumentLength(1) != u32(name.length) - length - 1) return false;
+  for (let n: u32 = 0; n < argumentLength(1); n++) {
+    if ((u32(load<u8>(argumentAt(1) + n)) | 0x20) != letterOf(name, length + 1 + n)) return false;
+  }
+  return true;
+}
+
+/** The row that the current command names, or 0. */
+export function findRow(): u32 {
+  const at = argumentAt(0);
+  const length = argumentLength(0);
+  if (length - 1 >= NAME_BYTES) return 0;
+  for (let position = hashOfName(at, length); load<u16>(indexAt(position)) != 0; position++) {
+    const candidate = workspace + W_ROWS + (u32(load<u16>(indexAt(position))) - 1) * ROW_BYTES;
+    if (isNameOf(candidate, at, length)) return candidate;
+  }
+  return 0;
+}
+
+/** Sets the row of the current command, and finds its keys. Returns false for a wrong arity. */
+export function selectRow(at: u32): bool {
+  row = at;
+  rowFlags = load<u32>(at, ROW_FLAGS);
+  const arity = load<i32>(at, ROW_ARITY);
+  if (arity < 0 ? i32(argumentCount) < -arity : i32(argumentCount) != arity) return false;
+  const last = i32(load<i8>(at, ROW_KEYS + 1));
+  const countAt = u32(load<u8>(at, ROW_KEYS + 3));
+  keysFrom = u32(load<u8>(at, ROW_KEYS));
+  keysTo = u32(last < 0 ? argumentCount + last : last);
+  keyStep = u32(load<u8>(at, ROW_KEYS + 2));
+  hasDestination = countAt != 0 && keysFrom != 0;
+  if (countAt != 0) findCountedKeys(countAt);
+  return true;
+}
+
+/** An invalid `numkeys` names no keys; the command reports it when it runs. */
+function findCountedKeys(countAt: u32): void {
+  const isNumber = countAt < storedCount && parseNumber(argumentAt(countAt), argumentLength(countAt));
+  const count = isNumber && u64(parsed) < u64(argumentCount) ? u32(parsed) : 0;
+  keysTo = countAt + count * keyStep;
+  keysFrom = count != 0 && keysTo < argumentCount ? countAt + 1 : 0;
+}
+
+/** The argument that is the first key, or 0 if there is none. */
+@inline
+export function firstKey(): u32 {
+  return hasDestination ? 1 : keysFrom;
+}
+
+/** The key after argument `n`, or 0. It leaves out those that are not in the parser's table. */
+@inline
+export function nextKey(n: u32): u32 {
+  const next = hasDestination && n == 1 ? keysFrom : n + keyStep;
+  return next <= keysTo && next < storedCount ? next : 0;
+}
+
+@inline
+export function hasSeveralKeys(): bool {
+  return firstKey() != 0 && nextKey(firstKey()) != 0;
+}
+
+@inline
+export function rowIndex(): u32 {
+  return (row - workspace - W_ROWS) / ROW_BYTES;
+}
+
+@inline
+export function runRow(): void {
+  call_indirect<void>(load<u32>(row, ROW_FUNCTION));
+}
+
+/** Fails with an error that ends with the quoted name of the command. */
+export function failNaming(before: string): void {
+  beginError(before);
+  appendText(" '");
+  appendText(changetype<string>(load<u32>(row, ROW_NAME)));
+  throwError("' command");
+}
+
+export function failArity(): void {
+  failNaming("ERR wrong number of arguments for");
+}

@@ -1,0 +1,376 @@
+/**
+ * A transaction: the keys that its commands have used, each with the version that it had and the
+ * item that it has now. A written item is in the stage, in the normal format. A staged edit of a
+ * tree puts only the changed nodes there, and keeps its operations for the commit.
+ *
+ * The lane may be unpinned between commands. Items of the store are then looked up again.
+ */
+import { copyVectors } from "../base/bytes";
+import { packedBytesMax } from "../base/layout";
+import { refreshReadOnlyStatus } from "../base/readOnly";
+import { STATUS_CORRUPT, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { resetBudget, spent } from "../base/workBudget";
+import { sealFull } from "../memory/allocator";
+import { pin, unpin } from "../memory/epoch";
+import { isGateClosed } from "../memory/exclusiveSection";
+import {
+  ITEM_TREE, STATE_LIVE, itemBytes, itemBytesFor, itemExpiryMs, itemInlineAt, itemKind, itemVersion,
+  writeItemHeader,
+} from "../memory/item";
+import { clearBlockedEpoch } from "../memory/pendingItem";
+import { followQuotas } from "../memory/quota";
+import { allocateBlock, blockBytes, freeBlock, isInStage } from "../memory/stage";
+import { isStub } from "../memory/stub";
+import { HEAD_BYTES } from "../memory/treeNode";
+import { floorVersion, readClearVersion } from "../memory/version";
+import { readFeedConsumers } from "../table/feed";
+import { setLookupHint } from "../table/table";
+import { beginBatch, endBatch } from "../policy/policy";
+import { buildTree, elementBytesMax, prepareBuild } from "../collection/build";
+import {
+  elementCount, isTreeOpen, packInScratch, packedLength, useBuiltTree,
+} from "../collection/collection";
+import {
+  applyOperation, hasOperation, isChanged, largestOperand, operationCount, operationsAt,
+  operationsEnd, readOperations, rewindOperations,
+} from "../collection/operations";
+import { largestElement, packedAt, packedEnd, passCost } from "../collection/packedCollection";
+import { writeHead } from "../collection/tree";
+import {
+  UPDATE_OK, beginStagedUpdate, freeReplacedNodes, updateResult,
+} from "../collection/treeUpdate";
+import { cleanIncrementally } from "../eviction/cleaner";
+import { clearQuotaSweepPause } from "../eviction/sweep";
+import { REFUSED, openCurrent, scratchEnd } from "../commands/collectionAccess";
+import { get } from "../commands/get";
+import { keyAt, keyLength } from "../commands/request";
+import { scratchAt } from "../commands/response";
+import {
+  CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, current, lookUp, present,
+} from "../commands/write";
+import { allocated, charge, chargeBytes, clearStage, interrupt } from "./context";
+import {
+  findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
+} from "./dictionary";
+import { valueBytesLimit } from "./limits";
+import {
+  OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGE_FULL, OUTCOME_STATUS, OUTCOME_WAIT,
+} from "./outcome";
+import { fail, failWithNumber } from "./reply";
+
+export const CORRUPT = "ERR the stored collection is corrupt";
+
+/** The transaction depends on the entry's version. */
+export const IS_READ: u32 = 1;
+export const IS_WRITTEN: u32 = 2;
+/** Its item, or its absence, does not refer to the store. */
+export const IS_WHOLE: u32 = 4;
+/** A command has used it with the permission to read. */
+export const IS_REVEALED: u32 = 8;
+
+/** The fields of a record of `dictionary.ts`, whose string is the stored key. */
+@unmanaged
+export class Entry {
+  /** Of the live item that was read, or 0; after the commit, of the item that was written. */
+  version: u64;
+  /** Changes with every write of the key, even one that leaves it absent again. */
+  witness: u64;
+  expiryMs: u64;
+  item: u32;
+  state: u32;
+  /** The `pins` when `item` was found. */
+  pins: u32;
+  /** The edits of the stored tree. */
+  operationsAt: u32;
+  operationBytes: u32;
+  operationCount: u32;
+
+  @inline get record(): u32 {
+    return changetype<u32>(this) + offsetof<Entry>();
+  }
+
+  @inline get hash(): u64 {
+    return recordHash(this.record);
+  }
+
+  @inline get keyAt(): u32 {
+    return recordKeyAt(this.record);
+  }
+
+  @inline get keyLength(): u32 {
+    return recordKeyLength(this.record);
+  }
+}
+
+/** A few microseconds, which is how long another lane takes to commit. */
+export const GATE_SPINS: u32 = 4000;
+/** With more operations on a large packed value, building a tree costs less than their passes. */
+export const PACKED_OPERATIONS_MAX: u32 = 32;
+
+/** The dictionary of entries; 0 while no command has used the stage. */
+export let entries: u32 = 0;
+let isPinned: bool = false;
+let pins: u32 = 0;
+/** Since the lane was pinned. */
+let lookups: u32 = 0;
+/** The operations that would be repeated after a `pause`. */
+let stagedOperations: u32 = 0;
+
+@inline
+export function beginTransaction(): void {
+  clearStage();
+  entries = stagedOperations = 0;
+}
+
+/** Pins the lane. Returns false if another lane stays in the exclusive section. */
+export function tryResume(): bool {
+  if (isPinned) return true;
+  for (let spins: u32 = 0; spins < GATE_SPINS && isGateClosed(); spins++);
+  pin();
+  if (isGateClosed()) {
+    unpin();
+    return false;
+  }
+  isPinned = true;
+  pins++;
+  readClearVersion();
+  readFeedConsumers();
+  refreshReadOnlyStatus();
+  followQuotas();
+  clearBlockedEpoch();
+  clearQuotaSweepPause();
+  setLookupHint(0, 0);
+  beginBatch();
+  return true;
+}
+
+@inline
+export function resume(): void {
+  if (!isPinned && !tryResume()) interrupt(OUTCOME_WAIT);
+}
+
+/** Unpins the lane, so that others need not wait. Returns the operations that this may repeat. */
+export function pause(): u32 {
+  if (!isPinned) return stagedOperations;
+  isPinned = false;
+  endBatch(lookups);
+  lookups = 0;
+  pin();
+  cleanIncrementally();
+  sealFull();
+  unpin();
+  return stagedOperations;
+}
+
+/** `lookUp` for a command, which the policies count as a request. */
+@inline
+export function lookUpKey(hash: u64, keyAt: u32, keyLength: u32): void {
+  lookups++;
+  lookUp(hash, keyAt, keyLength);
+}
+
+@inline
+export function currentVersion(): u64 {
+  return current == 0 ? 0 : itemVersion(current);
+}
+
+/**
+ * A key's versions only grow. An absent key is represented by its version floor: an insert takes a
+ * version above the floor, and the removal that would hide the insert raises the floor to that.
+ */
+@inline
+export function currentWitness(hash: u64): u64 {
+  return present != 0 ? itemVersion(present) : ~floorVersion(hash);
+}
+
+/** Looks an entry's key up again, and returns whether it still has the version that was read. */
+export function isCurrent(entry: Entry): bool {
+  lookUp(entry.hash, entry.keyAt, entry.keyLength);
+  return (entry.state & IS_READ) == 0 || currentVersion() == entry.version;
+}
+
+@inline
+function entryOfRecord(record: u32): Entry {
+  return changetype<Entry>(record == 0 ? 0 : record - offsetof<Entry>());
+}
+
+@inline
+export function isEntry(entry: Entry): bool {
+  return changetype<u32>(entry) != 0;
+}
+
+/** After the last entry, these two return one for which `isEntry` is false. */
+export function firstEntry(): Entry {
+  return entryOfRecord(entries == 0 ? 0 : firstRecord(entries));
+}
+
+export function nextEntry(entry: Entry): Entry {
+  return entryOfRecord(nextRecord(entry.record));
+}
+
+/** The entry of a key, which has not been read if it is new. */
+export function entryOf(hash: u64, keyAt: u32, keyLength: u32): Entry {
+  charge(4);
+  if (entries == 0) entries = newDictionary(offsetof<Entry>(), false);
+  return entryOfRecord(findOrAdd(entries, hash, keyAt, keyLength));
+}
+
+/** Makes the entry's item usable. */
+export function readEntry(entry: Entry): void {
+  if (entry.state & IS_WHOLE) return;
+  if (entry.state & IS_READ) {
+    if (entry.pins != pins) refresh(entry);
+    return;
+  }
+  lookUpKey(entry.hash, entry.keyAt, entry.keyLength);
+  const witness = currentWitness(entry.hash);
+  // The floor counts only if it was read before the lookup.
+  if (present == 0) lookUp(entry.hash, entry.keyAt, entry.keyLength);
+  adoptCurrent(entry);
+  entry.witness = witness;
+}
+
+/** Gives a new entry the result of the last `lookUp`. */
+export function adoptCurrent(entry: Entry): void {
+  entry.state |= IS_READ;
+  entry.version = currentVersion();
+  entry.item = current;
+  entry.expiryMs = current == 0 ? 0 : itemExpiryMs(current);
+  entry.pins = pins;
+}
+
+/** The cleaner may have moved the item, or the nodes that a staged tree shares with it. */
+function refresh(entry: Entry): void {
+  if (!isCurrent(entry)) interrupt(OUTCOME_CONFLICT);
+  entry.pins = pins;
+  entry.item = current;
+  if (entry.operationCount == 0) return;
+  checkResult(openStored(entry.hash, entry.keyAt, entry.keyLength));
+  const type = itemKind(current);
+  readOperations(type, entry.operationsAt, entry.operationsAt + entry.operationBytes);
+  if (!isTreeOpen) entry.state |= IS_WHOLE;
+  applyInStage(type, true);
+  entry.item = stageCollection(type);
+}
+
+/**
+ * Opens the collection that `lookUp` has found, and makes it a tree if it is large. That is not
+ * charged, or a user with a small budget could never read it. Returns a result like `change`.
+ */
+export function openStored(hash: u64, keyAt: u32, keyLength: u32): u32 {
+  const version = currentVersion();
+  const spentBefore = spent;
+  while (current != 0 && itemVersion(current) == version && !isStub(current)) {
+    const result = openCurrent(hash);
+    if (result != CONFLICT) return result;
+    resetBudget(spentBefore);
+    lookUp(hash, keyAt, keyLength);
+  }
+  return CONFLICT;
+}
+
+export function failTooLarge(): void {
+  failWithNumber("ERR the value exceeds the size limit of ", valueBytesLimit(), " bytes");
+}
+
+/** Ends the command unless a result of `write.ts` or of `change` is a success. */
+export function checkResult(result: u32): void {
+  if (result == WRITTEN) return;
+  if (result == CONFLICT) interrupt(OUTCOME_CONFLICT);
+  if (result == NO_MEMORY) interrupt(OUTCOME_CLEANED);
+  if (result == (REFUSED | STATUS_CORRUPT)) fail(CORRUPT);
+  if (result == (REFUSED | STATUS_TOO_LARGE)) failTooLarge();
+  interrupt(OUTCOME_STATUS, statusOfResult(result));
+}
+
+@inline
+export function statusOfResult(result: u32): u32 {
+  return result == OVER_QUOTA ? STATUS_NO_SPACE : result - REFUSED;
+}
+
+/** An item in the stage, whose value the caller writes. Its entry has the key and the expiry. */
+export function newStagedItem(kind: u32, length: u32, flags: u32 = 0): u32 {
+  chargeBytes(length);
+  const item = allocated(allocateBlock(itemBytesFor(1, length)));
+  writeItemHeader(item, 0, 0, STATE_LIVE | flags, 1, length, kind, 0);
+  return item;
+}
+
+export function stageValue(kind: u32, at: u32, length: u32): u32 {
+  const item = newStagedItem(kind, length);
+  copyVectors(itemInlineAt(item), at, length);
+  return item;
+}
+
+/** Replaces an entry's item, and adds `state` to its state. An item of 0 removes the key. */
+export function setItem(entry: Entry, item: u32, state: u32): void {
+  if (isInStage(entry.item)) freeBlock(entry.item, itemBytes(entry.item));
+  entry.item = item;
+  entry.state |= state;
+  if (item == 0) entry.expiryMs = 0;
+}
+
+function stageCollection(type: u32): u32 {
+  if (elementCount() == 0) return 0;
+  if (!isTreeOpen) return stageValue(type, packedAt, packedLength());
+  const head = newStagedItem(type, HEAD_BYTES, ITEM_TREE);
+  writeHead(itemInlineAt(head));
+  return head;
+}
+
+/** Applies the operations to the open collection. With `mayBuild`, a large one becomes a tree. */
+function applyInStage(type: u32, mayBuild: bool): void {
+  const fitsLeaves = largestOperand <= elementBytesMax();
+  if (!isTreeOpen || !fitsLeaves) {
+    chargeBytes(packedLength());
+    packInScratch(scratchAt());
+  }
+  mayBuild = mayBuild && fitsLeaves && largestElement <= elementBytesMax();
+  beginStagedUpdate();
+  for (rewindOperations(); hasOperation(); freeReplacedNodes(false)) {
+    if (mayBuild && !isTreeOpen && packedLength() > packedBytesMax) mayBuild = buildInStage(type);
+    charge(isTreeOpen ? 4 : 1 + passCost());
+    const status = applyOperation(isTreeOpen ? u32.MAX_VALUE : scratchEnd() - packedAt);
+    if (status != STATUS_OK) checkResult(REFUSED | status);
+  }
+  if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGE_FULL);
+}
+
+/** Returns false if there is too little scratch space. */
+function buildInStage(type: u32): bool {
+  if (!prepareBuild(type, packedEnd, scratchEnd())) return false;
+  charge(elementCount());
+  if (buildTree(0)) useBuiltTree();
+  else if (updateResult == UPDATE_OK) fail(CORRUPT);
+  else interrupt(OUTCOME_STAGE_FULL);
+  return true;
+}
+
+/** Applies the operations to the entry's collection, which is open. */
+export function editEntry(entry: Entry, type: u32): void {
+  const lengthBefore = packedLength();
+  const wasTree = isTreeOpen;
+  applyInStage(type, operationCount > PACKED_OPERATIONS_MAX || (entry.state & IS_WRITTEN) != 0);
+  if (!isChanged) return;
+  if (packedLength() > max<u32>(valueBytesLimit(), lengthBefore)) failTooLarge();
+  const item = stageCollection(type);
+  const isEdit = wasTree && isTreeOpen && item != 0 && (entry.state & IS_WHOLE) == 0;
+  if (isEdit) keepOperations(entry);
+  setItem(entry, item, IS_WRITTEN | (isEdit ? 0 : IS_WHOLE));
+  freeReplacedNodes(true);
+}
+
+function keepOperations(entry: Entry): void {
+  const kept = entry.operationBytes;
+  const bytes = kept + operationsEnd - operationsAt;
+  if (kept == 0 || bytes > blockBytes(kept)) {
+    const block = allocated(allocateBlock(bytes));
+    memory.copy(block, entry.operationsAt, kept);
+    if (kept != 0) freeBlock(entry.operationsAt, kept);
+    entry.operationsAt = block;
+  }
+  copyVectors(entry.operationsAt + kept, operationsAt, bytes - kept);
+  entry.operationBytes = bytes;
+  entry.operationCount += operationCount;
+  stagedOperations += operationCount;
+}

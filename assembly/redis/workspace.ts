@@ -1,0 +1,120 @@
+/**
+ * A lane's workspace: the memory in which it runs Redis commands, and through which it talks to the
+ * host. Offsets are from its start. A gap follows each area that input can fill, so that tests can
+ * see an overrun. The large stage, for the lane in the exclusive section, follows the last
+ * workspace.
+ */
+
+/** The words that the host sets when it attaches. */
+export const W_ARENA: u32 = 0;
+export const W_ARENAS: u32 = 4;
+export const W_COMMAND_BYTES_MAX: u32 = 8;
+export const W_STAGE_BYTES_MAX: u32 = 12;
+
+/** The words of the result. A position is an offset in the arena. */
+export const W_DETAIL: u32 = 16;
+export const W_REPLY_BYTES: u32 = 20;
+/** Where the reply of the command that has failed starts, counted like W_REPLY_BYTES. */
+export const W_ERROR_AT: u32 = 24;
+export const W_WORK: u32 = 28;
+export const W_HITS: u32 = 32;
+export const W_MISSES: u32 = 36;
+/** The first position that `serve` has not consumed. The next words describe the command there. */
+export const W_AT: u32 = 40;
+export const W_END: u32 = 44;
+export const W_ROW: u32 = 48;
+/** Its arguments, with the name. Of an incomplete command, those that follow W_END. */
+export const W_COUNT: u32 = 52;
+/** Its first key that is not empty, or else its name. */
+export const W_KEY_AT: u32 = 56;
+export const W_KEY_LENGTH: u32 = 60;
+export const W_SLOT: u32 = 64;
+export const NO_KEY: i32 = -1;
+/** Its keys are in several slots, or too many to tell. */
+export const SEVERAL_SLOTS: i32 = -2;
+
+/** What `serve` has done since the host last cleared these words. */
+export const W_COUNTED_ROWS: u32 = 68;
+export const W_COSTLIEST_WORK: u32 = 72;
+export const W_COSTLIEST_ROW: u32 = 76;
+export const W_COSTLIEST_KEY_AT: u32 = 80;
+export const W_COSTLIEST_KEY_LENGTH: u32 = 84;
+export const W_SAMPLED_KEYS: u32 = 88;
+export const W_SAMPLE_ROW: u32 = 92;
+export const W_SAMPLE_KEY_AT: u32 = 96;
+export const W_SAMPLE_KEY_LENGTH: u32 = 100;
+export const W_ROW_COUNT: u32 = 104;
+/** The position of the scratch space, which takes the data of W_FOREIGN. */
+export const W_SCRATCH_AT: u32 = 108;
+
+export const ROWS_MAX: u32 = 256;
+/** The W_COUNTED_ROWS rows that have counts, a byte each. */
+export const W_COUNTED: u32 = 256;
+/** Per row, u32 each: commands | those with one hit | with one miss | other hits | other misses. */
+export const W_COUNTS: u32 = 512;
+export const ROW_COUNTS_BYTES: u32 = 20;
+/** See `table.ts`. */
+export const W_ROWS: u32 = 8 << 10;
+export const ROW_BYTES: u32 = 64;
+export const W_ROW_INDEX: u32 = 24 << 10;
+/** The text of a number. */
+export const W_TEXT: u32 = 26 << 10;
+export const W_BIG_INTEGER: u32 = 32 << 10;
+export const BIG_INTEGER_BYTES: u32 = 12 << 10;
+/** The commands that `serve` runs together. */
+export const W_BATCH: u32 = 46 << 10;
+/** A byte per slot, written by the host: 0, or SLOT_KNOWN and the modes that the slot allows. */
+export const W_SLOTS: u32 = 48 << 10;
+export const SLOT_KNOWN: u32 = 1;
+
+/**
+ * A request for a key of this arena from a command that runs in another, and then its response.
+ *
+ *   0 operation u32 | 4 key length u32 | 8 data u32 | 12 its length u32 | 16 kind u32
+ *   20 options, or the state of the key u32 | 24 expiry u64 | 32 version u64 | 40 length u32
+ *   44 count u32 | 48 added u32 | 52 removed u32 | 64 the stored key
+ */
+export const W_FOREIGN: u32 = 64 << 10;
+export const FOREIGN_KEY_LENGTH: u32 = 4;
+export const FOREIGN_DATA_AT: u32 = 8;
+export const FOREIGN_DATA_LENGTH: u32 = 12;
+export const FOREIGN_KIND: u32 = 16;
+export const FOREIGN_STATE: u32 = 20;
+export const FOREIGN_EXPIRY: u32 = 24;
+export const FOREIGN_VERSION: u32 = 32;
+export const FOREIGN_LENGTH: u32 = 40;
+export const FOREIGN_COUNT: u32 = 44;
+export const FOREIGN_ADDED: u32 = 48;
+export const FOREIGN_REMOVED: u32 = 52;
+export const FOREIGN_KEY: u32 = 64;
+export const KEY_ABSENT: u32 = 0;
+export const KEY_IN_MEMORY: u32 = 1;
+export const KEY_ON_DISK: u32 = 2;
+
+/** See `limits.ts`. */
+export const W_LIMITS: u32 = 132 << 10;
+export const LIMITS_BYTES: u32 = 376 << 10;
+/** See `parser.ts`. */
+export const W_ARGUMENTS: u32 = 512 << 10;
+export const ARGUMENTS_BYTES: u32 = 508 << 10;
+/** The input of `serve`. */
+export const W_INPUT: u32 = 1 << 20;
+export const INPUT_BYTES: u32 = 1020 << 10;
+export const W_STAGE: u32 = 2 << 20;
+export const STAGE_BYTES: u32 = 4092 << 10;
+export const WORKSPACE_BYTES: u32 = 6 << 20;
+
+/** The bits of a mode. The lowest four are the database. */
+export const MODE_RESP3: u32 = 1 << 4;
+/** Without these two, `serve` only parses. */
+export const MODE_READS: u32 = 1 << 5;
+export const MODE_WRITES: u32 = 1 << 6;
+/** `serve` asks W_SLOTS whether a key may be used, and `run` the host. */
+export const MODE_CLUSTER: u32 = 1 << 7;
+export const MODE_LIMITS: u32 = 1 << 8;
+export const MODE_ANONYMOUS: u32 = 1 << 9;
+export const MODE_SAMPLE: u32 = 1 << 10;
+/** The transaction has one command, which need not use the stage. */
+export const MODE_ALONE: u32 = 1 << 11;
+/** The host is in the exclusive section. */
+export const MODE_EXCLUSIVE: u32 = 1 << 12;
