@@ -128,6 +128,10 @@ export { TTL_MS_MAX } from "./commands/request";
 export { MESSAGE_HEADER_BYTES } from "./commands/response";
 export * from "./redis/outcome";
 export * from "./redis/workspace";
+export {
+  WRITES, LOOKS_UP, GROWS, IS_INTERNAL, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR, ROW_FLAGS,
+  ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE,
+} from "./redis/table";
 export { attachWorkspace } from "./redis/rows";
 export { skipArguments, serve, recover } from "./redis/serve";
 export { begin, run, listKeys } from "./redis/runner";

@@ -237,6 +237,10 @@ export function footprint(): u32 {
   return isInStage(item) ? itemBytesFor(keyLength, length()) : itemFootprint(item);
 }
 
+export function hasValueOnDisk(): bool {
+  return isStub(item);
+}
+
 /** The version of such a key, as the transaction first found it. */
 export function version(): u64 {
   return isStaging ? entry.version : itemVersion(item);

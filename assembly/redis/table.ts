@@ -45,14 +45,14 @@ export const SCRIPT_KEYS: u32 = 0x02010000;
 export const DESTINATION_AND_COUNTED_KEYS: u32 = 0x02010001;
 
 const NAME_BYTES: u32 = 24;
-const ROW_FLAGS: u32 = 24;
-const ROW_ARITY: u32 = 28;
-const ROW_KEYS: u32 = 32;
+export const ROW_FLAGS: u32 = 24;
+export const ROW_ARITY: u32 = 28;
+export const ROW_KEYS: u32 = 32;
 const ROW_FUNCTION: u32 = 36;
-const ROW_NAME: u32 = 40;
-const ROW_GROUP: u32 = 44;
-const ROW_SUMMARY: u32 = 48;
-const ROW_EXAMPLE: u32 = 52;
+export const ROW_NAME: u32 = 40;
+export const ROW_GROUP: u32 = 44;
+export const ROW_SUMMARY: u32 = 48;
+export const ROW_EXAMPLE: u32 = 52;
 const ROW_NAME_LENGTH: u32 = 56;
 /** The index has a u16 per position: the number of a row plus 1, or 0. */
 const INDEX_BITS: u32 = 10;

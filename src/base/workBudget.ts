@@ -60,11 +60,26 @@ export class WorkBudget {
   objects = 0;
   readonly #maxWork: number;
   readonly #maxHeapBytes: number;
+  /** Beyond it, `charge` has more to do than to count. */
+  #checkAt: number;
+  #onProgress: (() => number) | undefined;
 
   /** `roleMaxWork` can only lower the limit. */
   constructor({ maxWork, maxHeapBytes }: WorkLimits, roleMaxWork = maxWork) {
     this.#maxWork = Math.min(maxWork, roleMaxWork);
     this.#maxHeapBytes = maxHeapBytes;
+    this.#checkAt = this.#maxWork;
+  }
+
+  /** The units that may still be charged. */
+  get left(): number {
+    return Math.max(this.#maxWork - this.used, 0);
+  }
+
+  /** Calls `task` after `units` of work, and again after as many as it returns. */
+  every(units: number, task: () => number): void {
+    this.#onProgress = task;
+    this.#checkAt = Math.min(this.used + units, this.#maxWork);
   }
 
   /** Charges the work of `task`, which must be synchronous. Throws `OverBudgetError`. */
@@ -81,11 +96,13 @@ export class WorkBudget {
   /** Throws `OverBudgetError`. */
   charge(units: number): void {
     this.used += units;
-    if (this.used > this.#maxWork) {
-      throw new OverBudgetError(
-        `the request exceeds its budget of work (max-work ${this.#maxWork})`,
-      );
-    }
+    if (this.used <= this.#checkAt) return;
+    if (this.used > this.#maxWork) this.exceed();
+    this.#checkAt = Math.min(this.used + (this.#onProgress?.() ?? 0), this.#maxWork);
+  }
+
+  exceed(): never {
+    throw new OverBudgetError(`the request exceeds its budget of work (max-work ${this.#maxWork})`);
   }
 
   /** Charges the work and the memory of objects, before they are created. */

@@ -2,7 +2,7 @@
  * The user of a CALL, and the limits on its commands. The receiving node cannot
  * tell which commands a script will run, and the executing node does not know the client, so the
  * limits travel in the request. The permissions that a command needs for a key are not derived
- * from its arguments: the keyspace that it runs against calls `checkAccess` at each use.
+ * from its arguments: the core checks them at each use (`assembly/redis/limits.ts`).
  */
 
 import { asBuffer } from '../base/asBuffer.js';
@@ -28,7 +28,7 @@ export interface CallLimitsData {
 export interface LimitedCommand {
   readonly name: string;
   readonly category: 'read' | 'write';
-  readonly group: string;
+  readonly group?: string;
   readonly countsAs?: readonly string[];
 }
 
@@ -148,24 +148,12 @@ export class CallLimits {
 
   /** The part of `check` that does not depend on the keys. */
   checkCommand({ name, category, group, countsAs }: LimitedCommand): Refusal | undefined {
-    if (this.#scopeOf(category).isEmpty) return this.#refuse('role', name);
+    if (this.#scopeOf(category).isEmpty) return this.refusal('category', name);
     const { denied } = this.#data;
     if (group === 'scripting' || denied.length === 0) return undefined;
     const natives = countsAs ?? [category === 'read' ? 'get' : 'set'];
     const isDenied = natives.some((native) => denied.includes(native));
-    return isDenied ? this.#refuse('denied_command', name) : undefined;
-  }
-
-  /** If this holds for every key of a command, `check` refuses only what `checkCommand` does. */
-  permitsKey(
-    { category }: LimitedCommand,
-    bytes: DataView,
-    at: number,
-    end: number,
-    database: number,
-  ): boolean {
-    const isInScope = this.#scopeOf(category).includesName(database, bytes, at, end);
-    return isInScope && end - at <= this.#data.maxKeyBytes;
+    return isDenied ? this.refusal('denied_command', name) : undefined;
   }
 
   checkAccess(key: Uint8Array, access: 'read' | 'write', database: number): Refusal | undefined {
@@ -182,14 +170,11 @@ export class CallLimits {
     return channel.length > this.#data.maxKeyBytes ? KEY_TOO_LONG : undefined;
   }
 
-  /** A watch reveals as much as a read. */
-  checkWatch(key: Uint8Array, database: number): Refusal | undefined {
-    if (this.#data.denied.includes('get')) return this.#refuse('denied_command', 'watch');
-    return this.checkAccess(key, 'read', database);
-  }
-
-  #refuse(rule: Refusal['rule'], name: string): Refusal {
+  /** `name` is that of the command. */
+  refusal(reason: 'category' | 'denied_command' | 'key' | 'key_size', name: string): Refusal {
+    if (reason === 'key' || reason === 'key_size')
+      return reason === 'key' ? NO_KEY_ACCESS : KEY_TOO_LONG;
     const text = `NOPERM User ${this.#data.user} has no permissions to run the '${name}' command`;
-    return { rule, text };
+    return { rule: reason === 'category' ? 'role' : reason, text };
   }
 }

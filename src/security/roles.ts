@@ -54,7 +54,7 @@ const startsWith = (bytes: DataView, at: number, prefix: DataView, length: numbe
 /** A prefix of names in all databases, or in those of a mask. */
 export type KeyPrefix = string | readonly [prefix: string, databases: number];
 
-const partsOf = (prefix: KeyPrefix): Exclude<KeyPrefix, string> =>
+export const partsOf = (prefix: KeyPrefix): Exclude<KeyPrefix, string> =>
   typeof prefix === 'string' ? [prefix, ALL_DATABASES] : prefix;
 
 const keyPrefix = (prefix: string, databases: number): KeyPrefix =>

@@ -10,7 +10,7 @@ import { ITEM_BYTES, type Policy } from '../config/config.js';
 import { ArenaQuotas } from './arenaQuotas.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
-import { type ArenaGeometry, computeGeometry, type GeometryOptions } from './geometry.js';
+import { type ArenaGeometry, computeGeometry, workspacesAt, type GeometryOptions } from './geometry.js';
 import { adviseHugePages } from './hugePages.js';
 import { Lane } from './lane.js';
 import { NoticeBuffer } from './readNotices.js';
@@ -115,6 +115,8 @@ export class Arena {
     const core = instantiateCore(handle.module, handle.memory);
     format(core, geometry, options);
     const arena = new Arena(handle, core);
+    arena.headerWord('H_WORKSPACES_AT')[0] = workspacesAt(geometry);
+    arena.headerWord('H_LARGE_STAGE_BYTES')[0] = geometry.largeStageBytes;
     if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
     if (options.treeShape) writeTreeShape(arena, options.treeShape);
     arena.quotas.check(options.quotas ?? []);

@@ -39,11 +39,9 @@ export interface CoreFunctions {
   outboxEnd(): number;
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
-  readItem(keyLength: number, isPeek: number, maxCopyBytes: number, nowMs: number): number;
   /** Returns 0 or 1. */
   mayHaveEvicted(keyAt: number, keyLength: number): number;
   noticeBufferAt(lane: number): number;
-  runRequest(permissions: number, nowMs: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;
   pendingConnection(): number;
@@ -62,15 +60,8 @@ export interface CoreFunctions {
   closeGate(): number;
   haveLanesLeft(): number;
   openGate(lane: number): void;
-  checkFits(keyLength: number, valueLength: number): number;
-  chargeFor(kind: number, length: number, count: number): number;
-  checkQuotaAt(database: number, bytes: number, persistentBytes: number, nowMs: number): number;
   /** `onlyPersistent` is 0 or 1. */
   databaseBytes(database: number, onlyPersistent: number): number;
-  feedFreeBytes(): number;
-  readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number;
-  /** Takes and returns 0 or 1. */
-  areKeysUnchanged(keys: number, database: number, isNext: number): number;
   collectGauges(): number;
   countersAt(lane: number): number;
   /** The version a CLEAR would get now, as a signed 64-bit integer. */
@@ -91,10 +82,37 @@ export interface CoreFunctions {
   feedPeersTailAt(lane: number): number;
   feedAt(lane: number): number;
   feedBytes(): number;
+  /** From here on, see `assembly/redis/`. */
+  attachWorkspace(): number;
+  serve(at: number, end: number, mode: number, work: number, nowMs: number): number;
+  skipArguments(at: number, end: number, count: number, bytesBefore: number, mode: number): number;
+  recover(): number;
+  begin(mode: number, nowMs: number): void;
+  run(at: number, end: number, mode: number, work: number): number;
+  serveForeignKey(): void;
+  pause(): number;
+  seal(): number;
+  validate(): number;
+  prepareCommit(hasSlack: boolean): number;
+  commit(isFirst: boolean): number;
+  finish(hasSlack: boolean): number;
+  listKeys(withReads: boolean): void;
+}
+
+/** The core's imports. Only Redis commands call them; `assembly/redis/` describes each. */
+export interface CoreHost {
+  unwind(): void;
+  spill(bytes: number): boolean;
+  fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
+  askArena(arena: number): void;
+  isLocal(at: number, length: number): boolean;
+  digest(at: number, length: number, to: number): void;
 }
 
 export interface Core {
   readonly functions: CoreFunctions;
+  /** Must be set before a Redis command runs. */
+  host: CoreHost | undefined;
   /** The value of an exported constant, such as `OP_GET`. Throws if there is none. */
   constant(name: string): number;
   constantNames(): string[];
@@ -106,9 +124,19 @@ function hasValue(global: unknown): global is { readonly value: number } {
 
 /** Creates a core instance over `memory`. A thread needs one for each lane it holds. */
 export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
-  const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory);
-  return {
+  const host = (): CoreHost => core.host as CoreHost;
+  const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory, {
+    unwind: () => host().unwind(),
+    spill: (bytes) => host().spill(bytes),
+    fetch: (keyAt, keyLength, version, to, length) =>
+      host().fetch(keyAt, keyLength, version, to, length),
+    askArena: (arena) => host().askArena(arena),
+    isLocal: (at, length) => host().isLocal(at, length),
+    digest: (at, length, to) => host().digest(at, length, to),
+  } satisfies CoreHost);
+  const core: Core = {
     functions: exported,
+    host: undefined,
     constant(name) {
       const global = exported[name];
       if (!hasValue(global)) throw new Error(`the core exports no constant ${name}; rebuild it`);
@@ -116,4 +144,5 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     },
     constantNames: () => Object.keys(exported).filter((name) => hasValue(exported[name])),
   };
+  return core;
 }

@@ -31,6 +31,12 @@ const INBOX_SLACK_BYTES = 64;
 /** Space for headers and one scan page after the largest value. */
 const OUTBOX_SLACK_BYTES = 256 * KIB;
 
+/** The header and the static data, apart from the header's share of the store. */
+const STATIC_BYTES = 128 * KIB;
+/** The memory in which a lane runs Redis commands. Its pages are touched as they are needed. */
+const WORKSPACE_BYTES = 6 * MIB;
+/** The stage of the transactions that exceed a workspace: this, or a few values, up to the most. */
+const LARGE_STAGE_BYTES = { least: 64 * MIB, values: 4, most: 512 * MIB };
 /** Spare space after the buffers. The ring of sampled requests is at its end. */
 const CONTROL_BYTES = 64 * KIB;
 
@@ -55,6 +61,7 @@ export interface ArenaGeometry {
   readonly segmentBytes: number;
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
+  readonly largeStageBytes: number;
   readonly pages: number;
 }
 
@@ -83,6 +90,7 @@ interface BufferSizes {
   readonly inboxBytes: number;
   readonly outboxBytes: number;
   readonly feedBytes: number;
+  readonly largeStageBytes: number;
   /** Total size of everything outside the store. */
   readonly overheadBytes: number;
 }
@@ -124,8 +132,17 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
   const peerBytes = feedBytes > 0 ? EVICTION_WATERMARK_BYTES + lanes * NOTICE_BUFFER_BYTES : 0;
-  const overheadBytes = bufferBytes + peerBytes + CONTROL_BYTES;
-  return { maxValueBytes, maxFrameBytes, inboxBytes, outboxBytes, feedBytes, overheadBytes };
+  const { least, values, most } = LARGE_STAGE_BYTES;
+  const largeStageBytes = alignUp(Math.min(Math.max(least, values * maxValueBytes), most));
+  const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStageBytes;
+  const overheadBytes = bufferBytes + peerBytes + engineBytes + CONTROL_BYTES;
+  const buffers = { inboxBytes, outboxBytes, feedBytes, largeStageBytes };
+  return { maxValueBytes, maxFrameBytes, ...buffers, overheadBytes };
+}
+
+/** The workspaces and the large stage come last, before the control area. */
+export function workspacesAt({ pages, lanes, largeStageBytes }: ArenaGeometry): number {
+  return pages * PAGE_BYTES - CONTROL_BYTES - largeStageBytes - lanes * WORKSPACE_BYTES;
 }
 
 /**

@@ -18,9 +18,6 @@ import type { Core, CoreFunctions } from './core.js';
 import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
 
-/** The core's NO_MEMORY, as a result of `checkQuotaAt`. */
-const QUOTA_WAIT = 2;
-
 /** The requests behind a message, as far as the core has counted them (`messageSummary.ts`). */
 export class MessageSummary {
   requestBytes = 0;
@@ -157,6 +154,7 @@ export class Lane implements StoreLane {
   closeCode = 0;
   readonly summary = new MessageSummary();
 
+  readonly core: Core;
   readonly #core: CoreFunctions;
   readonly #words: Uint32Array<SharedArrayBuffer>;
   readonly #inboxAt: number;
@@ -180,6 +178,7 @@ export class Lane implements StoreLane {
     this.buffer = memory.buffer;
     this.memory = new Uint8Array(memory.buffer);
     this.#words = new Uint32Array(memory.buffer);
+    this.core = core;
     this.#core = core.functions;
     this.#core.attach(index);
     this.#inboxAt = this.#core.inboxAt() >>> 0;
@@ -266,7 +265,7 @@ export class Lane implements StoreLane {
     try {
       return this.#core.execute(this.#inboxEnd, nowMs) as ExecuteResult;
     } catch (cause) {
-      throw this.#fail(cause);
+      throw this.fail(cause);
     }
   }
 
@@ -287,7 +286,7 @@ export class Lane implements StoreLane {
     try {
       return this.#core.getDirect(keyLength, nowMs);
     } catch (cause) {
-      throw this.#fail(cause);
+      throw this.fail(cause);
     }
   }
 
@@ -297,18 +296,8 @@ export class Lane implements StoreLane {
     try {
       return this.#core.setDirect(keyLength, length, kind, ttlMs, nowMs);
     } catch (cause) {
-      throw this.#fail(cause);
+      throw this.fail(cause);
     }
-  }
-
-  /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
-  readItem(keyLength: number, isPeek: boolean, maxCopyBytes: number, nowMs: number): number {
-    return this.#guard(() => this.#core.readItem(keyLength, isPeek ? 1 : 0, maxCopyBytes, nowMs));
-  }
-
-  /** See `assembly/exec/callAccess.ts`. No frames may be queued. Throws `LaneTrap`. */
-  runRequest(permissions: number, nowMs: number): number {
-    return this.#guard(() => this.#core.runRequest(permissions, nowMs));
   }
 
   /**
@@ -321,7 +310,8 @@ export class Lane implements StoreLane {
     return this.#guard(() => this.#core.mayHaveEvicted(this.#inboxEnd, key.length)) !== 0;
   }
 
-  #fail(cause: unknown): LaneTrap {
+  /** Makes the lane unusable after its core has trapped. */
+  fail(cause: unknown): LaneTrap {
     this.#trap = new LaneTrap(`the core trapped on lane ${this.index}`, {
       cause,
     });
@@ -442,54 +432,12 @@ export class Lane implements StoreLane {
     this.#core.openGate(this.index);
   }
 
-  /** See `assembly/exec/snapshot.ts`. No frames may be queued. Throws `LaneTrap`. */
-  readKeys(keys: number, database: number, form: number, maxBytes: number, nowMs: number): number {
-    return this.#guard(() => this.#core.readKeys(keys, database, form, maxBytes, nowMs));
-  }
-
-  /** Like `readKeys`. */
-  areKeysUnchanged(keys: number, database: number, isNext: boolean): boolean {
-    return this.#guard(() => this.#core.areKeysUnchanged(keys, database, isNext ? 1 : 0)) !== 0;
-  }
-
-  /** The status with which a SET of this size would be refused, or 0. */
-  checkFits(keyLength: number, valueLength: number): number {
-    return this.#core.checkFits(keyLength, valueLength);
-  }
-
-  /** The bytes that a quota charges for a value of `length` bytes and `count` elements. */
-  chargeFor(kind: number, length: number, count: number): number {
-    return this.#core.chargeFor(kind, length, count);
-  }
-
-  /**
-   * Whether the database's quota allows a change by `bytes`, of which `persistentBytes` have no
-   * TTL. It is `wait` while the table is being swept for items that no longer need the quota.
-   */
-  checkQuota(
-    database: number,
-    bytes: number,
-    persistentBytes: number,
-    nowMs: number,
-  ): 'ok' | 'wait' | 'refused' {
-    const result = this.#guard(() =>
-      this.#core.checkQuotaAt(database, bytes, persistentBytes, nowMs),
-    );
-    return result === 0 ? 'ok' : result === QUOTA_WAIT ? 'wait' : 'refused';
-  }
-
-  /** Free bytes in this lane's feed; Infinity if writes are not published. */
-  get feedFreeBytes(): number {
-    const bytes = this.#core.feedFreeBytes();
-    return bytes < 0 ? Number.POSITIVE_INFINITY : bytes;
-  }
-
   #guard<T>(work: () => T): T {
     if (this.#trap !== undefined) throw this.#trap;
     try {
       return work();
     } catch (cause) {
-      throw this.#fail(cause);
+      throw this.fail(cause);
     }
   }
 }

@@ -59,8 +59,12 @@ export function createMemory(pages: number): WasmMemory {
 }
 
 /** Instantiates a module, or the bytes of one, over `memory`, and returns its exports. */
-export function instantiate<Exports>(source: WasmModule | Uint8Array, memory: WasmMemory): Exports {
-  const imports = { env: { memory } } as unknown as Imports;
+export function instantiate<Exports>(
+  source: WasmModule | Uint8Array,
+  memory: WasmMemory,
+  functions: object = {},
+): Exports {
+  const imports = { env: { memory, ...functions } } as unknown as Imports;
   // The raw exports: the loader's own `exports` wraps every function in a JavaScript closure.
   return instantiateSync(source, imports).instance.exports as Exports;
 }

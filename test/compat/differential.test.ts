@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
-import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { startServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { startRedis } from '../support/redisServer.js';

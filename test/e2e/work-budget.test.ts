@@ -1,6 +1,6 @@
 /** Every command of the Redis port, with a low budget of work and data that exceeds it. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { KEYSPACE_COMMANDS } from '../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
 import { argumentListsOf, fillCommand } from '../support/commandExamples.js';
 import { RespClient } from '../support/respClient.js';

@@ -1,7 +1,7 @@
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { type Reply, ReplyError } from '../../src/protocol/resp/reply.js';
 import { expandRanges } from '../../src/protocol/resp/replyWriter.js';
-import { runCommand } from '../../src/redis/datatypes/commandTable.js';
+import { runCommand } from '../../src/redis/engine/commandTable.js';
 import type { Item, KeyPage, Keyspace } from '../../src/redis/datatypes/keyspace.js';
 import { TOO_LARGE } from '../../src/redis/datatypes/packed.js';
 import { seed } from './seed.js';

@@ -9,10 +9,10 @@ import { elementCount, openValue } from "../../collection/collection";
 import { atMost, integerAtLeast } from "../arguments";
 import { charge, temporary } from "../context";
 import { beginReading, read, readRank } from "../elements";
-import { WRITE, put, selectKey } from "../keyspace";
+import { AGAIN, READ, WRITE, hasValueOnDisk, open, put, selectKey, version } from "../keyspace";
 import { argumentAt, argumentLength } from "../parser";
-import { fail, replyOk } from "../reply";
-import { ADDS, IS_INTERNAL, ONE_KEY, beginGroup, command } from "../table";
+import { fail, replyInteger, replyOk } from "../reply";
+import { ADDS, AS_GET, IS_INTERNAL, ONE_KEY, beginGroup, command } from "../table";
 import { CORRUPT } from "../transaction";
 
 /** Uses linear probing in a table of offsets: a dictionary would copy all members. */
@@ -66,8 +66,22 @@ function restore(): void {
   replyOk();
 }
 
+/** Replies with 1 if the key has the version that is its second argument, as eight bytes. */
+function hasVersion(): void {
+  const found: u64 = open(1, READ) ? version() : 0;
+  replyInteger(i64(argumentLength(2) == 8 && load<u64>(argumentAt(2)) == found));
+}
+
+function isOnDisk(): void {
+  replyInteger(i64(open(1, AGAIN) && hasValueOnDisk()));
+}
+
 export function addInternalCommands(): void {
   beginGroup("generic");
   command("orlop.restore", 5, ADDS | IS_INTERNAL, ONE_KEY, restore,
     "Replaces a key with a collection from a backup.", "");
+  command("orlop.hasversion", 3, AS_GET | IS_INTERNAL, ONE_KEY, hasVersion,
+    "Checks a key that a transaction watches.", "");
+  command("orlop.isondisk", 2, IS_INTERNAL, ONE_KEY, isOnDisk,
+    "Tells whether a key's value has to be read from the disk tier.", "");
 }

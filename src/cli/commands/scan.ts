@@ -1,8 +1,8 @@
 /** `orlop scan`: lists keys. */
 import type { Command } from 'commander';
 import { InputError } from '../../base/errors.js';
-import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
-import { literalPrefixOf } from '../../redis/datatypes/keyScan.js';
+import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/engine/glob.js';
+import { literalPrefixOf } from '../../redis/engine/keyScan.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
 import type { Shell } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';

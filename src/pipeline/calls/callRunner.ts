@@ -1,76 +1,47 @@
 /**
- * Runs CALL requests on this thread's lane. The first one loads it and the Redis commands.
+ * Runs CALL requests on this thread's lane. The first one loads it.
  *
- * An attempt is synchronous: it runs the commands on a `BufferedKeyspace` and then commits their
- * writes. An attempt that would have to wait stores nothing and is repeated from the start. One
- * that exceeds its budget of work stores nothing either.
- *
- *   one key        run ─▶ write if the version is unchanged ─▶ after several conflicts ─┐
- *   several reads  run ─▶ check that no version has changed ─▶ after several conflicts ─┤
- *   several keys   close the gate ─▶ run ─▶ check for room ─▶ write ─▶ open the gate ◀──┘
+ * An attempt (`attempt.ts`) is synchronous, and stores all of a call's writes or none. One that meets
+ * a conflict, or would have to wait, is repeated from the start. After several conflicts it runs in
+ * the exclusive section.
  */
-
 import type { Clock } from '../../base/clock.js';
-import { storedKey } from '../../base/databases.js';
-import { messageOf } from '../../base/errors.js';
-import { seededRandom, systemRandom } from '../../base/random.js';
+import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
+import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
 import type { Timers } from '../../base/timers.js';
-import {
-  COST,
-  chargeWork,
-  OverBudgetError,
-  type WorkLimits,
-  withoutCharge,
-  withTemporaryObjects,
-} from '../../base/workBudget.js';
-import { writeChange } from '../../protocol/changes.js';
+import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { maxNameBytes, requestFrame } from '../../protocol/request.js';
-import { NOTHING_STORED, writeLookups } from '../../protocol/resp/call.js';
-import { error, ReplyError } from '../../protocol/resp/reply.js';
+import { maxNameBytes } from '../../protocol/request.js';
+import { RequestReader } from '../../protocol/requestReader.js';
+import { writeLookups } from '../../protocol/resp/call.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
-import { runCommand } from '../../redis/datatypes/commandTable.js';
-import { CallAborted } from '../../redis/datatypes/keyspace.js';
-import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
-import { callCommandOf } from '../../redis/scripting/evalCommands.js';
-import { LOCAL_WRITER } from '../../security/principal.js';
+import { Engine } from '../../redis/engine/engine.js';
+import { loadScriptEngine } from '../../redis/scripting/evalCommands.js';
+import type { Origin, Rule } from '../../security/audit.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
-import { LaneTrap, type StoreLane } from '../../store/lane.js';
+import type { StoreLane } from '../../store/lane.js';
+import type { Store } from '../../store/store.js';
 import { COUNTER, increment, type ThreadCounters } from '../counters.js';
 import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
-import { UnlimitedClient } from '../localClient.js';
 import type { Session } from '../session.js';
 import type { Stage } from '../stage.js';
-import { BufferedKeyspace, type Entry, type KeyspaceDeps } from './bufferedKeyspace.js';
-import type { RecordRefusal } from './callGuard.js';
-import { COMMIT_ATTEMPTS } from './directLane.js';
-import { MultiKeyCalls } from './multiKeyCalls.js';
+import { Attempt, type AttemptDeps, type FetchedValues, type Result } from './attempt.js';
 import { CallFrame, type CallView, PreparedCall } from './preparedCall.js';
-import {
-  countSubscribers,
-  type Publisher,
-  type ScriptMessage,
-  sendMessages,
-} from './scriptMessages.js';
-import { Snapshot } from './snapshot.js';
-import {
-  type AccessedStore,
-  type FetchedItem,
-  itemOf,
-  MUST_WAIT,
-  StoreAccess,
-  type StoredChange,
-} from './storeAccess.js';
+import { countSubscribers, type Publisher, sendMessages } from './scriptMessages.js';
+import { TierFetcher } from './tierFetcher.js';
+
+/** Counts and audits a refusal. `action` is the name of the command. */
+export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
 
 export interface CallRunnerDeps {
   readonly executor: Executor;
   readonly lane: StoreLane;
-  readonly store: AccessedStore;
+  readonly store: Pick<Store, 'geometry'>;
   readonly view: CallView;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -91,19 +62,16 @@ export interface CallQueue {
   readonly calls: FrameQueue;
   /** The state of the first call while it waits. */
   first: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
+  /** What the latest call that had to wait for the disk tier has read, also for those after it. */
+  fetched?: { readonly call: PreparedCall; readonly values: FetchedValues } | undefined;
   /** Set until the runner calls `wake`. */
   isWaiting: boolean;
   readonly wake: () => void;
 }
 
-/** Repeat at once (`again`), later (`stalled`), or after a fetch or a count of subscribers. */
-type Outcome = number | 'again' | 'stalled' | 'disk' | 'count';
-
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
 const SLICE_MS = 1;
 const SLICE_BYTES = MIB;
-/** After this many, the exclusive section guarantees progress. */
-const MAX_CONFLICTS = 4;
 /** A call is repeated in every tick at first, then once per millisecond, and at last gets BUSY. */
 const EAGER_MS = 2;
 const BUSY_AFTER_MS = 5000;
@@ -112,30 +80,20 @@ const LONG_SECTION_MS = 1;
 const MAX_PAUSE_MS = 10;
 /** After another thread's long section, the plain requests of all threads get this much time. */
 const YIELD_MS = 3;
-/** The limit on the values, and on the replies, of one call, unless a few values are larger. */
-const CALL_BYTES = 64 * MIB;
-const MAX_CALL_BYTES = 512 * MIB;
 const KEEP_BYTES = 64 * 1024;
-const CHANGES_BYTES = 64;
-const CONCURRENT_FETCHES = 16;
-const NO_MESSAGES: readonly ScriptMessage[] = [];
-/** A peek for a client, which brings the value back into memory. */
-const FETCH_FLAGS =
-  wire.FLAG_PEEK | wire.FLAG_VERSION | wire.FLAG_WITH_META | wire.FLAG_WITH_EXPIRY;
+/** The calls after one that waits for the disk tier whose keys are read with its own. */
+const READ_AHEAD_CALLS = 64;
 
 export class CallRunner {
   readonly #deps: CallRunnerDeps;
-  readonly #access: StoreAccess;
+  readonly #attemptDeps: AttemptDeps;
   readonly #section: ExclusiveSection;
-  readonly #snapshot: Snapshot;
-  readonly #multiKey: MultiKeyCalls;
-  readonly #maxCallBytes: number;
-  readonly #keyspaceDeps: KeyspaceDeps;
+  readonly #fetcher: TierFetcher;
   readonly #output = new ReplyWriter(2);
-  readonly #fetcher = new UnlimitedClient(LOCAL_WRITER);
-  #keysOnDisk: readonly Buffer[] = [];
-  /** Those of the latest attempt. */
-  #messages = NO_MESSAGES;
+  /** The keys that the latest attempt has listed. */
+  readonly #keys = new FrameWriter();
+  /** Undefined if the call has ended without one. */
+  #attempt: Attempt | undefined;
   /** Counts the attempts to enter the section. */
   #entries = 0;
   #isPausing = false;
@@ -146,20 +104,13 @@ export class CallRunner {
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;
-    this.#access = new StoreAccess(deps.lane, deps.store);
-    this.#section = new ExclusiveSection(deps.lane);
-    this.#snapshot = new Snapshot(deps.lane);
-    this.#multiKey = new MultiKeyCalls(deps, this.#section, this.#snapshot);
-    const severalValues = 4 * deps.store.geometry.maxValueBytes;
-    const usual = Math.min(CALL_BYTES, deps.work.maxHeapBytes);
-    this.#maxCallBytes = Math.min(Math.max(usual, severalValues), MAX_CALL_BYTES);
-    this.#keyspaceDeps = {
-      access: this.#access,
-      random: seededRandom(systemRandom.below(2 ** 32)),
-      maxValueBytes: deps.store.geometry.maxValueBytes,
-      maxBytes: this.#maxCallBytes,
-      publisher: deps.publisher,
-    };
+    const { lane, store, work, publisher } = deps;
+    const engine = Engine.of(lane, store.geometry, work);
+    const { maxBytes } = engine;
+    const { maxValueBytes } = store.geometry;
+    this.#attemptDeps = { engine, work, publisher, maxValueBytes, maxBytes };
+    this.#section = new ExclusiveSection(lane);
+    this.#fetcher = new TierFetcher(engine, deps.executor, maxBytes);
   }
 
   /**
@@ -183,30 +134,37 @@ export class CallRunner {
   /** The distinct stored keys that a CALL request names. An invalid one has only its own. */
   keysOf(request: Uint8Array): Uint8Array[] {
     const frame = new CallFrame(request);
-    const prepared = this.#prepareFirst(frame);
-    if (prepared.failure !== undefined) return [frame.request.key()];
-    const { database } = prepared;
+    frame.request.next();
+    const call = new PreparedCall(frame, this.#deps.view);
+    const names = this.#describe(call)?.keys;
+    if (names === undefined) return [frame.request.key()];
     const keys = new Map<string, Uint8Array>();
-    for (const key of prepared.namedKeys())
-      if (key.length > 0 && key.length <= maxNameBytes(database, key))
-        keys.set(mapKeyOf(key), storedKey(database, key));
+    for (const key of names)
+      if (key.length > 0 && key.length <= maxNameBytes(call.database, key))
+        keys.set(mapKeyOf(key), storedKey(call.database, key));
     return [...keys.values()];
   }
 
   /** Whether a CALL request is valid, and all its commands only read. */
   isReadOnly(request: Uint8Array): boolean {
-    const { failure, isReadOnly } = this.#prepareFirst(new CallFrame(request));
-    return failure === undefined && isReadOnly;
+    const frame = new CallFrame(request);
+    frame.request.next();
+    return this.#describe(new PreparedCall(frame, this.#deps.view))?.isReadOnly === true;
   }
 
-  #prepareFirst(frame: CallFrame): PreparedCall {
-    frame.request.next();
-    return new PreparedCall(frame, this.#deps.view, this.#deps.work);
+  #describe(call: PreparedCall): ReturnType<PreparedCall['describe']> | undefined {
+    if (call.failure !== undefined) return undefined;
+    try {
+      return new WorkBudget(this.#deps.work, call.limits?.maxWork).run(() => call.describe());
+    } catch (thrown) {
+      if (thrown instanceof OverBudgetError) return undefined;
+      throw thrown;
+    }
   }
 
   /** Runs the calls of the first frame. Returns false if one has to wait, or the slice is over. */
   #runFrame(queue: CallQueue): boolean {
-    const { view, work, clock } = this.#deps;
+    const { view, clock } = this.#deps;
     const queued = queue.calls.peek() as QueuedFrame;
     const frame = new CallFrame(queued.bytes);
     const { request } = frame;
@@ -214,11 +172,10 @@ export class CallRunner {
     queue.first = undefined;
     let hasTime = true;
     while (hasTime && request.next()) {
-      const prepared = resumed ?? new PreparedCall(frame, view, work);
+      const prepared = resumed ?? new PreparedCall(frame, view);
       resumed = undefined;
       const hasFinished = this.#runCall(queue, prepared);
       if (!hasFinished) {
-        prepared.guard?.endAttempt();
         queue.calls.skip(request.at);
         queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
         return false;
@@ -227,6 +184,7 @@ export class CallRunner {
       hasTime = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
     }
     queue.calls.skip(request.end);
+    if (hasTime) queue.fetched = undefined;
     return hasTime;
   }
 
@@ -234,36 +192,39 @@ export class CallRunner {
   #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
     const output = this.#output;
     const start = output.at;
-    const { id, listsWrites, awaitsReplicas } = prepared;
-    const flags = wire.RESPONSE_CURSOR | (prepared.isReadOnly ? wire.RESPONSE_READ_ONLY : 0);
+    const { id } = prepared;
+    const flags = wire.RESPONSE_CURSOR;
     encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
     const bodyAt = output.at;
-    const stored = listsWrites || awaitsReplicas ? [] : undefined;
-    this.#access.changes = stored;
+    const keys = this.#keys;
+    keys.clear(KEEP_BYTES);
     const status = this.#advance(queue, prepared);
-    // Only now, so that nothing but storing can fail between the writes of a call.
-    const changes = stored && encodeChanges(stored, prepared.database);
-    if (changes !== undefined && listsWrites) {
-      output.data(changes);
-      output.u64(changes.length);
-    }
-    if (status === STATUS.OK) {
-      output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
-      writeLookups(output.view, bodyAt, prepared);
-    } else output.truncate(start);
+    const attempt = this.#attempt;
+    this.#attempt = undefined;
+    if (status !== STATUS.OK) output.truncate(start);
     if (status === undefined) return false;
-    if (status !== STATUS.OK) encodeResponse(output, { id, opcode: wire.OP_CALL, status });
-    if (changes && awaitsReplicas) this.#deps.onCalled(queue.session, id, changes);
-    this.#report(prepared);
+    if (status === STATUS.OK) {
+      if (prepared.listsKeys) {
+        output.data(keys.frame());
+        output.u64(keys.at);
+      }
+      output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
+      if (attempt?.isReadOnly)
+        output.bytes[start + wire.RESPONSE_FLAGS_AT] = flags | wire.RESPONSE_READ_ONLY;
+      writeLookups(output.view, bodyAt, prepared);
+    } else encodeResponse(output, { id, opcode: wire.OP_CALL, status });
+    if (prepared.awaitsReplicas) this.#deps.onCalled(queue.session, id, keys.frame().slice());
+    if (attempt !== undefined && attempt.refusals.length > 0) this.#report(prepared, attempt);
     return true;
   }
 
-  #report({ guard, isOverBudget }: PreparedCall): void {
+  #report(prepared: PreparedCall, { refusals }: Attempt): void {
     const { recordRefusal, counters } = this.#deps;
-    if (guard && recordRefusal) {
-      if (isOverBudget) guard.keepOverBudget();
-      guard.report(recordRefusal);
-    } else if (isOverBudget) increment(counters, COUNTER.refused_work);
+    const origin = parseOrigin(prepared.origin());
+    for (const { rule, name } of refusals) {
+      if (origin && recordRefusal) recordRefusal(rule, origin, name);
+      else if (rule === 'work') increment(counters, COUNTER.refused_work);
+    }
   }
 
   /** Returns the status, with the replies in the output, or undefined if the call now waits. */
@@ -273,36 +234,25 @@ export class CallRunner {
     const { arrivalMs } = queue.calls.peek() as QueuedFrame;
     if (deadlineMs !== 0 && this.#deps.clock.nowMs() - arrivalMs > deadlineMs)
       return STATUS.TIMEOUT;
-    for (const command of prepared.loadable) {
-      const loading = command.load?.();
-      if (loading !== undefined) return waitFor(queue, prepared, loading);
-    }
-    // The fast path does not list its writes.
-    const mayWrite = !this.#isPausing && !prepared.awaitsReplicas;
-    const status = this.#multiKey.tryRun(prepared, this.#output, mayWrite);
-    if (status !== undefined) return status;
     const start = this.#output.at;
-    let outcome: Outcome = 'again';
-    while (outcome === 'again') {
+    let result: Result = 'again';
+    while (result === 'again') {
       this.#output.truncate(start);
-      this.#messages = NO_MESSAGES;
-      if (prepared.isExclusive) outcome = this.#attemptExclusively(prepared);
-      else
-        outcome = prepared.isSnapshot ? this.#attemptSnapshot(prepared) : this.#attempt(prepared);
+      result = prepared.isExclusive ? this.#tryExclusively(queue, prepared) : this.#try(queue, prepared);
       // A costly call is repeated in its next turn.
-      if (outcome === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
+      if (result === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
     }
-    const messages = this.#messages;
-    this.#messages = NO_MESSAGES;
     // Only an attempt with a publisher has messages.
     const publisher = this.#deps.publisher as Publisher;
-    if (outcome === STATUS.OK) sendMessages(publisher, messages);
-    if (outcome === 'count') {
+    const messages = this.#attempt?.messages ?? [];
+    if (result === STATUS.OK) sendMessages(publisher, messages);
+    if (result === 'count') {
       prepared.subscribers = new Map();
       return waitFor(queue, prepared, countSubscribers(publisher, messages, prepared.subscribers));
     }
-    if (outcome === 'disk') return waitFor(queue, prepared, this.#fetch(prepared));
-    return outcome === 'stalled' ? this.#stall(queue, prepared) : outcome;
+    if (result === 'lua') return waitFor(queue, prepared, loadScriptEngine());
+    if (result === 'disk') return waitFor(queue, prepared, this.#fetch(queue, prepared));
+    return result === 'stalled' ? this.#stall(queue, prepared) : result;
   }
 
   #stall(queue: CallQueue, prepared: PreparedCall): number | undefined {
@@ -318,19 +268,7 @@ export class CallRunner {
     return undefined;
   }
 
-  #attemptSnapshot(prepared: PreparedCall): Outcome {
-    const keys = prepared.namedKeys();
-    const attempt = (): Outcome => this.#attempt(prepared);
-    const outcome = this.#snapshot.check(
-      prepared.database,
-      keys,
-      this.#deps.clock.nowMs(),
-      attempt,
-    );
-    return outcome === 'changed' ? onConflict(prepared) : outcome;
-  }
-
-  #attemptExclusively(prepared: PreparedCall): Outcome {
+  #tryExclusively(queue: CallQueue, prepared: PreparedCall): Result {
     const { clock, timers } = this.#deps;
     if (this.#isPausing) return 'stalled';
     const entry = this.#section.enter();
@@ -351,7 +289,7 @@ export class CallRunner {
     }
     if (entry !== 'entered') return 'stalled';
     try {
-      return this.#attempt(prepared);
+      return this.#try(queue, prepared);
     } finally {
       this.#section.leave();
       this.#pauseAfter(clock.monotonicMs() - startMs);
@@ -367,177 +305,37 @@ export class CallRunner {
     });
   }
 
-  #attempt(prepared: PreparedCall): Outcome {
-    const keyspace = new BufferedKeyspace(this.#keyspaceDeps, prepared, this.#deps.clock.nowMs());
-    const start = this.#output.at;
-    let result: Outcome | Entry[];
-    try {
-      result = prepared.newBudget().run(() => this.#evaluate(prepared, keyspace));
-    } catch (thrown) {
-      if (thrown instanceof LaneTrap) throw thrown;
-      this.#output.truncate(start);
-      prepared.isOverBudget = thrown instanceof OverBudgetError;
-      return this.#refuse(prepared, errorTextOf(thrown));
-    }
-    prepared.hits = keyspace.hits;
-    prepared.misses = keyspace.misses;
-    if (!Array.isArray(result)) return result;
-    const { nowMs, messages } = keyspace;
-    this.#messages = messages;
-    if (messages.length > 0 && prepared.subscribers === undefined) return 'count';
-    if (prepared.isExclusive) return this.#commitAll(result, nowMs);
-    return result[0] === undefined ? STATUS.OK : this.#commitOne(prepared, result[0], nowMs);
+  #try({ fetched }: CallQueue, prepared: PreparedCall): Result {
+    const nowMs = this.#deps.clock.nowMs();
+    this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, fetched?.values);
+    return this.#attempt.run(this.#output, this.#keys);
   }
 
-  /** All of an attempt that is charged. Returns its writes if they are to be stored. */
-  #evaluate(prepared: PreparedCall, keyspace: BufferedKeyspace): Outcome | Entry[] {
-    let status: number = STATUS.OK;
-    try {
-      status = this.#runCommands(prepared, keyspace);
-    } catch (thrown) {
-      if (thrown instanceof LaneTrap || keyspace.interruption === undefined) throw thrown;
-    }
-    if (keyspace.interruption !== undefined) return this.#onInterrupted(prepared, keyspace);
-    if (status !== STATUS.OK || prepared.isReadOnly) return status;
-    const writes = keyspace.takeWrites();
-    const room = prepared.isExclusive ? this.#access.checkRoom(writes, keyspace.nowMs) : STATUS.OK;
-    if (room === STATUS.OK) return writes;
-    return room === MUST_WAIT ? 'stalled' : room;
-  }
-
-  #refuse(prepared: PreparedCall, text: string): number {
-    prepared.hits = 0;
-    prepared.misses = 0;
-    for (let n = 0; n < prepared.commandCount; n++) this.#output.write(error(text));
-    return STATUS.OK;
-  }
-
-  #runCommands(prepared: PreparedCall, keyspace: BufferedKeyspace): number {
-    const { guard } = prepared;
-    const call = prepared.read();
-    if (guard?.beginAttempt(call.watched) === false) return STATUS.FORBIDDEN;
-    for (const { key, version } of call.watched)
-      if (keyspace.versionOf(key) !== version) return STATUS.VERSION_MISMATCH;
-    const output = this.#output;
-    output.version = call.version;
-    const limit = output.at + this.#maxCallBytes;
-    while (call.next()) {
-      const args = prepared.argumentsOf(call);
-      const start = output.at;
-      withTemporaryObjects(() => output.write(runCommand(keyspace, args, callCommandOf(args))));
-      // A reply is copied twice more on its way to the socket.
-      chargeWork(3 * (output.at - start) * COST.byte);
-      const refused = guard?.statusAfter(args);
-      if (refused !== undefined) return refused;
-      if (output.at > limit) return STATUS.TOO_LARGE;
-      if (keyspace.interruption !== undefined) break;
-    }
-    return STATUS.OK;
-  }
-
-  #onInterrupted(prepared: PreparedCall, keyspace: BufferedKeyspace): Outcome {
-    if (keyspace.interruption === 'wait') return 'stalled';
-    if (keyspace.interruption === 'conflict') return onConflict(prepared);
-    if (keyspace.interruption === 'exclusive') {
-      prepared.isExclusive = true;
-      return 'again';
-    }
-    keyspace.findKeysOnDisk(withoutCharge(() => prepared.namedKeys()));
-    this.#keysOnDisk = keyspace.keysOnDisk;
-    return 'disk';
-  }
-
-  #commitOne(prepared: PreparedCall, write: Entry, nowMs: number): Outcome {
-    // A conditional delete of an absent key leaves no tombstone for the replicas.
-    prepared.isExclusive = prepared.hasPeers && write.item === undefined && write.version === 0n;
-    if (prepared.isExclusive) return 'again';
-    const status = this.#access.write(write, write.version, nowMs);
-    if (status !== STATUS.VERSION_MISMATCH) return status === MUST_WAIT ? 'stalled' : status;
-    return onConflict(prepared);
-  }
-
-  /** A write can still fail if the disk fails or memory runs out while the others are stored. */
-  #commitAll(writes: readonly Entry[], nowMs: number): Outcome {
-    for (const [n, write] of writes.entries()) {
-      let status = this.#writeInSection(write, n === 0 ? 1 : COMMIT_ATTEMPTS, nowMs);
-      if (n === 0 && status === STATUS.VERSION_MISMATCH) return 'again';
-      if (n === 0 && status !== STATUS.OK) return status === MUST_WAIT ? 'stalled' : status;
-      // An earlier write has evicted the tree. The log and the replicas must not keep it unedited.
-      if (status === STATUS.VERSION_MISMATCH)
-        status = this.#writeInSection({ ...write, item: undefined }, COMMIT_ATTEMPTS, nowMs);
-      if (status !== STATUS.OK) return STATUS.OUTCOME_UNKNOWN;
-    }
-    return STATUS.OK;
-  }
-
-  #writeInSection(write: Entry, attempts: number, nowMs: number): number {
-    let status: number = MUST_WAIT;
-    for (let left = attempts; status === MUST_WAIT && left > 0; left--)
-      status = this.#access.write(write, undefined, nowMs);
-    return status;
-  }
-
-  /** The call keeps the values, because they may be evicted again before it runs. */
-  async #fetch(prepared: PreparedCall): Promise<void> {
-    const keys = this.#keysOnDisk;
-    // The lane is still lent.
-    await Promise.resolve();
-    const fetched = prepared.fetched ?? new Map<string, FetchedItem>();
-    prepared.fetched = fetched;
-    let bytes = 0;
-    for (const { value } of fetched.values()) bytes += value.length;
-    const fetchNext = async (remaining: Buffer[]): Promise<void> => {
-      for (let key = remaining.pop(); key && !prepared.failure; key = remaining.pop()) {
-        const item = await this.#fetchOne(prepared.database, key);
-        if (typeof item === 'object') fetched.set(mapKeyOf(key), item);
-        else if (item !== STATUS.NOT_FOUND) prepared.failure = item;
-        bytes += typeof item === 'object' ? item.value.length : 0;
-        if (bytes > this.#maxCallBytes) prepared.failure = STATUS.TOO_LARGE;
-      }
-    };
-    const remaining = [...keys];
-    await Promise.all(keys.slice(0, CONCURRENT_FETCHES).map(() => fetchNext(remaining)));
-    prepared.stalledSinceMs = undefined;
-  }
-
-  #fetchOne(database: number, key: Buffer): Promise<FetchedItem | number> {
-    const { executor } = this.#deps;
-    const fetcher = this.#fetcher;
-    if (fetcher.slot < 0) executor.open(fetcher);
-    return new Promise((resolve) => {
-      const request = requestFrame({
-        id: 0,
-        opcode: wire.OP_GET,
-        flags: FETCH_FLAGS,
-        database,
-        key,
-      });
-      const frame = fetcher.expect(request, (response) => {
-        if (response?.status === STATUS.OK) resolve(itemOf(response));
-        else resolve(response?.status ?? STATUS.INTERNAL);
-      });
-      executor.submit(fetcher, frame);
-    });
+  /** Reads all that the call is known to need at once, and what the next calls may need. */
+  #fetch(queue: CallQueue, call: PreparedCall): Promise<void> {
+    const { database, frame } = call;
+    const { keyOnDisk, nowMs } = this.#attempt as Attempt;
+    const earlier = queue.fetched?.call === call ? queue.fetched.values : undefined;
+    const values: FetchedValues = earlier ?? new Map();
+    queue.fetched = { call, values };
+    const later: Uint8Array[] = [];
+    const next = new RequestReader(frame.bytes.subarray(frame.request.end));
+    while (!earlier && later.length < READ_AHEAD_CALLS && next.next())
+      if (next.validate() === STATUS.OK && databaseOf(next.key()) === database)
+        later.push(nameOf(next.key()));
+    const named = (!earlier && this.#describe(call)?.keys) || [];
+    const onDisk = (names: Uint8Array[]) => this.#fetcher.findOnDisk(database, names, nowMs);
+    return this.#fetcher.fetch(call, values, [...onDisk(named), keyOnDisk as Buffer], onDisk(later));
   }
 }
 
-function encodeChanges(changes: readonly StoredChange[], database: number): Uint8Array {
-  const writer = new FrameWriter(CHANGES_BYTES);
-  for (const { kind, version, key } of changes)
-    writeChange(writer, kind, version, storedKey(database, key));
-  return writer.frame();
-}
-
-function onConflict(prepared: PreparedCall): Outcome {
-  if (++prepared.conflicts >= MAX_CONFLICTS) prepared.isExclusive = true;
-  return 'again';
-}
-
-/** Any other exception than these is a bug or a damaged collection. */
-function errorTextOf(thrown: unknown): string {
-  if (thrown instanceof OverBudgetError) return `ERR ${thrown.message}${NOTHING_STORED}`;
-  const isReply = thrown instanceof ReplyError || thrown instanceof CallAborted;
-  return `${isReply ? '' : 'ERR internal error: '}${messageOf(thrown)}`;
+function parseOrigin(json: Buffer | undefined): Origin | undefined {
+  try {
+    const { user, address } = JSON.parse(String(json)) as Origin;
+    return { user: String(user), address: String(address) };
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns the function that ends the wait. */
@@ -549,7 +347,7 @@ function beginWait(queue: CallQueue): () => void {
   };
 }
 
-function waitFor(queue: CallQueue, prepared: PreparedCall, work: Promise<void>): undefined {
+function waitFor(queue: CallQueue, prepared: PreparedCall, work: Promise<unknown>): undefined {
   const endWait = beginWait(queue);
   work.then(endWait, () => {
     prepared.failure = STATUS.INTERNAL;

@@ -6,7 +6,7 @@
 import { ignore } from '../../base/ignore.js';
 import { requestFrame } from '../../protocol/request.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
-import { mapKeyOf } from '../../redis/datatypes/mapKey.js';
+import { mapKeyOf } from '../../base/mapKey.js';
 
 /** The thread's part of pub/sub. */
 export interface Publisher {

@@ -6,15 +6,15 @@
  *   limits    0 u8 | length u32 | JSON | origin, added by the receiving node
  *   origin    length u32 | JSON: the user and the address, for the audit log
  *   watched   version u64 | length u32 | key
- *   command   number of arguments u32 | for each, including the name: length u32 | bytes
+ *   command   length u32 | the command in RESP, as an array of bulk strings
  */
 import { chargeObjects } from '../../base/workBudget.js';
 import { u32At, u64Of } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import type { ResponseReader } from '../responseReader.js';
 import { RESPONSE_CURSOR } from '../wire.js';
+import { decodeCommand, encodedSizeOf, writeCommand } from './command.js';
 import type { RespVersion } from './reply.js';
-import { copyRange } from './replyWriter.js';
 
 export interface WatchedKey {
   readonly key: Uint8Array;
@@ -54,13 +54,6 @@ export interface CallHead extends Omit<Call, 'commands'> {
   readonly commandBytes: number;
 }
 
-/** A command in a buffer: argument `n` is `bytes[bounds[2n], bounds[2n + 1])`, the name first. */
-export interface CommandBytes {
-  readonly bytes: Uint8Array;
-  readonly bounds: ArrayLike<number>;
-  readonly count: number;
-}
-
 /** The offsets of the limits (`security/callLimits.ts`) and of the origin in a CALL's value. */
 export interface CallPrefix {
   readonly limitsAt: number;
@@ -95,12 +88,7 @@ export function valueSizeOf({ watched, commandBytes }: Omit<CallHead, 'version'>
 
 /** The bytes that `writeCommands` appends. */
 export function commandsSizeOf(commands: Call['commands']): number {
-  let bytes = 0;
-  for (const args of commands) {
-    bytes += LENGTH_BYTES;
-    for (const { length } of args) bytes += LENGTH_BYTES + length;
-  }
-  return bytes;
+  return commands.reduce((bytes, args) => bytes + LENGTH_BYTES + encodedSizeOf(args), 0);
 }
 
 /** Appends the part of a CALL's value that precedes its commands. */
@@ -118,50 +106,9 @@ export function writeCallHead(
 
 export function writeCommands(writer: FrameWriter, commands: Call['commands']): void {
   for (const args of commands) {
-    writer.u32(args.length);
-    for (const argument of args) writeBytes(writer, argument);
+    writer.u32(encodedSizeOf(args));
+    writeCommand(writer, args);
   }
-}
-
-/** The bytes that `writeCommand` appends, up to the end of the first `count` arguments. */
-export function encodedSizeOf(
-  command: CommandBytes,
-  leading: readonly Uint8Array[],
-  count = command.count,
-): number {
-  const { bounds } = command;
-  let bytes = LENGTH_BYTES * (1 + count);
-  for (const { length } of leading) bytes += length;
-  for (let n = leading.length; n < count; n++)
-    bytes += (bounds[2 * n + 1] as number) - (bounds[2 * n] as number);
-  return bytes;
-}
-
-/** Appends a command, with `leading` in place of as many of its first arguments. */
-export function writeCommand(
-  writer: FrameWriter,
-  { view, bounds, count }: CommandBytes & { readonly view: DataView },
-  leading: readonly Uint8Array[],
-): void {
-  writer.u32(count);
-  for (const argument of leading) writeBytes(writer, argument);
-  for (let n = leading.length; n < count; n++) {
-    const at = bounds[2 * n] as number;
-    const end = bounds[2 * n + 1] as number;
-    writer.u32(end - at);
-    copyRange(view, at, end, writer);
-  }
-}
-
-/** The arguments of a command that `writeCommand` has encoded, as views. */
-export function decodeCommand<Bytes extends Uint8Array>(bytes: Bytes): Bytes[] {
-  const args: Bytes[] = [];
-  for (let at = LENGTH_BYTES; at < bytes.length; ) {
-    const end = endOfField(bytes, at, bytes.length);
-    args.push(bytes.subarray(at + LENGTH_BYTES, end) as Bytes);
-    at = end;
-  }
-  return args;
 }
 
 /** Returns the value of a CALL in a new buffer. */
@@ -188,15 +135,11 @@ export function hasLimits(bytes: Uint8Array, at: number): boolean {
 
 /** Counts the commands of a value that has no limits and may be malformed. */
 export function countCommands(value: Uint8Array): number {
-  let at = 1;
-  const skipList = (fixedBytes: number): void => {
-    let left = at + LENGTH_BYTES <= value.length ? u32At(value, at) : 0;
-    for (at += LENGTH_BYTES; left > 0 && at + fixedBytes + LENGTH_BYTES <= value.length; left--)
-      at += fixedBytes + LENGTH_BYTES + u32At(value, at + fixedBytes);
-  };
-  skipList(VERSION_BYTES);
+  let at = 1 + LENGTH_BYTES;
+  for (let left = at > value.length ? 0 : u32At(value, 1); left > 0 && at < value.length; left--)
+    at = endOfField(value, at + VERSION_BYTES, value.length);
   let count = 0;
-  for (; at < value.length; count++) skipList(0);
+  for (; at < value.length; count++) at = endOfField(value, at, value.length);
   return count;
 }
 
@@ -217,13 +160,14 @@ export function decodeLimits(bytes: Uint8Array, at: number, end: number): CallPr
 }
 
 /**
- * A cursor over the commands of the value `bytes[at, end)`. It creates no object for an argument,
- * but charges the running budget for one, and so may throw `OverBudgetError`.
+ * A cursor over the commands of the value `bytes[at, end)`, which it does not look into. It charges
+ * the running budget for the watched keys, and so may throw `OverBudgetError`.
  */
-export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
+export class CallReader<Bytes extends Uint8Array> {
   readonly bytes: Bytes;
-  bounds: number[] = [];
-  count = 0;
+  /** The bounds of the current command. */
+  commandAt = 0;
+  commandEnd = 0;
   readonly version: RespVersion;
   readonly watched: DecodedCall<Bytes>['watched'];
   /** Known once `next` has returned false. */
@@ -268,23 +212,18 @@ export class CallReader<Bytes extends Uint8Array> implements CommandBytes {
     return watched;
   }
 
-  /** Advances to the next command; false after the last one, or at a malformed one. */
+  /** Whether the current command is the last. */
+  get isAtEnd(): boolean {
+    return this.#at === this.#end;
+  }
+
+  /** Advances to the next command; false after the last one, or at a truncated one. */
   next(): boolean {
-    const end = this.#end;
-    if (this.isMalformed || this.#at === end) return false;
-    chargeObjects(1);
-    const count = this.#readCount(LENGTH_BYTES);
-    if (this.bounds.length < 2 * count) this.bounds = new Array<number>(2 * count);
-    const { bytes, bounds } = this;
-    let at = this.#at;
-    for (let n = 0; n < count && at <= end; n++) {
-      bounds[2 * n] = at + LENGTH_BYTES;
-      at = endOfField(bytes, at, end);
-      bounds[2 * n + 1] = at;
-    }
-    this.#at = at;
-    this.count = count;
-    this.isMalformed = count === 0 || at > end;
+    if (this.isMalformed || this.isAtEnd) return false;
+    this.commandAt = this.#at + LENGTH_BYTES;
+    this.commandEnd = endOfField(this.bytes, this.#at, this.#end);
+    this.#at = this.commandEnd;
+    this.isMalformed = this.#at > this.#end;
     return !this.isMalformed;
   }
 }
@@ -308,9 +247,11 @@ export function missesOf({ flags, view, bodyAt }: ResponseReader): number {
 export function decodeCall<Bytes extends Uint8Array>(bytes: Bytes): DecodedCall<Bytes> | undefined {
   const reader = new CallReader(bytes, 0, bytes.length);
   const { version, watched } = reader;
-  const argumentAt = (_: unknown, n: number) =>
-    bytes.subarray(reader.bounds[2 * n], reader.bounds[2 * n + 1]);
   const commands: Bytes[][] = [];
-  while (reader.next()) commands.push(Array.from({ length: reader.count }, argumentAt) as Bytes[]);
+  while (reader.next()) {
+    const args = decodeCommand(bytes, reader.commandAt, reader.commandEnd);
+    if (args === undefined) return undefined;
+    commands.push(args);
+  }
   return reader.isMalformed ? undefined : { version, commands, watched };
 }

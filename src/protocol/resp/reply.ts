@@ -14,31 +14,11 @@ export type Reply =
   | Uint8Array
   | readonly Reply[]
   | { readonly type: 'status' | 'error' | 'verbatim'; readonly text: string }
-  /** `text` replaces the usual digits of a number that is more precise than a double. */
-  | { readonly type: 'double'; readonly value: number; readonly text?: string }
+  | { readonly type: 'double'; readonly value: number }
   | { readonly type: 'boolean'; readonly value: boolean }
   | { readonly type: 'nullArray' }
   /** The items of `map` and `pairs` alternate. RESP3 nests each of the `pairs` in an array. */
-  | { readonly type: 'map' | 'pairs' | 'set' | 'push'; readonly items: readonly Reply[] }
-  | Ranges;
-
-/**
- * Many bulk strings that are parts of one buffer. It needs no object for each, which would take
- * up to a hundred times the memory of a short element.
- */
-export interface Ranges {
-  readonly type: 'ranges';
-  /** `nested` is `pairs` with each pair in an array also in RESP2. */
-  readonly shape: 'array' | 'map' | 'set' | 'pairs' | 'nested';
-  readonly bytes: Uint8Array;
-  /** The start and the end of each string. */
-  readonly bounds: Uint32Array;
-  /**
-   * The reply has a score after each string: a double in pairs, and otherwise text. In `bytes`, it
-   * is the little-endian float64 in front of the string.
-   */
-  readonly hasScores: boolean;
-}
+  | { readonly type: 'map' | 'pairs' | 'set' | 'push'; readonly items: readonly Reply[] };
 
 /** Thrown by a command to reply with an error. The message starts with a code, such as `ERR`. */
 export class ReplyError extends Error {
@@ -54,12 +34,6 @@ export const pairs = (items: readonly Reply[]): Reply => ({ type: 'pairs', items
 export const set = (items: readonly Reply[]): Reply => ({ type: 'set', items });
 export const push = (items: readonly Reply[]): Reply => ({ type: 'push', items });
 
-export const ranges = (
-  shape: Ranges['shape'],
-  bytes: Uint8Array,
-  bounds: Uint32Array,
-  hasScores = false,
-): Ranges => ({ type: 'ranges', shape, bytes, bounds, hasScores });
 
 export const OK = status('OK');
 export const NULL_ARRAY: Reply = { type: 'nullArray' };

@@ -1,15 +1,9 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
-import { viewOf } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
-import { double, type Ranges, type Reply, type RespVersion } from './reply.js';
+import { ARRAY, BULK, endLine, writeHeader } from './command.js';
+import type { Reply, RespVersion } from './reply.js';
 
-const CRLF = 0x0d0a;
-const LF = 0x0a;
-const ZERO = 0x30;
-const DOUBLE = 0x2c;
 const INTEGER = 0x3a;
-const BULK = 0x24;
-const ARRAY = 0x2a;
 const VERBATIM = 0x3d;
 const AGGREGATES = { map: 0x25, set: 0x7e, push: 0x3e } as const;
 /** A type byte, ten digits and CRLF. */
@@ -19,7 +13,6 @@ const SHORT_BYTES = 128;
 /** Redis prints integral doubles up to this magnitude as integers. */
 const MAX_PLAIN_INTEGER = 2 ** 62;
 
-const SCORE_BYTES = 8;
 
 const utf8 = new TextEncoder();
 
@@ -54,34 +47,6 @@ export function isShortAscii(text: string): boolean {
   return true;
 }
 
-function digitsOf(value: number): number {
-  let digits = 1;
-  for (let limit = 10; value >= limit; limit *= 10) digits++;
-  return digits;
-}
-
-const isPaired = ({ shape }: Ranges): boolean => shape === 'pairs' || shape === 'nested';
-
-/** The score of the string that starts at `start`. */
-function scoreOf(reply: Ranges, view: DataView, start: number): Reply {
-  const score = view.getFloat64(start - SCORE_BYTES, true);
-  return isPaired(reply) ? double(score) : formatDouble(score);
-}
-
-/** The same reply with an object for each element. */
-export function expandRanges(reply: Ranges): Exclude<Reply, Ranges> {
-  const { shape, bytes, bounds, hasScores } = reply;
-  const view = viewOf(bytes);
-  const items: Reply[] = [];
-  for (let at = 0; at < bounds.length; at += 2) {
-    items.push(bytes.subarray(bounds[at], bounds[at + 1]));
-    if (hasScores) items.push(scoreOf(reply, view, bounds[at] as number));
-  }
-  if (shape === 'array') return items;
-  if (shape !== 'nested') return { type: shape, items };
-  return Array.from({ length: items.length / 2 }, (_, n) => items.slice(2 * n, 2 * n + 2));
-}
-
 /** A growable buffer of encoded replies. */
 export class ReplyWriter extends FrameWriter {
   version: RespVersion;
@@ -112,8 +77,7 @@ export class ReplyWriter extends FrameWriter {
         else this.write(reply.text);
         break;
       case 'double':
-        if (reply.text === undefined) this.double(reply.value);
-        else this.#doubleText(reply.text);
+        this.double(reply.value);
         break;
       case 'boolean':
         if (isResp3) this.ascii(reply.value ? '#t\r\n' : '#f\r\n');
@@ -121,9 +85,6 @@ export class ReplyWriter extends FrameWriter {
         break;
       case 'nullArray':
         this.nullArray();
-        break;
-      case 'ranges':
-        this.#writeRanges(reply);
         break;
       default:
         if (isResp3) this.#writeAggregate(reply.type, reply.items);
@@ -143,24 +104,8 @@ export class ReplyWriter extends FrameWriter {
     }
   }
 
-  #writeRanges(reply: Ranges): void {
-    const { shape, bounds, hasScores } = reply;
-    const isResp3 = this.version === 3;
-    const count = hasScores ? bounds.length : bounds.length / 2;
-    const isNested = shape === 'nested' || (shape === 'pairs' && isResp3);
-    const type = isResp3 && (shape === 'map' || shape === 'set') ? AGGREGATES[shape] : ARRAY;
-    this.#header(type, isNested || type === AGGREGATES.map ? count / 2 : count);
-    const view = viewOf(reply.bytes);
-    for (let at = 0; at < bounds.length; at += 2) {
-      const start = bounds[at] as number;
-      if (isNested && (hasScores || at % 4 === 0)) this.arrayHeader(2);
-      this.bulkRange(view, start, bounds[at + 1] as number);
-      if (hasScores) this.write(scoreOf(reply, view, start));
-    }
-  }
-
   #writeItems(type: number, count: number, items: readonly Reply[]): void {
-    this.#header(type, count);
+    writeHeader(this, type, count);
     for (const item of items) this.write(item);
   }
 
@@ -179,7 +124,7 @@ export class ReplyWriter extends FrameWriter {
 
   /** Starts an array; `count` replies must follow. */
   arrayHeader(count: number): void {
-    this.#header(ARRAY, count);
+    writeHeader(this, ARRAY, count);
   }
 
   null(): void {
@@ -191,24 +136,13 @@ export class ReplyWriter extends FrameWriter {
   }
 
   double(value: number): void {
-    if (!(value > 0 && value === (value | 0))) this.#doubleText(formatDouble(value));
-    else if (this.version === 3) this.#header(DOUBLE, value | 0);
-    else {
-      // The length's line ends with the byte that the second line starts with.
-      this.#header(BULK, digitsOf(value | 0));
-      this.truncate(this.at - 1);
-      this.#header(LF, value | 0);
-    }
-  }
-
-  #doubleText(text: string): void {
-    if (this.version === 3) this.ascii(`,${text}\r\n`);
-    else this.#asciiBulk(text);
+    if (this.version === 3) this.ascii(`,${formatDouble(value)}\r\n`);
+    else this.#asciiBulk(formatDouble(value));
   }
 
   integer(value: number | bigint): void {
     const rounded = Number(value);
-    if (rounded >= 0 && rounded < 2 ** 31) this.#header(INTEGER, rounded);
+    if (rounded >= 0 && rounded < 2 ** 31) writeHeader(this, INTEGER, rounded);
     else this.ascii(`:${Number.isSafeInteger(value) ? value : BigInt(value)}\r\n`);
   }
 
@@ -219,26 +153,21 @@ export class ReplyWriter extends FrameWriter {
   /** Appends `source[at, end)` as a bulk string. */
   bulkRange(source: DataView, at: number, end: number): void {
     this.reserve(MAX_HEADER_BYTES + end - at + 2);
-    this.#header(BULK, end - at);
+    writeHeader(this, BULK, end - at);
     copyRange(source, at, end, this);
-    this.#endLine();
+    endLine(this);
   }
 
   #asciiBulk(text: string): void {
-    this.#header(BULK, text.length);
+    writeHeader(this, BULK, text.length);
     this.ascii(`${text}\r\n`);
   }
 
   #blob(type: number, bytes: Uint8Array): void {
     this.reserve(MAX_HEADER_BYTES + bytes.length + 2);
-    this.#header(type, bytes.length);
+    writeHeader(this, type, bytes.length);
     this.data(bytes);
-    this.#endLine();
-  }
-
-  #endLine(): void {
-    const at = this.extend(2);
-    this.view.setUint16(at, CRLF);
+    endLine(this);
   }
 
   /** Appends text that is already encoded. */
@@ -246,16 +175,6 @@ export class ReplyWriter extends FrameWriter {
     const at = this.extend(text.length);
     const { bytes } = this;
     for (let n = 0; n < text.length; n++) bytes[at + n] = text.charCodeAt(n);
-  }
-
-  #header(type: number, value: number): void {
-    const at = this.extend(1 + digitsOf(value) + 2);
-    const { view } = this;
-    const end = this.at - 2;
-    view.setUint8(at, type);
-    for (let to = end - 1, rest = value | 0; to > at; to--, rest = (rest / 10) | 0)
-      view.setUint8(to, ZERO + (rest % 10));
-    view.setUint16(end, CRLF);
   }
 }
 

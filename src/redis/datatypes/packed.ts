@@ -10,7 +10,7 @@
 import { copyInto } from '../../base/byteRanges.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { type Ranges, ReplyError, ranges } from '../../protocol/resp/reply.js';
-import { mapKeyOf } from './mapKey.js';
+import { mapKeyOf } from '../../base/mapKey.js';
 
 /** The offset of the first element. */
 export const HEADER_BYTES = 4;

@@ -7,10 +7,10 @@ import type { Random } from '../../base/random.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { collectionTypeOf, RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
-import { argument, parseAtLeast, parseInteger } from './arguments.js';
+import { argument, parseAtLeast, parseInteger } from '../engine/arguments.js';
 import type { Keyspace } from './keyspace.js';
 import { CORRUPT, Cursor } from './packed.js';
-import { type Arguments, commandsOfGroup } from './redisCommand.js';
+import { type Arguments, commandsOfGroup } from '../engine/redisCommand.js';
 import { EntryCursor } from './sortedSetEntries.js';
 
 function isSorted(packed: Buffer): boolean {

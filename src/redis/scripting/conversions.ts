@@ -13,7 +13,7 @@ import {
   status,
   verbatim,
 } from '../../protocol/resp/reply.js';
-import { expandRanges, formatDouble, isShortAscii } from '../../protocol/resp/replyWriter.js';
+import { isShortAscii } from '../../protocol/resp/replyWriter.js';
 import { readText } from '../../protocol/text.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
@@ -28,6 +28,9 @@ import {
 } from './luaVm.js';
 
 export const MAX_DEPTH = 1000;
+const CR = 0x0d;
+const MINUS = 0x2d;
+const ZERO = 0x30;
 /** The memory of a converted value besides its bytes. */
 const VALUE_OVERHEAD_BYTES = 32;
 
@@ -56,62 +59,53 @@ export function pushTagged(vm: LuaVm, field: 'ok' | 'err', text: Uint8Array | st
   vm.setField(field);
 }
 
-function pushArray(vm: LuaVm, items: readonly Reply[], version: RespVersion): void {
-  vm.reserve();
-  vm.pushTable(items.length);
-  for (let at = 0; at < items.length; at++) {
-    pushReply(vm, items[at] as Reply, version);
-    vm.setElement(at + 1);
-  }
-}
-
-/** `version` is the one that the script chose with `redis.setresp`. */
-export function pushReply(vm: LuaVm, reply: Reply, version: RespVersion): void {
+/** Pushes the reply at `start`, which the core or `ReplyWriter` has encoded. Returns its end. */
+export function pushReply(vm: LuaVm, bytes: Uint8Array, start: number): number {
+  const type = String.fromCharCode(bytes[start] as number);
+  let number = 0;
+  let end = start + 1;
+  for (; bytes[end] !== CR; end++) number = 10 * number + (bytes[end] as number) - ZERO;
+  const next = end + 2;
+  const isNegative = bytes[start + 1] === MINUS;
   chargeWork(4 * COST.step);
-  if (reply === null) {
-    if (version === 3) vm.pushNil();
-    else vm.pushBoolean(false);
-  } else if (typeof reply === 'number' || typeof reply === 'bigint') vm.pushNumber(Number(reply));
-  else if (typeof reply === 'string') pushText(vm, reply);
-  else if (reply instanceof Uint8Array) vm.pushString(reply);
-  else if (!('type' in reply)) pushArray(vm, reply, version);
-  else if (reply.type === 'ranges') {
-    chargeObjects(reply.hasScores ? reply.bounds.length : reply.bounds.length / 2);
-    pushReply(vm, expandRanges(reply), version);
-  } else if ('items' in reply) {
-    if (version === 2 || reply.type === 'push') pushArray(vm, reply.items, version);
-    else pushAggregate(vm, reply.type, reply.items);
-  } else if (reply.type === 'nullArray') pushReply(vm, null, version);
-  else if (reply.type === 'boolean') {
-    if (version === 3) vm.pushBoolean(reply.value);
-    else vm.pushNumber(Number(reply.value));
-  } else if (reply.type === 'double') {
-    if (version === 2) vm.pushString(reply.text ?? formatDouble(reply.value));
-    else {
-      vm.pushTable();
-      vm.pushNumber(reply.value);
-      vm.setField('double');
-    }
-  } else if (reply.type === 'verbatim') pushReply(vm, reply.text, version);
-  else pushTagged(vm, reply.type === 'status' ? 'ok' : 'err', reply.text);
+  if (type === '_') vm.pushNil();
+  else if (type === ':') {
+    const isPlain = !isNegative && number <= Number.MAX_SAFE_INTEGER;
+    vm.pushNumber(isPlain ? number : numberAt(bytes, start + 1, end));
+  } else if (type === '+' || type === '-' || type === ',') {
+    vm.pushTable();
+    if (type === ',') vm.pushNumber(numberAt(bytes, start + 1, end));
+    else vm.pushRange(bytes, start + 1, end);
+    vm.setField(type === ',' ? 'double' : type === '+' ? 'ok' : 'err');
+  } else if (isNegative) vm.pushBoolean(false);
+  else if (type === '$') {
+    vm.pushRange(bytes, next, next + number);
+    return next + number + 2;
+  } else return pushAggregate(vm, type, number, bytes, next);
+  return next;
 }
 
-function pushAggregate(vm: LuaVm, type: 'map' | 'set' | 'pairs', items: readonly Reply[]): void {
-  if (type === 'pairs') {
-    const pairAt = (_: unknown, n: number): Reply => items.slice(2 * n, 2 * n + 2);
-    pushArray(vm, Array.from({ length: items.length / 2 }, pairAt), 3);
-    return;
-  }
+function numberAt(bytes: Uint8Array, at: number, end: number): number {
+  return Number(String.fromCharCode(...bytes.subarray(at, end)).replace('inf', 'Infinity'));
+}
+
+function pushAggregate(vm: LuaVm, type: string, count: number, bytes: Uint8Array, start: number) {
+  let at = start;
   vm.reserve();
-  vm.pushTable();
-  vm.pushTable();
-  for (let at = 0; at < items.length; at++) {
-    pushReply(vm, items[at] as Reply, 3);
-    if (type === 'map') pushReply(vm, items[++at] as Reply, 3);
+  vm.pushTable(type === '*' ? count : 0);
+  if (type !== '*') vm.pushTable();
+  for (let n = 1; n <= count; n++) {
+    at = pushReply(vm, bytes, at);
+    if (type === '*') {
+      vm.setElement(n);
+      continue;
+    }
+    if (type === '%') at = pushReply(vm, bytes, at);
     else vm.pushBoolean(true);
     vm.c.lua_rawset(vm.state, -3);
   }
-  vm.setField(type);
+  if (type !== '*') vm.setField(type === '%' ? 'map' : 'set');
+  return at;
 }
 
 /** Converts what a script returns. */

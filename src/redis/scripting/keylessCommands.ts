@@ -1,72 +1,106 @@
-/** The commands without keys that run on a script's keyspace. A connection has its own forms. */
-import type { Reply } from '../../protocol/resp/reply.js';
-import { TYPE_MASK } from '../../protocol/wire.js';
-import { argument } from '../datatypes/arguments.js';
-import { matchesGlob } from '../datatypes/glob.js';
+/** The commands of a script that the core does not run. A connection has its own forms. */
+import { mapKeyOf } from '../../base/mapKey.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
+import { writeCommand } from '../../protocol/resp/command.js';
+import { OK, type Reply, ReplyError } from '../../protocol/resp/reply.js';
+import { argument, parseDatabase } from '../engine/arguments.js';
+import { commandNameOf } from '../engine/commandTable.js';
+import { matchesGlob } from '../engine/glob.js';
 import {
   literalPrefixOf,
   MAX_SCAN_COUNT,
   parseScan,
   type ScanFilter,
-} from '../datatypes/keyScan.js';
-import type { KeyPage, Keyspace } from '../datatypes/keyspace.js';
-import { mapKeyOf } from '../datatypes/mapKey.js';
-import {
-  type Arguments,
-  commandsOfGroup,
-  countedAs,
-  type KeySpec,
-  type KeyspaceCommand,
-} from '../datatypes/redisCommand.js';
+  typeName,
+} from '../engine/keyScan.js';
+import { type Arguments, fitsArity } from '../engine/redisCommand.js';
+import { type KeyPage, READ_ONLY_SCRIPT, type ScriptHost, WRONG_ARITY } from './scriptHost.js';
 
-const NO_KEYS: KeySpec = { first: 1, last: 0, step: 1 };
+interface KeylessCommand {
+  readonly arity: number;
+  /** The native command whose permissions it needs. */
+  readonly native?: 'scan' | 'publish';
+  run(host: ScriptHost, args: Arguments): Reply;
+}
 
-function pageOf(keyspace: Keyspace, from: number, { pattern, limit, types }: ScanFilter): KeyPage {
-  const { cursor, keys } = keyspace.scan(from, Buffer.from(literalPrefixOf(pattern)), limit);
-  const matches = (key: Buffer): boolean => {
-    if (pattern !== undefined && !matchesGlob(pattern, key)) return false;
-    if (types === undefined) return true;
-    const item = keyspace.get(key);
-    return item !== undefined && types.includes(item.kind & TYPE_MASK);
-  };
+const TYPE = Buffer.from('type');
+const CR = 0x0d;
+
+/** Commands of the port whose effects could not be repeated or undone with the script's writes. */
+const NOT_ALLOWED = new Set(
+  `acl auth client cluster command config dbsize discard eval eval_ro evalsha evalsha_ro exec
+  flushall flushdb hello info multi psubscribe pubsub punsubscribe quit randomkey reset script
+  slowlog ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`.split(/\s+/),
+);
+
+function typeOf(host: ScriptHost, key: Buffer): string {
+  const command = new FrameWriter(64);
+  writeCommand(command, [TYPE, key]);
+  const reply = host.call(command.bytes, command.at, 2, true) as Uint8Array;
+  return String.fromCharCode(...reply.subarray(1, reply.indexOf(CR)));
+}
+
+function pageOf(host: ScriptHost, from: number, { pattern, limit, types }: ScanFilter): KeyPage {
+  const { cursor, keys } = host.scan(from, Buffer.from(literalPrefixOf(pattern)), limit);
+  const matches = (key: Buffer): boolean =>
+    (pattern === undefined || matchesGlob(pattern, key)) &&
+    (types === undefined || types.map(typeName).includes(typeOf(host, key)));
   return { cursor, keys: keys.filter(matches) };
 }
 
-function scan(keyspace: Keyspace, args: Arguments): Reply {
-  const { cursor, keys } = pageOf(keyspace, ...parseScan(args));
+function scan(host: ScriptHost, args: Arguments): Reply {
+  const { cursor, keys } = pageOf(host, ...parseScan(args));
   return [String(cursor), keys];
 }
 
-function keys(keyspace: Keyspace, args: Arguments): Reply {
+function keys(host: ScriptHost, args: Arguments): Reply {
   const found = new Map<string, Buffer>();
   let cursor = 0;
   do {
-    const page = pageOf(keyspace, cursor, { pattern: argument(args, 1), limit: MAX_SCAN_COUNT });
+    const page = pageOf(host, cursor, { pattern: argument(args, 1), limit: MAX_SCAN_COUNT });
     for (const key of page.keys) found.set(mapKeyOf(key), key);
     cursor = page.cursor;
   } while (cursor !== 0);
   return [...found.values()];
 }
 
-function publishRow(name: string, isSharded: boolean): KeyspaceCommand {
-  const run: KeyspaceCommand['run'] = (keyspace, args) =>
-    keyspace.publish(argument(args, 1), argument(args, 2), isSharded);
-  const row = commandsOfGroup('pubsub').write(name, 3, run, 'Sends a message.', NO_KEYS);
-  return countedAs(['publish'], row);
+const publish = (isSharded: boolean): KeylessCommand => ({
+  arity: 3,
+  native: 'publish',
+  run: (host, args) => host.publish(argument(args, 1), argument(args, 2), isSharded),
+});
+
+/** A call is routed, authorized and charged to a quota within one database. */
+function select({ database }: ScriptHost, args: Arguments): Reply {
+  if (parseDatabase(argument(args, 1)) === database) return OK;
+  throw new ReplyError('ERR a script cannot change its database; send SELECT before the script');
 }
 
-const { read } = commandsOfGroup('generic');
+function time({ nowMs }: ScriptHost): Reply {
+  return [`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`];
+}
 
-const BY_NAME = new Map(
-  [
-    countedAs(['scan'], read('scan', -2, scan, 'Lists keys page by page.', NO_KEYS)),
-    countedAs(['scan'], read('keys', 2, keys, 'Lists the keys that match a pattern.', NO_KEYS)),
-    publishRow('publish', false),
-    publishRow('spublish', true),
-  ].map((command) => [command.name, command]),
-);
+const COMMANDS = new Map<string, KeylessCommand>([
+  ['scan', { arity: -2, native: 'scan', run: scan }],
+  ['keys', { arity: 2, native: 'scan', run: keys }],
+  ['publish', publish(false)],
+  ['spublish', publish(true)],
+  ['select', { arity: 2, run: select }],
+  ['time', { arity: 1, run: time }],
+]);
 
-/** `name` is in lower case. */
-export function findKeylessCommand(name: string): KeyspaceCommand | undefined {
-  return BY_NAME.get(name);
+/** Throws `ReplyError`. */
+export function runKeyless(host: ScriptHost, args: Arguments, isReadOnly: boolean): Reply {
+  const name = commandNameOf(args[0]);
+  const command = COMMANDS.get(name);
+  // MEMORY is a known command even without its subcommand.
+  if (command ? !fitsArity(command, args.length) : name === 'memory' && args.length === 1)
+    throw new ReplyError(WRONG_ARITY);
+  if (NOT_ALLOWED.has(name))
+    throw new ReplyError('ERR This Redis command is not allowed from script');
+  if (command === undefined) throw new ReplyError('ERR Unknown Redis command called from script');
+  const { native } = command;
+  if (isReadOnly && native === 'publish') throw new ReplyError(READ_ONLY_SCRIPT);
+  if (native !== undefined) host.authorize(name, native === 'scan' ? 'read' : 'write', native);
+  return command.run(host, args);
 }

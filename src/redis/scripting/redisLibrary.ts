@@ -1,92 +1,75 @@
 /** The `redis` table of scripts. */
-import { latin1Bytes } from '../../base/byteRanges.js';
+import { asBuffer } from '../../base/asBuffer.js';
+import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
 import {
-  error,
-  OK,
-  type Reply,
-  ReplyError,
-  type RespVersion,
-  status,
-} from '../../protocol/resp/reply.js';
-import { formatDouble } from '../../protocol/resp/replyWriter.js';
-import { commandNameOf, keyspaceCommandOf, runCommand } from '../datatypes/commandTable.js';
-import { parseDatabase } from '../datatypes/keys.js';
-import type { Keyspace } from '../datatypes/keyspace.js';
-import { type Arguments, hasValidArity } from '../datatypes/redisCommand.js';
-import { ConversionSize, pushReply, pushTagged } from './conversions.js';
-import { findKeylessCommand } from './keylessCommands.js';
-import { type LuaVm, NUMBER, STRING } from './luaVm.js';
+  ARRAY,
+  BULK,
+  decodeCommand,
+  endLine,
+  writeHeader,
+} from '../../protocol/resp/command.js';
+import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
+import { encodeReply, formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { pushReply, pushTagged } from './conversions.js';
+import { runKeyless } from './keylessCommands.js';
+import { type LuaVm, MAX_MEMORY_BYTES, NUMBER, outOfMemory, STRING } from './luaVm.js';
+import type { ScriptHost } from './scriptHost.js';
 import { sha1Of } from './scriptSource.js';
 
 /** The state of one run of a script. */
 export interface Run {
-  readonly keyspace: Keyspace;
+  readonly host: ScriptHost;
   readonly isReadOnly: boolean;
   version: RespVersion;
 }
 
 const LOG_LEVELS = ['LOG_DEBUG', 'LOG_VERBOSE', 'LOG_NOTICE', 'LOG_WARNING'];
-const WRONG_ARITY = error('ERR Wrong number of args calling Redis command from script');
-/** Commands of the port whose effects could not be repeated or undone with the script's writes. */
-const NOT_ALLOWED = new Set(
-  `acl auth client cluster command config dbsize discard eval eval_ro evalsha evalsha_ro exec
-   flushall flushdb hello info multi psubscribe pubsub punsubscribe quit randomkey reset script
-   slowlog ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`.split(/\s+/),
-);
+const ERROR = '-'.charCodeAt(0);
+const KEEP_BYTES = 64 * 1024;
 
-/** A call is routed, authorized and charged to a quota within one database. */
-function select({ database = 0 }: Keyspace, index: Buffer): Reply {
-  try {
-    if (parseDatabase(index) === database) return OK;
-    return error('ERR a script cannot change its database; send SELECT before the script');
-  } catch (thrown) {
-    if (thrown instanceof ReplyError) return error(thrown.message);
-    throw thrown;
-  }
-}
+/** Shared by a thread's scripts, because a command cannot call a script. */
+const command = new ReplyWriter(2);
 
-function runKeyless(keyspace: Keyspace, args: Arguments): Reply {
-  const { nowMs } = keyspace;
-  const name = args[0]?.toString('latin1', 0, 32).toLowerCase() ?? '';
-  const [, first] = args;
-  switch (name) {
-    case 'time':
-      return first ? WRONG_ARITY : [`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`];
-    case 'ping':
-      return args.length > 2 ? WRONG_ARITY : (first ?? status('PONG'));
-    case 'echo':
-      return args.length === 2 ? (first as Buffer) : WRONG_ARITY;
-    case 'select':
-      return args.length === 2 ? select(keyspace, first as Buffer) : WRONG_ARITY;
-    default:
-      // MEMORY is a known command even without its subcommand.
-      if (name === 'memory' && first === undefined) return WRONG_ARITY;
-      if (NOT_ALLOWED.has(name)) return error('ERR This Redis command is not allowed from script');
-      return error('ERR Unknown Redis command called from script');
-  }
-}
-
-function callCommand(vm: LuaVm, { keyspace, isReadOnly }: Run): Reply {
+/** Throws `ReplyError`. */
+function encodeArguments(vm: LuaVm): void {
   const { top } = vm;
-  if (top === 0) return error('ERR Please specify at least one argument for this redis lib call');
-  const size = new ConversionSize();
-  const args: Buffer[] = [];
+  if (top === 0)
+    throw new ReplyError('ERR Please specify at least one argument for this redis lib call');
+  command.clear(KEEP_BYTES);
+  writeHeader(command, ARRAY, top);
   for (let index = 1; index <= top; index++) {
     const type = vm.typeAt(index);
-    if (type !== STRING && type !== NUMBER)
-      return error('ERR Lua redis lib command arguments must be strings or integers');
-    // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
-    const bytes =
-      type === STRING ? vm.bytesAt(index) : latin1Bytes(formatDouble(vm.numberAt(index) + 0));
-    size.add(bytes.length);
-    args.push(bytes);
+    if (type === STRING) {
+      // The arguments can all be the same large string.
+      if (command.at + vm.lengthAt(index) > MAX_MEMORY_BYTES) throw outOfMemory();
+      writeHeader(command, BULK, vm.lengthAt(index));
+      vm.appendString(index, command);
+      endLine(command);
+    } else if (type === NUMBER) {
+      chargeWork(COST.number);
+      // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
+      command.write(formatDouble(vm.numberAt(index) + 0));
+    } else throw new ReplyError('ERR Lua redis lib command arguments must be strings or integers');
   }
-  const command = keyspaceCommandOf(args) ?? findKeylessCommand(commandNameOf(args[0]));
-  if (command === undefined) return runKeyless(keyspace, args);
-  if (!hasValidArity(command, args)) return WRONG_ARITY;
-  if (isReadOnly && command.category === 'write')
-    return error('ERR Write commands are not allowed from read-only scripts.');
-  return runCommand(keyspace, args, command);
+}
+
+/** Returns bytes that start with the reply. */
+function callCommand(vm: LuaVm, { host, version, isReadOnly }: Run): Uint8Array {
+  try {
+    encodeArguments(vm);
+    return (
+      host.call(command.bytes, command.at, version, isReadOnly) ??
+      withTemporaryObjects(() => {
+        chargeWork(COST.command);
+        const args = decodeCommand(asBuffer(command.frame().slice())) ?? [];
+        return encodeReply(runKeyless(host, args, isReadOnly), version);
+      })
+    );
+  } catch (thrown) {
+    if (!(thrown instanceof ReplyError)) throw thrown;
+    chargeWork(4 * COST.command);
+    return encodeReply(error(thrown.message), version);
+  }
 }
 
 function raiseReply(vm: LuaVm, text: string): never {
@@ -117,11 +100,9 @@ function log(vm: LuaVm): number {
 
 export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
   const call = (raisesErrors: boolean) => (): number => {
-    const run = currentRun();
-    const reply = callCommand(vm, run);
-    pushReply(vm, reply, run.version);
-    const isError = typeof reply === 'object' && reply && 'type' in reply && reply.type === 'error';
-    return isError && raisesErrors ? vm.raiseTop() : 1;
+    const reply = callCommand(vm, currentRun());
+    pushReply(vm, reply, 0);
+    return reply[0] === ERROR && raisesErrors ? vm.raiseTop() : 1;
   };
   vm.setFunctions({
     call: call(true),

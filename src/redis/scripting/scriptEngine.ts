@@ -7,9 +7,9 @@ import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { WasmModule } from '../../store/wasm.js';
-import { CallAborted, type Keyspace } from '../datatypes/keyspace.js';
-import { mapKeyOf } from '../datatypes/mapKey.js';
-import type { Arguments } from '../datatypes/redisCommand.js';
+import { CallAborted, type ScriptHost } from './scriptHost.js';
+import { mapKeyOf } from '../../base/mapKey.js';
+import type { Arguments } from '../engine/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
 import { ReplyReader } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
@@ -116,7 +116,7 @@ class Interpreter {
     return compiled;
   }
 
-  run(keyspace: Keyspace, { script, keys, values, isReadOnly }: Invocation): Reply {
+  run(host: ScriptHost, { script, keys, values, isReadOnly }: Invocation): Reply {
     const vm = this.#vm;
     const { c, state } = vm;
     chargeWork(2 * COST.command);
@@ -124,7 +124,7 @@ class Interpreter {
     if (isReadOnly && flags?.includes('no-writes') === false)
       throw new ReplyError('ERR Can not execute a script with write flag using *_ro command.');
     const run: Run = {
-      keyspace,
+      host,
       isReadOnly: isReadOnly || flags?.includes('no-writes') === true,
       version: 2,
     };
@@ -206,8 +206,8 @@ export class ScriptEngine {
    * An error of the script becomes an error reply, and its earlier writes remain, as in Redis.
    * Throws `ReplyError` if it cannot start, and `CallAborted` or `OverBudgetError` at a limit.
    */
-  run(keyspace: Keyspace, invocation: Invocation): Reply {
-    return this.#withInterpreter(keyspace.user, (own) => own.run(keyspace, invocation));
+  run(host: ScriptHost, invocation: Invocation): Reply {
+    return this.#withInterpreter(host.user, (own) => own.run(host, invocation));
   }
 
   /** After any exception but `ReplyError`, the instance is in an undefined state. */

@@ -12,7 +12,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import { FLAG_IF_PRESENT, OP_CALL } from '../../protocol/wire.js';
-import { parseDouble } from '../../redis/datatypes/arguments.js';
+import { parseDouble } from '../../redis/engine/arguments.js';
 import type { Reply, RequestHeaders } from './exchange.js';
 import { parseCondition } from './preconditions.js';
 import { codeReply, statusReply } from './replies.js';

@@ -10,7 +10,7 @@ import {
   type Arguments,
   type KeyspaceCommand,
   keysOf,
-} from '../../redis/datatypes/redisCommand.js';
+} from '../../redis/engine/redisCommand.js';
 import type { Rule } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';

@@ -9,8 +9,8 @@ import {
   verbatim,
 } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
-import { argument, keyword, parseAtLeast, parseInteger } from '../../redis/datatypes/arguments.js';
-import type { Arguments } from '../../redis/datatypes/redisCommand.js';
+import { argument, keyword, parseAtLeast, parseInteger } from '../../redis/engine/arguments.js';
+import type { Arguments } from '../../redis/engine/redisCommand.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { type Outcome, SeveralReplies } from './serverCommand.js';

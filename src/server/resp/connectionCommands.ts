@@ -11,9 +11,9 @@ import {
   status,
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
-import { argument, keyword, parseInteger } from '../../redis/datatypes/arguments.js';
+import { argument, keyword, parseInteger } from '../../redis/engine/arguments.js';
 import { parseDatabase } from '../../redis/datatypes/keys.js';
-import { type Arguments, arityError } from '../../redis/datatypes/redisCommand.js';
+import { type Arguments, arityError } from '../../redis/engine/redisCommand.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';

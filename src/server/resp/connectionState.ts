@@ -1,7 +1,7 @@
 /** The state that handshake and transaction commands need beyond `RespClient`. */
 import type { WorkBudget } from '../../base/workBudget.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
-import type { Arguments, KeyspaceCommand } from '../../redis/datatypes/redisCommand.js';
+import type { Arguments, KeyspaceCommand } from '../../redis/engine/redisCommand.js';
 import type { Refusal } from '../../security/accessControl.js';
 import type { ReplyQueue } from './replyQueue.js';
 import type { RespSession } from './respSession.js';

@@ -22,7 +22,7 @@ import {
   OP_PUBLISH,
   REQUEST_HEADER_BYTES,
 } from '../../protocol/wire.js';
-import { NameTable } from '../../redis/datatypes/nameTable.js';
+import { NameTable } from '../../redis/engine/nameTable.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { CommandParser } from './commandParser.js';

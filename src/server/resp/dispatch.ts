@@ -7,15 +7,15 @@ import {
   KEYSPACE_COMMANDS,
   QUOTED_BYTES,
   unknownCommandError,
-} from '../../redis/datatypes/commandTable.js';
-import { NameTable } from '../../redis/datatypes/nameTable.js';
+} from '../../redis/engine/commandTable.js';
+import { NameTable } from '../../redis/engine/nameTable.js';
 import {
   type Arguments,
   arityError,
   hasValidArity,
   type KeyspaceCommand,
   keysOf,
-} from '../../redis/datatypes/redisCommand.js';
+} from '../../redis/engine/redisCommand.js';
 import { authorize, checkRate, runAuthorized } from './authorization.js';
 import type { CommandParser, DeferredArguments } from './commandParser.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';

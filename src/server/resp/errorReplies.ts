@@ -5,7 +5,7 @@ import { OUTCOME } from '../../pipeline/requests/requestTable.js';
 import { StatusError } from '../../protocol/errors.js';
 import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
 import { STATUSES, type StatusName, statusName, statusOf } from '../../protocol/status.js';
-import { NOT_AN_INTEGER } from '../../redis/datatypes/arguments.js';
+import { NOT_AN_INTEGER } from '../../redis/engine/arguments.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 

@@ -31,7 +31,7 @@ import {
   fitsArity,
   type KeyspaceCommand,
   keyPositionsIn,
-} from '../../redis/datatypes/redisCommand.js';
+} from '../../redis/engine/redisCommand.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
 import type { CommandParser } from './commandParser.js';

@@ -6,7 +6,7 @@ import { rangesOf } from '../../protocol/resp/argumentRanges.js';
 import { commandsSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { MULTI_KEY_COMMANDS } from '../../redis/datatypes/multiKeyCommands.js';
-import { type Arguments, type KeySpec, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { type Arguments, type KeySpec, keysOf } from '../../redis/engine/redisCommand.js';
 import { startSlotBySlot } from './acrossSlots.js';
 import { authorizeEachKey } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';

@@ -19,7 +19,7 @@ import {
   startOf,
 } from '../../protocol/resp/argumentRanges.js';
 import * as wire from '../../protocol/wire.js';
-import { NameTable } from '../../redis/datatypes/nameTable.js';
+import { NameTable } from '../../redis/engine/nameTable.js';
 import { MAX_ELEMENTS } from './elementReplies.js';
 import {
   type AppendElement,

@@ -5,7 +5,7 @@ import type { Request } from '../../protocol/request.js';
 import type { CommandBytes, Lookups } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import type { Arguments, CommandInfo, KeySpec } from '../../redis/datatypes/redisCommand.js';
+import type { Arguments, CommandInfo, KeySpec } from '../../redis/engine/redisCommand.js';
 import type { Principal } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 

@@ -25,7 +25,7 @@ import {
   arityError,
   type KeyspaceCommand,
   keysOf,
-} from '../../redis/datatypes/redisCommand.js';
+} from '../../redis/engine/redisCommand.js';
 import { TOO_LONG } from '../../redis/datatypes/strings.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { authorizeEachKey, takeRate } from './authorization.js';

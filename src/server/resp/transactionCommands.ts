@@ -21,7 +21,7 @@ import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
-import { type Arguments, keysOf } from '../../redis/datatypes/redisCommand.js';
+import { type Arguments, keysOf } from '../../redis/engine/redisCommand.js';
 import { authorize, runAuthorized } from './authorization.js';
 import {
   type ConnectionCommand,

@@ -5,7 +5,7 @@ import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
-import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/datatypes/glob.js';
+import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/engine/glob.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { KeyScope } from '../../security/roles.js';
 import { bitOf } from './channelFilter.js';

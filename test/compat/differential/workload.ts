@@ -1,6 +1,6 @@
 /** Random sequences of commands, valid and invalid, whose replies do not depend on timing. */
-import { keyspaceCommandOf } from '../../../src/redis/datatypes/commandTable.js';
-import { hasValidArity, keysOf } from '../../../src/redis/datatypes/redisCommand.js';
+import { keyspaceCommandOf } from '../../../src/redis/engine/commandTable.js';
+import { hasValidArity, keysOf } from '../../../src/redis/engine/redisCommand.js';
 import type { RespCommand } from '../../support/respClient.js';
 import { type Draw, flatten, type Generator, type Generators, LargeDraw } from './draw.js';
 import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';

@@ -7,7 +7,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../../../src/base/consistencyLevel.js';
 import { COMMANDS } from '../../../src/protocol/commands.js';
 import { LEVEL_ALL } from '../../../src/protocol/wire.js';
-import { KEYSPACE_COMMANDS } from '../../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../../src/redis/engine/commandTable.js';
 import { callRequest } from '../../support/calls.js';
 import { REDIS_CASES } from '../../support/redisCases.js';
 import { RespClient } from '../../support/respClient.js';

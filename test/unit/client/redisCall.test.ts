@@ -4,7 +4,7 @@ import { double, error, map, OK, type Reply, set } from '../../../src/protocol/r
 import { encodeReply } from '../../../src/protocol/resp/replyWriter.js';
 import { responseMessage } from '../../../src/protocol/response.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
-import { KEYSPACE_COMMANDS } from '../../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../../src/redis/engine/commandTable.js';
 
 function read(reply: Reply, asBytes = false): unknown {
   const reader = new ResponseReader();

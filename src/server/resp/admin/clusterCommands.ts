@@ -3,7 +3,7 @@ import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { SLOTS, slotOfName } from '../../../base/slot.js';
 import { map, OK, type Reply, verbatim } from '../../../protocol/resp/reply.js';
 import { encodeReply } from '../../../protocol/resp/replyWriter.js';
-import { argument } from '../../../redis/datatypes/arguments.js';
+import { argument } from '../../../redis/engine/arguments.js';
 import { EncodedReplies, type RespClient, type ServerCommand } from '../serverCommand.js';
 import { type Master, nodeIdOf, type SlotMap, type SlotRange } from './slotMap.js';
 import { READ_ONLY, SlotRouting } from './slotRouting.js';

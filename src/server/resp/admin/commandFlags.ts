@@ -7,7 +7,7 @@ import {
   type CommandInfo,
   type KeySpec,
   ONE_KEY,
-} from '../../../redis/datatypes/redisCommand.js';
+} from '../../../redis/engine/redisCommand.js';
 
 const words = (text: string): string[] => text.split(/\s+/);
 

@@ -8,8 +8,8 @@ import { MAX_SETTING_NAME, MAX_SETTING_TEXT } from '../../../config/runningSetti
 import { SETTING_NAMES, type SettingName } from '../../../config/settings.js';
 import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
 import { map, OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
-import { matchesGlob } from '../../../redis/datatypes/glob.js';
-import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+import { matchesGlob } from '../../../redis/engine/glob.js';
+import type { Arguments } from '../../../redis/engine/redisCommand.js';
 import { originOf } from '../../../security/clientPrincipal.js';
 import { inTurn } from '../inTurn.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';

@@ -10,15 +10,15 @@ import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
 import { OP_CLEAR } from '../../../protocol/wire.js';
-import { argument, keyword, parseInteger } from '../../../redis/datatypes/arguments.js';
-import { matchesGlob } from '../../../redis/datatypes/glob.js';
+import { argument, keyword, parseInteger } from '../../../redis/engine/arguments.js';
+import { matchesGlob } from '../../../redis/engine/glob.js';
 import {
   literalPrefixOf,
   MAX_SCAN_COUNT,
   parseScan,
   type ScanFilter,
-} from '../../../redis/datatypes/keyScan.js';
-import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+} from '../../../redis/engine/keyScan.js';
+import type { Arguments } from '../../../redis/engine/redisCommand.js';
 import { readableKeys } from '../../../security/clientPrincipal.js';
 import { membersOf } from '../../../topology/topology.js';
 import { inTurn } from '../inTurn.js';

@@ -3,8 +3,8 @@ import { VERSION } from '../../../base/version.js';
 import type { CommandActivity, RespActivity } from '../../../metrics/resp.js';
 import type { StatsDocument } from '../../../metrics/stats.js';
 import { type Reply, verbatim } from '../../../protocol/resp/reply.js';
-import { keyword } from '../../../redis/datatypes/arguments.js';
-import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+import { keyword } from '../../../redis/engine/arguments.js';
+import type { Arguments } from '../../../redis/engine/redisCommand.js';
 import { ClientPrincipal } from '../../../security/clientPrincipal.js';
 import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
 

@@ -8,16 +8,16 @@ import {
   set,
   status,
 } from '../../../protocol/resp/reply.js';
-import { argument, keyword } from '../../../redis/datatypes/arguments.js';
-import { commandNameOf, KEYSPACE_COMMANDS } from '../../../redis/datatypes/commandTable.js';
-import { matchesGlob } from '../../../redis/datatypes/glob.js';
+import { argument, keyword } from '../../../redis/engine/arguments.js';
+import { commandNameOf, KEYSPACE_COMMANDS } from '../../../redis/engine/commandTable.js';
+import { matchesGlob } from '../../../redis/engine/glob.js';
 import {
   type Arguments,
   type CommandInfo,
   hasValidArity,
   type KeySpec,
   keysOf,
-} from '../../../redis/datatypes/redisCommand.js';
+} from '../../../redis/engine/redisCommand.js';
 import { inTurn } from '../inTurn.js';
 import type { ServerCommand } from '../serverCommand.js';
 import { flagsOf, KEYS_OF_SERVER_COMMANDS, SHARDED_CHANNELS } from './commandFlags.js';

@@ -1,7 +1,7 @@
 /** The commands that report on the node. */
 import { OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
-import { argument, parseAtLeast } from '../../../redis/datatypes/arguments.js';
-import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+import { argument, parseAtLeast } from '../../../redis/engine/arguments.js';
+import type { Arguments } from '../../../redis/engine/redisCommand.js';
 import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { CONFIG_COMMANDS } from './configCommands.js';
 import { info } from './info.js';

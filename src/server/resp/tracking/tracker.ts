@@ -11,7 +11,7 @@ import { binaryName, CHANGE_SET } from '../../../protocol/changes.js';
 import { maxNameBytes } from '../../../protocol/request.js';
 import { push } from '../../../protocol/resp/reply.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../../protocol/wire.js';
-import { keysOf } from '../../../redis/datatypes/redisCommand.js';
+import { keysOf } from '../../../redis/engine/redisCommand.js';
 import {
   ClientPrincipal,
   poolUserOf,

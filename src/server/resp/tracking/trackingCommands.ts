@@ -8,8 +8,8 @@ import {
   SYNTAX_ERROR,
   set,
 } from '../../../protocol/resp/reply.js';
-import { argument, keyword, parseInteger } from '../../../redis/datatypes/arguments.js';
-import type { Arguments } from '../../../redis/datatypes/redisCommand.js';
+import { argument, keyword, parseInteger } from '../../../redis/engine/arguments.js';
+import type { Arguments } from '../../../redis/engine/redisCommand.js';
 import { ClientPrincipal, userOf } from '../../../security/clientPrincipal.js';
 import type { ConnectionCommand, ConnectionState } from '../connectionState.js';
 import { noPermissionError } from '../errorReplies.js';

@@ -8,7 +8,7 @@ import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import { encodeCall } from '../../../../src/protocol/resp/call.js';
 import { ReplyWriter } from '../../../../src/protocol/resp/replyWriter.js';
 import { OP_CALL } from '../../../../src/protocol/wire.js';
-import { keyspaceCommandOf, runCommand } from '../../../../src/redis/datatypes/commandTable.js';
+import { keyspaceCommandOf, runCommand } from '../../../../src/redis/engine/commandTable.js';
 import { Overlay } from '../../../../src/redis/datatypes/overlay.js';
 import { callCommandOf } from '../../../../src/redis/scripting/evalCommands.js';
 import { Comparison } from '../../../compat/differential/comparison.js';

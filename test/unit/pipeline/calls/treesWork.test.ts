@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
 import { packageFile } from '../../../../src/base/packageRoot.js';
 import { WorkBudget } from '../../../../src/base/workBudget.js';
-import { KEYSPACE_COMMANDS } from '../../../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { fillCommand } from '../../../support/commandExamples.js';
 import { SLOW } from '../../../support/tier.js';

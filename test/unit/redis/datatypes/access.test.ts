@@ -1,7 +1,7 @@
 /** A command that asks only for `write` must not reveal what is stored, however it is spelled. */
 import { expect, it } from 'vitest';
 import { ReplyError } from '../../../../src/protocol/resp/reply.js';
-import { KEYSPACE_COMMANDS } from '../../../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import type { Access, Item } from '../../../../src/redis/datatypes/keyspace.js';
 import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { KEYSPACE_COMMANDS } from '../../../../src/redis/datatypes/commandTable.js';
-import { NameTable } from '../../../../src/redis/datatypes/nameTable.js';
+import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
+import { NameTable } from '../../../../src/redis/engine/nameTable.js';
 
 it('finds a name in any case, and no name that differs from it in one byte', () => {
   const commands = [

@@ -10,12 +10,12 @@ import {
   WorkBudget,
 } from '../../../../src/base/workBudget.js';
 import type { Reply } from '../../../../src/protocol/resp/reply.js';
-import { KEYSPACE_COMMANDS, runCommand } from '../../../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS, runCommand } from '../../../../src/redis/engine/commandTable.js';
 import type { Item } from '../../../../src/redis/datatypes/keyspace.js';
 import {
   hasValidArity,
   type KeyspaceCommand,
-} from '../../../../src/redis/datatypes/redisCommand.js';
+} from '../../../../src/redis/engine/redisCommand.js';
 import { argumentListsOf, fillCommand } from '../../../support/commandExamples.js';
 import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { KEYSPACE_COMMANDS } from '../../../../src/redis/datatypes/commandTable.js';
+import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { parseFirewallFile } from '../../../../src/security/firewallFile.js';
 import { refusalOf } from '../../../../src/server/resp/authorization.js';
 import { SERVER_COMMANDS } from '../../../../src/server/resp/serverCommandTable.js';

@@ -3,7 +3,7 @@ import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
 import { checkPattern } from './glob.js';
-import { typeName } from './keys.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
 import type { Arguments } from './redisCommand.js';
 
 export const INVALID_CURSOR = 'ERR invalid cursor';
@@ -16,6 +16,11 @@ export interface ScanFilter {
   readonly pattern?: Buffer | undefined;
   /** The `TYPE_…` values to select; 0 is a string. */
   readonly types?: readonly number[] | undefined;
+}
+
+/** The reply of TYPE for a `TYPE_…` value. A type that Redis lacks, such as siblings, is `orlop`. */
+export function typeName(type: number): string {
+  return type === 0 ? 'string' : (collectionTypeOf(type) ?? 'orlop');
 }
 
 /** The start of a pattern that matches only itself, as far as it is printable ASCII. */

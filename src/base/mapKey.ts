@@ -1,6 +1,6 @@
 /** Bytes as the key of a `Map`. */
 import { createHash } from 'node:crypto';
-import { COST, chargeWork } from '../../base/workBudget.js';
+import { COST, chargeWork } from './workBudget.js';
 
 /** V8 hashes a longer string by its length alone, so that many of one length would all collide. */
 const MAX_HASHED_BYTES = 16_383;

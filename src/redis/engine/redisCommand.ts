@@ -1,8 +1,5 @@
 /** The rows of the Redis command table. */
 import type { Category } from '../../protocol/commands.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
-import type { Reply } from '../../protocol/resp/reply.js';
-import type { Keyspace } from './keyspace.js';
 
 /** The command's name as the client sent it, then its arguments. */
 export type Arguments = readonly Buffer[];
@@ -53,44 +50,25 @@ const ZERO = 0x30;
 /** More than the number of arguments can have. */
 const MAX_COUNT_DIGITS = 9;
 
-export const ONE_KEY: KeySpec = { first: 1, last: 1, step: 1 };
-export const TWO_KEYS: KeySpec = { first: 1, last: 2, step: 1 };
-export const ALL_KEYS: KeySpec = { first: 1, last: -1, step: 1 };
-
-/** A command on keys. It travels in a CALL request, and may be part of a transaction or script. */
+/** A row of the core's table. It travels in a CALL, and may be part of a transaction or script. */
 export interface KeyspaceCommand extends CommandInfo {
+  /** Its number in the table. */
+  readonly index: number;
   readonly category: 'read' | 'write';
+  readonly countsAs: readonly string[];
   readonly keys: KeySpec;
-  /** Called before `run`, which waits for the promise. Returns undefined once all is loaded. */
-  load?(): Promise<void> | undefined;
-  /**
-   * The arity has been checked. Throws `ReplyError`, and only before its first write.
-   * Every loop over stored data must charge the running budget (`base/workBudget.ts`).
-   */
-  run(keyspace: Keyspace, args: Arguments): Reply;
-}
-
-/** Builds the rows of one group. A command has one key unless `keys` is given. */
-export function commandsOfGroup(group: CommandGroup) {
-  const row =
-    (category: KeyspaceCommand['category']) =>
-    (
-      name: string,
-      arity: number,
-      run: KeyspaceCommand['run'],
-      summary: string,
-      keys = ONE_KEY,
-    ): KeyspaceCommand => ({ name, arity, group, category, keys, summary, run });
-  return { read: row('read'), write: row('write') };
-}
-
-/** Sets the `countsAs` of a row. */
-export function countedAs(countsAs: readonly string[], row: KeyspaceCommand): KeyspaceCommand {
-  return { ...row, countsAs };
+  /** What `bench/commands/` measures. */
+  readonly example: string;
+  /** Its reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
+  readonly looksUp: boolean;
+  /** Redis refuses it when memory is full. */
+  readonly grows: boolean;
+  /** The Redis port does not accept it. */
+  readonly isInternal: boolean;
 }
 
 /** `count` includes the name. */
-export function fitsArity({ arity }: CommandInfo, count: number): boolean {
+export function fitsArity({ arity }: Pick<CommandInfo, 'arity'>, count: number): boolean {
   return arity < 0 ? count >= -arity : count === arity;
 }
 
@@ -129,14 +107,6 @@ function sequence(first: number, last: number, step: number): number[] {
   const numbers: number[] = [];
   for (let n = first; n <= last; n += step) numbers.push(n);
   return numbers;
-}
-
-/** The positions of the keys of a command with a valid arity. */
-export function keyPositionsIn(spec: KeySpec, { bytes, bounds, count }: CommandBytes): number[] {
-  if (!('countAt' in spec)) return keyPositions(spec, count, 0);
-  const at = 2 * spec.countAt;
-  const keyCount = keyCountOf(bytes, bounds[at] as number, bounds[at + 1] as number);
-  return keyPositions(spec, count, keyCount);
 }
 
 export function keysOf(spec: KeySpec, args: Arguments): Buffer[] {

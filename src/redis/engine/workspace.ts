@@ -1,0 +1,155 @@
+/** The host's side of a lane's workspace in one arena; see `assembly/redis/workspace.ts`. */
+import { copyInto } from '../../base/byteRanges.js';
+import { viewOf } from '../../protocol/bytes.js';
+import type { CallLimits } from '../../security/callLimits.js';
+import { partsOf } from '../../security/roles.js';
+import type { CoreFunctions } from '../../store/core.js';
+import type { Lane } from '../../store/lane.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
+import { nativeFlagsOf } from './commandTable.js';
+import { constant, constants } from './tableCore.js';
+
+// biome-ignore format: a table
+export const OUTCOME = constants('OUTCOME_', [
+  'DONE', 'MORE', 'FAILED', 'INCOMPLETE', 'INLINE', 'MALFORMED', 'NEEDS_LOGIN', 'UNKNOWN',
+  'WRONG_ARITY', 'REFUSED', 'SCRIPT', 'UNKNOWN_SLOT', 'OTHER_NODE', 'OTHER_ARENA', 'NOT_NOW',
+  'CONFLICT', 'CLEANED', 'WAIT', 'ON_DISK', 'STAGE_FULL', 'OVER_BUDGET', 'STATUS',
+]);
+
+// biome-ignore format: a table
+export const MODE = constants('MODE_', [
+  'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'SAMPLE', 'ALONE', 'EXCLUSIVE',
+]);
+
+// biome-ignore format: a table
+export const W = constants('W_', [
+  'ARENA', 'ARENAS', 'COMMAND_BYTES_MAX', 'STAGE_BYTES_MAX', 'DETAIL', 'REPLY_BYTES', 'ERROR_AT',
+  'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
+  'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
+  'SAMPLED_KEYS', 'SAMPLE_ROW', 'SAMPLE_KEY_AT', 'SAMPLE_KEY_LENGTH', 'SCRATCH_AT', 'COUNTED',
+  'COUNTS', 'SLOTS', 'FOREIGN', 'LIMITS', 'INPUT',
+]);
+
+/** By the detail of the outcome REFUSED. */
+export const REFUSALS = [undefined, 'category', 'denied_command', 'key', 'key_size'] as const;
+
+export const INPUT_BYTES = constant('INPUT_BYTES');
+/** The core's units of work in one unit of `base/workBudget.ts`. */
+export const CORE_UNITS = 4;
+
+const FOREIGN = constants('FOREIGN_', ['KEY', 'KEY_LENGTH', 'DATA_AT', 'DATA_LENGTH']);
+const LIMITS_BYTES = constant('LIMITS_BYTES');
+const PREFIXES_AT = 20;
+const MAX_PREFIX_BYTES = 0xffff;
+const SHORT_BYTES = 512;
+
+/** What `unwind` throws through the core. One object serves, because a stack trace is costly. */
+export const INTERRUPTED = new Error('the command was interrupted');
+
+const compiledLimits = new WeakMap<CallLimits, Uint8Array>();
+
+/** See `assembly/redis/limits.ts`. A prefix for which there is no room grants nothing. */
+function compile(limits: CallLimits): Uint8Array {
+  const { read, write, denied } = limits.toJSON();
+  const parts = [Buffer.alloc(PREFIXES_AT)];
+  const header = parts[0] as Buffer;
+  let end = PREFIXES_AT;
+  for (const [n, prefixes] of [read, write].entries()) {
+    for (const [text, databases] of prefixes.map(partsOf)) {
+      const prefix = Buffer.from(`....${text}`);
+      if (prefix.length > Math.min(4 + MAX_PREFIX_BYTES, LIMITS_BYTES - end)) continue;
+      prefix.writeUInt16LE(databases & 0xffff, 0);
+      prefix.writeUInt16LE(prefix.length - 4, 2);
+      parts.push(prefix);
+      end += prefix.length;
+    }
+    header.writeUInt32LE(end, 12 + 4 * n);
+  }
+  for (const [n, bytes] of [limits.maxKeyBytes, limits.maxValueBytes].entries())
+    header.writeUInt32LE(Math.min(Math.max(bytes, 0), 2 ** 32 - 1), 4 * n);
+  header.writeUInt32LE(nativeFlagsOf(denied), 8);
+  const bytes = Buffer.concat(parts);
+  compiledLimits.set(limits, bytes);
+  return bytes;
+}
+
+/** Copies `source[at, end)` to the start of `target`, which is shared memory. */
+export function load(target: Uint8Array, source: Uint8Array, at: number, end: number): void {
+  if (end - at < SHORT_BYTES) copyInto(target, 0, source, at, end);
+  else copyShared(target, 0, source.subarray(at, end));
+}
+
+export class Workspace {
+  readonly lane: Lane;
+  readonly core: CoreFunctions;
+  /** The start of the workspace, up to its input. */
+  readonly bytes: Uint8Array;
+  /** The input of `serve`. */
+  readonly input: Uint8Array;
+  /** The input of `run`. */
+  readonly inbox: Uint8Array;
+  /** The replies start at its first byte. */
+  readonly outbox: Uint8Array;
+  readonly outboxView: DataView;
+  /** The positions of these three in the arena. */
+  readonly inputAt: number;
+  readonly inboxAt: number;
+  readonly outboxAt: number;
+  /** Whatever identifies the bytes in `input`, for those who put them there. */
+  inputId = 0;
+  readonly #words: Int32Array;
+  #limits: CallLimits | undefined;
+
+  constructor(lane: Lane) {
+    const at = lane.core.functions.attachWorkspace() >>> 0;
+    this.lane = lane;
+    this.core = lane.core.functions;
+    this.#words = new Int32Array(lane.buffer, at, W.INPUT / 4);
+    this.bytes = new Uint8Array(lane.buffer, at, W.INPUT);
+    this.input = new Uint8Array(lane.buffer, at + W.INPUT, INPUT_BYTES);
+    this.inbox = lane.inbox();
+    this.outbox = lane.outbox();
+    this.outboxView = viewOf(this.outbox);
+    // Signed like the words, so that differences are small integers in an arena of any size.
+    this.inputAt = this.input.byteOffset | 0;
+    this.inboxAt = this.inbox.byteOffset | 0;
+    this.outboxAt = this.outbox.byteOffset | 0;
+  }
+
+  /** The word at the offset `W.…`, as a signed integer. */
+  word(offset: number): number {
+    return this.#words[offset >> 2] as number;
+  }
+
+  setWord(offset: number, value: number): void {
+    this.#words[offset >> 2] = value;
+  }
+
+  /** A view of the arena. */
+  bytesAt(position: number, length: number): Uint8Array {
+    return new Uint8Array(this.lane.buffer, position >>> 0, length);
+  }
+
+  /** Puts the limits where the core reads them in `MODE.LIMITS`. */
+  useLimits(limits: CallLimits): void {
+    if (limits === this.#limits) return;
+    this.#limits = limits;
+    this.bytes.set(compiledLimits.get(limits) ?? compile(limits), W.LIMITS);
+  }
+
+  /** Returns the outcome of a call of the core that has thrown. Throws `LaneTrap`. */
+  recover(thrown: unknown): number {
+    if (thrown !== INTERRUPTED) throw this.lane.fail(thrown);
+    return this.core.recover();
+  }
+
+  /** Copies the request or response about a foreign key, and its data, to another arena. */
+  passForeignKey(to: Workspace): void {
+    const end = W.FOREIGN + FOREIGN.KEY + this.word(W.FOREIGN + FOREIGN.KEY_LENGTH);
+    copyShared(to.bytes, W.FOREIGN, this.bytes.subarray(W.FOREIGN, end));
+    const length = this.word(W.FOREIGN + FOREIGN.DATA_LENGTH);
+    if (length === 0) return;
+    const data = this.bytesAt(this.word(W.FOREIGN + FOREIGN.DATA_AT), length);
+    copyShared(to.outbox, (to.word(W.SCRATCH_AT) - to.outboxAt) | 0, data);
+  }
+}
