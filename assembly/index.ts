@@ -134,7 +134,7 @@ export {
 } from "./redis/table";
 export { attachWorkspace } from "./redis/rows";
 export { skipArguments, serve, recover } from "./redis/serve";
-export { begin, run, listKeys } from "./redis/runner";
+export { ARGUMENTS_CAPACITY, begin, run, listKeys } from "./redis/runner";
 export { serveForeignKey } from "./redis/keyspace";
 export { pause } from "./redis/transaction";
 export { seal, validate, prepareCommit, commit, finish } from "./redis/commit";

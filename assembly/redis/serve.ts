@@ -28,7 +28,7 @@ import {
 import { beginTransaction, entries, pause, tryResume } from "./transaction";
 import {
   MODE_CLUSTER, MODE_READS, MODE_SAMPLE, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES, SEVERAL_SLOTS,
-  SLOT_KNOWN, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
+  SLOT_RELAYED, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
   W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_DETAIL, W_END,
   W_KEY_AT, W_KEY_LENGTH, W_ROW, W_SAMPLED_KEYS, W_SAMPLE_KEY_AT, W_SAMPLE_KEY_LENGTH, W_SAMPLE_ROW,
   W_SLOT, W_SLOTS, W_WORK,
@@ -85,7 +85,8 @@ function admit(at: u32, used: u32): u32 {
     if (keySlot == SEVERAL_SLOTS) return OUTCOME_NOT_NOW;
     const allowed = u32(load<u8>(workspace + W_SLOTS + keySlot));
     if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
-    if ((allowed & needed) == 0) return allowed == SLOT_KNOWN ? OUTCOME_OTHER_NODE : OUTCOME_NOT_NOW;
+    if (allowed == SLOT_RELAYED) return OUTCOME_OTHER_NODE;
+    if ((allowed & needed) == 0) return OUTCOME_NOT_NOW;
   }
   if (rowFlags & IS_SCRIPT) return OUTCOME_NOT_NOW;
   if (keyArena == word(W_ARENA)) return OUTCOME_DONE;

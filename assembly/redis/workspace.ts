@@ -63,9 +63,11 @@ export const W_BIG_INTEGER: u32 = 32 << 10;
 export const BIG_INTEGER_BYTES: u32 = 12 << 10;
 /** The commands that `serve` runs together. */
 export const W_BATCH: u32 = 46 << 10;
-/** A byte per slot, written by the host: 0, or SLOT_KNOWN and the modes that the slot allows. */
+/** A byte per slot, written by the host: 0, SLOT_RELAYED, or SLOT_KNOWN and the allowed modes. */
 export const W_SLOTS: u32 = 48 << 10;
 export const SLOT_KNOWN: u32 = 1;
+/** All its commands go to another node, so they need no order with those that run here. */
+export const SLOT_RELAYED: u32 = 2;
 
 /**
  * A request for a key of this arena from a command that runs in another, and then its response.

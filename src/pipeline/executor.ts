@@ -243,14 +243,19 @@ export class Executor {
     if (this.#failed || this.#lane.queuedBytes > 0) return undefined;
     try {
       const result = task();
-      this.#logWaker?.wakeIfNeeded();
-      this.#deps.onExecuted();
+      this.afterDirectUse();
       return result;
     } catch (error) {
       this.#failed = true;
       this.#deps.onFailure(error);
       return undefined;
     }
+  }
+
+  /** Tells the stages that the core may have written without a call of `execute`. */
+  afterDirectUse(): void {
+    this.#logWaker?.wakeIfNeeded();
+    this.#deps.onExecuted();
   }
 
   /** Unpauses a session, unless it still waits for too many tier reads. */

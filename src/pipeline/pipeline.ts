@@ -13,6 +13,7 @@
  * Every frame for the executor, also from `submitLocal`, passes the stage for computed writes,
  * which runs CALLs and lets no MERGE of siblings reach the core without being joined.
  */
+import { type Deliver, DIRECT, type Stage } from './stage.js';
 import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBudget.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
@@ -36,7 +37,6 @@ import type { Protocol } from './requests/requestTable.js';
 import { RequestTracker, type TrackerDeps } from './requests/requestTracker.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
-import type { Deliver, Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
@@ -57,6 +57,8 @@ function toSession(inbox: InboxRequests | undefined): Deliver {
 }
 
 export class Pipeline {
+  /** What `Engine.of` needs for this thread's lane. */
+  readonly engineOptions: Pick<PipelineDeps, 'lane' | 'store'> & { readonly work: WorkLimits };
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #work: WorkLimits;
@@ -70,10 +72,13 @@ export class Pipeline {
   /** The response stages in order, followed by the session. */
   readonly #responsePath: Deliver[];
   #localClient: LocalClient | undefined;
+  /** The stage that routes requests, if there is one. */
+  #router: Stage | undefined;
 
   constructor(deps: PipelineDeps) {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
+    this.engineOptions = { lane: deps.lane, store: deps.store, work: this.#work };
     this.#turns = new FairQueue(deps.clock, deps.timers);
     this.#counters = deps.counters;
     const { recorder } = deps;
@@ -108,6 +113,7 @@ export class Pipeline {
     const path = this.#responsePath;
     const stage = create(this.#responsePathFrom(path.length));
     this.#stages.push(stage);
+    if (stage.directAccessTo !== undefined) this.#router = stage;
     if (stage.request !== undefined) this.#requestStages.push(stage);
     if (stage.response !== undefined) path.splice(-1, 0, stage.response.bind(stage));
     return stage;
@@ -168,6 +174,30 @@ export class Pipeline {
     const local = this.#runRequestStages(session, authorize(session, frame));
     if (local !== undefined) this.#computed.submit(session, local);
     inbox?.copyArriving();
+  }
+
+  /**
+   * `DIRECT` bits: the Redis commands that the session may now run in the core, outside a delivery
+   * and once it has no unexecuted frames. `onDirectWrites` must follow.
+   */
+  directAccess(session: Session): number {
+    let access: number = DIRECT.all;
+    for (const stage of this.#stages) access &= stage.directAccess?.(session) ?? DIRECT.all;
+    return access;
+  }
+
+  /** See `Stage`, like the next one. */
+  directAccessTo(session: Session, key: Uint8Array): number {
+    return this.#router?.directAccessTo?.(session, key) ?? DIRECT.all;
+  }
+
+  get routeGeneration(): number | undefined {
+    return this.#router?.routeGeneration;
+  }
+
+  /** Wakes the log and the replicator. */
+  onDirectWrites(): void {
+    this.#executor.afterDirectUse();
   }
 
   /** A new budget for work that a protocol or a service does for one request of `principal`. */

@@ -7,7 +7,16 @@ import type { Session } from './session.js';
  */
 export type Deliver = (session: Session, responses: Uint8Array, closeCode: number) => boolean;
 
+/** The commands that a session may run in the core without passing a stage. */
+export const DIRECT = { none: 0, reads: 1, writes: 2, all: 3, relayed: 4 } as const;
+
 export interface Stage {
+  /** `DIRECT` bits: those that it would now pass on unchanged, with their responses. Default: all. */
+  directAccess?(session: Session): number;
+  /** Like `directAccess`, for the slot of a key. `relayed` if one peer runs all its requests. */
+  directAccessTo?(session: Session, key: Uint8Array): number;
+  /** Changes whenever a result of `directAccessTo` may have. */
+  readonly routeGeneration?: number;
   /** Returns the requests of the frame that go on to the next stage, if any. */
   request?(session: Session, frame: Uint8Array): Uint8Array | undefined;
   /** Hands the responses on, now or later; see `Deliver`. */

@@ -84,6 +84,8 @@ export class Privileges {
   readonly maxWork: number;
   /** The operation that applies `max-value` and `max-work` to an EDIT, if either is set. */
   readonly editLimit: Uint8Array | undefined;
+  /** The rule that refuses all CALLs, if any. */
+  readonly callRule: Rule | undefined;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -100,6 +102,7 @@ export class Privileges {
     this.roles = names;
     this.#readableAndWritable = read.intersect(write);
     this.#deniedCommands = firewall['denied-commands'];
+    this.callRule = this.checkOperation({ name: 'call', category: read.isEmpty ? 'write' : 'read' });
     const lowest = (limit: 'max-key' | 'max-value' | 'max-work'): number =>
       Math.min(NO_LIMIT, ...names.map((name) => firewall.roles.get(name)?.[limit] ?? NO_LIMIT));
     this.#maxKeyBytes = lowest('max-key');
@@ -123,11 +126,6 @@ export class Privileges {
 
   get limitsValueOrWork(): boolean {
     return this.#maxValueBytes < NO_LIMIT || this.maxWork < NO_LIMIT;
-  }
-
-  /** For a command on one key that needs no limits added. */
-  permitsSomeKey(opcode: number): boolean {
-    return this.#keyScopes[opcode] !== undefined;
   }
 
   callLimits(user: string): CallLimits {
@@ -181,8 +179,7 @@ export class Privileges {
     if (opcode === OP_CALL) {
       // Only a node may add limits, because they name the user for the audit log.
       if (valueAt < end && hasLimits(frame, valueAt)) return 'role';
-      const category = this.readable.isEmpty ? 'write' : 'read';
-      return this.checkOperation({ name: command.name, category });
+      return this.callRule;
     }
     const rule = this.checkOperation(command);
     if (rule !== undefined) return rule;

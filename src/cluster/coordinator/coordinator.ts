@@ -20,12 +20,12 @@
  * without being parsed.
  */
 
+import { DIRECT, type Stage } from '../../pipeline/stage.js';
 import { copyInto } from '../../base/byteRanges.js';
 import type { Timer } from '../../base/timers.js';
 import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
-import type { Stage } from '../../pipeline/stage.js';
 import { isRouted } from '../../protocol/commands.js';
 import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -184,6 +184,32 @@ export class Coordinator implements Stage {
     if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, resolved))
       return undefined;
     return this.#routeFrame(session, resolved);
+  }
+
+  /** Mirrors `request`, for a client whose requests all run where CALLs do. */
+  directAccess(session: Session): number {
+    const { view, progress, store, defaultLevel } = this.#deps;
+    if (!this.#hasTopology || this.#blocked.has(session)) return DIRECT.none;
+    const isAlone = !this.#hasPeers && this.#hasNoWaitingRequests;
+    if (isAlone && !progress.replicaState.isUnconfirmed) return DIRECT.all;
+    if (defaultLevel() !== 'one' || this.#clears.isRunning(session)) return DIRECT.none;
+    if (isAlone) return DIRECT.all;
+    if (!this.#hasPeers || view.topology?.partitioner === 'range') return DIRECT.none;
+    if (store.isRejectingWrites) progress.replicaState.setReadOnly(true);
+    detectTimeJumps(this.#deps);
+    // If the routes have changed, this locks the keys of the session's relayed requests.
+    this.#relay.beginFrame(session);
+    return this.#dispatcher.holdsKeys(session) ? DIRECT.none : DIRECT.all;
+  }
+
+  directAccessTo(session: Session, key: Uint8Array): number {
+    const { read, readModifyWrite } = this.#relay.routes.pathsOf(session, key, 0, key.length, true);
+    if (typeof read === 'object' && read === readModifyWrite) return DIRECT.relayed;
+    return (read === 'local' ? DIRECT.reads : 0) | (readModifyWrite === 'local' ? DIRECT.writes : 0);
+  }
+
+  get routeGeneration(): number {
+    return this.#relay.routes.generation;
   }
 
   #withLevels({ isPeer }: Session, frame: Uint8Array): Uint8Array {

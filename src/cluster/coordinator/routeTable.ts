@@ -83,16 +83,27 @@ export class RouteTable {
     request: RequestReader,
     routesToMaster: boolean,
   ): Path {
-    if (this.#partitions === 0) return 'dispatcher';
     const { opcode, flags, keyAt, valueAt } = request;
-    const partition = this.#deps.view.partitionOf(frame, keyAt, valueAt);
-    const kind = (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
-    const at = kind * this.#partitions + partition;
-    const paths =
-      this.#paths[this.#indexes[at] as number] ??
-      this.#fill(at, { session, routesToMaster, key: frame.subarray(keyAt, valueAt) });
+    const paths = this.pathsOf(session, frame, keyAt, valueAt, routesToMaster);
     if (isRead(opcode)) return paths.read;
     return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
+  }
+
+  /** The paths of all requests for the key `bytes[at, end)`. */
+  pathsOf(
+    session: Session,
+    bytes: Uint8Array,
+    at: number,
+    end: number,
+    routesToMaster: boolean,
+  ): Paths {
+    if (this.#partitions === 0) return DISPATCHED;
+    const kind = (session.isPeer ? 2 : 0) + (routesToMaster ? 1 : 0);
+    const entry = kind * this.#partitions + this.#deps.view.partitionOf(bytes, at, end);
+    return (
+      this.#paths[this.#indexes[entry] as number] ??
+      this.#fill(entry, { session, routesToMaster, key: bytes.subarray(at, end) })
+    );
   }
 
   /**

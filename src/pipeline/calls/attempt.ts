@@ -19,14 +19,14 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { type CallReader, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
 import { decodeCommand, writeCommand } from '../../protocol/resp/command.js';
 import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
-import { copyRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { unknownCommandError } from '../../redis/engine/commandTable.js';
 import type { Engine, TransactionHost } from '../../redis/engine/engine.js';
 import { INVALID_CURSOR } from '../../redis/engine/keyScan.js';
 import { arityError } from '../../redis/engine/redisCommand.js';
-import { CORE_UNITS, MODE, OUTCOME, REFUSALS, W } from '../../redis/engine/workspace.js';
+import { appendReply, CORE_UNITS, MODE, OUTCOME, REFUSALS, W } from '../../redis/engine/workspace.js';
 import { evaluate } from '../../redis/scripting/evalCommands.js';
 import {
   CallAborted,
@@ -207,7 +207,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const mode = MODE.WRITES | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
     if (outcome === DONE || outcome === FAILED)
-      copyRange(engine.replyView, 0, engine.replyBytes, output);
+      appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === SCRIPT && !this.#name.startsWith('evalsha'))
       return withTemporaryObjects(() => this.#runScript(reader, output));
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));

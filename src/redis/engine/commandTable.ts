@@ -56,10 +56,11 @@ export const NO_KEYS: KeySpec = { first: 1, last: 0, step: 1 };
 /** By `index`. They include PING, ECHO, the scripts, and the commands that only a CALL may have. */
 export const ROWS: readonly KeyspaceCommand[] = readRows();
 
+/** The commands on keys that a client can send: the data commands, and the scripts. */
+export const KEYED_COMMANDS = ROWS.filter(({ keys, isInternal }) => keys !== NO_KEYS && !isInternal);
+
 /** The data commands. */
-export const KEYSPACE_COMMANDS = ROWS.filter(
-  ({ keys, group, isInternal }) => keys !== NO_KEYS && group !== 'scripting' && !isInternal,
-);
+export const KEYSPACE_COMMANDS = KEYED_COMMANDS.filter(({ group }) => group !== 'scripting');
 
 const BY_NAME = new Map(ROWS.map((command) => [command.name, command]));
 const BY_BYTES = new NameTable(ROWS);

@@ -1,6 +1,8 @@
 /** The host's side of a lane's workspace in one arena; see `assembly/redis/workspace.ts`. */
 import { copyInto } from '../../base/byteRanges.js';
 import { viewOf } from '../../protocol/bytes.js';
+import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { copyRange } from '../../protocol/resp/replyWriter.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { partsOf } from '../../security/roles.js';
 import type { CoreFunctions } from '../../store/core.js';
@@ -42,6 +44,7 @@ const LIMITS_BYTES = constant('LIMITS_BYTES');
 const PREFIXES_AT = 20;
 const MAX_PREFIX_BYTES = 0xffff;
 const SHORT_BYTES = 512;
+const SHORT_REPLY_BYTES = 128;
 
 /** What `unwind` throws through the core. One object serves, because a stack trace is costly. */
 export const INTERRUPTED = new Error('the command was interrupted');
@@ -77,6 +80,15 @@ function compile(limits: CallLimits): Uint8Array {
 export function load(target: Uint8Array, source: Uint8Array, at: number, end: number): void {
   if (end - at < SHORT_BYTES) copyInto(target, 0, source, at, end);
   else copyShared(target, 0, source.subarray(at, end));
+}
+
+/** Appends the first bytes of an outbox, or of other memory that `view` is on. */
+export function appendReply(target: FrameWriter, bytes: Uint8Array, view: DataView, length: number) {
+  if (length <= SHORT_REPLY_BYTES) copyRange(view, 0, length, target);
+  else {
+    const to = target.extend(length);
+    copyShared(target.bytes, to, bytes.subarray(0, length));
+  }
 }
 
 export class Workspace {
@@ -123,6 +135,13 @@ export class Workspace {
 
   setWord(offset: number, value: number): void {
     this.#words[offset >> 2] = value;
+  }
+
+  /** Returns a word, and sets it to 0. */
+  takeWord(offset: number): number {
+    const value = this.word(offset);
+    this.setWord(offset, 0);
+    return value;
   }
 
   /** A view of the arena. */

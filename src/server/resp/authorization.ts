@@ -1,7 +1,7 @@
 /**
  * Authorizes the Redis port's commands by their rows in the command table. A command is checked
  * when it arrives, so that a refusal discards its transaction, and again with the current role when
- * it runs: a server command here, and a command on keys by the keyspace of its CALL.
+ * it runs: a server command here, and a command on keys by the core.
  */
 import { StatusError } from '../../protocol/errors.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
@@ -15,7 +15,7 @@ import type { Rule } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { ConnectionCommand, ConnectionState, QueuedCommand } from './connectionState.js';
 import { noPermissionError, statusErrorText } from './errorReplies.js';
-import type { NativeCommand } from './nativeCommands.js';
+import type { KeyedCommand } from './parsedCommand.js';
 import type { Outcome } from './serverCommand.js';
 
 type Command = QueuedCommand['command'];
@@ -36,17 +36,6 @@ export function refusalOf(
   return rule && { rule, text: noPermissionError(principal, name) };
 }
 
-/** Whether the native request would be permitted or refused just as the command is in a CALL. */
-export function mayTranslate(
-  { privileges, callLimits }: ClientPrincipal,
-  { opcode, type }: NativeCommand,
-  keyBytes: number,
-): boolean {
-  if (keyBytes > callLimits.maxKeyBytes || !privileges.permitsSomeKey(opcode)) return false;
-  // Only a CALL counts its work, and compares every value that it stores with the role's limit.
-  return type === 0 || !privileges.limitsValueOrWork;
-}
-
 /** Throws `ReplyError` unless the client's current role permits the command. */
 export function authorize(client: ConnectionState, command: Command, args: Arguments): void {
   const { principal } = client;
@@ -59,21 +48,32 @@ export function authorize(client: ConnectionState, command: Command, args: Argum
   throw new ReplyError(refusal.text);
 }
 
+/** Throws `ReplyError` if the core has found that the client's role refuses a command. */
+export function authorizeParsed({ session }: ConnectionState, parsed: KeyedCommand): void {
+  const { principal } = session;
+  if (parsed.refusal === undefined || !(principal instanceof ClientPrincipal)) return;
+  const { rule, text } = principal.callLimits.refusal(parsed.refusal, parsed.command.name);
+  principal.recordRefusal(rule, parsed.command.name);
+  throw new ReplyError(text);
+}
+
 /** For a command that reads, or writes, every key. Throws `StatusError`, as its CALL would fail. */
-export function authorizeEachKey(
-  { principal, database }: ConnectionState,
-  { name, category }: Pick<KeyspaceCommand, 'name' | 'category'>,
-  keys: readonly Buffer[],
+export function authorizeKey(
+  { session: { principal, database } }: ConnectionState,
+  { name, category }: KeyspaceCommand,
+  bytes: Uint8Array,
+  at: number,
+  end: number,
 ): void {
   if (!(principal instanceof ClientPrincipal)) return;
-  if (!keys.some((key) => principal.callLimits.checkAccess(key, category, database))) return;
+  if (!principal.callLimits.checkAccess(bytes.subarray(at, end), category, database)) return;
   principal.recordRefusal('role', name);
   throw new StatusError(STATUS.FORBIDDEN);
 }
 
 /** Counts a command against the rate limits, unless the pipeline will. Throws `ReplyError`. */
-export function checkRate(client: ConnectionState, command: Command): void {
-  if ('keys' in command || command.isAuthorizedByPipeline || command.isAllowedBeforeLogin) return;
+export function checkRate(client: ConnectionState, command: ConnectionCommand): void {
+  if (command.isAuthorizedByPipeline || command.isAllowedBeforeLogin) return;
   takeRate(client, 1, command.name);
 }
 

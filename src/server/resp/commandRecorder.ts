@@ -4,12 +4,15 @@
  *
  *   begin ─▶ onReserved ─▶ onReply: note its outcome ─▶ onSent: count and time a whole batch
  *
+ * The core counts the commands that it serves. A run of them has one place among the replies.
  * A queued command is counted and timed with the EXEC that runs it, by its own reply in the array.
  */
+import { constant } from '../../redis/engine/tableCore.js';
+import { W, type Workspace } from '../../redis/engine/workspace.js';
+import { NO_SLOT, type ParsedCommand } from './parsedCommand.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import { OUTCOME, type Outcome } from '../../pipeline/requests/requestTable.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
 import { errorCodeOf } from '../../protocol/resp/errorCodes.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -19,7 +22,7 @@ import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { INDEX_MASK, DATABASE_SHIFT, DATABASE_MASK, TO_COUNT, TO_TIME, RUNS_QUEUED } = TAG;
-const { OWN_LOOKUPS, NESTED_LOOKUPS, IS_LOOKUP, IS_MISS } = TAG;
+const { OWN_LOOKUPS, NESTED_LOOKUPS, IS_LOOKUP, IS_MISS, IS_SERVED } = TAG;
 const { hit: HIT, miss: MISS, ok: OK } = OUTCOME;
 
 const INITIAL_SLOTS = 8;
@@ -31,10 +34,15 @@ const ARRAY = '*'.charCodeAt(0);
 const LINE_FEED = '\n'.charCodeAt(0);
 /** An error's code, and the words that make it a refusal, are within this many bytes. */
 const ERROR_TEXT_BYTES = 128;
+const ROW_COUNTS_BYTES = constant('ROW_COUNTS_BYTES');
+/** Puts the core's units of work on the scale of a command's size. */
+const BYTES_PER_WORK = 32;
 
 const databaseOf = (tag: number): number => (tag >> DATABASE_SHIFT) & DATABASE_MASK;
 
 export class CommandRecorder {
+  /** All that the core has run straight from the input. */
+  servedCommands = 0;
   readonly #table: CommandSeries;
   readonly #recorder: RequestRecorder;
   readonly #counters: ThreadCounters;
@@ -55,6 +63,9 @@ export class CommandRecorder {
   /** The place of its reply, counted like `#first`. A queued command gets that of its EXEC. */
   #costliestAt = NONE;
   #sample: HotKeySample | undefined;
+  /** The index and the number of each kind of served command that has not been timed. */
+  readonly #served: number[] = [];
+  #servedSinceMs = 0;
 
   constructor(table: CommandSeries, counters: ThreadCounters, client: { readonly label: string }) {
     this.#table = table;
@@ -86,11 +97,12 @@ export class CommandRecorder {
     this.#readMs = this.#recorder.clock.monotonicMs();
   }
 
-  /** Offers one key of the commands until `endBatch` to the hot keys, for a few batches. */
-  sampleBatch(): void {
+  /** For a few batches, returns true, and offers one key until `endBatch` to the hot keys. */
+  sampleBatch(): boolean {
     const { hotKeys } = this.#recorder;
     const weight = hotKeys.weigh();
     if (weight > 0) this.#sample = new HotKeySample(hotKeys, weight);
+    return weight > 0;
   }
 
   endBatch(): void {
@@ -108,10 +120,74 @@ export class CommandRecorder {
     this.#tag &= ~TO_TIME;
   }
 
-  /** Lets the slow log and the hot keys see the keys of the command that has just begun. */
-  offerKeys(command: RecordedCommand, args: CommandBytes, selected: number): void {
-    if (this.#costliest.offer(command, args, selected)) this.#costliestAt = UNRESERVED;
-    this.#sample?.offer(command, args, selected);
+  /** Lets the slow log see the key of the command that has just begun. */
+  offerKey({ isCheap }: RecordedCommand, parsed: ParsedCommand, selected: number): void {
+    const { bytes, keyAt, keyEnd, slot } = parsed;
+    if (!this.#costliest.offer(isCheap, parsed.end - parsed.at)) return;
+    this.#costliest.keepKey(selected, bytes, keyAt, slot === NO_SLOT ? keyAt : keyEnd);
+    this.#costliestAt = UNRESERVED;
+  }
+
+  /**
+   * Counts the commands that `serve` has run, and clears the core's figures. Their replies must be
+   * reserved next, as one.
+   */
+  takeServed(workspace: Workspace, database: number): void {
+    const table = this.#table;
+    const rows = workspace.word(W.COUNTED_ROWS);
+    if (this.#served.length === 0) this.#servedSinceMs = this.#readMs;
+    for (let n = 0; n < rows; n++) {
+      const row = workspace.bytes[W.COUNTED + n] as number;
+      this.#countServed(workspace, row, database);
+    }
+    if (rows > 0) {
+      const work = workspace.word(W.COSTLIEST_WORK);
+      const command = table.ofRow[workspace.word(W.COSTLIEST_ROW)] as RecordedCommand;
+      this.#tag = (command.tag & INDEX_MASK) | IS_SERVED;
+      if (this.#costliest.offer(command.isCheap, work * BYTES_PER_WORK)) {
+        const at = (workspace.word(W.COSTLIEST_KEY_AT) - workspace.inputAt) | 0;
+        const end = at + workspace.word(W.COSTLIEST_KEY_LENGTH);
+        this.#costliest.keepKey(database, workspace.input, at, end);
+        this.#costliestAt = UNRESERVED;
+      }
+    }
+    workspace.setWord(W.COUNTED_ROWS, 0);
+    workspace.setWord(W.COSTLIEST_WORK, 0);
+    const sampledKeys = workspace.word(W.SAMPLED_KEYS);
+    if (sampledKeys === 0) return;
+    workspace.setWord(W.SAMPLED_KEYS, 0);
+    const command = table.ofRow[workspace.word(W.SAMPLE_ROW)] as RecordedCommand;
+    const name = workspace.bytesAt(workspace.word(W.SAMPLE_KEY_AT), workspace.word(W.SAMPLE_KEY_LENGTH));
+    this.#sample?.offer(command, database, name, sampledKeys);
+  }
+
+  #countServed(workspace: Workspace, row: number, selected: number): void {
+    const { tag, hasDatabase } = this.#table.ofRow[row] as RecordedCommand;
+    const series = this.#table.seriesAt(tag & INDEX_MASK);
+    const database = hasDatabase ? selected : databaseOf(tag);
+    const at = W.COUNTS + row * ROW_COUNTS_BYTES;
+    const commands = workspace.takeWord(at);
+    const hits = workspace.takeWord(at + 4);
+    const misses = workspace.takeWord(at + 8);
+    series.count(database, HIT, hits);
+    series.count(database, MISS, misses);
+    series.count(database, OK, commands - hits - misses);
+    series.countLookups(database, workspace.takeWord(at + 12), workspace.takeWord(at + 16));
+    this.#served.push(tag & INDEX_MASK, commands);
+    this.servedCommands += commands;
+  }
+
+  /** Times the served commands, and returns the number of slow ones. */
+  #timeServed(nowMs: number): number {
+    const durationMs = nowMs - this.#servedSinceMs;
+    const served = this.#served;
+    let total = 0;
+    while (served.length > 0) {
+      const commands = served.pop() as number;
+      this.#table.seriesAt(served.pop() as number).time(durationMs, commands);
+      total += commands;
+    }
+    return this.#recorder.slowLog.isSlow(durationMs) ? total : 0;
   }
 
   /** The latest command has joined the open transaction. Call it before its reply is reserved. */
@@ -237,7 +313,7 @@ export class CommandRecorder {
     if (count === 0) return;
     const nowMs = this.#recorder.clock.monotonicMs();
     const end = this.#first + count;
-    let slow = 0;
+    let slow = this.#timeServed(nowMs);
     const tags = this.#tags;
     const arrivalsMs = this.#arrivalsMs;
     const mask = tags.length - 1;
@@ -275,7 +351,7 @@ export class CommandRecorder {
     const isCostliest = this.#costliestAt >= 0 && this.#costliestAt < end;
     const hasKey = isCostliest && isSlow(this.#costliestAt);
     let at = hasKey ? this.#costliestAt : this.#first;
-    while (!hasKey && (this.#tagAt(at) & TO_TIME) === 0) at++;
+    while (!hasKey && at < end - 1 && (this.#tagAt(at) & (TO_TIME | IS_SERVED)) === 0) at++;
     const details = { client: this.#client.label, batch, ...(hasKey && this.#costliest.key) };
     const command = this.#table.commandAt(this.#tagAt(at) & INDEX_MASK);
     slowLog.add(command, nowMs - this.#arrivalAt(at), details);

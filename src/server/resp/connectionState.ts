@@ -3,12 +3,15 @@ import type { WorkBudget } from '../../base/workBudget.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { Arguments, KeyspaceCommand } from '../../redis/engine/redisCommand.js';
 import type { Refusal } from '../../security/accessControl.js';
+import type { Principal } from '../../security/principal.js';
+import type { Routed } from './parsedCommand.js';
 import type { ReplyQueue } from './replyQueue.js';
 import type { RespSession } from './respSession.js';
-import type { Outcome, RespClient, RewrittenCommand, ServerCommand } from './serverCommand.js';
+import type { Outcome, RespClient, ServerCommand } from './serverCommand.js';
 
+/** A command on keys is a `KeyedCommand`. */
 export interface QueuedCommand {
-  readonly command: KeyspaceCommand | RewrittenCommand | ServerCommand;
+  readonly command: KeyspaceCommand | ServerCommand;
   readonly args: Arguments;
 }
 
@@ -17,12 +20,14 @@ export class Transaction {
   /** Undefined before MULTI. */
   queued: QueuedCommand[] | undefined;
   /** By key, as Latin-1. */
-  readonly watched = new Map<string, WatchedKey>();
+  readonly watched = new Map<string, WatchedKey & Routed>();
   /** A command was refused while it was being queued, or a WATCH failed. */
   hasErrors = false;
   /** A queued server command that uses the keyspace, which no command on keys may follow. */
   keyspaceCommand: string | undefined;
   memoryBytes = 0;
+  /** The login for which all queued commands were authorized; null if it has changed. */
+  principal: Principal | null | undefined;
   /** Pays for the queued arguments, which EXEC checks and encodes outside a turn. */
   budget: WorkBudget | undefined;
 }

@@ -1,49 +1,45 @@
-/** Starts a command that has no native form. The checks come in Redis' order. */
-
+/** Starts a command that the core has not run. The checks come in Redis' order. */
 import { COST, chargeObjects, chargeWork, withoutCharge } from '../../base/workBudget.js';
+import { NOT_WATCHING } from '../../protocol/resp/call.js';
+import { decodeCommand } from '../../protocol/resp/command.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
+import { asBuffer } from '../../base/asBuffer.js';
 import {
   commandNameOf,
-  KEYSPACE_COMMANDS,
+  KEYED_COMMANDS,
+  NO_KEYS,
   QUOTED_BYTES,
   unknownCommandError,
 } from '../../redis/engine/commandTable.js';
-import { NameTable } from '../../redis/engine/nameTable.js';
-import {
-  type Arguments,
-  arityError,
-  hasValidArity,
-  type KeyspaceCommand,
-  keysOf,
-} from '../../redis/engine/redisCommand.js';
-import { authorize, checkRate, runAuthorized } from './authorization.js';
-import type { CommandParser, DeferredArguments } from './commandParser.js';
+import { type Arguments, arityError, fitsArity, keysOf } from '../../redis/engine/redisCommand.js';
+import { UNAUTHENTICATED } from '../../security/principal.js';
+import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
-import { execInPlace, startInPlace } from './inPlaceCalls.js';
 import { inTurn } from './inTurn.js';
-import { startKeyedCommand } from './keyedCommands.js';
-import type { Outcome, RewrittenCommand } from './serverCommand.js';
+import { sendCall } from './keyedCommands.js';
+import type { KeyedCommand, ParsedCommand } from './parsedCommand.js';
+import { prepareScript, tryPrepareScript } from './scriptCommands.js';
+import type { Outcome } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
 import { isSplit, runSplit } from './splitBatch.js';
 import { execAbortError, queueCommand } from './transactionCommands.js';
 
-type Command = KeyspaceCommand | RewrittenCommand | ConnectionCommand;
+/** Starting a command with no more arguments than this fits in the lowest budget of work. */
+export const MAX_UNCHARGED_ARGUMENTS = 200;
 
-const COMMANDS = new Map<string, Command>(
-  [...KEYSPACE_COMMANDS, ...SERVER_COMMANDS].map((command) => [command.name, command]),
+const COMMANDS = new Map<string, ConnectionCommand>(
+  SERVER_COMMANDS.map((command) => [command.name, command]),
 );
-const BY_BYTES = new NameTable([...COMMANDS.values()]);
-const PARENTS = new Set(
-  [...COMMANDS.keys()].filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
-);
+const NAMES = [...KEYED_COMMANDS, ...SERVER_COMMANDS].map(({ name }) => name);
+const PARENTS = new Set(NAMES.filter((name) => name.includes('|')).map((name) => name.split('|')[0]));
 
 /** `name` is in lower case. A subcommand is `parent|name`; its parent alone also counts. */
 export function hasCommand(name: string): boolean {
-  return COMMANDS.has(name) || PARENTS.has(name);
+  return NAMES.includes(name) || PARENTS.has(name);
 }
 
-function findCommand(name: string, args: Arguments): Command {
+function findCommand(name: string, args: Arguments): ConnectionCommand {
   const isSubcommand = PARENTS.has(name) && args.length > 1;
   const command = COMMANDS.get(isSubcommand ? `${name}|${commandNameOf(args[1])}` : name);
   if (command !== undefined && !name.includes('|')) return command;
@@ -53,24 +49,24 @@ function findCommand(name: string, args: Arguments): Command {
   throw new ReplyError(`ERR unknown subcommand '${subcommand}'. Try ${name.toUpperCase()} HELP.`);
 }
 
-function check(client: ConnectionState, command: Command, args: Arguments): void {
+function check(client: ConnectionState, command: ConnectionCommand, args: Arguments): void {
   if (client.refusedCommands?.has(command.name)) {
     const name = command.name.replace('|', ' ').toUpperCase();
     throw new ReplyError(`ERR ${name} needs a connection to the Redis port`);
   }
-  if (!hasValidArity(command, args)) throw new ReplyError(arityError(command));
-  const local = 'keys' in command ? undefined : command;
-  if (!local?.isAllowedBeforeLogin && !client.isAuthenticated()) throw new ReplyError(NO_AUTH);
-  if (local?.inTransaction === 'refused' && client.transaction.queued !== undefined)
+  if (!fitsArity(command, args.length)) throw new ReplyError(arityError(command));
+  if (!command.isAllowedBeforeLogin && !client.isAuthenticated()) throw new ReplyError(NO_AUTH);
+  if (command.inTransaction === 'refused' && client.transaction.queued !== undefined)
     throw new ReplyError('ERR Command not allowed inside a transaction');
   checkRate(client, command);
   authorize(client, command, args);
-  if (client.subscriptionCount > 0 && client.version === 2 && !local?.isAllowedWhenSubscribed) {
-    const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
-    throw new ReplyError(
-      `ERR Can't execute '${command.name}': only ${allowed} are allowed in this context`,
-    );
-  }
+  if (!command.isAllowedWhenSubscribed) checkSubscribed(client, command.name);
+}
+
+function checkSubscribed({ subscriptionCount, version }: ConnectionState, name: string): void {
+  if (subscriptionCount === 0 || version !== 2) return;
+  const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
+  throw new ReplyError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
 }
 
 function reply(client: ConnectionState, outcome: Outcome): void {
@@ -110,37 +106,13 @@ function run(
   return undefined;
 }
 
-function startKeyed(
-  client: ConnectionState,
-  command: KeyspaceCommand | RewrittenCommand,
-  args: Arguments,
-): void {
-  client.tracking?.beforeKeys([{ command, args }]);
-  if (command.name !== 'mset' || !isSplit(client, keysOf(command.keys, args))) {
-    startKeyedCommand(client, command, args);
-    return;
-  }
-  const sequence = client.replies.reserve();
-  void runSplit(client, command.name, [{ command, args }])
-    .catch(errorReplyOf)
-    .then((outcome) => client.complete(sequence, outcome));
-}
-
-function startRewritten(client: ConnectionState, command: RewrittenCommand, args: Arguments): void {
-  const start = (rewritten: Arguments): void => startKeyed(client, command, rewritten);
-  const result = command.rewrite(client, args);
-  if (result instanceof Promise)
-    client.holdUntil(result.then(start).catch((thrown) => reply(client, errorReplyOf(thrown))));
-  else start(result);
-}
-
-function start(client: ConnectionState, command: Command, args: Arguments): void {
-  const isImmediate = !('keys' in command) && command.inTransaction === 'immediate';
-  if (client.transaction.queued !== undefined && !isImmediate)
-    reply(client, queueCommand(client, { command, args }));
-  else if ('rewrite' in command) startRewritten(client, command, args);
-  else if ('keys' in command) startKeyed(client, command, args);
-  else if (command.isPipelined?.(client)) void run(client, command, args);
+function runServerCommand(client: ConnectionState, name: string, args: Arguments): void {
+  const command = findCommand(name, args);
+  check(client, command, args);
+  if (client.transaction.queued !== undefined && command.inTransaction !== 'immediate') {
+    const bytes = args.reduce((sum, { length }) => sum + length, 0);
+    reply(client, queueCommand(client, { command, args }, args.length, bytes));
+  } else if (command.isPipelined?.(client)) void run(client, command, args);
   else {
     client.afterEarlierCommands(() => {
       const work = run(client, command, args);
@@ -149,22 +121,53 @@ function start(client: ConnectionState, command: Command, args: Arguments): void
   }
 }
 
-/** Starts the parser's current command, which has at most `MAX_UNCHARGED_ARGUMENTS`. */
-export function dispatch(client: ConnectionState, parser: CommandParser): void {
-  const { bytes, bounds, count } = parser;
-  const command = BY_BYTES.find(bytes, bounds[0] as number, bounds[1] as number);
-  if (command?.name === 'exec' && count === 1 && execInPlace(client)) return;
-  try {
-    if (command !== undefined && 'keys' in command && startInPlace(client, command, parser)) return;
-  } catch (thrown) {
-    refuse(client, command?.name ?? '', thrown);
+function send(client: ConnectionState, parsed: KeyedCommand): void {
+  const { name } = parsed.command;
+  const commands = [parsed];
+  client.tracking?.beforeKeys(commands);
+  if (!isSplit(client, name, commands)) {
+    sendCall(client, commands, NOT_WATCHING);
     return;
   }
-  const args = parser.arguments();
-  dispatchArguments(client, command?.name ?? commandNameOf(args[0]), args);
+  const sequence = client.replies.reserve();
+  runSplit(client, name, [parsed.copy()]).then(
+    (replies) => client.complete(sequence, replies),
+    (thrown) => client.complete(sequence, errorReplyOf(thrown)),
+  );
 }
 
-function dispatchArguments(client: ConnectionState, name: string, args: Arguments): void {
+function startKeyed(client: ConnectionState, parsed: KeyedCommand): void {
+  const { command, count } = parsed;
+  if (!fitsArity(command, count)) throw new ReplyError(arityError(command));
+  if (client.session.principal === UNAUTHENTICATED) throw new ReplyError(NO_AUTH);
+  authorizeParsed(client, parsed);
+  checkSubscribed(client, command.name);
+  if (client.transaction.queued !== undefined)
+    reply(client, queueCommand(client, parsed.copy(), count, parsed.size));
+  else if (command.group !== 'scripting' || tryPrepareScript(client, parsed)) send(client, parsed);
+  else {
+    const script = parsed.copy();
+    const sent = prepareScript(client, script).then(() => send(client, script));
+    client.holdUntil(sent.catch((thrown) => reply(client, errorReplyOf(thrown))));
+  }
+}
+
+export function isKeyed(parsed: ParsedCommand): parsed is KeyedCommand {
+  return parsed.command !== undefined && parsed.command.keys !== NO_KEYS;
+}
+
+function nameOf(parsed: ParsedCommand): string {
+  if (isKeyed(parsed)) return parsed.command.name;
+  return commandNameOf(decodeCommand(asBuffer(parsed.bytes), parsed.at, parsed.end, 1)?.[0]);
+}
+
+/** Whether starting the command makes an object for each of too many arguments. */
+export function isLong(client: ConnectionState, parsed: ParsedCommand): boolean {
+  return parsed.count > MAX_UNCHARGED_ARGUMENTS && (!isKeyed(parsed) || !!client.tracking);
+}
+
+/** Starts a command that is not long. `name` is in lower case. */
+export function dispatch(client: ConnectionState, parsed: ParsedCommand, name = nameOf(parsed)) {
   // A web page can make a browser send an HTTP request whose body lines would be commands.
   if (name === 'post' || name === 'host:') {
     client.host.thread.count('closedMalformed');
@@ -173,35 +176,27 @@ function dispatchArguments(client: ConnectionState, name: string, args: Argument
   }
   client.tracking?.onCommand(name);
   try {
-    const command = findCommand(name, args);
-    check(client, command, args);
-    start(client, command, args);
+    if (isKeyed(parsed)) startKeyed(client, parsed);
+    else runServerCommand(client, name, parsed.keepArguments());
   } catch (thrown) {
     refuse(client, name, thrown);
   }
   client.tracking?.send();
 }
 
-/** Starting a command with no more arguments than this fits in the lowest budget of work. */
-export const MAX_UNCHARGED_ARGUMENTS = 200;
-
 /** Like `dispatch`, within a budget and in a fair turn. No later command may start meanwhile. */
-export async function dispatchLong(
-  client: ConnectionState,
-  deferred: DeferredArguments,
-): Promise<void> {
-  const name = commandNameOf(deferred.name);
+export async function dispatchLong(client: ConnectionState, parsed: ParsedCommand): Promise<void> {
+  const name = nameOf(parsed);
   const task = (): void => {
     if (client.isClosed) return;
-    chargeObjects(deferred.count);
-    const args = deferred.split();
-    const command = findCommand(name, args);
+    const { args } = parsed;
+    if (!isKeyed(parsed)) findCommand(name, args);
     // Each key, channel or other operand of a server command may become a request of its own.
-    const requests = 'keys' in command ? keysOf(command.keys, args).length : args.length;
+    const requests = isKeyed(parsed) ? keysOf(parsed.command.keys, args).length : args.length;
     chargeWork(requests * COST.key);
     chargeObjects(2 * requests);
     // It may run the requests of other clients.
-    withoutCharge(() => dispatchArguments(client, name, args));
+    withoutCharge(() => dispatch(client, parsed, name));
   };
   await inTurn(client, 'call', task).catch((thrown) => {
     // Clients pipeline MULTI behind WATCH, and the transaction must not run unguarded.

@@ -3,8 +3,6 @@ import { copyInto } from '../../base/byteRanges.js';
 import { storedKey } from '../../base/databases.js';
 import type { HotKeys } from '../../pipeline/hotKeys.js';
 import { SAMPLED_KEY_BYTES, type SampledKey, sampledKey } from '../../pipeline/sampledKey.js';
-import { endOf, startOf } from '../../protocol/resp/argumentRanges.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
 import type { RecordedCommand } from './recordedCommand.js';
 
 const NO_BYTES = new Uint8Array(0);
@@ -27,13 +25,11 @@ export class HotKeySample {
     this.#weight = weight;
   }
 
-  offer(command: RecordedCommand, args: CommandBytes, database: number): void {
-    const keys = command.keysIn(args);
-    this.#count += keys.length;
-    const index = this.#hotKeys.choose(this.#count);
-    if (index >= keys.length) return;
-    const n = keys[index] as number;
-    this.#key = sampleOf(database, args.bytes.subarray(startOf(args, n), endOf(args, n)));
+  /** `name` is a random one of `count` further keys. */
+  offer(command: RecordedCommand, database: number, name: Uint8Array, count: number): void {
+    this.#count += count;
+    if (this.#hotKeys.choose(this.#count) >= count) return;
+    this.#key = sampleOf(database, name);
     this.#isWrite = command.access === 'write';
   }
 
@@ -59,23 +55,19 @@ export class CostliestCommand {
     return sampleOf(this.#database, this.#key.subarray(0, this.#keyBytes));
   }
 
-  /** Returns whether the command is now the costliest. */
-  offer(command: RecordedCommand, args: CommandBytes, database: number): boolean {
-    const { bounds, count } = args;
-    const bytes = (bounds[2 * count - 1] as number) - (bounds[0] as number);
-    const cost = (command.isCheap ? 33 : 66) - Math.clz32(bytes);
+  /** Returns whether a command of this size is now the costliest. `keepKey` must then follow. */
+  offer(isCheap: boolean, bytes: number): boolean {
+    const cost = (isCheap ? 33 : 66) - Math.clz32(bytes);
     if (cost <= this.#cost) return false;
     this.#cost = cost;
-    this.#database = database;
-    this.#keepKey(args, command.firstKeyIn(args));
     return true;
   }
 
-  #keepKey(args: CommandBytes, n: number): void {
-    const at = startOf(args, n);
-    const length = n === 0 ? 0 : Math.min(endOf(args, n) - at, SAMPLED_KEY_BYTES);
+  keepKey(database: number, bytes: Uint8Array, at: number, end: number): void {
+    const length = Math.min(end - at, SAMPLED_KEY_BYTES);
     if (length > this.#key.length) this.#key = new Uint8Array(2 * length);
-    this.#keyBytes = copyInto(this.#key, 0, args.bytes, at, at + length);
+    this.#database = database;
+    this.#keyBytes = copyInto(this.#key, 0, bytes, at, at + length);
   }
 
   clear(): void {

@@ -1,71 +1,72 @@
-/** Sends commands on keys into the pipeline: as a CALL, or in a cluster slot by slot. */
-
+/** Sends commands on keys into the pipeline as a CALL. */
 import { slotOfName } from '../../base/slot.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import { rangesOf } from '../../protocol/resp/argumentRanges.js';
-import { commandsSizeOf, NOT_WATCHING } from '../../protocol/resp/call.js';
+import type { WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
-import { MULTI_KEY_COMMANDS } from '../../redis/datatypes/multiKeyCommands.js';
-import { type Arguments, type KeySpec, keysOf } from '../../redis/engine/redisCommand.js';
-import { startSlotBySlot } from './acrossSlots.js';
-import { authorizeEachKey } from './authorization.js';
+import { constant } from '../../redis/engine/tableCore.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
+import { type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
+import type { ResponseCallback } from './respSession.js';
+
+/** A name of this length is a valid key in every database. */
+const SAFE_NAME_BYTES = 0xfff0;
+/** The core does not locate the keys of a longer command; the node that runs it checks them. */
+const MAX_LOCATED_ARGUMENTS = constant('ARGUMENTS_CAPACITY');
+
+export function routedKey(key: Uint8Array): Routed {
+  return { bytes: key, keyAt: 0, keyEnd: key.length, slot: slotOfName(key), count: 1 };
+}
 
 /** Routes a CALL whose commands name no key. */
-export const NO_KEY = Buffer.from('{}');
+const NO_KEY = routedKey(Buffer.from('{}'));
 
-/** An MSET on several slots is a batch: see `splitBatch.ts`. */
-const SLOT_BY_SLOT = new Map(
-  MULTI_KEY_COMMANDS.filter(({ name }) => name !== 'mset').map((row) => [row.name, row]),
-);
-
-/** Throws `ReplyError` for a key that cannot be stored. */
-export function checkKey({ database }: ConnectionState, key: Uint8Array): void {
-  const maxBytes = maxNameBytes(database, key);
-  if (key.length === 0 || key.length > maxBytes)
+/** Throws `ReplyError` unless `bytes[at, end)` is a key that can be stored. */
+export function checkKey(client: ConnectionState, bytes: Uint8Array, at: number, end: number): void {
+  if (end > at && end - at <= SAFE_NAME_BYTES) return;
+  const maxBytes = maxNameBytes(client.database, bytes.subarray(at, end));
+  if (end === at || end - at > maxBytes)
     throw new ReplyError(`ERR a key must have 1 to ${maxBytes} bytes`);
 }
 
-export function spansSlots({ host }: ConnectionState, keys: readonly Uint8Array[]): boolean {
-  if (keys.length < 2 || !host.hasPeers) return false;
-  const slot = slotOfName(keys[0] as Uint8Array);
-  return keys.some((key) => slotOfName(key) !== slot);
+export function spansSlots({ host }: ConnectionState, parts: readonly Routed[]): boolean {
+  let first = NO_SLOT;
+  for (const { slot } of parts) {
+    if (first === NO_SLOT) first = slot;
+    if (slot === SEVERAL_SLOTS || (slot !== NO_SLOT && slot !== first)) return host.hasPeers;
+  }
+  return false;
 }
 
-/** The key that routes a CALL. Throws `ReplyError` if the keys cannot be used together here. */
-export function routingKeyOf(client: ConnectionState, named: readonly Uint8Array[]): Uint8Array {
-  // A script may declare an empty key. Using one is an error, which the call reports.
-  const keys = named.filter(({ length }) => length > 0);
-  const [first] = keys;
+/** The key that routes a CALL. Throws `ReplyError` if the parts cannot run together here. */
+export function routingKeyOf(client: ConnectionState, parts: readonly Routed[]): Routed {
+  const first = parts.find(({ slot }) => slot !== NO_SLOT);
   if (first === undefined) return NO_KEY;
-  checkKey(client, first);
-  if (spansSlots(client, keys)) throw new ReplyError(CROSS_SLOT);
-  const redirect = client.redirect?.(first, 0, first.length);
+  const { bytes, keyAt, keyEnd } = first;
+  checkKey(client, bytes, keyAt, keyEnd);
+  if (spansSlots(client, parts) && parts.every(({ count }) => count <= MAX_LOCATED_ARGUMENTS))
+    throw new ReplyError(CROSS_SLOT);
+  const redirect = client.redirect?.errorFor(bytes, keyAt, keyEnd);
   if (redirect !== undefined) throw new ReplyError(redirect);
   return first;
 }
 
-/** Takes the next place among the replies, unless it throws `ReplyError` or `StatusError`. */
-export function startKeyedCommand(
+/** Without a callback, the result is the next reply. Throws `ReplyError`. */
+export function sendCall(
   client: ConnectionState,
-  command: { readonly name: string; readonly keys: KeySpec },
-  args: Arguments,
+  commands: readonly KeyedCommand[],
+  watched: readonly (WatchedKey & Routed)[],
+  callback?: ResponseCallback,
 ): void {
-  const keys = keysOf(command.keys, args);
-  const row = keys.length > 1 ? SLOT_BY_SLOT.get(command.name) : undefined;
-  if (row !== undefined && spansSlots(client, keys)) {
-    for (const key of keys) checkKey(client, key);
-    authorizeEachKey(client, row.row, keys);
-    const keyBytes = keys.reduce((longest, { length }) => Math.max(longest, length), 0);
-    client.session.checkCallSize(keyBytes, {
-      commandBytes: commandsSizeOf([args]),
-      watched: NOT_WATCHING,
-    });
-    startSlotBySlot(client, row, rangesOf(args));
-  } else {
-    const call = { version: client.version, commands: [args], watched: NOT_WATCHING };
-    client.session.addCall(routingKeyOf(client, keys), call);
-  }
+  const { session, version } = client;
+  const key = routingKeyOf(client, watched.length === 0 ? commands : [...commands, ...watched]);
+  let commandBytes = 0;
+  for (const { size } of commands) commandBytes += size;
+  const head = { version, watched, commandBytes };
+  session.checkCallSize(key.keyEnd - key.keyAt, head);
+  const only = commands.length === 1 && watched.length === 0 ? commands[0]?.command : undefined;
+  const isReadOnly = only?.category === 'read' && only.group !== 'scripting';
+  const frame = session.beginCall(key, head, isReadOnly, callback);
+  for (const command of commands) command.writeTo(frame);
   client.submit();
 }

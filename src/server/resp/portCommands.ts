@@ -1,17 +1,11 @@
-/** Finds a command by the bytes of its names, for the record of requests and the fast paths. */
+/** The port's commands for the record of requests, found by the bytes of their names. */
+import type { ParsedCommand } from './parsedCommand.js';
 import { NO_DATABASE } from '../../pipeline/requests/requestTable.js';
-import { endOf, startOf } from '../../protocol/resp/argumentRanges.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
-import { countsLookups } from '../../redis/datatypes/lookups.js';
 import { NameTable } from '../../redis/engine/nameTable.js';
-import { fitsArity, keyPositionsIn } from '../../redis/engine/redisCommand.js';
 import { type DescribedCommand, describeCommands } from './admin/introspectionCommands.js';
-import { MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
-import { NATIVE_COMMANDS, type NativeCommand } from './nativeCommands.js';
 import { type RecordedCommand, TAG } from './recordedCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
 
-const NO_KEYS = [] as const;
 /** The native commands that make a command without key positions a read or a write. */
 const ON_KEYSPACE = ['get', 'scan', 'clear'];
 
@@ -23,9 +17,9 @@ function accessOf({ keys, category, countsAs = [] }: DescribedCommand): Recorded
   return category === 'read' ? 'read' : 'write';
 }
 
-function flagsOf({ name, group, keys }: DescribedCommand): number {
+function flagsOf({ name, group, keys, looksUp }: DescribedCommand): number {
   const runsOthers = name === 'exec' || (group === 'scripting' && keys !== undefined);
-  const lookups = countsLookups(name) ? TAG.OWN_LOOKUPS : runsOthers ? TAG.NESTED_LOOKUPS : 0;
+  const lookups = looksUp ? TAG.OWN_LOOKUPS : runsOthers ? TAG.NESTED_LOOKUPS : 0;
   return TAG.TO_COUNT | (UNTIMED.includes(name) ? 0 : TAG.TO_TIME) | lookups;
 }
 
@@ -35,40 +29,25 @@ export class PortCommand implements RecordedCommand {
   readonly command: string;
   /** The word that selects it, which for a subcommand is the second. */
   readonly name: string;
+  /** Undefined for a command that is unknown. */
+  readonly firstWord: string | undefined;
   readonly access: RecordedCommand['access'];
   readonly hasDatabase: boolean;
   readonly isCheap: boolean;
   readonly isPublish: boolean;
-  readonly native: NativeCommand | undefined;
   subcommands: NameTable<PortCommand> | undefined;
-  readonly #row: DescribedCommand;
 
   constructor(row: DescribedCommand, index: number) {
     const { name, group } = row;
-    this.#row = row;
     this.command = name;
     this.name = name.slice(name.indexOf('|') + 1);
+    this.firstWord = index === 0 ? undefined : name.split('|')[0];
     this.access = accessOf(row);
     this.hasDatabase = name === 'exec' || (this.access !== 'none' && name !== 'flushall');
     this.tag = index | (this.hasDatabase ? 0 : NO_DATABASE << TAG.DATABASE_SHIFT) | flagsOf(row);
     this.isPublish = row.countsAs?.includes('publish') ?? false;
-    this.native = NATIVE_COMMANDS.find((native) => native.name === name);
     // EXEC takes the cost of its commands.
-    this.isCheap = this.native !== undefined || group === 'connection' || group === 'transactions';
-  }
-
-  firstKeyIn(args: CommandBytes): number {
-    const { keys } = this.#row;
-    if (keys === undefined || !fitsArity(this.#row, args.count)) return 0;
-    if ('first' in keys) return keys.first;
-    return args.count > MAX_UNCHARGED_ARGUMENTS ? 0 : (keyPositionsIn(keys, args)[0] ?? 0);
-  }
-
-  keysIn(args: CommandBytes): readonly number[] {
-    const { keys } = this.#row;
-    const first = this.firstKeyIn(args);
-    if (keys === undefined || first === 0) return NO_KEYS;
-    return args.count > MAX_UNCHARGED_ARGUMENTS ? [first] : keyPositionsIn(keys, args);
+    this.isCheap = ['string', 'connection', 'transactions'].includes(group);
   }
 }
 
@@ -95,9 +74,12 @@ for (const parent of KNOWN) {
   if (subcommands.length > 0) parent.subcommands = new NameTable(subcommands);
 }
 
-export function portCommandOf(args: CommandBytes): PortCommand {
-  const command = BY_NAME.find(args.bytes, startOf(args, 0), endOf(args, 0)) ?? UNKNOWN;
-  const { subcommands } = command;
-  if (subcommands === undefined || args.count === 1) return command;
-  return subcommands.find(args.bytes, startOf(args, 1), endOf(args, 1)) ?? UNKNOWN;
+/** For a command that the core does not have. */
+export function portCommandOf(parsed: ParsedCommand): PortCommand {
+  const { bytes, keyAt, keyEnd } = parsed;
+  const command = BY_NAME.find(bytes, keyAt, keyEnd) ?? UNKNOWN;
+  if (command.subcommands === undefined || parsed.count === 1) return command;
+  const reader = parsed.read();
+  reader.next();
+  return command.subcommands.find(bytes, reader.at, reader.end) ?? UNKNOWN;
 }

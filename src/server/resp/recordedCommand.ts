@@ -1,7 +1,7 @@
 /** The Redis commands as the record of requests knows them. */
+import { ROWS } from '../../redis/engine/commandTable.js';
 import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import type { Series, SeriesName } from '../../pipeline/requests/requestTable.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
 
 /** The fields of a *tag*, which is all that is kept of a command in progress. A push has 0. */
 export const TAG = {
@@ -20,6 +20,8 @@ export const TAG = {
   /** It has read one key, which is a hit unless `IS_MISS` is set too. */
   IS_LOOKUP: 1 << 20,
   IS_MISS: 1 << 21,
+  /** It stands for a run of commands that the core has served, and names the costliest. */
+  IS_SERVED: 1 << 22,
 } as const;
 
 export interface RecordedCommand extends SeriesName {
@@ -28,21 +30,22 @@ export interface RecordedCommand extends SeriesName {
   readonly hasDatabase: boolean;
   /** Its work does not grow with the stored data. */
   readonly isCheap: boolean;
-  /** The position of its first key, or 0 if these arguments have none. */
-  firstKeyIn(args: CommandBytes): number;
-  /** The positions of its keys; of a very long command, at most the first. */
-  keysIn(args: CommandBytes): readonly number[];
 }
 
 /** One thread's series of the commands, which are added as they are used. */
 export class CommandSeries {
   readonly recorder: RequestRecorder;
   readonly #commands: readonly RecordedCommand[];
+  /** By the index of its row in the core's table. */
+  readonly ofRow: readonly RecordedCommand[];
   readonly #series: (Series | undefined)[];
 
   constructor(recorder: RequestRecorder, commands: readonly RecordedCommand[]) {
     this.recorder = recorder;
     this.#commands = commands;
+    this.ofRow = ROWS.map(
+      ({ name }) => commands.find(({ command }) => command === name) ?? this.commandAt(0),
+    );
     this.#series = commands.map(() => undefined);
   }
 

@@ -3,6 +3,7 @@
  * number. A reply is encoded straight into the output if it is the next one, and is otherwise kept
  * until the replies before it have been written.
  */
+import { appendReply, type Workspace } from '../../redis/engine/workspace.js';
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { IdTable } from '../../base/idTable.js';
@@ -24,6 +25,8 @@ export const SEQUENCE_MASK = 2 ** 26 - 1;
 
 /** Output of this size is written without waiting for more. */
 const FLUSH_BYTES = 128 * 1024;
+/** Replies of this size are written from the core's memory. */
+const UNCOPIED_BYTES = 16 * 1024;
 /** The most memory that the spare writers may have together. */
 const MAX_SPARE_BYTES = 1024 * 1024;
 /** The longest time for which `flushLater` waits. */
@@ -128,6 +131,10 @@ export class ReplyQueue {
     return this.earlyBytes + (this.#output?.at ?? 0) + this.#socket.writableLength;
   }
 
+  get skipsNext(): boolean {
+    return this.#mode === 'SKIP';
+  }
+
   /** Applies to later commands. Call it from a command, once the earlier ones have replied. */
   setMode(mode: ReplyMode): void {
     if (mode === 'SKIP' && this.#mode === 'OFF') return;
@@ -172,6 +179,10 @@ export class ReplyQueue {
   /** `hits` and `misses` are the keys that the command has found and not found. */
   commit(sequence: number, writer: ReplyWriter, hits = 0, misses = 0): void {
     this.recorder.onReply(sequence, writer, this.#begunAt, hits, misses);
+    this.#advance(sequence, writer);
+  }
+
+  #advance(sequence: number, writer: ReplyWriter): void {
     if (this.#muted?.delete(sequence)) writer.truncate(this.#begunAt);
     if (writer === earlyWriter) {
       this.#keepEarly(sequence);
@@ -180,6 +191,20 @@ export class ReplyQueue {
     this.#nextToWrite = (sequence + 1) & SEQUENCE_MASK;
     if (this.earlyBytes > 0) this.#writeEarly(writer);
     if (writer.at >= FLUSH_BYTES) this.flush();
+  }
+
+  /** Adds the first `length` bytes of an outbox: the replies of commands that the core has run. */
+  putServed({ outbox, outboxView }: Workspace, length: number): void {
+    const sequence = this.reserve();
+    const isNext = sequence === this.#nextToWrite && this.#muted === undefined;
+    if (isNext && length >= UNCOPIED_BYTES) {
+      this.#nextToWrite = this.#nextToReserve;
+      this.flush(outbox.subarray(0, length));
+      return;
+    }
+    const writer = this.begin(sequence);
+    appendReply(writer, outbox, outboxView, length);
+    this.#advance(sequence, writer);
   }
 
   put(sequence: number, outcome: Outcome): void {
@@ -221,20 +246,24 @@ export class ReplyQueue {
       this.#flushTimer ??= timers.after(MAX_DELAY_MS, () => this.flush());
   }
 
-  flush(): void {
+  /** Writes the output, and then `more`. */
+  flush(more?: Uint8Array): void {
     const writer = this.#output;
-    if (writer === undefined) return;
+    if (writer === undefined && more === undefined) return;
     this.#output = undefined;
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
     this.recorder.onSent(this.length);
     const socket = this.#socket;
-    if (socket.writable && writer.at > 0) {
-      writeDirectly(socket, this.#descriptor, [writer.frame()]);
-      this.sentBytes += writer.at;
-      increment(this.#counters, COUNTER.bytesOut, writer.at);
-      if (socket.writableLength > 0) this.#onBuffered(writer.at);
+    const bytes = (writer?.at ?? 0) + (more?.length ?? 0);
+    if (socket.writable && bytes > 0) {
+      const parts: Uint8Array[] = writer === undefined ? [] : [writer.frame()];
+      if (more !== undefined) parts.push(more);
+      writeDirectly(socket, this.#descriptor, parts);
+      this.sentBytes += bytes;
+      increment(this.#counters, COUNTER.bytesOut, bytes);
+      if (socket.writableLength > 0) this.#onBuffered(bytes);
     }
-    returnWriter(writer);
+    if (writer !== undefined) returnWriter(writer);
   }
 }

@@ -1,14 +1,23 @@
 /**
  * One RESP connection: its input loop, login and flow control.
  *
- *   socket ─▶ parser ─┬▶ native request ──────────┬▶ pipeline ─▶ reply queue ─▶ socket
- *                     └▶ dispatch ─┬▶ CALL ───────┘                ▲
- *                                  └▶ server command ──────────────┘
+ *   socket ─▶ input ─▶ the core's `serve` ─┬─ has run them ──────────────────▶ reply queue ─▶ socket
+ *                                          └▶ dispatch ─┬▶ CALL ─▶ pipeline ───▶    ▲
+ *                                                       └▶ server command ──────────┘
  *
  * No command starts while too many are unanswered or the client does not read its replies. Input
- * then collects in the parser up to a limit, beyond which the socket is no longer read.
+ * then collects up to a limit, beyond which the socket is no longer read.
  */
 
+import type { Engine } from '../../redis/engine/engine.js';
+import { MODE, OUTCOME, W, type Workspace } from '../../redis/engine/workspace.js';
+import { CommandInput, RespProtocolError } from './commandInput.js';
+import { DirectAccess } from './directAccess.js';
+import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
+import type { ParsedCommand } from './parsedCommand.js';
+import { portCommandOf } from './portCommands.js';
+import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
+import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './serverCommand.js';
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
@@ -18,7 +27,6 @@ import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limit
 import type { KillFilter } from '../../pipeline/session.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
-import { isKey } from '../../protocol/resp/argumentRanges.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { Refusal } from '../../security/accessControl.js';
@@ -28,22 +36,14 @@ import { DirectSocket } from '../../sockets/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
-import { startAcrossSlots } from './acrossSlots.js';
-import { mayTranslate } from './authorization.js';
-import { CommandParser, RespProtocolError } from './commandParser.js';
 import { CommandRecorder } from './commandRecorder.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
-import { dispatch, dispatchLong, MAX_UNCHARGED_ARGUMENTS } from './dispatch.js';
-import type { NativeCommand, NativeRequest } from './nativeCommands.js';
-import { type PortCommand, portCommandOf } from './portCommands.js';
-import type { CommandSeries } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
-import type { EncodedReplies, Outcome, Redirect, RespHost } from './serverCommand.js';
 
 export interface ConnectionHost extends RespHost {
-  readonly nativeRequest: NativeRequest;
+  readonly engine: Engine;
   readonly commandSeries: CommandSeries;
 }
 
@@ -54,6 +54,14 @@ const MAX_UNANSWERED_WHEN_FORWARDING = 128;
 const MAX_QUEUED_BYTES = 256 * 1024;
 /** The input that is read ahead while no command can start. */
 const READ_AHEAD_BYTES = 64 * 1024;
+/** After so much input, other connections get their turn. */
+const BYTES_PER_TICK = 256 * 1024;
+/** Of the commands of one read that have met a conflict. Then they become CALLs. */
+const MAX_RETRIES = 16;
+// V8 folds the constants of this module, but loads and checks an imported one at each use.
+const { MORE, FAILED, INCOMPLETE, MALFORMED, NEEDS_LOGIN, UNKNOWN_SLOT, OTHER_NODE } = OUTCOME;
+const { CONFLICT, CLEANED } = OUTCOME;
+const RUNS = MODE.READS | MODE.WRITES;
 /** How often `check` must be called within the frame timeout. */
 export const CHECKS_PER_TIMEOUT = 8;
 
@@ -75,7 +83,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
-  readonly #parser: CommandParser;
+  readonly #input: CommandInput;
+  readonly #access: DirectAccess;
   readonly #recorder: CommandRecorder;
   readonly openedMs: number;
   #resetListeners: (() => void)[] = [];
@@ -88,7 +97,10 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   #isPublishing = false;
   /** The memory of a long command that has not finished. */
   #argumentBytes = 0;
-  #commands = 0;
+  #startedCommands = 0;
+  /** Since the last `onDirectWrites`. */
+  #hasServed = false;
+  #retries = 0;
   #isProcessing = false;
   /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
   readonly #processSoon: () => void;
@@ -113,17 +125,15 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#connection = connection;
     this.#processSoon = coalesce(thread.timers, () => this.#continue());
     this.openedMs = thread.clock.monotonicMs();
-    this.#parser = new CommandParser({
-      maxCommandBytes: thread.limits.maxFrameBytes,
-      isAuthenticated: () => this.isAuthenticated(),
-    });
+    this.#input = new CommandInput(host.engine);
+    this.#access = new DirectAccess(this, host.engine);
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.#recorder = new CommandRecorder(host.commandSeries, thread.counters, this);
     this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
     // Without a login, the first command could not take the fast path.
     if (!thread.access?.requiresCredentials) this.isAuthenticated();
-    if (socket instanceof DirectSocket) socket.reader = (bytes, view) => this.#onData(bytes, view);
+    if (socket instanceof DirectSocket) socket.reader = (bytes) => this.#onData(bytes);
     socket.on('data', ({ buffer, byteOffset, length }: Buffer) =>
       this.#onData(new Uint8Array(buffer, byteOffset, length)),
     );
@@ -174,7 +184,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   get memoryBytes(): number {
     const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
     const trackingBytes = this.tracking?.memoryBytes ?? 0;
-    return this.#parser.memoryBytes + commandBytes + this.collectedBytes + trackingBytes;
+    return this.#input.memoryBytes + commandBytes + this.collectedBytes + trackingBytes;
   }
 
   get info(): string {
@@ -186,7 +196,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
       `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
       `multi=${transaction.queued?.length ?? -1}`,
-      `watch=${transaction.watched.size} qbuf=${this.#parser.unreadBytes}`,
+      `watch=${transaction.watched.size} qbuf=${this.#input.unreadBytes}`,
       `omem=${this.replies.unsentBytes} user=${userOf(this.principal)} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
     ].join(' ');
@@ -226,15 +236,15 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return true;
   }
 
-  #onData(bytes: Uint8Array, view?: DataView): void {
+  #onData(bytes: Uint8Array): void {
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
     this.#isOneRead = this.replies.length === 0;
     this.#recorder.onInput();
-    this.#parser.push(bytes, view);
+    this.#input.push(bytes);
     this.#process();
-    if (this.#parser.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
+    if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
   }
 
   #process(): void {
@@ -242,13 +252,15 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     try {
       this.#startCommands();
       this.#recorder.endBatch();
+      if (this.#hasServed) this.#thread.pipeline.onDirectWrites();
+      this.#hasServed = false;
       this.session.submit();
     } catch (thrown) {
       this.#thread.fail(thrown);
     }
     this.#isProcessing = false;
-    if (this.#isClosing) this.#parser.clear();
-    else this.#parser.release();
+    if (this.#isClosing) this.#input.clear();
+    else this.#input.release();
     if (this.#awaitsPeers) this.replies.flushLater(this.#thread.timers);
     else this.replies.flush();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
@@ -266,7 +278,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   get #hasEnoughInput(): boolean {
     const isWriting = this.#token !== undefined && this.socket.writableLength > 0;
     const { maxPipelinedBytes } = this.#thread.limits;
-    return this.#parser.unreadBytes >= (isWriting ? maxPipelinedBytes : READ_AHEAD_BYTES);
+    return this.#input.unreadBytes >= (isWriting ? maxPipelinedBytes : READ_AHEAD_BYTES);
   }
 
   #setPaused(isPaused: boolean): void {
@@ -287,60 +299,134 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       waiting();
     }
     if (this.#holds === 0) this.#argumentBytes = 0;
+    if (this.#input.unreadBytes > 0 && !this.#runInput()) return;
+    if (!this.#canStartCommand(MAX_UNANSWERED_COMMANDS)) return;
+    this.#isStalled = false;
+    if (this.#input.unreadBytes === 0) this.batch++;
+  }
+
+  /** Returns true if it has run out of input. */
+  #runInput(): boolean {
+    const input = this.#input;
+    const access = this.#access;
+    // A command that has waited may have added requests.
+    this.session.submit();
+    access.begin();
+    // Otherwise a client that keeps its pipeline full would never leave the slow path.
+    if (access.awaitsRequests) return false;
+    if (this.#recorder.sampleBatch()) access.sample();
+    access.update();
     const maxUnanswered = this.#isForwarding
       ? MAX_UNANSWERED_WHEN_FORWARDING
       : MAX_UNANSWERED_COMMANDS;
-    if (this.#parser.unreadBytes > 0) this.#recorder.sampleBatch();
-    while (this.#canStartCommand(maxUnanswered)) {
-      if (!this.#nextCommand()) {
-        this.#isStalled = false;
-        if (this.#parser.unreadBytes === 0) this.batch++;
-        return;
+    const restBytes = Math.max(input.unreadBytes - BYTES_PER_TICK, 0);
+    this.#retries = 0;
+    try {
+      while (input.unreadBytes > restBytes) {
+        if (!this.#canStartCommand(maxUnanswered)) return false;
+        if (!this.#serve()) return true;
       }
-      const command = portCommandOf(this.#parser);
-      if ((command.isPublish || this.#isPublishing) && this.#takePublish(command)) continue;
-      this.#begin(command);
-      if (this.#startNative(command.native)) continue;
-      if (this.#parser.count > MAX_UNCHARGED_ARGUMENTS) this.holdUntil(this.#startLong());
-      else dispatch(this, this.#parser);
+    } catch (thrown) {
+      if (!(thrown instanceof RespProtocolError)) throw thrown;
+      this.#closeMalformed(error(thrown.message));
     }
+    if (input.unreadBytes > 0) this.#processSoon();
+    return input.unreadBytes === 0;
   }
 
-  #begin(command: PortCommand): void {
-    this.#commands++;
-    this.#recorder.begin(command, this.database);
+  /** Runs the commands that the core can, and starts the next. Returns false if it is incomplete. */
+  #serve(): boolean {
+    const input = this.#input;
+    const access = this.#access;
+    // See `#keepsOrderOfMessages`.
+    if (this.#isPublishing) access.mode &= ~RUNS;
+    const outcome = input.serve(access);
+    const workspace = this.host.engine.current;
+    const hasError = outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN;
+    const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
+    this.#recorder.takeServed(workspace, this.database);
+    if (servedBytes > 0) {
+      access.work = workspace.word(W.WORK);
+      this.#hasServed = true;
+      this.replies.putServed(workspace, servedBytes);
+    }
+    if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
+    if (hasError) this.#takeError(outcome, workspace, servedBytes);
+    else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);
+    else if ((outcome === CONFLICT || outcome === CLEANED) && ++this.#retries < MAX_RETRIES)
+      return true;
+    else this.#start(input.current, outcome);
+    access.update();
+    return true;
+  }
+
+  #takeError(outcome: number, workspace: Workspace, at: number): void {
+    const bytes = workspace.outbox.slice(at, this.#input.replyBytes);
+    if (outcome === FAILED) {
+      const lookups = { hits: workspace.word(W.HITS), misses: workspace.word(W.MISSES) };
+      this.#begin(this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand);
+      this.replies.put(this.replies.reserve(), new EncodedReplies(bytes, lookups));
+    } else if (outcome === MALFORMED || !this.isAuthenticated())
+      this.#closeMalformed(new EncodedReplies(bytes));
+  }
+
+  #closeMalformed(reply: Outcome): void {
+    this.#thread.count('closedMalformed');
+    this.replies.put(this.replies.reserve(), reply);
+    this.#isClosing = true;
+  }
+
+  #start(parsed: ParsedCommand, outcome: number): void {
+    // The core has to check the command again, with the limits of that login.
+    if (this.#token === undefined && isKeyed(parsed) && this.isAuthenticated()) return;
+    const own = parsed.command ? undefined : portCommandOf(parsed);
+    const command = own ?? (this.host.commandSeries.ofRow[parsed.command?.index ?? 0] as RecordedCommand);
+    const isPublish = own?.isPublish === true && isDirectPublish(this, parsed);
+    if ((isPublish || this.#isPublishing) && !this.#keepsOrderOfMessages(isPublish)) return;
+    this.#input.skip();
+    this.#begin(command);
     // A client without a login must not fill the slow log or the hot keys.
     if (this.#token === undefined) this.#recorder.skipTiming();
-    else this.#recorder.offerKeys(command, this.#parser, this.database);
+    else this.#recorder.offerKey(command, parsed, this.database);
+    if (outcome !== OTHER_NODE && this.#mayRunHere(parsed, command)) this.#access.suspend();
+    if (isPublish) this.session.addPublish(parsed);
+    else if (isLong(this, parsed)) this.holdUntil(this.#startLong(parsed.copy()));
+    else dispatch(this, parsed, own?.firstWord);
+  }
+
+  /** Any other server command has finished, or holds up the later ones. */
+  #mayRunHere(parsed: ParsedCommand, { command }: RecordedCommand): boolean {
+    return isKeyed(parsed) ? this.transaction.queued === undefined : command === 'exec';
+  }
+
+  #begin(command: RecordedCommand): void {
+    this.#startedCommands++;
+    this.#recorder.begin(command, this.database);
+  }
+
+  get #commands(): number {
+    return this.#startedCommands + this.#recorder.servedCommands;
   }
 
   /**
    * Messages take another way than other requests. To keep their order, a run of them waits for the
-   * replies before it, and the next command for its replies. Returns false if the current command
-   * is another one, and may start.
+   * replies before it, and the next command for its replies. Returns false if it has to wait.
    */
-  #takePublish(command: PortCommand): boolean {
-    const isPublish = isDirectPublish(this, this.#parser);
-    if (!isPublish && !this.#isPublishing) return false;
+  #keepsOrderOfMessages(isPublish: boolean): boolean {
     const continuesRun = isPublish && this.#isPublishing && hasRoomForPublish(this);
     if (!continuesRun && this.replies.length > 0) {
-      this.#parser.unread();
       this.#waiting = ignore;
-      return true;
+      return false;
     }
     this.#isPublishing = isPublish;
-    if (!isPublish) return false;
-    this.#begin(command);
-    this.session.addPublish(this.#parser);
     return true;
   }
 
-  async #startLong(): Promise<void> {
-    const args = this.#parser.deferArguments();
-    this.#argumentBytes = args.bytes;
-    await dispatchLong(this, args);
+  async #startLong(parsed: ParsedCommand): Promise<void> {
+    this.#argumentBytes = parsed.size;
+    await dispatchLong(this, parsed);
     // A server command keeps its arguments while it waits.
-    this.#argumentBytes += args.count * OBJECT_BYTES;
+    this.#argumentBytes += parsed.count * OBJECT_BYTES;
     this.session.memory?.onBuffered(this.#argumentBytes);
   }
 
@@ -356,41 +442,6 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const { maxBackpressureBytes } = this.#thread.limits;
     const maxBytes = this.#token === undefined ? MAX_HANDSHAKE_UNREAD_BYTES : maxBackpressureBytes;
     return replies.unsentBytes < maxBytes;
-  }
-
-  #nextCommand(): boolean {
-    try {
-      return this.#parser.next();
-    } catch (thrown) {
-      if (!(thrown instanceof RespProtocolError)) throw thrown;
-      this.#thread.count('closedMalformed');
-      this.replies.put(this.replies.reserve(), error(thrown.message));
-      this.#isClosing = true;
-      return false;
-    }
-  }
-
-  /** A command that would be refused, queued or tracked is left to `dispatch`. */
-  #startNative(command: NativeCommand | undefined): boolean {
-    if (this.transaction.queued !== undefined || this.subscriptionCount > 0) return false;
-    if (this.tracking !== undefined) return false;
-    const parser = this.#parser;
-    if (command !== undefined && this.#startOnOneKey(command)) return true;
-    const maySpanSlots = parser.count <= MAX_UNCHARGED_ARGUMENTS && this.host.hasPeers;
-    return maySpanSlots && startAcrossSlots(this, parser);
-  }
-
-  #startOnOneKey(command: NativeCommand): boolean {
-    const parser = this.#parser;
-    const { principal } = this.session;
-    if (parser.count === 1 || !isKey(parser, 1)) return false;
-    if ((command.permissions & ~principal.permissions) !== 0) return false;
-    const keyAt = parser.bounds[2] as number;
-    const keyEnd = parser.bounds[3] as number;
-    if (principal instanceof ClientPrincipal && !mayTranslate(principal, command, keyEnd - keyAt))
-      return false;
-    if (this.redirect?.(parser.bytes, keyAt, keyEnd) !== undefined) return false;
-    return this.session.addNative(this.host.nativeRequest, parser, command);
   }
 
   isAuthenticated(): boolean {
@@ -472,7 +523,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   complete(sequence: number, outcome: Outcome): void {
     this.replies.put(sequence, outcome);
     if (this.#isProcessing) return;
-    this.replies.flushSoon();
+    if (this.#awaitsPeers) this.replies.flushLater(this.#thread.timers);
+    else this.replies.flushSoon();
     if (this.#isStalled || this.#isClosing) this.#processSoon();
   }
 
@@ -533,7 +585,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#recorder.trim();
     if (this.#isStalled) this.#processSoon();
     const isUnread = socket.writableLength > 0;
-    const awaitsInput = !this.#isStalled && this.#parser.unreadBytes > 0;
+    const awaitsInput = !this.#isStalled && this.#input.unreadBytes > 0;
     const progress = isUnread ? replies.sentBytes - socket.writableLength : this.#commands;
     const isDue = isUnread || awaitsInput || socket.writableEnded;
     this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;

@@ -1,4 +1,5 @@
 /** One thread's server of the Redis protocol. */
+import { Engine } from '../../redis/engine/engine.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
 import type {
@@ -7,7 +8,6 @@ import type {
   ProtocolServerFactory,
 } from '../ports/protocolServer.js';
 import { SlotRouting } from './admin/slotRouting.js';
-import { NativeRequest } from './nativeCommands.js';
 import { PORT_COMMANDS } from './portCommands.js';
 import { CommandSeries } from './recordedCommand.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
@@ -19,7 +19,7 @@ const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
 
 export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
-  readonly nativeRequest: NativeRequest;
+  readonly engine: Engine;
   readonly commandSeries: CommandSeries;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
@@ -30,7 +30,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.#isClusterPort = kind === 'clusterPort';
     this.thread = thread;
     this.#tracking = ThreadTracking.of(thread);
-    this.nativeRequest = new NativeRequest(thread.limits, () => thread.clock.nowMs());
+    const { lane, store, work } = thread.pipeline.engineOptions;
+    this.engine = Engine.of(lane, store.geometry, work);
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
   }

@@ -3,19 +3,19 @@
  * node that runs the script need not know it.
  */
 
+import type { KeyedCommand } from './parsedCommand.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { BytesMemo } from '../../base/bytesMemo.js';
-import type { CommandBytes } from '../../protocol/resp/call.js';
 import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { argument, keyword } from '../../redis/engine/arguments.js';
-import { CallAborted } from '../../redis/datatypes/keyspace.js';
-import type { Arguments, KeyspaceCommand } from '../../redis/engine/redisCommand.js';
-import { EVAL, EVAL_RO, loadScriptEngine } from '../../redis/scripting/evalCommands.js';
+import { CallAborted } from '../../redis/scripting/scriptHost.js';
+import type { Arguments } from '../../redis/engine/redisCommand.js';
+import { loadScriptEngine } from '../../redis/scripting/evalCommands.js';
 import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptCache.js';
 import { sha1Of } from '../../redis/scripting/scriptSource.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { inTurn } from './inTurn.js';
-import type { RespClient, RespHost, RewrittenCommand, ServerCommand } from './serverCommand.js';
+import type { RespClient, RespHost, ServerCommand } from './serverCommand.js';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const SHA_DIGITS = 40;
@@ -55,15 +55,6 @@ const shaIn = (bytes: Buffer): string => bytes.toString('latin1', 0, SHA_DIGITS 
 const shaOfDigits = memoized(SHA_DIGITS, shaIn);
 const shaOfSource = memoized(MAX_MEMOIZED_SOURCE_BYTES, sha1Of);
 
-/** This thread's copy of the script that the first argument names. */
-function copyOf(
-  client: RespClient,
-  { bytes, bounds }: CommandBytes,
-  shaOf: ShaOf,
-): Buffer | undefined {
-  return scriptsOf(client).peek(shaOf(bytes, bounds[2] as number, bounds[3] as number));
-}
-
 /** Only a script that compiles is cached. Resolves to its SHA-1. */
 async function add(
   client: RespClient,
@@ -82,44 +73,28 @@ async function add(
   return sha;
 }
 
-function evalCommands({ run: _run, load: _load, ...info }: KeyspaceCommand): RewrittenCommand[] {
-  const name = Buffer.from(info.name);
-  const withSource = (args: Arguments, source: Buffer | string | undefined): Arguments => {
-    if (source === undefined) throw new ReplyError(NO_SCRIPT);
-    return [
-      name,
-      typeof source === 'string' ? Buffer.from(source, 'latin1') : source,
-      ...args.slice(2),
-    ];
-  };
-  const bySource: RewrittenCommand = {
-    ...info,
-    rewrite(client, args) {
-      const script = argument(args, 1);
-      if (scriptsOf(client).peek(shaOfSource(script, 0, script.length)) !== undefined) return args;
-      return add(client, 'remember', script).then(() => args);
-    },
-    rewriteInPlace: (client, command) => copyOf(client, command, shaOfSource) && [],
-  };
-  const bySha: RewrittenCommand = {
-    ...info,
-    name: info.name.replace('eval', 'evalsha'),
-    summary: `Like ${info.name.toUpperCase()}, with the SHA-1 of a cached script.`,
-    rewrite(client, args) {
-      const scripts = scriptsOf(client);
-      const sha = shaIn(argument(args, 1));
-      const copy = scripts.peek(sha);
-      if (copy !== undefined) return withSource(args, copy);
-      return scripts
-        .fetch(userOf(client.principal), sha)
-        .then((source) => withSource(args, source));
-    },
-    rewriteInPlace(client, command) {
-      const source = copyOf(client, command, shaOfDigits);
-      return source && [name, source];
-    },
-  };
-  return [bySource, bySha];
+const NAMES = { write: Buffer.from('eval'), read: Buffer.from('eval_ro') };
+const hasSha = ({ command }: KeyedCommand): boolean => command.name.startsWith('evalsha');
+
+/** Makes a script ready for a CALL, and returns true, if this thread has a copy of it. */
+export function tryPrepareScript(client: RespClient, script: KeyedCommand): boolean {
+  const reader = script.read();
+  reader.next();
+  const shaOf = hasSha(script) ? shaOfDigits : shaOfSource;
+  const source = scriptsOf(client).peek(shaOf(script.bytes, reader.at, reader.end));
+  if (source && hasSha(script)) script.rewrite(reader, [NAMES[script.command.category], source]);
+  return source !== undefined;
+}
+
+/** Fetches or caches the script of a copied command. Rejects with `ReplyError`. */
+export async function prepareScript(client: RespClient, script: KeyedCommand): Promise<void> {
+  const reader = script.read();
+  reader.next();
+  const text = asBuffer(script.bytes.subarray(reader.at, reader.end));
+  if (!hasSha(script)) return void (await add(client, 'remember', text));
+  const source = await scriptsOf(client).fetch(userOf(client.principal), shaIn(text));
+  if (source === undefined) throw new ReplyError(NO_SCRIPT);
+  script.rewrite(reader, [NAMES[script.command.category], Buffer.from(source, 'latin1')]);
 }
 
 async function exists(client: RespClient, args: Arguments): Promise<Reply> {
@@ -158,9 +133,7 @@ function subcommand(
   };
 }
 
-export const SCRIPT_COMMANDS: readonly (ServerCommand | RewrittenCommand)[] = [
-  ...evalCommands(EVAL),
-  ...evalCommands(EVAL_RO),
+export const SCRIPT_COMMANDS: readonly ServerCommand[] = [
   subcommand('load', 3, undefined, load, "Adds a script to the node's cache."),
   subcommand('exists', -3, undefined, exists, "Tells which scripts are in the node's cache."),
   subcommand('flush', -2, 'admin', flush, "Empties the node's script cache."),

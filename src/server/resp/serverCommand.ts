@@ -2,10 +2,10 @@
 
 import type { Socket } from 'node:net';
 import type { Request } from '../../protocol/request.js';
-import type { CommandBytes, Lookups } from '../../protocol/resp/call.js';
+import type { Lookups } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import type { Arguments, CommandInfo, KeySpec } from '../../redis/engine/redisCommand.js';
+import type { Arguments, CommandInfo } from '../../redis/engine/redisCommand.js';
 import type { Principal } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 
@@ -20,8 +20,12 @@ export const ID_STEP = 1000;
 /** The channel of the invalidations that are redirected to a RESP2 connection. */
 export const INVALIDATION_CHANNEL = '__redis__:invalidate';
 
-/** Returns the error that redirects a command on the key `bytes[at, end)`, such as `MOVED …`. */
-export type Redirect = (bytes: Uint8Array, at: number, end: number) => string | undefined;
+export interface Redirect {
+  /** The error that redirects a command on the key `bytes[at, end)`, such as `MOVED …`. */
+  errorFor(bytes: Uint8Array, at: number, end: number): string | undefined;
+  /** Whether it may redirect even the commands that this node serves. */
+  mayAnnounce(): boolean;
+}
 
 /** The RESP server of one thread. */
 export interface RespHost {
@@ -105,18 +109,4 @@ export interface ServerCommand extends CommandInfo {
   readonly isAuthorizedByPipeline?: boolean;
   /** `args` includes the names, and may be kept. Throws `ReplyError` or `StatusError`. */
   run(client: RespClient, args: Arguments): Outcome | Promise<Outcome>;
-}
-
-/**
- * A command that travels in a CALL after its arguments have been rewritten, as EVALSHA becomes
- * EVAL. It does not wait for earlier commands; later ones wait only while a promise is pending.
- */
-export interface RewrittenCommand extends CommandInfo {
-  readonly category: 'read' | 'write';
-  /** The same before and after the rewrite. */
-  readonly keys: KeySpec;
-  /** Throws `ReplyError`. */
-  rewrite(client: RespClient, args: Arguments): Arguments | Promise<Arguments>;
-  /** The replacements of the first arguments, or undefined if only `rewrite` can tell. */
-  rewriteInPlace(client: RespClient, command: CommandBytes): Arguments | undefined;
 }

@@ -7,10 +7,10 @@ import { CLIENT_COMMANDS } from './clientCommands.js';
 import { CONNECTION_COMMANDS } from './connectionCommands.js';
 import { PUBSUB_COMMANDS } from './pubSubCommands.js';
 import { SCRIPT_COMMANDS } from './scriptCommands.js';
-import type { RewrittenCommand, ServerCommand } from './serverCommand.js';
+import type { ServerCommand } from './serverCommand.js';
 import { TRANSACTION_COMMANDS } from './transactionCommands.js';
 
-export const SERVER_COMMANDS: readonly (ServerCommand | RewrittenCommand)[] = [
+export const SERVER_COMMANDS: readonly ServerCommand[] = [
   ...CONNECTION_COMMANDS,
   ...CLIENT_COMMANDS,
   ...TRANSACTION_COMMANDS,

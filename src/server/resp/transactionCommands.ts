@@ -7,7 +7,7 @@
 import { asBuffer } from '../../base/asBuffer.js';
 import { OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
-import { hitsOf, missesOf, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
+import { hitsOf, missesOf, type Lookups, NOTHING_STORED } from '../../protocol/resp/call.js';
 import {
   error,
   NULL_ARRAY,
@@ -18,10 +18,9 @@ import {
 } from '../../protocol/resp/reply.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, OP_GET } from '../../protocol/wire.js';
-import { type Arguments, keysOf } from '../../redis/engine/redisCommand.js';
+import type { Arguments } from '../../redis/engine/redisCommand.js';
 import { authorize, runAuthorized } from './authorization.js';
 import {
   type ConnectionCommand,
@@ -30,13 +29,17 @@ import {
   Transaction,
 } from './connectionState.js';
 import { errorReplyOf, statusErrorText } from './errorReplies.js';
-import { checkKey, routingKeyOf } from './keyedCommands.js';
+import { checkKey, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
+import type { KeyedCommand } from './parsedCommand.js';
+import { prepareScript, tryPrepareScript } from './scriptCommands.js';
+import { writeLatin1 } from '../../base/byteRanges.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
 import { EncodedReplies, type Outcome, type ServerCommand } from './serverCommand.js';
-import { type BatchCommand, isSplit, runSplit } from './splitBatch.js';
+import { isSplit, runSplit } from './splitBatch.js';
 
 const QUEUED = status('QUEUED');
+const LF = 0x0a;
 /** The memory of a kept argument besides its bytes. */
 const ARGUMENT_OVERHEAD_BYTES = 112;
 /** A script can return a longer error with the same ending, which must not be repeated. */
@@ -71,13 +74,8 @@ function charge(client: ConnectionState, count: number, argumentBytes: number): 
   session.memory?.onBuffered(bytes);
 }
 
-/** Adds a command to the open transaction. Throws `ReplyError`. */
-export function queueCommand(client: ConnectionState, entry: QueuedCommand): Reply {
-  return queueEncoded(client, entry, entry.args.length, sizeOf(entry.args));
-}
-
-/** Like `queueCommand`, without a look at the `count` arguments, which take `bytes`. */
-export function queueEncoded(
+/** Adds a command, whose `count` arguments take `bytes`, to the transaction. Throws `ReplyError`. */
+export function queueCommand(
   client: ConnectionState,
   entry: QueuedCommand,
   count: number,
@@ -92,58 +90,65 @@ export function queueEncoded(
   charge(client, count, bytes);
   if (!('keys' in command) && USES_KEYSPACE.test(command.name))
     transaction.keyspaceCommand = command.name;
+  const { principal } = client.session;
+  const isSame = transaction.queued?.length === 0 || transaction.principal === principal;
+  transaction.principal = isSame ? principal : null;
   transaction.queued?.push(entry);
   client.replies.recorder.onQueued();
   return QUEUED;
 }
 
-function repliesOf(response: ResponseReader): EncodedReplies {
-  const lookups = { hits: hitsOf(response), misses: missesOf(response) };
-  return new EncodedReplies(response.body(), lookups);
-}
-
-/** Resolves to the encoded replies, or to undefined if a watched key has changed. */
+/** Resolves to the reply of EXEC for these commands, or to undefined if a watched key has changed. */
 function call(
   client: ConnectionState,
-  keyed: readonly BatchCommand[],
-  watched: readonly WatchedKey[],
+  keyed: readonly KeyedCommand[],
+  { watched }: Transaction,
 ): Promise<EncodedReplies | undefined> {
-  if (keyed.length + watched.length === 0)
-    return Promise.resolve(new EncodedReplies(Buffer.alloc(0)));
-  const keys = keyed.flatMap(({ command, args }) => keysOf(command.keys, args));
-  if (watched.length === 0 && isSplit(client, keys)) return runSplit(client, 'exec', keyed);
-  const key = routingKeyOf(client, [...keys, ...watched.map((entry) => entry.key)]);
-  const commands = keyed.map(({ args }) => args);
+  const withHeader = (bytes: Uint8Array, lookups?: Lookups): EncodedReplies => {
+    const header = `*${keyed.length}\r\n`;
+    const reply = Buffer.allocUnsafe(header.length + bytes.length);
+    writeLatin1(reply, 0, header);
+    reply.set(bytes, header.length);
+    return new EncodedReplies(reply, lookups);
+  };
+  if (keyed.length + watched.size === 0) return Promise.resolve(withHeader(Buffer.alloc(0)));
+  if (watched.size === 0 && isSplit(client, 'exec', keyed)) {
+    return runSplit(client, 'exec', keyed).then(
+      ({ bytes, lookups }) => withHeader(bytes, lookups),
+      (thrown) => Promise.reject(abortIfForbidden(thrown)),
+    );
+  }
   return new Promise((resolve, reject) => {
-    client.session.addCall(key, { version: client.version, commands, watched }, (response) => {
-      if (response?.status === STATUS.OK) resolve(repliesOf(response));
-      else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
-      else reject(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
+    sendCall(client, keyed, [...watched.values()], (response) => {
+      if (response?.status === STATUS.OK) {
+        const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
+        resolve(withHeader(body, { hits: hitsOf(response), misses: missesOf(response) }));
+      } else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
+      else reject(abortIfForbidden(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN)));
     });
-    client.submit();
   });
 }
 
-function abortIfForbidden(thrown: unknown): never {
+function abortIfForbidden(thrown: unknown): unknown {
   const isForbidden = thrown instanceof StatusError && thrown.status === STATUS.FORBIDDEN;
-  throw isForbidden ? execAbortError(statusErrorText(STATUS.FORBIDDEN)) : thrown;
+  return isForbidden ? execAbortError(statusErrorText(STATUS.FORBIDDEN)) : thrown;
 }
 
-const isKeyed = (entry: QueuedCommand): entry is QueuedCommand & BatchCommand =>
-  'keys' in entry.command;
+const isKeyed = (entry: QueuedCommand): entry is KeyedCommand => 'keys' in entry.command;
 
-const isKeyspaceCommand = ({ command }: QueuedCommand): boolean =>
-  'keys' in command && 'run' in command;
+/** Whether it can be put in a CALL at once. */
+const isReady = (client: ConnectionState, entry: QueuedCommand): boolean =>
+  isKeyed(entry) && (entry.command.group !== 'scripting' || tryPrepareScript(client, entry));
 
-/** Returns a command that replies with the error if the rewrite fails. */
-async function rewritten(client: ConnectionState, entry: QueuedCommand): Promise<QueuedCommand> {
-  const { command, args } = entry;
-  if (!('rewrite' in command)) return entry;
+/** Returns a command that replies with the error if the script is unknown or invalid. */
+async function prepared(client: ConnectionState, script: KeyedCommand): Promise<QueuedCommand> {
   try {
-    return { command, args: await command.rewrite(client, args) };
+    await prepareScript(client, script);
+    return script;
   } catch (thrown) {
-    const { keys: _keys, rewrite: _rewrite, rewriteInPlace: _inPlace, ...info } = command;
-    return { command: { ...info, run: () => errorReplyOf(thrown) }, args };
+    const { name, arity, group, category, summary } = script.command;
+    const run = (): Reply => errorReplyOf(thrown);
+    return { command: { name, arity, group, category, summary, run }, args: [] };
   }
 }
 
@@ -175,35 +180,42 @@ function abortReplyIn(replies: Buffer): Buffer | undefined {
   return isAbort ? first : undefined;
 }
 
-/** With only `KeyspaceCommand`s, it has its place among the requests before this returns. */
+/** If all commands are ready, it has its place among the requests before this returns. */
 async function exec(client: ConnectionState): Promise<Outcome> {
-  const { queued, watched, hasErrors } = client.transaction;
+  const { transaction } = client;
+  const { queued } = transaction;
   if (queued === undefined) throw new ReplyError('ERR EXEC without MULTI');
   client.transaction = new Transaction();
   client.replies.recorder.onExec();
-  if (hasErrors)
+  if (transaction.hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
-  authorizeAll(client, queued);
+  if (transaction.principal !== client.principal) authorizeAll(client, queued);
   client.tracking?.beforeKeys(queued);
-  let rewrittenBytes = 0;
-  for (const [at, entry] of queued.entries()) {
-    if (!('rewrite' in entry.command)) continue;
-    queued[at] = await rewritten(client, entry);
-    // Each EVALSHA becomes a copy of its script, so the size of the CALL cannot be checked last.
-    for (const { length } of queued[at].args) rewrittenBytes += length;
-    if (rewrittenBytes > client.host.thread.limits.maxFrameBytes)
+  let scriptBytes = 0;
+  for (let at = 0; at < queued.length; at++) {
+    const entry = queued[at] as QueuedCommand;
+    if (!isKeyed(entry) || entry.command.group !== 'scripting') continue;
+    if (!isReady(client, entry)) queued[at] = await prepared(client, entry);
+    // Each EVALSHA gets a copy of its script, so the size of the CALL cannot be checked last.
+    scriptBytes += entry.size;
+    if (scriptBytes > client.host.thread.limits.maxFrameBytes)
       throw execAbortError(COMMAND_TOO_LARGE);
   }
   const keyed = queued.filter(isKeyed);
-  const result = await call(client, keyed, [...watched.values()]).catch(abortIfForbidden);
+  const result = await call(client, keyed, transaction);
   if (result === undefined) return NULL_ARRAY;
-  const replies = asBuffer(result.bytes);
+  return keyed.length === queued.length ? result : withServerCommands(client, queued, result);
+}
+
+/** Runs the queued server commands, and puts their replies among those of the others. */
+async function withServerCommands(
+  client: ConnectionState,
+  queued: readonly QueuedCommand[],
+  result: EncodedReplies,
+): Promise<EncodedReplies> {
+  const replies = asBuffer(result.bytes.subarray(result.bytes.indexOf(LF) + 1));
   const writer = new ReplyWriter(client.version, replies.length + 16);
   writer.arrayHeader(queued.length);
-  if (keyed.length === queued.length) {
-    writer.data(replies);
-    return new EncodedReplies(writer.frame(), result.lookups);
-  }
   const maxBytes = replies.length + client.host.thread.limits.maxFrameBytes;
   const abort = abortReplyIn(replies);
   let at = 0;
@@ -221,8 +233,8 @@ async function exec(client: ConnectionState): Promise<Outcome> {
 
 async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
   const { watched } = client.transaction;
-  for (const key of named) checkKey(client, key);
-  routingKeyOf(client, named);
+  for (const key of named) checkKey(client, key, 0, key.length);
+  routingKeyOf(client, named.map(routedKey));
   const keys = named.filter((key) => !watched.has(key.toString('latin1')));
   if (keys.length > 0) charge(client, keys.length, sizeOf(keys));
   const responses = await Promise.all(
@@ -231,7 +243,11 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
   const failed = responses.find((response) => response.status >= FIRST_ERROR);
   if (failed !== undefined) throw new StatusError(failed.status);
   for (const [at, key] of keys.entries())
-    watched.set(key.toString('latin1'), { key, version: responses[at]?.version() ?? 0n });
+    watched.set(key.toString('latin1'), {
+      ...routedKey(key),
+      key,
+      version: responses[at]?.version() ?? 0n,
+    });
 }
 
 async function watch(client: ConnectionState, args: Arguments): Promise<Reply> {
@@ -275,7 +291,7 @@ export const TRANSACTION_COMMANDS: readonly ConnectionCommand[] = [
     ...TRAITS,
     name: 'exec',
     summary: 'Runs the queued commands, unless a watched key has changed.',
-    isPipelined: ({ transaction }) => transaction.queued?.every(isKeyspaceCommand) ?? true,
+    isPipelined: (client) => client.transaction.queued?.every((it) => isReady(client, it)) ?? true,
     run: exec,
   },
   {

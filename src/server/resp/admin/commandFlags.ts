@@ -2,12 +2,7 @@
  * The flags and key positions that COMMAND reports. They are those of Redis 8.8, because cluster
  * clients and proxies route by them; they decide nothing in Orlop. A test compares them with Redis.
  */
-import {
-  ALL_KEYS,
-  type CommandInfo,
-  type KeySpec,
-  ONE_KEY,
-} from '../../../redis/engine/redisCommand.js';
+import type { CommandInfo, KeySpec } from '../../../redis/engine/redisCommand.js';
 
 const words = (text: string): string[] => text.split(/\s+/);
 
@@ -43,8 +38,6 @@ const BY_NAME = new Map(
   ),
 );
 
-/** The writes that Redis allows when its memory is full, because they only remove or move data. */
-const NEEDS_NO_MEMORY = /del|rem|pop(min|max)?$|expire|^(rename|unlink|persist|ltrim|smove|getex)/;
 /** The commands on keys that Redis does not flag as `fast`. */
 const SLOW = new Set(
   words(`del copy rename memory|usage set setex psetex mset msetnx msetex getrange setrange substr
@@ -53,15 +46,19 @@ const SLOW = new Set(
 );
 const SLOW_FAMILIES = /range|rand|scan|mpop|inter|union|diff/;
 
-export function flagsOf({ name, category, keys }: CommandInfo & { keys?: KeySpec }): string[] {
+export function flagsOf(command: CommandInfo & { keys?: KeySpec; grows?: boolean }): string[] {
+  const { name, category, keys, grows } = command;
   const listed = BY_NAME.get(name) ?? BY_NAME.get(name.replace(/\|.*/, '|*'));
   if (listed !== undefined || keys === undefined) return listed ?? [];
   const flags = [category === 'read' ? 'readonly' : 'write'];
-  if (category === 'write' && !NEEDS_NO_MEMORY.test(name)) flags.push('denyoom');
+  if (grows) flags.push('denyoom');
   if (!SLOW.has(name) && !SLOW_FAMILIES.test(name)) flags.push('fast');
   if ('countAt' in keys) flags.push('movablekeys');
   return flags;
 }
+
+const ONE_KEY: KeySpec = { first: 1, last: 1, step: 1 };
+const ALL_KEYS: KeySpec = { first: 1, last: -1, step: 1 };
 
 export const KEYS_OF_SERVER_COMMANDS = new Map([['watch', ALL_KEYS]]);
 

@@ -9,7 +9,7 @@ import {
   status,
 } from '../../../protocol/resp/reply.js';
 import { argument, keyword } from '../../../redis/engine/arguments.js';
-import { commandNameOf, KEYSPACE_COMMANDS } from '../../../redis/engine/commandTable.js';
+import { commandNameOf, KEYED_COMMANDS } from '../../../redis/engine/commandTable.js';
 import { matchesGlob } from '../../../redis/engine/glob.js';
 import {
   type Arguments,
@@ -24,6 +24,7 @@ import { flagsOf, KEYS_OF_SERVER_COMMANDS, SHARDED_CHANNELS } from './commandFla
 
 export interface DescribedCommand extends CommandInfo {
   readonly keys?: KeySpec;
+  readonly looksUp?: boolean;
 }
 
 type Table = ReadonlyMap<string, DescribedCommand>;
@@ -33,7 +34,7 @@ const MAX_NAMES = 1024;
 
 /** The commands that the port runs, sorted by name. A server command takes precedence. */
 export function describeCommands(serverCommands: readonly DescribedCommand[]): DescribedCommand[] {
-  const table = new Map<string, DescribedCommand>(KEYSPACE_COMMANDS.map((it) => [it.name, it]));
+  const table = new Map<string, DescribedCommand>(KEYED_COMMANDS.map((it) => [it.name, it]));
   for (const command of serverCommands)
     table.set(command.name, { ...table.get(command.name), ...command });
   return [...table.values()].sort((a, b) => (a.name < b.name ? -1 : 1));

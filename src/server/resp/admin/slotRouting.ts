@@ -73,22 +73,26 @@ export class SlotRouting {
     this.#startRefreshing();
     let announcedFailovers = this.#failovers;
     let [batch, isAnnouncing] = [-1, false];
-    return (bytes, at, end) => {
+    const isSettled = (): boolean =>
+      this.#latest !== undefined && this.#unchangedRefreshes >= SETTLED_REFRESHES;
+    const isDue = (): boolean =>
+      announcedFailovers !== this.#failovers && isSettled() && mayAnnounceTo(client);
+    const errorFor: Redirect['errorFor'] = (bytes, at, end) => {
       const map = this.#latest;
-      const isSettled = map !== undefined && this.#unchangedRefreshes >= SETTLED_REFRESHES;
       if (batch !== client.batch) {
         // All of a batch or nothing, so that the client repeats its commands in their order.
         batch = client.batch;
-        isAnnouncing = announcedFailovers !== this.#failovers && isSettled && mayAnnounceTo(client);
+        isAnnouncing = isDue();
         if (isAnnouncing) announcedFailovers = this.#failovers;
       }
-      if (map === undefined || !(isSettled || isAnnouncing)) return undefined;
+      if (map === undefined || !(isSettled() || isAnnouncing)) return undefined;
       const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
       if ((master === map.self && !isAnnouncing) || READ_ONLY.get(client)) return undefined;
       const { host, port } = master === map.self ? (this.#redirectTarget ?? master) : master;
       return `MOVED ${slot} ${host}:${port}`;
     };
+    return { errorFor, mayAnnounce: () => (batch === client.batch ? isAnnouncing : isDue()) };
   }
 
   #refresh(): void {
