@@ -48,7 +48,5 @@ export interface CollectionEdit {
   readonly ttl_ms?: number | undefined;
 }
 
-/**
- * The command of a CALL that stores a collection: see `redis/datatypes/restoreCollection.ts`.
- */
+/** The command of a CALL that stores a collection: see `assembly/redis/commands/internal.ts`. */
 export const RESTORE_COLLECTION = 'orlop.restore';

@@ -255,7 +255,7 @@ export const ENCODING_MASK = 0x0f;
 export const TYPE_MASK = 0xf0;
 /** The whole encoding byte of a register of siblings, and of a GET that asks for one. */
 export const TYPE_SIBLINGS = 0x10;
-/** The whole encoding byte of a hash. Collections are described in `redis/datatypes/`. */
+/** The whole encoding byte of a hash. Collections are described in `packed.ts`. */
 export const TYPE_HASH = 0x20;
 /** The whole encoding byte of a list. */
 export const TYPE_LIST = 0x30;

@@ -8,9 +8,9 @@ import { formatDuration } from '../../base/durations.js';
 import type { Meta } from '../../protocol/apiTypes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { WrongTypeError } from '../../protocol/errors.js';
+import { jsonElements } from '../../protocol/packed.js';
 import { readText } from '../../protocol/text.js';
 import { formatOf, type TypedValue } from '../../protocol/typedValue.js';
-import { collectionPage } from '../../redis/datatypes/collectionJson.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { EXIT, type ExitCode } from '../exitCodes.js';
@@ -73,7 +73,7 @@ async function showCollection(key: string, flags: GetFlags, shell: Shell): Promi
   if (item === undefined || type === undefined) return false;
   const { version, expiryMs } = item.fields;
   const ttlMs = expiryMs ? Math.max(1, expiryMs - systemClock.nowMs()) : undefined;
-  const value = collectionPage(type, item.value).elements;
+  const value = jsonElements(type, item.value);
   if (flags.json) {
     print(shell, jsonText({ key, found: true, type, value, version, ttl_ms: ttlMs ?? null }));
     return true;

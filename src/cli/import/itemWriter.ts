@@ -11,7 +11,6 @@ import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
 import { PackedValue } from '../../protocol/value.js';
 import { OP_CALL } from '../../protocol/wire.js';
-import { TOO_LARGE } from '../../redis/datatypes/packed.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 import type { SourceItem } from './redisSource.js';
@@ -23,7 +22,7 @@ function readCallApplied(response: ResponseReader): boolean {
   const replies = readText(response.bytes, response.bodyAt, response.bodyEnd);
   const error = /^-(.*)\r$/m.exec(replies)?.[1];
   if (error === undefined) return true;
-  throw error === TOO_LARGE ? errorOfStatus(STATUS.TOO_LARGE) : new CommandError(error);
+  throw / exceeds? /.test(error) ? errorOfStatus(STATUS.TOO_LARGE) : new CommandError(error);
 }
 
 /** `ttl` is in milliseconds, or Infinity. Resolves to false if `ifAbsent` prevented the write. */

@@ -29,6 +29,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
+import { isDamagedCollection } from '../../protocol/packed.js';
 import { partialRestoreMessage } from '../../protocol/partialRestore.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -48,7 +49,6 @@ import {
   OP_SET,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
-import { isDamagedCollection } from '../../redis/datatypes/restoreCollection.js';
 import { BACKUP } from '../../security/principal.js';
 import { forwardMerges, type MergeForwardingDeps } from './mergeForwarding.js';
 import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';

@@ -7,12 +7,10 @@ import type { CollectionEdit, JsonBytes } from '../../protocol/collections.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { encodeCall, type WatchedKey } from '../../protocol/resp/call.js';
-import { ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS, type StatusName } from '../../protocol/status.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import { FLAG_IF_PRESENT, OP_CALL } from '../../protocol/wire.js';
-import { parseDouble } from '../../redis/engine/arguments.js';
 import type { Reply, RequestHeaders } from './exchange.js';
 import { parseCondition } from './preconditions.js';
 import { codeReply, statusReply } from './replies.js';
@@ -22,6 +20,8 @@ type Argument = JsonBytes | Uint8Array | number;
 type Command = readonly [string, ...Argument[]];
 
 const MARKER_BYTES = 16;
+const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+const INFINITE = /^[+-]?inf(?:inity)?$/i;
 const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM' } as const;
 const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
   [/^WRONGTYPE/, 'WRONG_TYPE'],
@@ -41,13 +41,13 @@ function putCommand({ type, put }: CollectionEdit): Command | undefined {
 
 /** The commands after a ZADD would run even if it failed. */
 function checkScore(score: string): string {
-  try {
-    parseDouble(Buffer.from(score));
-    return score;
-  } catch (error) {
-    if (!(error instanceof ReplyError)) throw error;
-    throw new InvalidArgumentError('put.score: must be a number, inf or -inf');
-  }
+  const digits = DECIMAL.exec(score)?.[1];
+  const value = Number(score);
+  // Redis rejects a number that overflows, or that rounds to zero.
+  const isInRange =
+    Number.isFinite(value) && (value !== 0 || Number(digits?.replace('.', '')) === 0);
+  if (INFINITE.test(score) || (digits !== undefined && isInRange)) return score;
+  throw new InvalidArgumentError('put.score: must be a number, inf or -inf');
 }
 
 function removeCommands({ type, remove }: CollectionEdit): Command[] {

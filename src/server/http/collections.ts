@@ -2,10 +2,10 @@
 import { COST, chargeWork } from '../../base/workBudget.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { decodeElementsResult, type Query } from '../../protocol/elements.js';
+import { jsonElements } from '../../protocol/packed.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_ELEMENTS } from '../../protocol/wire.js';
-import { collectionPage } from '../../redis/datatypes/collectionJson.js';
 import { etagOf } from './etags.js';
 import type { Reply } from './exchange.js';
 import { badRequest, type Rejection } from './preconditions.js';
@@ -44,6 +44,6 @@ export function collectionReply(response: ResponseReader): Reply {
   const { count, packed } = decodeElementsResult(body);
   const maxElements = Math.min(packed.length, MAX_PAGE_ELEMENTS);
   chargeWork(packed.length * COST.textByte + maxElements * COST.object);
-  const page = { ...collectionPage(type, packed), length: count };
+  const page = { type, length: count, elements: jsonElements(type, packed) };
   return jsonReply(200, page, [['etag', etagOf(response.version() ?? 0n)]]);
 }

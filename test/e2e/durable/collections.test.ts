@@ -4,9 +4,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { KeyPage } from '../../../src/protocol/diagnostics.js';
 import { encodeOperations } from '../../../src/protocol/elements.js';
 import { kindOfKeyType } from '../../../src/protocol/keyTypes.js';
+import { jsonElements } from '../../../src/protocol/packed.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_WITH_META, OP_EDIT, TYPE_LIST } from '../../../src/protocol/wire.js';
-import { collectionPage } from '../../../src/redis/datatypes/collectionJson.js';
 import { RespClient, type RespValue } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
@@ -214,7 +214,7 @@ async function expectOwnCopies(server: TestServer): Promise<void> {
     const copy = async (): Promise<unknown> => {
       const request = { ...get(1, type), encoding, flags: FLAG_WITH_META };
       const { status, body, ttlMs = 0 } = await socket.request(request);
-      return status === STATUS.OK && [collectionPage(type, body).elements, ttlMs > 0];
+      return status === STATUS.OK && [jsonElements(type, body), ttlMs > 0];
     };
     await expect.poll(copy).toEqual([ELEMENTS[type], true]);
   }

@@ -35,7 +35,6 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/persistence/compaction', 'src/persistence/backup'],
   ['src/persistence'],
   ['src/redis/engine'],
-  ['src/redis/datatypes'],
   ['src/redis/scripting'],
   ['src/pipeline'],
   ['src/cluster/transport'],

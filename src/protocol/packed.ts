@@ -1,0 +1,137 @@
+/**
+ * Reads the packed value of a hash, list, set or sorted set: the number of elements as a
+ * little-endian u32, then each element as its length (an unsigned LEB128 varint) and its bytes. A
+ * hash has two elements for each field. An element of a sorted set is a score, as a little-endian
+ * float64, followed by the member; they are ordered by score, and then by member.
+ */
+import { isUtf8 } from 'node:buffer';
+import { asBuffer } from '../base/asBuffer.js';
+import type { Random } from '../base/random.js';
+import { type CollectionType, collectionTypeOf, type JsonElement } from './collections.js';
+import { errorOfStatus } from './errors.js';
+import { formatDouble } from './resp/replyWriter.js';
+import { STATUS } from './status.js';
+
+const HEADER_BYTES = 4;
+const SCORE_BYTES = 8;
+const MAX_LENGTH_BYTES = 5;
+
+/** The position of an element, or of a hash's field and its value. It allocates nothing. */
+class Cursor {
+  /** Of the field, the member or the list's element. */
+  start = 0;
+  end = 0;
+  /** Of a field's value. It ends at `next`. */
+  valueStart = 0;
+  next = HEADER_BYTES;
+  readonly #type: CollectionType;
+  readonly #packed: Buffer;
+
+  constructor(type: CollectionType, packed: Buffer) {
+    this.#type = type;
+    this.#packed = packed;
+  }
+
+  get score(): number {
+    return this.#packed.readDoubleLE(this.start - SCORE_BYTES);
+  }
+
+  /** Moves to the element at the offset `at`. Returns false if no whole element is there. */
+  read(at = this.next): boolean {
+    this.next = at;
+    if (!this.#readBytes()) return false;
+    this.start = this.valueStart + (this.#type === 'zset' ? SCORE_BYTES : 0);
+    this.end = this.next;
+    return this.start <= this.end && (this.#type !== 'hash' || this.#readBytes());
+  }
+
+  #readBytes(): boolean {
+    for (let at = 0, length = 0; at < MAX_LENGTH_BYTES; at++) {
+      const byte = this.#packed[this.next + at];
+      if (byte === undefined) return false;
+      length += (byte & 0x7f) * 2 ** (7 * at);
+      if (byte >= 0x80) continue;
+      this.valueStart = this.next + at + 1;
+      this.next = this.valueStart + length;
+      return this.next <= this.#packed.length;
+    }
+    return false;
+  }
+}
+
+/** The number of elements or fields. Undefined unless the value consists of exactly those. */
+function countOf(type: CollectionType, packed: Buffer): number | undefined {
+  if (packed.length < HEADER_BYTES) return undefined;
+  let count = 0;
+  for (const cursor = new Cursor(type, packed); cursor.next < packed.length; count++) {
+    if (!cursor.read()) return undefined;
+  }
+  return packed.readUInt32LE(0) === (type === 'hash' ? 2 * count : count) ? count : undefined;
+}
+
+/** All elements of a packed value, as the HTTP API shows them. Throws `CorruptError`. */
+export function jsonElements(type: CollectionType, value: Uint8Array): JsonElement[] {
+  const packed = asBuffer(value);
+  const length = countOf(type, packed);
+  if (length === undefined) throw errorOfStatus(STATUS.CORRUPT);
+  const json = (start: number, end: number) => {
+    const bytes = packed.subarray(start, end);
+    return isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') };
+  };
+  const cursor = new Cursor(type, packed);
+  return Array.from({ length }, () => {
+    cursor.read();
+    const name = json(cursor.start, cursor.end);
+    if (type === 'hash') return { field: name, value: json(cursor.valueStart, cursor.next) };
+    return type === 'zset' ? { value: name, score: formatDouble(cursor.score) } : { value: name };
+  });
+}
+
+function isSorted(packed: Buffer): boolean {
+  let [previous, start, end] = [Number.NEGATIVE_INFINITY, 0, 0];
+  for (const cursor = new Cursor('zset', packed); cursor.read(); { start, end } = cursor) {
+    const { score } = cursor;
+    if (Number.isNaN(score) || score < previous) return false;
+    if (score === previous && packed.compare(packed, start, end, cursor.start, cursor.end) < 0)
+      return false;
+    previous = score;
+  }
+  return true;
+}
+
+/** FNV-1a from a random start, as a fraction. Its high bits are the well-mixed ones. */
+function hashOf(packed: Buffer, { start, end }: Cursor, seed: number): number {
+  let hash = seed;
+  for (let at = start; at < end; at++) hash = Math.imul(hash ^ (packed[at] as number), 0x01000193);
+  return (Math.imul(hash ^ (hash >>> 16), 0x9e3779b1) >>> 0) / 2 ** 32;
+}
+
+/** Uses linear probing in a table of offsets: a string for each name would take far more memory. */
+function hasDistinctNames(type: CollectionType, packed: Buffer, count: number, seed: number) {
+  const offsets = new Uint32Array(2 * count);
+  const [cursor, other] = [new Cursor(type, packed), new Cursor(type, packed)];
+  for (let at = cursor.next; cursor.read(); at = cursor.next) {
+    let slot = Math.floor(hashOf(packed, cursor, seed) * offsets.length);
+    for (; offsets[slot] !== 0; slot = (slot + 1) % offsets.length) {
+      other.read(offsets[slot]);
+      if (packed.compare(packed, other.start, other.end, cursor.start, cursor.end) === 0)
+        return false;
+    }
+    offsets[slot] = at;
+  }
+  return true;
+}
+
+/**
+ * Whether `kind` is the encoding byte of a collection, and `value` is not one that commands could
+ * have built. It takes eight bytes of memory for each element.
+ */
+export function isDamagedCollection(random: Random, kind: number, value: Uint8Array): boolean {
+  const type = collectionTypeOf(kind);
+  if (type === undefined) return false;
+  const packed = asBuffer(value);
+  const count = countOf(type, packed);
+  if (!count) return true;
+  if (type !== 'list' && !hasDistinctNames(type, packed, count, random.below(2 ** 31))) return true;
+  return type === 'zset' && !isSorted(packed);
+}
