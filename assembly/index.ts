@@ -46,7 +46,7 @@ export {
   H_MAX_WORK, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
   PACKED_BYTES_MAX, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES,
-  H_RECENCY_QUANTUM, H_WORKSPACES_AT, H_LARGE_STAGE_BYTES, STATIC_END,
+  H_RECENCY_QUANTUM, H_WORKSPACES_AT, H_LARGE_STAGE_BYTES, STATIC_END, H_SLOT_KEYS_AT,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -81,7 +81,7 @@ export {
 } from "./memory/pages";
 export {
   DATABASE_COUNTERS_BYTES, DATABASE_BYTES, DATABASE_EVICTED, DATABASE_KEYS, DATABASE_REFUSED,
-  ITEM_CHARGE, databaseBytes,
+  ITEM_CHARGE, databaseBytes, databaseKeys,
 } from "./memory/quota";
 export {
   SEGMENT_WORD, SEGMENT_USED, SEGMENT_DEAD_BASE, SEGMENT_EXPIRES_BY, SEGMENT_FREE, SEGMENT_ACTIVE,
@@ -118,7 +118,7 @@ export {
 } from "./policy/regions";
 export { CHECKPOINT_IDLE_MS } from "./eviction/checkpoint";
 export { CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES } from "./eviction/cleanerBatch";
-export { changeCount, sweep, sweepLines, sweptExpiry } from "./eviction/sweep";
+export { changeCount, hasUnsweptClear, sweep, sweepLines, sweptExpiry } from "./eviction/sweep";
 export {
   pendingReadsAt, PENDING_READS_MAX, PENDING_READS_AT, PENDING_READ_BYTES, PENDING_READ_REQUEST,
   PENDING_READ_LOCATION, PENDING_READ_VERSION, PENDING_READ_EXPIRY, PENDING_READ_LENGTH,
@@ -126,6 +126,7 @@ export {
 } from "./commands/pendingReads";
 export { TTL_MS_MAX } from "./commands/request";
 export { MESSAGE_HEADER_BYTES } from "./commands/response";
+export { BODY_BYTES_MAX, LIST_HEADER_BYTES, listKeys } from "./commands/scan";
 export * from "./redis/outcome";
 export * from "./redis/workspace";
 export {
@@ -134,7 +135,7 @@ export {
 } from "./redis/table";
 export { attachWorkspace } from "./redis/rows";
 export { skipArguments, serve, recover } from "./redis/serve";
-export { ARGUMENTS_CAPACITY, begin, run, listKeys } from "./redis/runner";
+export { ARGUMENTS_CAPACITY, begin, run, listUsedKeys } from "./redis/runner";
 export { serveForeignKey } from "./redis/keyspace";
 export { pause } from "./redis/transaction";
 export { seal, validate, prepareCommit, commit, finish } from "./redis/commit";

@@ -15,6 +15,7 @@
  *   buffersAt  inbox, outbox and feed ring of each lane
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
  *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
+ *   slot keys  4 per database and key slot, if they are counted: see `keyCounts.ts`
  *   workspaces one per lane, and the large stage: see `redis/workspace.ts`
  *   samples    the ring of `keySample.ts`, at the end of the memory
  *
@@ -105,6 +106,8 @@ export const H_SAMPLES_AT: u32 = 188;
 /** The offset of the workspaces, and the size of the large stage. Written by the host. */
 export const H_WORKSPACES_AT: u32 = 192;
 export const H_LARGE_STAGE_BYTES: u32 = 196;
+/** The offset of the table of `keyCounts.ts`, 0 = none. Written by the host. */
+export const H_SLOT_KEYS_AT: u32 = 200;
 
 /** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
 export const H_EPOCH: u32 = 256;
@@ -131,6 +134,8 @@ export const H_GHOST_CLOCK: u32 = 576;
 export const H_GHOST_HAND: u32 = 584;
 export const H_GHOST_SHAPE: u32 = 640;
 export const H_SWEEP_CURSOR: u32 = 704;
+/** The clears whose items the host's sweep has removed: see `sweep.ts`. */
+export const H_SWEPT_CLEARS: u32 = 712;
 export const H_FEED_CONSUMERS: u32 = 768;
 /** The status that writes are rejected with, 0 = none. Read once per batch. */
 export const H_READ_ONLY_STATUS: u32 = 772;

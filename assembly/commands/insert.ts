@@ -25,6 +25,7 @@ import { isCleared } from "../memory/itemStatus";
 import { addDead } from "../memory/segment";
 import { floorVersion, readClearVersion } from "../memory/version";
 import { accountInsert } from "../table/entry";
+import { countInSlot } from "../table/keyCounts";
 import { growChain } from "../table/overflow";
 import {
   BUCKET_LINK, ENTRY_BYTES, ENTRY_TAG_SHIFT, ENTRY_TENTATIVE, bucketOf, entryItem, entryOf, freeAt,
@@ -68,6 +69,7 @@ export function insertItem(hash: u64, item: u32): bool {
     // `resolve` has usually cleared the bit, and a failed swap costs as much as a successful one.
     if (loadEntry(at) == word) swapEntry(at, word, word & ~ENTRY_TENTATIVE);
     accountInsert(item, policyState, false);
+    countInSlot(0, item);
     return true;
   }
   swapEntry(at, word, 0);

@@ -19,7 +19,7 @@
  *
  * With PEEK and IN_USE, it lists the keys in use, with their usage (`usage.ts`) as the fingerprint.
  */
-import { copyBytes, sameBytes } from "../base/bytes";
+import { copyVectors, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
@@ -27,8 +27,11 @@ import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_IN_USE, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META,
   FLAG_WITH_RANK,
   RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK,
+  TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
+import { pin, unpin } from "../memory/epoch";
+import { isGateClosed } from "../memory/exclusiveSection";
 import { hashOfItem } from "../memory/hash";
 import {
   STATE_LIVE, itemBytes, itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemState,
@@ -39,13 +42,14 @@ import {
 import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
+import { readClearVersion, setClock } from "../memory/version";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
 import { isInUse, rankOf, usageOf } from "../policy/usage";
 import { valueFingerprint } from "./fingerprint";
 import { DONE } from "./outcome";
-import { field, has, keyAt, keyLength } from "./request";
+import { field, flags, has, keyAt, keyLength } from "./request";
 import { respond, respondStatus, scratchAt } from "./response";
 
 const FINGERPRINT_BYTES: u32 = 4;
@@ -59,9 +63,18 @@ const PREFETCH_BUCKETS: u32 = 8;
 /** The work budget charged per bucket; a keyed request costs 1. */
 const BUCKET_COST: u32 = 2;
 /** The largest body: it holds three of the longest keys, and fits a nearly full outbox. */
-const BODY_BYTES_MAX: u32 = 193 << 10;
+export const BODY_BYTES_MAX: u32 = 193 << 10;
+/** The most chains that `listKeys` reads, and the most buckets if it finds them empty. */
+const LIST_CHAINS_MAX: u32 = 1024;
+const LIST_BUCKETS_MAX: u32 = 1 << 18;
+/** The part of the result of `listKeys` that precedes the keys. */
+export const LIST_HEADER_BYTES: u32 = 8;
 
 /** The state of the current scan. */
+let scanFlags: u32 = 0;
+let prefixAt: u32 = 0;
+let prefixBytes: u32 = 0;
+let types: u32 = 0;
 let bucket: u32 = 0;
 let position: u64 = 0;
 let bodyAt: u32 = 0;
@@ -79,10 +92,8 @@ export function scan(): u32 {
     respondStatus(STATUS_BAD_REQUEST);
     return DONE;
   }
-  position = cursor;
-  bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
+  begin(flags, keyAt, keyLength, u32.MAX_VALUE, cursor);
   keysLeft = u32(limit);
-  bodyBytes = 0;
   // Keys are collected in scratch space and moved behind the header once their size is known.
   bodyAt = scratchAt();
   const first = bucket;
@@ -103,11 +114,71 @@ export function scan(): u32 {
 }
 
 /**
+ * A plain SCAN as a function call, for Redis, whose `wanted` is a hint: the page ends with a chain,
+ * so it needs no bisection. Bit n of `typeMask` selects the kinds from 16 n on. Writes
+ * `| next cursor u32 | bytes u32 | body |` behind the prefix. False if the gate is closed.
+ */
+export function listKeys(
+  at: u32, length: u32, typeMask: u32, cursor: u32, wanted: u32, now: f64,
+): bool {
+  setClock(u64(now));
+  begin(0, at, length, typeMask, cursor);
+  keysLeft = SCAN_LIMIT_MAX;
+  bodyAt = at + length + LIST_HEADER_BYTES;
+  pin();
+  const isOpen = !isGateClosed();
+  if (isOpen) listChains(wanted);
+  unpin();
+  store<u32>(at + length, u32(max<u64>(position, firstPositionOf(bucket))));
+  store<u32>(at + length, bodyBytes, 4);
+  return isOpen;
+}
+
+function listChains(wanted: u32): void {
+  readClearVersion();
+  count(COUNTER_SCAN_OK);
+  const bucketEnd = min<u32>(bucket + LIST_BUCKETS_MAX, tableBuckets);
+  for (let chains: u32 = 0, prefetched = bucket; bucket < bucketEnd; bucket++) {
+    if (isEmpty(tableAt + bucket * BUCKET_BYTES)) continue;
+    if (SCAN_LIMIT_MAX - keysLeft >= wanted || chains++ == LIST_CHAINS_MAX) return;
+    if (bucket >= prefetched) {
+      prefetchItems(bucketEnd);
+      prefetched = bucket + PREFETCH_BUCKETS;
+    }
+    const start = firstPositionOf(bucket);
+    position = max<u64>(position, start);
+    if (!scanChain(start)) return;
+  }
+}
+
+@inline
+function isEmpty(home: u32): bool {
+  let words = v128.load(home);
+  for (let at: u32 = 16; at < BUCKET_BYTES; at += 16) words = v128.or(words, v128.load(home + at));
+  return !v128.any_true(words);
+}
+
+function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u64): void {
+  scanFlags = requestFlags;
+  prefixAt = at;
+  prefixBytes = length;
+  types = typeMask;
+  position = cursor;
+  bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
+  bodyBytes = 0;
+}
+
+@inline
+function lists(flag: u32): bool {
+  return (scanFlags & flag) != 0;
+}
+
+/**
  * Loads the items of the next buckets, so that their cache misses overlap. With PEEK, that includes
  * the start of the value, for its fingerprint. An empty entry loads the arena's header.
  */
 function prefetchItems(bucketEnd: u32): void {
-  const stride: u32 = has(FLAG_PEEK) ? LINE_BYTES : 16;
+  const stride: u32 = lists(FLAG_PEEK) ? LINE_BYTES : 16;
   const end = tableAt + min<u32>(bucket + PREFETCH_BUCKETS, bucketEnd) * BUCKET_BYTES;
   let loaded: u64 = 0;
   for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
@@ -196,33 +267,34 @@ function isInRange(keyPosition: u64, to: u64): bool {
 function isListed(entry: u64): bool {
   const item = entryItem(entry);
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
-  if (itemKeyLength(item) < keyLength || (has(FLAG_WITH_RANK) && isStub(item))) return false;
-  if (!sameBytes(itemKeyAt(item), keyAt, keyLength)) return false;
-  const isOneDatabase = !has(FLAG_PEEK) || has(FLAG_WITH_EXPIRY);
-  if (isOneDatabase && itemDatabase(item) != databaseOf(keyAt, keyLength)) return false;
-  if (has(FLAG_IN_USE)) return isAlive(item) && isInUse(item);
-  return has(FLAG_PEEK) && !has(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
+  if (itemKeyLength(item) < prefixBytes || (lists(FLAG_WITH_RANK) && isStub(item))) return false;
+  if (!sameBytes(itemKeyAt(item), prefixAt, prefixBytes)) return false;
+  if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;
+  const isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
+  if (isOneDatabase && itemDatabase(item) != databaseOf(prefixAt, prefixBytes)) return false;
+  if (lists(FLAG_IN_USE)) return isAlive(item) && isInUse(item);
+  return lists(FLAG_PEEK) && !lists(FLAG_WITH_META) ? isVisibleToPeers(item) : isAlive(item);
 }
 
 @inline
 function listedBytes(item: u32): u32 {
-  if (has(FLAG_WITH_EXPIRY)) return 2 + itemKeyLength(item) + DESCRIPTION_BYTES;
-  return 2 + itemKeyLength(item) + (has(FLAG_PEEK) ? FIELD_BYTES + FINGERPRINT_BYTES : 0);
+  if (lists(FLAG_WITH_EXPIRY)) return 2 + itemKeyLength(item) + DESCRIPTION_BYTES;
+  return 2 + itemKeyLength(item) + (lists(FLAG_PEEK) ? FIELD_BYTES + FINGERPRINT_BYTES : 0);
 }
 
 function append(item: u32): void {
   const length = itemKeyLength(item);
   const to = bodyAt + bodyBytes;
   store<u16>(to, u16(length));
-  copyBytes(to + 2, itemKeyAt(item), length);
+  copyVectors(to + 2, itemKeyAt(item), length);
   bodyBytes += listedBytes(item);
   keysLeft--;
-  if (has(FLAG_WITH_EXPIRY)) describeItem(to + 2 + length, item);
-  else if (has(FLAG_WITH_RANK)) describeRank(to + 2 + length, item);
-  else if (has(FLAG_PEEK)) {
+  if (lists(FLAG_WITH_EXPIRY)) describeItem(to + 2 + length, item);
+  else if (lists(FLAG_WITH_RANK)) describeRank(to + 2 + length, item);
+  else if (lists(FLAG_PEEK)) {
     store<u64>(to + 2 + length, replicatedVersion(item));
-    const last = has(FLAG_IN_USE) ? usageOf(hashOfItem(item), item)
-      : has(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
+    const last = lists(FLAG_IN_USE) ? usageOf(hashOfItem(item), item)
+      : lists(FLAG_WITH_META) ? storedLength(item) : valueFingerprint(item);
     store<u32>(to + 2 + length + FIELD_BYTES, last);
   }
 }

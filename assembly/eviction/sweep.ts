@@ -10,8 +10,8 @@ import {
   COUNTER_DELETED_ADDED, COUNTER_ITEMS_ADDED, COUNTER_TOMBSTONES_ADDED, countItems, countTotal,
 } from "../base/counters";
 import {
-  BUCKET_BYTES, H_CLEAR_VERSION, H_SWEEP_CURSOR, LINES_PER_BUCKET, policy, segmentBytes, segments,
-  tableAt, tableBuckets,
+  BUCKET_BYTES, H_CLEAR_COUNT, H_CLEAR_VERSION, H_SWEEP_CURSOR, H_SWEPT_CLEARS, LINES_PER_BUCKET,
+  policy, segmentBytes, segments, tableAt, tableBuckets,
 } from "../base/layout";
 import { POLICY_SIEVE } from "../base/policyKind";
 import { refreshReadOnlyStatus } from "../base/readOnly";
@@ -78,6 +78,19 @@ let eager: bool = false;
 let earliestExpiry: u64 = 0;
 /** Set only during the host's sweep: the others may run in the middle of a write. */
 let checkpoints: bool = false;
+/** The `clears` at the start of the host's latest pass for them, and the blocks left of it. */
+let passClears: u64 = 0;
+let passBlocksLeft: u32 = 0;
+
+/** Rises with every clear, also with one that was restored or is older than another's. */
+function clears(): u64 {
+  return atomic.load<u64>(H_CLEAR_VERSION) + atomic.load<u32>(H_CLEAR_COUNT);
+}
+
+/** Whether the table, and so the counts of keys, may still include cleared items. */
+export function hasUnsweptClear(): bool {
+  return atomic.load<u64>(H_SWEPT_CLEARS) != clears();
+}
 
 /**
  * Sweeps the next `lines` cache lines of the base table and their chains, at host time `now` (Unix
@@ -90,6 +103,10 @@ export function sweep(now: f64, lines: u32): u32 {
   let removed: u32 = 0;
   checkpoints = canCheckpoint();
   for (let done: u32 = 0; done < lines; done += BLOCK_BUCKETS * LINES_PER_BUCKET) {
+    if (clears() != passClears) {
+      passClears = clears();
+      passBlocksLeft = blocks;
+    }
     pin();
     readClearVersion();
     if (checkpoints) {
@@ -97,6 +114,7 @@ export function sweep(now: f64, lines: u32): u32 {
       refreshReadOnlyStatus();
     }
     removed += sweepBlock(blocks, true);
+    if (passBlocksLeft != 0 && --passBlocksLeft == 0) atomic.store<u64>(H_SWEPT_CLEARS, passClears);
   }
   if (checkpoints) sealFull();
   checkpoints = false;

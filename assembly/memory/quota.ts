@@ -167,6 +167,11 @@ export function databaseBytes(database: u32, onlyPersistent: bool): f64 {
   return f64(total(database, onlyPersistent ? DATABASE_PERSISTENT : DATABASE_BYTES));
 }
 
+/** The keys of a database, in memory or on disk. The low half of the sum is that of the i32s. */
+export function databaseKeys(database: u32): i32 {
+  return max<i32>(0, i32(total(database, DATABASE_KEYS)));
+}
+
 @inline
 function quotaOf(database: u32): i64 {
   return i64(load<u32>(H_QUOTA_BYTES + (database << 2)));

@@ -191,7 +191,7 @@ export function report(outcome: u32): u32 {
  * Writes, like a reply, the keys that the transaction has written, and with `withReads` those that
  * it has read, as in `src/protocol/changes.ts`. The versions of writes are known after the commit.
  */
-export function listKeys(withReads: bool): void {
+export function listUsedKeys(withReads: bool): void {
   openReplies(true);
   startBudget(i32.MAX_VALUE);
   const header = workspace + W_TEXT;

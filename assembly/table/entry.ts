@@ -25,6 +25,7 @@ import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { headNodeBytes, isTree, markSeen, retireTree } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
 import { raiseWatermark } from "./evictionWatermark";
+import { countInSlot } from "./keyCounts";
 import { joinRegion, leaveRegion } from "./regionCounts";
 import { entryItem, entryOf, find, foundEntry, swapEntry } from "./table";
 
@@ -143,6 +144,7 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
   countExpiredOrCleared(old);
   accountInsert(item, policyState, samePages);
   accountRemove(old, samePages);
+  countInSlot(old, item);
   if (retires) setRemoving(0);
   markUnlinked(old);
   return true;
@@ -167,7 +169,10 @@ export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   if (isTree(item)) markSeen(item);
   if (retires) setRemoving(item);
   const removed = swapEntry(at, entry, 0);
-  if (removed) accountRemove(item, false);
+  if (removed) {
+    accountRemove(item, false);
+    countInSlot(item, 0);
+  }
   if (retires) setRemoving(0);
   return removed;
 }

@@ -26,14 +26,16 @@ import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import type { ScriptRequest } from '../redis/scripting/scriptCache.js';
 import type { Origin } from '../security/audit.js';
+import type { UserPageRequest } from './diagnostics/clusterScan.js';
 import type {
   DiagnosticRequest,
   KeyListRequest,
   PrefixRequest,
   ThreadAction,
 } from './diagnostics/messages.js';
+import type { NodePage } from './diagnostics/nodeScan.js';
 import type * as requests from './requestSchemas.js';
-import type { AckResult, ScanRequest, ScanResult } from './resp/messages.js';
+import type { AckResult, ScanPlan } from './resp/messages.js';
 
 /** A change that is not done yet continues in the cluster. */
 export type ChangeResult<Done = CommittedChange> =
@@ -71,7 +73,8 @@ interface AdminOperations extends ClusterChanges {
   countKeys: { args: PrefixRequest; result: PrefixPage };
   diagnostics: { args: DiagnosticRequest; result: ByNode<Diagnostics[keyof Diagnostics]> };
   scripts: { args: ScriptRequest; result: string | undefined };
-  respScan: { args: ScanRequest; result: ScanResult };
+  respScanPlan: { args: null; result: ScanPlan };
+  respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
   /** The result is the number of connections that were closed. */
   actOnThreads: { args: ThreadAction; result: number };
   respAcks: { args: null; result: AckResult };

@@ -6,8 +6,7 @@ import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';
 import type { NodePage, NodePageRequest } from './diagnostics/nodeScan.js';
 import type { NodeStats } from './nodeStats.js';
-import type { CatchUpReport } from './resp/messages.js';
-import type { ScanSource } from './resp/numericScan.js';
+import type { CatchUpReport, ScanSource } from './resp/messages.js';
 
 export interface PeerMethods {
   stats: { args: null; result: NodeStats };

@@ -69,7 +69,7 @@ export class DiagnosticsService {
       timers: systemTimers,
       history: this.history,
       runId: store.runId,
-      arenas: store.arenas.length,
+      lane: thread.lane,
       maxWork: () => settings().config.maxWork,
       settings: () => settings().describe(),
       slowlogThresholdMs: () => settings().config.slowlogThresholdMs,

@@ -35,5 +35,8 @@ export function storeOptions(config: Config, threads: number): StoreOptions {
   // Without a log or peers only watchers read the feeds, and they get no values.
   const keysOnlyFeeds = !hasDataLog && !config.cluster.gossipEnabled;
   const rings = feedBytes(config.maxValueBytes, keysOnlyFeeds);
-  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds };
+  // Only DBSIZE in a cluster needs these counts, which cost each insert and removal a CRC.
+  const { resp, 'resp-cluster': respCluster } = config.protocolPorts ?? {};
+  const countsSlots = config.cluster.gossipEnabled && (resp ?? respCluster) !== undefined;
+  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds, countsSlots };
 }

@@ -118,6 +118,8 @@ export class Arena {
     arena.headerWord('H_WORKSPACES_AT')[0] = workspacesAt(geometry);
     arena.headerWord('H_LARGE_STAGE_BYTES')[0] = geometry.largeStageBytes;
     if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
+    if (geometry.feedBytes > 0 && options.countsSlots)
+      arena.headerWord('H_SLOT_KEYS_AT')[0] = core.functions.noticeBufferAt(geometry.lanes);
     if (options.treeShape) writeTreeShape(arena, options.treeShape);
     arena.quotas.check(options.quotas ?? []);
     arena.setQuotas(options.quotas ?? []);

@@ -41,6 +41,18 @@ export interface CoreFunctions {
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
   /** Returns 0 or 1. */
   mayHaveEvicted(keyAt: number, keyLength: number): number;
+  /** Returns 0 or 1. */
+  listKeys(
+    prefixAt: number,
+    prefixLength: number,
+    typeMask: number,
+    cursor: number,
+    wanted: number,
+    nowMs: number,
+  ): number;
+  databaseKeys(database: number): number;
+  /** Returns 0 or 1. */
+  hasUnsweptClear(): number;
   noticeBufferAt(lane: number): number;
   /** Offset of the list of disk reads requested by the last `execute`. */
   pendingReadsAt(): number;
@@ -96,7 +108,7 @@ export interface CoreFunctions {
   prepareCommit(hasSlack: boolean): number;
   commit(isFirst: boolean): number;
   finish(hasSlack: boolean): number;
-  listKeys(withReads: boolean): void;
+  listUsedKeys(withReads: boolean): void;
 }
 
 /** The core's imports. Only Redis commands call them; `assembly/redis/` describes each. */

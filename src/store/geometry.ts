@@ -2,6 +2,7 @@
  * Computes the memory layout of an arena: the item store, each lane's inbox, outbox and feed, and
  * the core's control area. All of it must fit in one WebAssembly memory.
  */
+import { DATABASES } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
 import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes as maxFrameBytesFor } from '../base/frameLimit.js';
 import { formatSize, KIB, MIB } from '../base/sizes.js';
@@ -43,6 +44,9 @@ const CONTROL_BYTES = 64 * KIB;
 /** One eviction watermark per slot; allocated only if feeds are enabled. */
 const EVICTION_WATERMARK_BYTES = 8 * SLOTS;
 
+/** See `assembly/table/keyCounts.ts`. */
+const SLOT_KEYS_BYTES = 4 * DATABASES * SLOTS;
+
 /** The read notices of one lane; allocated only if feeds are enabled. */
 export const NOTICE_BUFFER_BYTES = 128 * KIB;
 
@@ -81,6 +85,8 @@ export interface GeometryOptions {
   readonly feedBytes?: number | undefined;
   /** Records omit values, so the rings can be small, but only `watch` can consume them. */
   readonly keysOnlyFeeds?: boolean | undefined;
+  /** Counts the keys of each slot, for `Lane.countKeys`. Only with feeds. */
+  readonly countsSlots?: boolean | undefined;
 }
 
 /** Sizes that do not depend on `memoryBytes`. */
@@ -110,7 +116,7 @@ function checkInteger(name: string, value: number, min: number, max: number): vo
 }
 
 function checkOptions(
-  options: Record<Exclude<keyof GeometryOptions, 'keysOnlyFeeds'>, number>,
+  options: Record<Exclude<keyof GeometryOptions, 'keysOnlyFeeds' | 'countsSlots'>, number>,
 ): void {
   checkInteger('the number of lanes', options.lanes, 1, LANES_MAX);
   checkInteger('the maximum value size', options.maxValueBytes, 1, MAX_VALUE_BYTES_MAX);
@@ -135,7 +141,8 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const { least, values, most } = LARGE_STAGE_BYTES;
   const largeStageBytes = alignUp(Math.min(Math.max(least, values * maxValueBytes), most));
   const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStageBytes;
-  const overheadBytes = bufferBytes + peerBytes + engineBytes + CONTROL_BYTES;
+  const slotBytes = options.countsSlots ? SLOT_KEYS_BYTES : 0;
+  const overheadBytes = bufferBytes + peerBytes + slotBytes + engineBytes + CONTROL_BYTES;
   const buffers = { inboxBytes, outboxBytes, feedBytes, largeStageBytes };
   return { maxValueBytes, maxFrameBytes, ...buffers, overheadBytes };
 }

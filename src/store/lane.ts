@@ -14,7 +14,9 @@
  * `message…` fields to describe the current one.
  */
 import { Futex } from '../base/futex.js';
+import { SLOTS } from '../base/slot.js';
 import type { Core, CoreFunctions } from './core.js';
+import { readU32 } from './multi/placement.js';
 import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
 
@@ -161,6 +163,9 @@ export class Lane implements StoreLane {
   readonly #feedHeadWord: number;
   readonly #inboxLimit: number;
   readonly #outboxAt: number;
+  readonly #slotKeysWord: number;
+  readonly #listHeaderBytes: number;
+  readonly #maxListBytes: number;
   #inboxEnd: number;
   #outboxNext = 0;
   #outboxEnd = 0;
@@ -187,6 +192,9 @@ export class Lane implements StoreLane {
     this.pendingReadsAt = this.#core.pendingReadsAt() >>> 0;
     this.#feedHeadWord = (this.#core.feedHeadAt(index) >>> 0) / 4;
     this.clears = new Futex(new Int32Array(memory.buffer), core.constant('H_CLEAR_COUNT') / 4);
+    this.#slotKeysWord = (this.#words[core.constant('H_SLOT_KEYS_AT') / 4] as number) / 4;
+    this.#listHeaderBytes = core.constant('LIST_HEADER_BYTES');
+    this.#maxListBytes = this.#listHeaderBytes + core.constant('BODY_BYTES_MAX');
     this.clearPendingReads();
     this.#inboxEnd = this.#inboxAt;
     this.#outboxEnd = this.#outboxAt;
@@ -308,6 +316,42 @@ export class Lane implements StoreLane {
     if (key.length > this.freeBytes) return false;
     copyShared(this.memory, this.#inboxEnd, key);
     return this.#guard(() => this.#core.mayHaveEvicted(this.#inboxEnd, key.length)) !== 0;
+  }
+
+  /**
+   * About `wanted` keys with the stored `prefix`, as in the body of a SCAN, and the next cursor:
+   * see `assembly/commands/scan.ts`. It uses the free part of the inbox; undefined if that is too
+   * small, or the gate is closed. Throws `LaneTrap`.
+   */
+  listKeys(prefix: Uint8Array, typeMask: number, cursor: number, wanted: number, nowMs: number) {
+    const [at, { length }] = [this.#inboxEnd, prefix];
+    if (length + this.#maxListBytes > this.freeBytes) return undefined;
+    copyShared(this.memory, at, prefix);
+    if (!this.#guard(() => this.#core.listKeys(at, length, typeMask, cursor, wanted, nowMs)))
+      return undefined;
+    const bodyAt = at + length + this.#listHeaderBytes;
+    const body = Buffer.allocUnsafe(readU32(this.memory, at + length + 4));
+    copyShared(body, 0, new Uint8Array(this.buffer, bodyAt, body.length));
+    return { body, cursor: readU32(this.memory, at + length) };
+  }
+
+  /**
+   * The keys of a database, or of its slots that have a 1 in `slots`, with the expired ones that
+   * are not swept yet. Undefined if cleared keys may be among them, or slots are not counted.
+   */
+  countKeys(database: number, slots?: Uint8Array): number | undefined {
+    if (this.hasUnsweptClear()) return undefined;
+    if (slots === undefined) return this.#core.databaseKeys(database);
+    if (this.#slotKeysWord === 0) return undefined;
+    const counts = new Int32Array(this.buffer, 4 * (this.#slotKeysWord + database * SLOTS), SLOTS);
+    let sum = 0;
+    for (let slot = 0; slot < SLOTS; slot++) if (slots[slot]) sum += counts[slot] as number;
+    return Math.max(0, sum);
+  }
+
+  /** Whether `sweep` has yet to finish a pass since the latest clear. */
+  hasUnsweptClear(): boolean {
+    return this.#core.hasUnsweptClear() !== 0;
   }
 
   /** Makes the lane unusable after its core has trapped. */

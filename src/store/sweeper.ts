@@ -10,7 +10,7 @@
  *
  * When few items remain, the sweeper also shrinks the table and the ghost, one step after each
  * slice. A store is often filled again right after a clear, so a clear wakes the sweeper, which
- * then hurries for as long as it finds many items to remove.
+ * then hurries through a pass. Until its end, the counts of keys include the cleared ones.
  */
 
 import type { Clock } from '../base/clock.js';
@@ -118,7 +118,7 @@ export class Sweeper {
   /** Sweeps and shrinks a little. Returns the delay until the next slice, in ms. */
   slice(): number {
     const delayMs = this.#sweepSlice();
-    this.#isAfterClear &&= delayMs === EAGER_PERIOD_MS;
+    this.#isAfterClear = this.#lane.arenaLanes.some((lane) => lane.hasUnsweptClear());
     // Shrinking now would move the entries of cleared items.
     if (this.#isAfterClear) return HURRIED_PERIOD_MS;
     const oversized = this.#lane.arenaLanes.filter((lane) => lane.needsShrink());
@@ -136,13 +136,13 @@ export class Sweeper {
       this.#remainingLines = passLines;
       this.#nextExpiryMs = nowMs + MAX_PAUSE_MS;
     }
-    if (this.#remainingLines <= 0) return IDLE_PERIOD_MS;
+    if (this.#remainingLines <= 0 && !this.#isAfterClear) return IDLE_PERIOD_MS;
     // Without writes, the same rate is reached with fewer wake-ups and larger slices.
     const periodMs = isChanged ? PERIOD_MS : IDLE_PERIOD_MS;
     const lines = this.#isAfterClear ? passLines : Math.ceil((passLines * periodMs) / PASS_MS);
     const { swept, removed } = this.#sweepLines(lines);
     if (removed * EAGER_LINES > swept) return EAGER_PERIOD_MS;
-    return Math.max(PERIOD_MS, Math.floor((swept * PASS_MS) / passLines));
+    return Math.min(IDLE_PERIOD_MS, Math.max(PERIOD_MS, Math.floor((swept * PASS_MS) / passLines)));
   }
 
   /** Sweeps up to `lines` lines within the time budget. */

@@ -154,6 +154,20 @@ describe('in order', () => {
     const shares = await Promise.all(redirecting.map((client) => scanAll([client])));
     expect(shares.flat().sort()).toEqual(KEYS);
     expect(shares).not.toContainEqual([]);
+    const sizes = await Promise.all(redirecting.map((client) => client.call('DBSIZE')));
+    expect(sizes).toEqual(shares.map(({ length }) => length));
+  });
+
+  it('counts the keys of a database once, without those that are deleted', async () => {
+    const [writer, reader] = plain;
+    onTestFinished(async () => {
+      for (const client of [writer, reader]) await client.call('SELECT', 0);
+    });
+    for (const client of [writer, reader]) await client.call('SELECT', 3);
+    await writer.pipeline(KEYS.map((key) => ['SET', key, 1]));
+    await writer.call('DEL', ...KEYS.slice(50));
+    await expect.poll(() => reader.call('DBSIZE')).toBe(50);
+    expect(await plain[2].call('DBSIZE')).toBe(KEYS.length);
   });
 
   it('names the same masters in all three forms', async () => {
@@ -215,6 +229,7 @@ describe('in order', () => {
       for (const key of page[1]) found.add(key);
     }
     expect([...found].sort()).toEqual(KEYS);
+    expect(await plain[0].call('DBSIZE')).toBe(KEYS.length);
     expect(await plain[0].call('WAIT', 1, 100)).toBe(0);
   });
 });

@@ -35,7 +35,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
     client|kill slowlog|reset config|set config|resetstat
     cluster|nodes cluster|shards cluster|slots`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
-  'pages of a fixed size, each in a tick of its own': 'dbsize randomkey',
+  'pages of a fixed size, in fair turns': 'dbsize randomkey',
   'the budget of a CALL': 'exec evalsha evalsha_ro',
   'the limits and budgets of pub/sub, which have tests of their own': `publish spublish subscribe
     psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe pubsub|channels pubsub|numpat

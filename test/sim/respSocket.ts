@@ -11,7 +11,7 @@ import { RequestTable } from '../../src/pipeline/requests/requestTable.js';
 import { NodeScripts, type ScriptRequest } from '../../src/redis/scripting/scriptCache.js';
 import { CLIENT } from '../../src/security/principal.js';
 import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
-import { NativeRequest } from '../../src/server/resp/nativeCommands.js';
+import { Engine } from '../../src/redis/engine/engine.js';
 import { PORT_COMMANDS } from '../../src/server/resp/portCommands.js';
 import { CommandSeries } from '../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../src/server/resp/respConnection.js';
@@ -53,12 +53,13 @@ export class RespSocket {
         throw thrown;
       },
     } as unknown as ProtocolHost;
-    const nativeRequest = new NativeRequest(LIMITS, () => thread.clock.nowMs());
+    const { lane, store, work } = thread.pipeline.engineOptions;
+    const engine = Engine.of(lane, store.geometry, work);
     const login = () => CLIENT;
     const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
     const recording = { table: new RequestTable(), clock: thread.clock, random: seededRandom(0) };
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
-    const host = { thread, hasPeers: cluster.nodes.size > 1, nativeRequest, commandSeries };
+    const host = { thread, hasPeers: cluster.nodes.size > 1, engine, commandSeries };
     new RespConnection(host, connection, 1);
   }
 

@@ -6,6 +6,7 @@
  * again and repeats keys. So it does after the restart of the owner that is being scanned.
  */
 
+import { ignore } from '../../base/ignore.js';
 import { jsonKeyOf } from '../../pipeline/sampledKey.js';
 import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/diagnostics.js';
 import { StatusError } from '../../protocol/errors.js';
@@ -30,6 +31,8 @@ export interface ClusterScanDeps extends NodeScanDeps {
   /** Resolves to the member's `nodePage`, or to undefined if it does not respond. */
   readonly call: (id: string, request: NodePageRequest) => Promise<NodePage | undefined>;
 }
+
+export type UserPageRequest = NodePageRequest & Pick<KeyListRequest, 'user'>;
 
 type ScanState = Omit<KeyPage, 'keys'>;
 
@@ -70,6 +73,8 @@ function describedKeysOf({ keys, details = [] }: NodeKeys): DescribedKey[] {
 
 export class ClusterScan {
   readonly #deps: ClusterScanDeps;
+  /** By member and user, the end of the last page that is running or waiting. */
+  readonly #queues = new Map<string, Promise<void>>();
 
   constructor(deps: ClusterScanDeps) {
     this.#deps = deps;
@@ -192,8 +197,21 @@ export class ClusterScan {
     if (!this.owners(skipped).includes(node)) throw badCursor();
   }
 
-  /** The page of the member that the request names; undefined if it does not respond. */
-  async fetch(request: NodePageRequest): Promise<NodePage | undefined> {
+  /**
+   * The page of the member that the request names; undefined if it does not respond. A user gets
+   * one page of a member at a time, or many connections would keep its main thread from others.
+   */
+  fetch({ user, ...request }: UserPageRequest): Promise<NodePage | undefined> {
+    const queue = `${request.node} ${user}`;
+    const page = Promise.resolve(this.#queues.get(queue)).then(() => this.#fetchNow(request));
+    const end: Promise<void> = page.then(ignore, ignore).then(() => {
+      if (this.#queues.get(queue) === end) this.#queues.delete(queue);
+    });
+    this.#queues.set(queue, end);
+    return page;
+  }
+
+  async #fetchNow(request: NodePageRequest): Promise<NodePage | undefined> {
     const { view, call } = this.#deps;
     if (request.node === this.#self) return this.nodePage(request);
     return view.isAlive(request.node) ? call(request.node, request) : undefined;

@@ -5,7 +5,7 @@ import { STATUS } from '../../protocol/status.js';
 import { DEFAULT_SCAN_LIMIT } from '../../protocol/wire.js';
 import { MAX_PATTERN_BYTES } from '../../redis/engine/glob.js';
 import { literalPrefixOf } from '../../redis/engine/keyScan.js';
-import { ClientPrincipal, readableKeys } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { KeyFilter, KeyListRequest } from './messages.js';
 
@@ -59,5 +59,6 @@ export function keyListRequest(
     principal.recordRefusal('role', 'scan');
     throw new StatusError(STATUS.FORBIDDEN);
   }
-  return { ...checked, readable: scope.prefixes, maxWork: principal.privileges.maxWork };
+  const { maxWork } = principal.privileges;
+  return { ...checked, readable: scope.prefixes, maxWork, user: userOf(principal) };
 }

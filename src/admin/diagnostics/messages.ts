@@ -41,6 +41,8 @@ export interface KeyListRequest extends KeyFilter {
   readonly cursor: string | undefined;
   /** Adds the type, size and TTL of each key. */
   readonly hasDetails?: boolean;
+  /** See `ClusterScan.fetch`. */
+  readonly user?: string;
 }
 
 /** Its `limit` is that of the examples. */

@@ -13,9 +13,11 @@ import { viewOf } from '../../protocol/bytes.js';
 import { FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, TYPE_MASK } from '../../protocol/wire.js';
 import { matchesGlob } from '../../redis/engine/glob.js';
 import { KeyScope } from '../../security/roles.js';
+import type { StoreLane } from '../../store/lane.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { KeyCursor } from './clusterScanCursor.js';
 import { commonPrefixOf } from './keyListRequest.js';
+import { KeyShare } from './keyShare.js';
 import { scanLocally } from './localScan.js';
 import type { KeyFilter } from './messages.js';
 import { PrefixCounter, type PrefixTotals } from './prefixTotals.js';
@@ -43,7 +45,7 @@ const DETAILS_BYTES = 48;
 export interface NodePageRequest extends KeyCursor, KeyFilter {
   readonly limit: number;
   readonly hasDetails?: boolean;
-  /** The page has no keys, and `limit` only sets the size of each step. */
+  /** The page has no keys, and `limit` only sizes each step. Its only filter is `readable`. */
   readonly isCount?: boolean;
   /** The page has `totals`, and its keys are up to `limit` examples of the leaves. */
   readonly separator?: string;
@@ -81,7 +83,7 @@ export interface NodeScanDeps {
   readonly clock: Clock;
   readonly send: SendRequest;
   readonly runId: string;
-  readonly arenas: number;
+  readonly lane: StoreLane;
   /** The node's budget for one request. */
   readonly maxWork: () => number;
   /** Why this node's keys may be incomplete, if they may be. */
@@ -100,10 +102,9 @@ function selectorOf(view: ClusterView, request: NodePageRequest): (body: Buffer)
   const scope = request.readable && new KeyScope(request.readable);
   const excluded = request.exclude === undefined ? undefined : new KeyScope([request.exclude]);
   const pattern = match === undefined ? undefined : Buffer.from(match);
-  const isResponsible = (key: Uint8Array): boolean =>
-    view.groupsOf(key)[0]?.find(({ id }) => !skipped.includes(id))?.id === view.self;
   return (body) => {
     const entries: Entry[] = [];
+    const share = KeyShare.of(view, skipped);
     const data = viewOf(body);
     // A part of a plain array is much cheaper to create than one of a `Buffer`.
     const bytes = new Uint8Array(body.buffer, body.byteOffset, body.length);
@@ -115,8 +116,7 @@ function selectorOf(view: ClusterView, request: NodePageRequest): (body: Buffer)
       if (excluded?.includesName(database, data, nameAt, end)) continue;
       if (types?.includes(data.getUint8(end + KIND_AT) & TYPE_MASK) === false) continue;
       if (pattern !== undefined && !matchesGlob(pattern, bytes.subarray(nameAt, end))) continue;
-      if (view.topology === undefined || isResponsible(bytes.subarray(keyAt, end)))
-        entries.push({ nameAt, end });
+      if (share.includes(bytes, keyAt, end)) entries.push({ nameAt, end });
     }
     return entries;
   };
@@ -202,10 +202,23 @@ function within<T>(budget: WorkBudget, task: () => T): T | undefined {
   }
 }
 
+/** The result of a count of all keys of a database, if the store's counters have it. */
+export function countShare(
+  { view, lane }: Pick<NodeScanDeps, 'view' | 'lane'>,
+  request: Pick<NodePageRequest, 'isCount' | 'readable' | 'database' | 'version' | 'skipped'>,
+  isFirstPage: boolean,
+): number | undefined {
+  if (!isFirstPage || !request.isCount || request.readable !== undefined) return undefined;
+  if (request.version !== (view.topology?.version ?? 0)) return undefined;
+  return KeyShare.of(view, request.skipped).count(lane, request.database);
+}
+
 /** The next keys that this node is responsible for. After a restart, it lists them all again. */
 export async function scanNode(deps: NodeScanDeps, request: NodePageRequest): Promise<NodePage> {
-  const { view, send, runId } = deps;
+  const { view, send, lane, runId } = deps;
   if (deps.incompleteReason() !== undefined) return { refusal: 'incomplete' };
+  const count = countShare(deps, request, request.position === '0');
+  if (count !== undefined) return { keys: [], count, run: runId, position: '0', progress: 1 };
   const maxWork = Math.min(MAX_PAGE_WORK, deps.maxWork(), request.maxWork ?? MAX_PAGE_WORK);
   const budget = new WorkBudget({ ...DEFAULT_WORK_LIMITS, maxWork });
   const select = selectorOf(view, request);
@@ -239,6 +252,7 @@ export async function scanNode(deps: NodeScanDeps, request: NodePageRequest): Pr
     if (!isSearch) limit = Math.min(limit, page.room);
     else if (steps >= MIN_STEPS && deps.clock.monotonicMs() >= deadlineMs) break;
   }
-  const progress = cursor === 0n ? 1 : fromStoreCursor(cursor) / (deps.arenas * ARENA_CURSORS);
+  const progress =
+    cursor === 0n ? 1 : fromStoreCursor(cursor) / (lane.arenaLanes.length * ARENA_CURSORS);
   return { ...page.build(), run: runId, position: String(cursor), progress };
 }

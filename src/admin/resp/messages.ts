@@ -1,27 +1,21 @@
 /** The requests of the Redis port that involve other nodes, which the main thread handles. */
 
-export interface ScanRequest {
-  /** 0, or a cursor of an earlier page from any node. */
-  readonly cursor: number;
-  readonly limit: number;
-  readonly database: number;
-  readonly prefix: string;
-  /** Selects the keys whose kind has one of these `TYPE_…` values; 0 is a string. */
-  readonly types?: readonly number[] | undefined;
-  /** Counts the keys without listing them. */
-  readonly isCount?: boolean;
-  /** The members whose share of the keys is scanned; by default all. */
-  readonly members?: readonly string[] | undefined;
+/** A member whose keys are complete. */
+export interface ScanSource {
+  readonly id: string;
+  readonly run: string;
+  readonly arenas: number;
 }
 
-export interface ScanResult {
-  /** Their names, in base64. */
-  readonly keys: readonly string[];
-  readonly count: number;
-  /** Below 2^53; 0 after the last page. */
-  readonly cursor: number;
-  /** The given cursor was out of date, so this is the first page again. */
-  readonly isRestarted: boolean;
+/** The members that a scan visits under one topology version. */
+export interface ScanPlan {
+  readonly version: number;
+  readonly sources: readonly ScanSource[];
+  readonly skipped: readonly string[];
+  /** A checksum of `sources`. */
+  readonly digest: number;
+  /** Why the scan would miss keys, if it would. */
+  readonly gap: string | undefined;
 }
 
 export interface AckResult {

@@ -11,118 +11,198 @@
  * `arena` counts through the arenas of all scanned members. The checksum covers the topology
  * version and the members with complete data, with their run ids. If it differs, the scan starts
  * again.
+ *
+ * Each server thread has its own instance. It reads the pages of its node from its lane, and asks
+ * the main thread for the others.
  */
-import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
+import { prefixLength, storedKey } from '../../base/databases.js';
 import { ARENA_CURSORS, fromStoreCursor, toStoreCursor } from '../../base/numericCursor.js';
+import { incompleteReason, type ReplicaStates } from '../../cluster/replication/completeness.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
+import type { Lane, StoreLane } from '../../store/lane.js';
 import type { ClusterView } from '../../topology/view.js';
-import { type ClusterScan, incompleteScan } from '../diagnostics/clusterScan.js';
-import type { ScanRequest, ScanResult } from './messages.js';
+import { incompleteScan, type UserPageRequest } from '../diagnostics/clusterScan.js';
+import { countKeys, KeyShare } from '../diagnostics/keyShare.js';
+import { STANDALONE } from '../diagnostics/messages.js';
+import { countShare } from '../diagnostics/nodeScan.js';
+import type { AdminHandler } from '../operations.js';
+import type { ScanPlan, ScanSource } from './messages.js';
 
-/** A member whose keys are complete. */
-export interface ScanSource {
-  readonly id: string;
-  readonly run: string;
-  readonly arenas: number;
+type Selection = 'limit' | 'database' | 'prefix' | 'types' | 'readable' | 'isCount' | 'user';
+
+export interface ScanRequest extends Pick<UserPageRequest, Selection> {
+  /** 0, or a cursor of an earlier page from any node. */
+  readonly cursor: number;
+  /** The members whose share of the keys is scanned; by default all. */
+  readonly members: readonly string[] | undefined;
+}
+
+export interface ScanPage {
+  readonly bytes: Buffer;
+  /** The start and the end of each name in `bytes`. They may include keys beyond `readable`. */
+  readonly bounds: readonly number[];
+  /** With `isCount`, the keys that were counted instead of listed. */
+  readonly unlisted: number;
+  /** Below 2^53; 0 after the last page. */
+  readonly cursor: number;
+  /** The given cursor was out of date, so this is the first page again. */
+  readonly isRestarted: boolean;
 }
 
 export interface NumericScanDeps {
   readonly view: ClusterView;
   readonly clock: Clock;
-  readonly scan: Pick<ClusterScan, 'owners' | 'fetch' | 'gapOf'>;
-  /** Undefined if the member does not respond, or may lack keys. */
-  readonly describe: (id: string) => Promise<ScanSource | undefined>;
+  readonly lane: StoreLane;
+  /** Absent on a standalone node. */
+  readonly progress: ReplicaStates | undefined;
+  readonly handleAdmin: AdminHandler;
+  /** Fails the thread if `work` throws, as it does after a trap of the core. */
+  guard(work: () => void): void;
 }
 
-interface Plan {
-  readonly version: number;
-  readonly sources: readonly ScanSource[];
-  readonly skipped: readonly string[];
-  readonly digest: number;
+/** Where a cursor points. */
+interface Place {
+  readonly source: ScanSource;
+  /** The cursors of the source's first page, and beyond the last page of all sources. */
+  readonly start: number;
+  readonly end: number;
+  /** Arena and position in the source. */
+  readonly offset: number;
+  readonly isRestarted: boolean;
 }
 
 /** For this long, nodes may disagree on whether a member has recovered. */
 const PLAN_LIFETIME_MS = 1000;
 const MAX_ATTEMPTS = 3;
+const ALL_TYPES = 0xffff;
+const NO_BYTES = Buffer.alloc(0);
 
-function cursorsOf(sources: readonly ScanSource[]): number {
-  return sources.reduce((sum, { arenas }) => sum + arenas, 0) * ARENA_CURSORS;
+export const EMPTY_PAGE: ScanPage = {
+  bytes: NO_BYTES,
+  bounds: [],
+  unlisted: 0,
+  cursor: 0,
+  isRestarted: false,
+};
+
+const cursorsOf = ({ arenas }: ScanSource): number => arenas * ARENA_CURSORS;
+
+/** Undefined if there is nothing to scan. */
+function placeOf(plan: ScanPlan, { members, cursor }: ScanRequest): Place | undefined {
+  const sources = members ? plan.sources.filter(({ id }) => members.includes(id)) : plan.sources;
+  const span = sources.reduce((sum, source) => sum + cursorsOf(source), 0);
+  // The version is added, so that consecutive topologies never have the same checksum.
+  let start = span * (1 + ((plan.digest + plan.version) % (Math.floor(2 ** 53 / span) - 1)));
+  const end = start + span;
+  const isCurrent = cursor >= start && cursor < end;
+  for (const source of sources) {
+    const offset = isCurrent ? cursor - start : 0;
+    if (offset < cursorsOf(source))
+      return { source, start, end, offset, isRestarted: !isCurrent && cursor !== 0 };
+    start += cursorsOf(source);
+  }
+  return undefined;
+}
+
+/** `offset` is that of the source's next page, or 0 after its last one. */
+function pageAt(place: Place, offset: number, bytes: Buffer, bounds: number[], unlisted = 0) {
+  const next = place.start + (offset || cursorsOf(place.source));
+  const cursor = next === place.end ? 0 : next;
+  return { bytes, bounds, unlisted, cursor, isRestarted: place.isRestarted };
 }
 
 export class NumericScan {
   readonly #deps: NumericScanDeps;
-  #plan: Promise<Plan> | undefined;
+  #plan: ScanPlan | undefined;
   #planExpiryMs = 0;
+  #planning: Promise<ScanPlan> | undefined;
 
   constructor(deps: NumericScanDeps) {
     this.#deps = deps;
   }
 
-  /** Throws `StatusError` for a bad cursor, or if keys would be missing. */
-  async page(request: ScanRequest): Promise<ScanResult> {
+  /** For a node without peers, which needs no plan: the keys of a database, if they are counted. */
+  countAlone(database: number): number | undefined {
+    const { view, lane, progress } = this.#deps;
+    if (incompleteReason(progress, view) !== undefined) return undefined;
+    return countKeys(lane, database);
+  }
+
+  /** The page, if this thread can read it now. It has no effects. */
+  localPage(request: ScanRequest): ScanPage | undefined {
+    const { view, clock, lane, progress } = this.#deps;
+    const plan = this.#currentPlan();
+    if (plan?.version !== (view.topology?.version ?? 0) || plan.gap !== undefined) return undefined;
+    const place = placeOf(plan, request);
+    if (place?.source.id !== (view.self || STANDALONE)) return undefined;
+    if (incompleteReason(progress, view) !== undefined) return undefined;
+    const { database, prefix, types, limit, isCount } = request;
+    const count = isCount
+      ? countShare(this.#deps, { ...request, ...plan }, !place.offset)
+      : undefined;
+    if (count !== undefined) return pageAt(place, 0, NO_BYTES, [], count);
+    const arena = Math.floor(place.offset / ARENA_CURSORS);
+    const key = storedKey(database, prefix === '' ? NO_BYTES : Buffer.from(prefix));
+    const typeMask = types?.reduce((mask, type) => mask | (1 << (type >> 4)), 0) ?? ALL_TYPES;
+    const position = place.offset % ARENA_CURSORS;
+    let step: ReturnType<Lane['listKeys']>;
+    this.#deps.guard(() => {
+      step = lane.arenaLanes[arena]?.listKeys(key, typeMask, position, limit, clock.nowMs());
+    });
+    if (step === undefined) return undefined;
+    const [{ body }, share] = [step, KeyShare.of(view, plan.skipped)];
+    const bounds: number[] = [];
+    for (let at = 2, end = 0; at < body.length; at = end + 2) {
+      end = at + body.readUInt16LE(at - 2);
+      if (share.includes(body, at, end)) bounds.push(at + prefixLength(body, at, end), end);
+    }
+    return pageAt(place, arena * ARENA_CURSORS + (step.cursor || ARENA_CURSORS), body, bounds);
+  }
+
+  /** The page of any member. Throws `StatusError` for a bad cursor, or if keys would be missing. */
+  async page(request: ScanRequest): Promise<ScanPage> {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      const plan = await this.#currentPlan();
-      const gap = this.#deps.scan.gapOf(plan.skipped);
-      const result = gap === undefined ? await this.#pageUnder(plan, request) : undefined;
+      const plan = this.#currentPlan() ?? (await this.#nextPlan());
+      const result = plan.gap === undefined ? await this.#pageUnder(plan, request) : undefined;
       if (result !== undefined) return result;
       this.#plan = undefined;
-      if (gap !== undefined && attempt > 0) throw incompleteScan(gap);
+      if (plan.gap !== undefined && attempt > 0) throw incompleteScan(plan.gap);
     }
     throw new StatusError(STATUS.BUSY, 'the cluster is changing');
   }
 
   /** Undefined if the plan is out of date. */
-  async #pageUnder(plan: Plan, request: ScanRequest): Promise<ScanResult | undefined> {
-    const { members, cursor, ...filter } = request;
+  async #pageUnder(plan: ScanPlan, request: ScanRequest): Promise<ScanPage | undefined> {
+    const { members: _, cursor, ...filter } = request;
     const { version, skipped } = plan;
-    const sources = plan.sources.filter(({ id }) => members?.includes(id) ?? true);
-    if (sources.length === 0) return { keys: [], count: 0, cursor: 0, isRestarted: cursor !== 0 };
-    const span = cursorsOf(sources);
-    // The version is added, so that consecutive topologies never have the same checksum.
-    const first = span * (1 + ((plan.digest + version) % (Math.floor(2 ** 53 / span) - 1)));
-    const isCurrent = cursor >= first && cursor < first + span;
-    let [start, index] = [first, 0];
-    while (isCurrent && cursor >= start + cursorsOf(sources.slice(index, index + 1)))
-      start += cursorsOf(sources.slice(index, ++index));
-    const source = sources[index] as ScanSource;
-    const position = String(toStoreCursor(isCurrent ? cursor - start : 0));
-    const { id: node, run } = source;
-    const page = await this.#deps.scan.fetch({ ...filter, version, skipped, node, run, position });
+    const place = placeOf(plan, request);
+    if (place === undefined) return { ...EMPTY_PAGE, isRestarted: cursor !== 0 };
+    const { id: node, run } = place.source;
+    const at = { version, skipped, node, run, position: String(toStoreCursor(place.offset)) };
+    const page = await this.#deps.handleAdmin('respKeyPage', { ...filter, ...at });
     if (page === undefined) return undefined;
     if ('refusal' in page && page.refusal === 'cursor')
       throw new StatusError(STATUS.BAD_REQUEST, 'invalid cursor');
     if ('refusal' in page || page.run !== run) return undefined;
-    const isLast = page.position === '0';
-    const next = start + (isLast ? cursorsOf([source]) : fromStoreCursor(BigInt(page.position)));
-    return {
-      keys: page.keys,
-      count: page.count,
-      cursor: next === first + span ? 0 : next,
-      isRestarted: !isCurrent && cursor !== 0,
-    };
+    const names = page.keys.map((key) => Buffer.from(key, 'base64'));
+    const bounds: number[] = [];
+    for (const { length } of names) bounds.push(bounds.at(-1) ?? 0, (bounds.at(-1) ?? 0) + length);
+    const offset = fromStoreCursor(BigInt(page.position));
+    return pageAt(place, offset, Buffer.concat(names), bounds, page.count - names.length);
   }
 
-  #currentPlan(): Promise<Plan> {
-    const { clock } = this.#deps;
-    if (this.#plan !== undefined && clock.monotonicMs() < this.#planExpiryMs) return this.#plan;
-    this.#planExpiryMs = Number.POSITIVE_INFINITY;
-    this.#plan = this.#createPlan().finally(() => {
-      this.#planExpiryMs = clock.monotonicMs() + PLAN_LIFETIME_MS;
+  #currentPlan(): ScanPlan | undefined {
+    return this.#deps.clock.monotonicMs() < this.#planExpiryMs ? this.#plan : undefined;
+  }
+
+  async #nextPlan(): Promise<ScanPlan> {
+    this.#planning ??= this.#deps.handleAdmin('respScanPlan', null).finally(() => {
+      this.#planning = undefined;
     });
+    this.#plan = await this.#planning;
+    this.#planExpiryMs = this.#deps.clock.monotonicMs() + PLAN_LIFETIME_MS;
     return this.#plan;
-  }
-
-  async #createPlan(): Promise<Plan> {
-    const { view, scan, describe } = this.#deps;
-    const version = view.topology?.version ?? 0;
-    const owners = scan.owners([]);
-    const described = await Promise.all(owners.map(describe));
-    const sources = described.filter((source) => source !== undefined);
-    const skipped = owners.filter((_, at) => described[at] === undefined);
-    const identity = sources.map(({ id, run }) => `${id} ${run}`).join();
-    const digest = createHash('sha256').update(identity).digest().readUInt32LE();
-    return { version, sources, skipped, digest };
   }
 }

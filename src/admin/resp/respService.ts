@@ -1,4 +1,5 @@
 /** Serves the Redis commands that involve every node, and this node's part of them to its peers. */
+import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { type GossipMember, isPresent } from '../../cluster/membership/member.js';
 import { type CatchUpDeps, hasCaughtUpWith } from '../../cluster/replication/catchUpCheck.js';
@@ -8,8 +9,7 @@ import type { ClusterView } from '../../topology/view.js';
 import type { ClusterScan } from '../diagnostics/clusterScan.js';
 import { STANDALONE } from '../diagnostics/messages.js';
 import type { PeerRpc } from '../peerMethods.js';
-import type { AckResult, CatchUpReport } from './messages.js';
-import { NumericScan, type ScanSource } from './numericScan.js';
+import type { AckResult, CatchUpReport, ScanPlan, ScanSource } from './messages.js';
 
 export interface RespServiceDeps {
   readonly view: ClusterView;
@@ -26,18 +26,29 @@ export interface RespServiceDeps {
 }
 
 export class RespService {
-  readonly scan: NumericScan;
   readonly #deps: RespServiceDeps;
 
   constructor(deps: RespServiceDeps) {
     this.#deps = deps;
-    this.scan = new NumericScan({ ...deps, describe: (id) => this.#describe(id) });
   }
 
   get #self(): string {
     return this.#deps.view.self || STANDALONE;
   }
 
+  async scanPlan(): Promise<ScanPlan> {
+    const { view, scan } = this.#deps;
+    const version = view.topology?.version ?? 0;
+    const owners = scan.owners([]);
+    const described = await Promise.all(owners.map((id) => this.#describe(id)));
+    const sources = described.filter((source) => source !== undefined);
+    const skipped = owners.filter((_, at) => described[at] === undefined);
+    const identity = sources.map(({ id, run }) => `${id} ${run}`).join();
+    const digest = createHash('sha256').update(identity).digest().readUInt32LE();
+    return { version, sources, skipped, digest, gap: scan.gapOf(skipped) };
+  }
+
+  /** Undefined if the member does not respond, or may lack keys. */
   async #describe(id: string): Promise<ScanSource | undefined> {
     const { view, rpc } = this.#deps;
     if (!view.isAlive(id)) return undefined;

@@ -18,7 +18,9 @@ export type Reply =
   | { readonly type: 'boolean'; readonly value: boolean }
   | { readonly type: 'nullArray' }
   /** The items of `map` and `pairs` alternate. RESP3 nests each of the `pairs` in an array. */
-  | { readonly type: 'map' | 'pairs' | 'set' | 'push'; readonly items: readonly Reply[] };
+  | { readonly type: 'map' | 'pairs' | 'set' | 'push'; readonly items: readonly Reply[] }
+  /** An array of bulk strings that are parts of `bytes`, with the start and the end of each. */
+  | { readonly type: 'ranges'; readonly bytes: Uint8Array; readonly bounds: ArrayLike<number> };
 
 /** Thrown by a command to reply with an error. The message starts with a code, such as `ERR`. */
 export class ReplyError extends Error {

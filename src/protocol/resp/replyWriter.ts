@@ -1,5 +1,6 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
 import { FrameWriter } from '../frameWriter.js';
+import { viewOf } from '../bytes.js';
 import { ARRAY, BULK, endLine, writeHeader } from './command.js';
 import type { Reply, RespVersion } from './reply.js';
 
@@ -86,6 +87,9 @@ export class ReplyWriter extends FrameWriter {
       case 'nullArray':
         this.nullArray();
         break;
+      case 'ranges':
+        this.#writeRanges(viewOf(reply.bytes), reply.bounds);
+        break;
       default:
         if (isResp3) this.#writeAggregate(reply.type, reply.items);
         else this.write(reply.items);
@@ -102,6 +106,12 @@ export class ReplyWriter extends FrameWriter {
       if (at % 2 === 0) this.arrayHeader(2);
       this.write(items[at] as Reply);
     }
+  }
+
+  #writeRanges(view: DataView, bounds: ArrayLike<number>): void {
+    this.arrayHeader(bounds.length / 2);
+    for (let n = 0; n < bounds.length; n += 2)
+      this.bulkRange(view, bounds[n] as number, bounds[n + 1] as number);
   }
 
   #writeItems(type: number, count: number, items: readonly Reply[]): void {

@@ -74,6 +74,13 @@ export function parseInteger(bytes: Buffer, message = NOT_AN_INTEGER): number {
   return Number.isNaN(short) ? Number(parseInt64(bytes, message)) : short;
 }
 
+/** An integer of at least `min`. As in Redis, `message` also reports text that is no integer. */
+export function parseAtLeast(bytes: Buffer, min: number, message: string): number {
+  const value = parseInteger(bytes, message);
+  if (value < min) throw new ReplyError(message);
+  return value;
+}
+
 /** Throws `ReplyError` unless `bytes` are the number of a database. */
 export function parseDatabase(bytes: Buffer): number {
   const index = parseInteger(bytes);

@@ -262,7 +262,7 @@ export class Engine {
     for (const workspace of this.#used) {
       this.current = workspace;
       this.#spilled.clear();
-      workspace.core.listKeys(withReads);
+      workspace.core.listUsedKeys(withReads);
       this.#takeReply();
       target.data(this.reply.subarray(0, this.replyBytes));
     }

@@ -30,11 +30,14 @@ export function literalPrefixOf(pattern: Buffer | undefined): string {
 }
 
 /** Throws `ReplyError`. */
-export function parseScan(args: Arguments): [cursor: number, filter: ScanFilter] {
+export function parseScan(
+  args: Arguments,
+  defaultLimit = DEFAULT_SCAN_COUNT,
+): [cursor: number, filter: ScanFilter] {
   const text = argument(args, 1).toString('latin1', 0, 32);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
     throw new ReplyError(INVALID_CURSOR);
-  let filter: ScanFilter = { limit: DEFAULT_SCAN_COUNT };
+  let filter: ScanFilter = { limit: defaultLimit };
   for (let at = 2; at < args.length; at += 2) {
     const [option, value] = [keyword(args[at]), args[at + 1]];
     if (value === undefined) throw new ReplyError(SYNTAX_ERROR);

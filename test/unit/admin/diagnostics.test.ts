@@ -38,7 +38,7 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
       timers.runUntilIdle();
     },
     runId: store.runId,
-    arenas: store.arenas.length,
+    lane: harness.lane,
     maxWork: () => DEFAULT_MAX_WORK,
     history: { rows: () => [] },
     inspectThreads: async () => [],

@@ -1,15 +1,21 @@
 /** The commands on all keys of a database. */
 
-import type { ScanRequest, ScanResult } from '../../../admin/resp/messages.js';
+import {
+  EMPTY_PAGE,
+  NumericScan,
+  type ScanPage,
+  type ScanRequest,
+} from '../../../admin/resp/numericScan.js';
 import { CLEAR_ALL, clearTarget, storedKey } from '../../../base/databases.js';
 import { systemRandom } from '../../../base/random.js';
 import { sleep } from '../../../base/timers.js';
 import type { WorkBudget } from '../../../base/workBudget.js';
+import { InlineBudget, NEEDS_TURN } from '../../../pipeline/budgetedTask.js';
 import { viewOf } from '../../../protocol/bytes.js';
 import { StatusError } from '../../../protocol/errors.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR } from '../../../protocol/resp/reply.js';
 import { STATUS } from '../../../protocol/status.js';
-import { OP_CLEAR } from '../../../protocol/wire.js';
+import { DEFAULT_SCAN_LIMIT, OP_CLEAR } from '../../../protocol/wire.js';
 import { argument, keyword, parseInteger } from '../../../redis/engine/arguments.js';
 import { matchesGlob } from '../../../redis/engine/glob.js';
 import {
@@ -19,7 +25,7 @@ import {
   type ScanFilter,
 } from '../../../redis/engine/keyScan.js';
 import type { Arguments } from '../../../redis/engine/redisCommand.js';
-import { readableKeys } from '../../../security/clientPrincipal.js';
+import { readableKeys, userOf } from '../../../security/clientPrincipal.js';
 import { membersOf } from '../../../topology/topology.js';
 import { inTurn } from '../inTurn.js';
 import type { RespClient, RespHost, ServerCommand } from '../serverCommand.js';
@@ -33,11 +39,25 @@ const CLUSTER_CHANGING = 'TRYAGAIN the cluster is changing';
 const WAIT_POLL_MS = 50;
 /** The size of the pages from which RANDOMKEY picks. */
 const SAMPLE_KEYS = 32;
+/** The time that a thread spends on pages outside fair turns, before the next one needs a turn. */
+const MAX_INLINE_MS = 1;
 
 type Filter = ScanFilter & Pick<ScanRequest, 'isCount'>;
 
-interface Page extends Omit<ScanResult, 'keys'> {
-  readonly keys: Buffer[];
+interface ThreadScans {
+  readonly scan: NumericScan;
+  /** The time of the pages since the last one that had a turn. */
+  inlineMs: number;
+  /** Where the next RANDOMKEY continues. */
+  sampleCursor: number;
+}
+
+const THREAD_SCANS = new WeakMap<RespHost, ThreadScans>();
+
+function scansOf({ host }: RespClient): ThreadScans {
+  if (!THREAD_SCANS.has(host))
+    THREAD_SCANS.set(host, { scan: new NumericScan(host.thread), inlineMs: 0, sampleCursor: 0 });
+  return THREAD_SCANS.get(host) as ThreadScans;
 }
 
 /**
@@ -52,40 +72,68 @@ function membersFor(client: RespClient): string[] | undefined {
   return ids.filter((id) => id === self.name || !masters.some(({ name }) => name === id));
 }
 
-/** A page has a limited size, but matching it against a pattern is charged to `budget`. */
-async function scanPage(
-  client: RespClient,
-  cursor: number,
-  filter: Filter,
-  budget?: WorkBudget,
-): Promise<Page> {
-  const { pattern, ...rest } = filter;
-  const { database } = client;
-  const prefix = literalPrefixOf(pattern);
-  const scope = readableKeys(client.principal);
-  // The cursor would reveal whether any key has the prefix.
-  if (!scope.hasKeysUnder(storedKey(database, Buffer.from(prefix))))
-    return { keys: [], count: 0, cursor: 0, isRestarted: false };
-  const request = { ...rest, cursor, database, prefix, members: membersFor(client) };
-  const page = await client.host.thread.handleAdmin('respScan', request);
-  const readable = page.keys
-    .map((key) => Buffer.from(key, 'base64'))
-    .filter((key) => scope.includesName(database, viewOf(key), 0, key.length));
-  const keys =
-    pattern === undefined
-      ? readable
-      : await inTurn(
-          client,
-          'scan',
-          () => readable.filter((key) => matchesGlob(pattern, key)),
-          budget,
-        );
-  return { ...page, keys, count: filter.isCount ? page.count : keys.length };
+/** Keeps the keys that the client may read and that match. Matching charges the running budget. */
+function select(client: RespClient, page: ScanPage, pattern: Buffer | undefined): ScanPage {
+  const [scope, { database }] = [readableKeys(client.principal), client];
+  if (pattern === undefined && scope.hasDatabase(database)) return page;
+  const { buffer, byteOffset } = page.bytes;
+  const [view, bounds] = [viewOf(page.bytes), [] as number[]];
+  for (let n = 0; n < page.bounds.length; n += 2) {
+    const [at, end] = [page.bounds[n] as number, page.bounds[n + 1] as number];
+    if (!scope.includesName(database, view, at, end)) continue;
+    if (!pattern || matchesGlob(pattern, new Uint8Array(buffer, byteOffset + at, end - at)))
+      bounds.push(at, end);
+  }
+  return { ...page, bounds };
 }
 
-async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<Page> {
+/**
+ * Most pages are too cheap to wait for a fair turn. But the connections of a thread share the time
+ * outside turns, so neither many of them nor a pipeline can keep it from others. A page has a
+ * limited size, and only matching it is charged to `budget`, which needs a turn.
+ */
+function scanPage(
+  client: RespClient,
+  cursor: number,
+  { pattern, limit, types, isCount = false }: Filter,
+  budget?: WorkBudget,
+): ScanPage | Promise<ScanPage> {
+  const { database, principal } = client;
+  const [prefix, scope] = [literalPrefixOf(pattern), readableKeys(principal)];
+  const readable = scope.hasDatabase(database) ? undefined : scope.prefixes;
+  // The cursor would reveal whether any key has the prefix.
+  if (readable && !scope.hasKeysUnder(storedKey(database, Buffer.from(prefix)))) return EMPTY_PAGE;
+  const [members, user] = [membersFor(client), userOf(principal)];
+  const request = { cursor, limit, types, isCount, database, prefix, readable, members, user };
+  const scans = scansOf(client);
+  const readLocally = (): ScanPage | undefined => {
+    const page = scans.scan.localPage(request);
+    return page && select(client, page, pattern);
+  };
+  const fetch = async (): Promise<ScanPage> => {
+    const page = await scans.scan.page(request);
+    return inTurn(client, 'scan', () => select(client, page, pattern), budget);
+  };
+  if (budget === undefined && scans.inlineMs < MAX_INLINE_MS) {
+    const { clock } = client.host.thread;
+    const startMs = clock.monotonicMs();
+    const page = new InlineBudget().attempt(readLocally);
+    scans.inlineMs += clock.monotonicMs() - startMs;
+    if (page !== NEEDS_TURN) return page ?? fetch();
+  }
+  const turn = (): ScanPage | undefined => {
+    scans.inlineMs = 0;
+    return readLocally();
+  };
+  return inTurn(client, 'scan', turn, budget).then((page) => page ?? fetch());
+}
+
+const nameAt = ({ bytes, bounds }: ScanPage, n: number): Buffer =>
+  bytes.subarray(bounds[2 * n], bounds[2 * n + 1]);
+
+async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<ScanPage> {
   let [cursor, restarts] = [0, 0];
-  const budget = client.host.thread.pipeline.budgetFor(client.principal);
+  const budget = filter.pattern && client.host.thread.pipeline.budgetFor(client.principal);
   do {
     const page = await scanPage(client, cursor, filter, budget);
     if (page.isRestarted && ++restarts > MAX_RESTARTS) throw new ReplyError(CLUSTER_CHANGING);
@@ -94,22 +142,28 @@ async function* allPages(client: RespClient, filter: Filter): AsyncGenerator<Pag
   } while (cursor !== 0 && !client.isClosed);
 }
 
-async function scan(client: RespClient, args: Arguments): Promise<Reply> {
-  const { cursor, keys } = await scanPage(client, ...parseScan(args));
-  return [String(cursor), keys];
+function scanReply({ cursor, bytes, bounds }: ScanPage): Reply {
+  return [String(cursor), { type: 'ranges', bytes, bounds }];
+}
+
+/** A round trip costs more than a hundred keys, so the default is not Redis' 10. */
+function scan(client: RespClient, args: Arguments): Reply | Promise<Reply> {
+  const page = scanPage(client, ...parseScan(args, DEFAULT_SCAN_LIMIT));
+  return page instanceof Promise ? page.then(scanReply) : scanReply(page);
 }
 
 async function keys(client: RespClient, args: Arguments): Promise<Reply> {
   // A key that is written during the scan may be listed twice.
-  const found = new Map<string, Buffer>();
+  const found = new Set<string>();
   let bytes = 0;
   for await (const page of allPages(client, {
     limit: MAX_SCAN_COUNT,
     pattern: argument(args, 1),
   })) {
     if (page.isRestarted) bytes = 0;
-    for (const key of page.keys) {
-      found.set(key.toString('latin1'), key);
+    for (let n = 0; 2 * n < page.bounds.length; n++) {
+      const key = nameAt(page, n).toString('latin1');
+      found.add(key);
       bytes += key.length;
     }
     if (found.size > MAX_KEYS || bytes > MAX_KEYS_BYTES) {
@@ -117,36 +171,36 @@ async function keys(client: RespClient, args: Arguments): Promise<Reply> {
       throw new ReplyError(`ERR the reply of KEYS would exceed ${limits}; use SCAN`);
     }
   }
-  return [...found.values()];
+  return Array.from(found, (key) => Buffer.from(key, 'latin1'));
 }
-
-/** Where the next RANDOMKEY of each thread continues. */
-const SAMPLE_CURSORS = new WeakMap<RespHost, number>();
 
 /** Picks from the next page of an endless scan, which is in the order of the keys' hashes. */
 async function randomKey(client: RespClient): Promise<Reply> {
-  let cursor = SAMPLE_CURSORS.get(client.host) ?? 0;
+  let cursor = scansOf(client).sampleCursor;
   // The first pass may start in the middle, so only the second shows that there are no keys.
   for (let passes = cursor === 0 ? 1 : 2, restarts = 0; passes > 0 && !client.isClosed; ) {
     const page = await scanPage(client, cursor, { limit: SAMPLE_KEYS });
     if (page.isRestarted && ++restarts > MAX_RESTARTS) throw new ReplyError(CLUSTER_CHANGING);
     cursor = page.cursor;
-    SAMPLE_CURSORS.set(client.host, cursor);
-    if (page.keys.length > 0) return page.keys[systemRandom.below(page.keys.length)] as Buffer;
+    scansOf(client).sampleCursor = cursor;
+    if (page.bounds.length > 0) return nameAt(page, systemRandom.below(page.bounds.length / 2));
     if (cursor === 0) passes--;
   }
   return null;
 }
 
-async function countKeys(client: RespClient): Promise<Reply> {
-  const filter = {
-    limit: MAX_SCAN_COUNT,
-    isCount: readableKeys(client.principal).hasDatabase(client.database),
-  };
+async function countPages(client: RespClient): Promise<Reply> {
   let count = 0;
-  for await (const page of allPages(client, filter))
-    count = page.count + (page.isRestarted ? 0 : count);
+  for await (const page of allPages(client, { limit: MAX_SCAN_COUNT, isCount: true }))
+    count = page.unlisted + page.bounds.length / 2 + (page.isRestarted ? 0 : count);
   return count;
+}
+
+/** A member that has its count needs only one page. */
+function dbSize(client: RespClient): Reply | Promise<Reply> {
+  const { host, principal, database } = client;
+  if (host.hasPeers || !readableKeys(principal).hasDatabase(database)) return countPages(client);
+  return scansOf(client).scan.countAlone(database) ?? countPages(client);
 }
 
 async function flush(client: RespClient, args: Arguments, target: number): Promise<Reply> {
@@ -236,8 +290,8 @@ export const DATABASE_COMMANDS: readonly ServerCommand[] = [
     group: 'server',
     category: 'read',
     countsAs: ['scan'],
-    summary: 'Counts the keys by scanning them.',
-    run: countKeys,
+    summary: 'Returns the number of keys.',
+    run: dbSize,
   },
   {
     ...FLUSH,
