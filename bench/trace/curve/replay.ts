@@ -5,7 +5,8 @@ import type { Timer, Timers } from '../../../src/base/timers.js';
 import { ITEM_BYTES, type Policy } from '../../../src/config/config.js';
 import type { HitRatioCurve } from '../../../src/protocol/hitRatioCurve.js';
 import { requestFrame } from '../../../src/protocol/request.js';
-import { OP_SET, REQUEST_HEADER_BYTES } from '../../../src/protocol/wire.js';
+import { STATUS } from '../../../src/protocol/status.js';
+import { FLAG_NO_VALUE, OP_GET, OP_SET, RESPONSE_STATUS_AT, REQUEST_HEADER_BYTES } from '../../../src/protocol/wire.js';
 import { HitRatioEstimator } from '../../../src/store/curve/estimator.js';
 import { DONE, type Lane } from '../../../src/store/lane.js';
 import { Store } from '../../../src/store/store.js';
@@ -63,29 +64,25 @@ function createStore({ policy, seed }: Workload, memoryBytes: number): Store {
 function replay(store: Store, workload: Workload, time: TraceTime): Uint8Array {
   const { keys, copies, valueBytes, readsPerSecond } = workload;
   const [lane] = Array.from({ length: LANES }, (_, n) => store.openLane(n)) as [Lane];
-  const [miss, done] = [store.constant('DIRECT_MISS'), store.constant('DIRECT_DONE')];
   const permissions = store.constant('PERMISSIONS_CLIENT');
   const [key, value] = [Buffer.alloc(KEY_BYTES), Buffer.alloc(valueBytes)];
+  const get = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_NO_VALUE, key });
   const set = requestFrame({ id: 0, opcode: OP_SET, key, value });
-  const [inbox, setView] = [lane.inbox(), new DataView(set.buffer)];
-  const setWithoutValue = set.subarray(0, REQUEST_HEADER_BYTES + KEY_BYTES);
-  const write = (id: number, nowMs: number): void => {
-    setView.setUint32(REQUEST_HEADER_BYTES, id);
-    // Any bytes will do as the value, and copying it would take most of the time.
-    inbox.set(setWithoutValue);
-    if (lane.runRequest(permissions, nowMs) === done) return;
-    lane.push(1, permissions, nowMs, set);
+  // Unlike direct calls, requests are sampled for the estimate.
+  const send = (frame: Uint8Array, id: number, nowMs: number): void => {
+    key.writeUInt32BE(id);
+    frame.set(key, REQUEST_HEADER_BYTES);
+    lane.push(1, permissions, nowMs, frame);
     if (lane.execute(nowMs) !== DONE) throw new Error('a write found no memory');
   };
   const hits = new Uint8Array(copies.requests);
   for (let request = 0; request < hits.length; request++) {
     const id = keyOf(keys, copies, request);
     const nowMs = time.nowMs();
-    key.writeUInt32BE(id);
-    inbox.set(key);
-    const isHit = lane.readItem(KEY_BYTES, false, 0, nowMs) !== miss;
+    send(get, id, nowMs);
+    const isHit = lane.next() && lane.memory[lane.messageAt + RESPONSE_STATUS_AT] === STATUS.OK;
     hits[request] = Number(isHit);
-    if (!isHit) write(id, nowMs);
+    if (!isHit) send(set, id, nowMs);
     time.advance(1000 / readsPerSecond);
   }
   return hits;

@@ -122,16 +122,19 @@ export class Attempt implements ScriptHost, TransactionHost {
     call.hits = call.misses = 0;
     engine.begin(this, call.database | modes, this.nowMs);
     this.#budget.every(PINNED_WORK, () => PINNED_WORK + 2 * engine.pause());
+    let isStored = false;
     try {
       const result = this.#budget.run(() => this.#runCommands(output));
       if (result !== STATUS.OK) return result;
       if (this.messages.length > 0 && call.subscribers === undefined) return 'count';
       const outcome = engine.commit(!this.#grows);
       if (outcome !== DONE) return this.#resultOf(outcome);
+      isStored = true;
       if (call.listsKeys || call.awaitsReplicas) engine.listKeys(keys, false);
       return STATUS.OK;
     } catch (thrown) {
-      if (thrown instanceof LaneTrap) throw thrown;
+      // A call that has been stored must be neither repeated nor reported as failed.
+      if (isStored || thrown instanceof LaneTrap) throw thrown;
       output.truncate(start);
       return this.#interruption ?? this.#abort(output, thrown);
     } finally {

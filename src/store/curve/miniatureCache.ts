@@ -96,7 +96,7 @@ export class MiniatureCache {
   /** Returns whether it is a hit. */
   read(request: SampledRequest, nowMs: number): boolean {
     this.#writeKey(request);
-    return this.#lane.readItem(KEY_BYTES, false, 0, nowMs) !== this.#directMiss;
+    return this.#lane.getDirect(KEY_BYTES, nowMs) !== this.#directMiss;
   }
 
   write(request: SampledRequest, nowMs: number): void {

@@ -8,7 +8,7 @@ import { copyShared } from '../sharedMemoryCopy.js';
 import { createMemory, PAGE_BYTES, type WasmModule } from '../wasm.js';
 
 /** Enough memory to query the core for the size it needs. */
-const PROBE_PAGES = 1;
+const PROBE_PAGES = 2;
 
 export class ArenaSplitter {
   readonly frameBytesMax: number;
