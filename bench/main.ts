@@ -53,7 +53,6 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   portable: { run: benchPortable },
   values: { run: benchValues },
   resp: { run: benchResp },
-  commands: { run: async (s) => (await import('./server/commands.js')).benchCommands(s) },
   forwarding: { run: async (s) => (await import('./cluster/forwarding.js')).benchForwarding(s) },
   client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   tls: { run: async (s) => (await import('./server/tls.js')).benchTls(s) },
@@ -64,6 +63,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   collections: { run: async (s) => (await import('./server/collections.js')).benchCollections(s) },
   neighbour: { run: async (s) => (await import('./server/neighbour.js')).benchNeighbour(s) },
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
+  commands: { program: () => import('./commands/main.js') },
   memory: { program: () => import('./memory/main.js') },
   trace: { program: () => import('./trace/main.js') },
   curve: { program: () => import('./trace/curve/main.js') },
@@ -119,7 +119,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--only <regex>',
-      'commands, forwarding, collections: run only the workloads with such names',
+      'forwarding, collections: run only the workloads with such names',
       (text) => new RegExp(text),
     )
     .option(
@@ -144,7 +144,7 @@ Examples:
   npm run bench -- portable --node BIN  the portable listener on that Node, against Redis
   npm run bench -- values               4 KiB and 64 KiB values, against Redis
   npm run bench -- resp                 the Redis port, against Redis
-  npm run bench -- commands             common Redis commands and libraries, against Redis
+  npm run bench -- commands             every Redis data command, against Redis
   npm run bench -- forwarding           one address of three nodes, against twemproxy
   npm run bench -- tls --rounds 5       the CPU cost of TLS, against its cost in Redis
   npm run bench -- load --json >rows.json`,

@@ -14,6 +14,17 @@ export interface Side {
   run(ms: number): Promise<number>;
 }
 
+/** The result of one workload. */
+export interface Compared {
+  readonly workload: string;
+  /** The median CPU time per operation of each side. */
+  readonly micros: readonly number[];
+  /** The median ratio of the first side to the last. */
+  readonly ratio: number;
+}
+
+type Rounds = Pick<Settings, 'rounds' | 'measuredMs'>;
+
 /** V8 optimizes a path only after it has run for a while. */
 export const MIN_WARM_UP_MS = 1500;
 
@@ -33,20 +44,24 @@ async function measure(side: Side, ms: number): Promise<number> {
 export class CpuComparison {
   readonly rows: Row[] = [];
   readonly #bench: string;
-  readonly #settings: Settings;
+  readonly #settings: Rounds;
   readonly #lines: string[][] = [];
   #names: readonly string[] = [];
 
   /** The scenario of each row starts with `bench`. */
-  constructor(bench: string, settings: Settings) {
+  constructor(bench: string, settings: Rounds) {
     this.#bench = bench;
     this.#settings = settings;
   }
 
   /** Runs a warm-up and then the measured rounds. */
-  async add(workload: string, sides: readonly Side[]): Promise<void> {
+  async add(
+    workload: string,
+    sides: readonly Side[],
+    warmUpMs = MIN_WARM_UP_MS,
+  ): Promise<Compared> {
     const { rounds, measuredMs } = this.#settings;
-    for (const side of sides) await side.run(Math.max(MIN_WARM_UP_MS, measuredMs));
+    for (const side of sides) await side.run(Math.max(warmUpMs, measuredMs));
     const series = sides.map((side) => ({ side, micros: [] as number[] }));
     for (let round = 0; round < rounds; round++)
       for (const { side, micros } of series) micros.push(await measure(side, measuredMs));
@@ -55,9 +70,15 @@ export class CpuComparison {
       this.rows.push({ ...row, server: side.name });
     }
     const peer = series.at(-1)?.micros ?? [];
-    const ratios = series.slice(0, -1).map(({ micros }) => medianRatio(micros, peer).toFixed(2));
+    const ratios = series.slice(0, -1).map(({ micros }) => medianRatio(micros, peer));
+    const medians = series.map(({ micros }) => median(micros));
     this.#names = sides.map(({ name }) => name);
-    this.#lines.push([workload, ...series.map(({ micros }) => usText(median(micros))), ...ratios]);
+    this.#lines.push([
+      workload,
+      ...medians.map(usText),
+      ...ratios.map((ratio) => ratio.toFixed(2)),
+    ]);
+    return { workload, micros: medians, ratio: ratios[0] ?? Number.NaN };
   }
 
   toString(): string {

@@ -117,6 +117,11 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? upper) + upper) / 2;
 }
 
+/** The mean for ratios: one that is doubled and one that is halved cancel out. */
+export function geometricMean(values: readonly number[]): number {
+  return Math.exp(values.reduce((sum, value) => sum + Math.log(value), 0) / values.length);
+}
+
 /**
  * The median of per-round ratios. The two sides of each ratio are measured seconds apart, so drift
  * in machine speed largely cancels out.

@@ -24,7 +24,17 @@ interface RowTags {
 }
 
 /** Result files in `bench/results`, without the extension. */
-const FILES = ['peers', 'memory', 'trace', 'trace-peers', 'log', 'tier', 'cluster', 'latest'];
+const FILES = [
+  'peers',
+  'commands',
+  'memory',
+  'trace',
+  'trace-peers',
+  'log',
+  'tier',
+  'cluster',
+  'latest',
+];
 
 function publishedFile(name: string): string {
   return packageFile('docs', 'results', `${name}.json`);

@@ -57,10 +57,12 @@ const peers: View = () => {
   );
 };
 
-/** The server CPU time of Orlop and of one peer for each workload of a benchmark. */
-function cpuView(name: string): View {
+/** The server CPU time of Orlop and of one peer for the workloads of a benchmark. */
+function cpuView(name: string, isShown = (_workload: string) => true): View {
   return () => {
-    const { rows } = readPublished<Row>(name);
+    const rows = readPublished<Row>(name).rows.filter(({ scenario }) =>
+      isShown(scenario.slice(name.length + 1)),
+    );
     const lines = [...new Set(rows.map(({ scenario }) => scenario))].map((scenario) => {
       const [ours, theirs] = rows.filter((row) => row.scenario === scenario);
       const ratio = times(ours?.cpuUsPerOp ?? Number.NaN, theirs?.cpuUsPerOp ?? Number.NaN);
@@ -74,6 +76,19 @@ function cpuView(name: string): View {
     );
   };
 }
+
+const COMMON_COMMANDS = [
+  /^(GET|SET|MGET|HSET|HGETALL|ZADD), depth 16$/,
+  /^(GET|SET), depth 1$/,
+  /^(EVAL\w* of a rate limiter|express-session with connect-redis|rate-limiter-flexible)$/,
+];
+
+/** The mean and the worst of all data commands on a plain node, and a few common rows. */
+const commands = cpuView('commands', (workload) =>
+  [/^geometric mean of \d+ data commands$/, /^the worst: .*, depth 16$/, ...COMMON_COMMANDS].some(
+    (pattern) => pattern.test(workload),
+  ),
+);
 
 const SCALE = /^scale (.*), frames of (\d+), (\d+) threads?$/;
 
@@ -301,7 +316,7 @@ const tracePeers: View = () => {
 
 const VIEWS: Readonly<Record<string, View>> = {
   peers,
-  commands: cpuView('commands'),
+  commands,
   collections: cpuView('collections'),
   forwarding: cpuView('forwarding'),
   scale,

@@ -1,0 +1,84 @@
+/** The configurations in which commands are measured. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { startServers } from '../cluster/localCluster.js';
+import type { Binary } from '../lib/binaries.js';
+import { MIN_WARM_UP_MS } from '../lib/cpuComparison.js';
+import { startRespServer } from '../lib/respServer.js';
+import { type DataOptions, freePort } from '../lib/servers.js';
+import { parseExample } from './examples.js';
+import { cycleWorkload, type Defer, type Target, withCleanup } from './load.js';
+import { largeValues } from './workloads.js';
+
+/** As much as a node of `startServers` has. */
+const MEMORY_MB = 256;
+const FILL_KIB = 4;
+const FILL_WRITES = (1.25 * MEMORY_MB * 1024) / FILL_KIB;
+
+export interface Setup {
+  /** Follows the name of each row. */
+  readonly suffix: string;
+  /** For Orlop. */
+  readonly flags?: readonly string[];
+  readonly hasLog?: boolean;
+  /** Three nodes with three copies of each key. All load goes to the plain Redis port of one. */
+  readonly isCluster?: boolean;
+}
+
+export const SETUPS = {
+  node: { suffix: '' },
+  arenas: { suffix: ', three arenas', flags: ['--arenas', '3'] },
+  log: { suffix: ', data log', hasLog: true },
+  forwarding: { suffix: ', three nodes', isCluster: true },
+  quorum: {
+    suffix: ', three nodes at quorum',
+    isCluster: true,
+    flags: ['--consistency', 'quorum'],
+  },
+} as const satisfies Record<string, Setup>;
+
+export interface Deployment extends Target {
+  readonly binary: Binary;
+  readonly pids: readonly number[];
+}
+
+function temporaryLog(defer: Defer): DataOptions {
+  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
+  defer(() => rmSync(directory, { recursive: true, force: true }));
+  return { directory, fsync: 'everysec' };
+}
+
+async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
+  const { flags = [], hasLog, isCluster = false } = setup;
+  if (isCluster) {
+    const port = await freePort();
+    const servers = await startServers(3, (n) => ({
+      path: binary.path,
+      flags: n === 0 ? [...flags, '--resp-port', `${port}`] : flags,
+    }));
+    defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
+    return { binary, port, isCluster, pids: servers.map(({ pid }) => pid) };
+  }
+  const data = hasLog ? temporaryLog(defer) : undefined;
+  const options = { threads: 1, memoryMb: MEMORY_MB, flags, data };
+  const { server, port } = await startRespServer(binary, options);
+  defer(() => server.stop('SIGKILL'));
+  return { binary, port, isCluster, pids: [server.pid] };
+}
+
+/**
+ * Starts the servers and warms them up. Orlop appends every write, so it touches all of its memory
+ * before it reuses any. Until then, the kernel's page faults would be part of each write's cost.
+ */
+export async function deploy(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
+  const deployment = await start(binary, setup, defer);
+  await withCleanup(async (deferFill) => {
+    const shape = { ...largeValues(FILL_KIB), connections: 4 };
+    const fill = await cycleWorkload(parseExample('SET other value'), shape)(deployment, deferFill);
+    for (let writes = 0; writes < FILL_WRITES; ) writes += await fill(100);
+    const mix = cycleWorkload(parseExample('SET string value; GET string'));
+    await (await mix(deployment, deferFill))(MIN_WARM_UP_MS);
+  });
+  return deployment;
+}
