@@ -60,7 +60,7 @@ export function createFixtures(names: readonly string[], id: string, value = VAL
 
 /**
  * The commands of one pass through a cycle. A key `NAME` becomes `NAME:id`, and `value` becomes the
- * value. `member` is one random member of `largeZset` for the whole pass, and each `score` is random.
+ * value. `member` is one random member of `largeZset` for the whole pass. Each `score` is random.
  */
 export function expand(cycle: Cycle, id: string, random: Random, value = VALUE): Words[] {
   const draw = (): number => random.below(LARGE_ELEMENTS);

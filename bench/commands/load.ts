@@ -79,7 +79,10 @@ export async function loadFixtures(
 function encodeBatches(target: Target, cycle: Cycle, shape: Shape): Buffer[][] {
   const { connections, depth, keys, passes, value } = shape;
   const random = seededRandom(SEED);
-  const ids = Array.from({ length: keys }, (_, n) => ({ id: idOf(target, n), order: random.fraction() }))
+  const ids = Array.from({ length: keys }, (_, n) => ({
+    id: idOf(target, n),
+    order: random.fraction(),
+  }))
     .sort((a, b) => a.order - b.order)
     .map(({ id }) => id);
   const idsEach = Math.floor(keys / connections);

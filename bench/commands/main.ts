@@ -31,7 +31,7 @@ const WORST_SHOWN = 5;
 /** Logging and replication that continue after the last reply are part of the cost. */
 const DRAIN_MS = 50;
 /** In rounds. The examples share most of their code with earlier rows, so they need less. */
-const WARM_UP = { example: 2, other: 7 };
+const WARM_UP = { example: 1, other: 5 };
 
 type Print = (text: string) => void;
 

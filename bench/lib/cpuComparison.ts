@@ -27,11 +27,21 @@ type Rounds = Pick<Settings, 'rounds' | 'measuredMs'>;
 
 /** V8 optimizes a path only after it has run for a while. */
 export const MIN_WARM_UP_MS = 1500;
+/** V8 counts calls, so a slow path needs more time, within this limit. */
+const WARM_UP_OPERATIONS = 20_000;
+const MAX_WARM_UP_MS = 2000;
 
 /** The CPU seconds that all threads of the processes have used. */
 export function cpuSecondsOfAll(pids: readonly number[]): number {
   const threads = pids.flatMap((pid) => [...threadUsageOf(pid).values()]);
   return threads.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0);
+}
+
+async function warmUp(side: Side, ms: number): Promise<void> {
+  const endMs = performance.now() + MAX_WARM_UP_MS;
+  let operations = 0;
+  do operations += await side.run(ms);
+  while (operations < WARM_UP_OPERATIONS && performance.now() < endMs);
 }
 
 async function measure(side: Side, ms: number): Promise<number> {
@@ -61,7 +71,7 @@ export class CpuComparison {
     warmUpMs = MIN_WARM_UP_MS,
   ): Promise<Compared> {
     const { rounds, measuredMs } = this.#settings;
-    for (const side of sides) await side.run(Math.max(warmUpMs, measuredMs));
+    for (const side of sides) await warmUp(side, Math.max(warmUpMs, measuredMs));
     const series = sides.map((side) => ({ side, micros: [] as number[] }));
     for (let round = 0; round < rounds; round++)
       for (const { side, micros } of series) micros.push(await measure(side, measuredMs));
