@@ -176,7 +176,11 @@ function waitForTopology(port: number, count: number): Promise<void> {
 function waitForRepair(port: number, formedMs: number): Promise<void> {
   return pollUntil<Replication>(port, '/cache/replication', ({ peers }) => {
     const seconds = (performance.now() - formedMs) / 1000;
+    // A repair may have ended before `formedMs`. Any later one starts within a second per node.
+    const isPastDue = seconds > peers.length + 2;
     // The reported age is rounded.
-    return peers.every((peer) => (peer.last_repair?.seconds_ago ?? seconds) + 0.5 < seconds);
+    return peers.every(
+      ({ last_repair: last }) => last && (isPastDue || last.seconds_ago + 0.5 < seconds),
+    );
   });
 }
