@@ -47,18 +47,22 @@ export async function withCleanup<T>(use: (defer: Defer) => Promise<T>): Promise
 
 const idOf = ({ isCluster }: Target, n: number): string => (isCluster ? `{${n}}` : `${n}`);
 
-/** Runs the commands of each of `keys` ids. */
+/** Runs the commands of each of `keys` ids. One connection would be slow at level `quorum`. */
 async function forEachId(target: Target, keys: number, commandsOf: (id: string) => Words[]) {
-  const connection = await Connection.open(target.port);
-  try {
-    for (let from = 0; from < keys; from += KEYS_PER_FIXTURE_BATCH) {
-      const length = Math.min(KEYS_PER_FIXTURE_BATCH, keys - from);
-      const commands = Array.from({ length }, (_, n) => commandsOf(idOf(target, from + n))).flat();
-      if (commands.length > 0) await connection.send(encodeCommands(commands), commands.length);
+  let next = 0;
+  const work = async (): Promise<void> => {
+    const connection = await Connection.open(target.port);
+    try {
+      while (next < keys) {
+        const length = Math.min(KEYS_PER_FIXTURE_BATCH, keys - next);
+        const commands = Array.from({ length }, () => commandsOf(idOf(target, next++))).flat();
+        if (commands.length > 0) await connection.send(encodeCommands(commands), commands.length);
+      }
+    } finally {
+      connection.close();
     }
-  } finally {
-    connection.close();
-  }
+  };
+  await Promise.all(Array.from({ length: Math.min(keys, DEFAULT_SHAPE.connections) }, work));
 }
 
 /** They are deleted key by key, because the sweep after a `FLUSHALL` would burden the next row. */

@@ -13,7 +13,8 @@ import { largeValues } from './workloads.js';
 
 /** As much as a node of `startServers` has. */
 const MEMORY_MB = 256;
-const FILL_KIB = 4;
+/** Large, since each write takes milliseconds at level `quorum`. */
+const FILL_KIB = 60;
 const FILL_WRITES = (1.25 * MEMORY_MB * 1024) / FILL_KIB;
 
 export interface Setup {
