@@ -6,9 +6,9 @@
  *   H_SLOT_KEYS_AT + 4 * (16384 * database + slot)   keys i32
  */
 import { H_SLOT_KEYS_AT } from "../base/layout";
+import { SLOTS, slotOf } from "../base/slot";
 import { itemDatabase, itemKeyAt, itemKeyLength } from "../memory/item";
 import { isTombstone } from "../memory/itemStatus";
-import { WATERMARK_SLOTS, slotOfKey } from "./evictionWatermark";
 
 /** Counts the change of an entry from `old` to `item`, either of which may be 0. */
 @inline
@@ -22,6 +22,6 @@ function keysIn(item: u32): i32 {
 
 function addToSlot(item: u32, keys: i32): void {
   if (keys == 0) return;
-  const n = itemDatabase(item) * WATERMARK_SLOTS + slotOfKey(itemKeyAt(item), itemKeyLength(item));
+  const n = itemDatabase(item) * SLOTS + slotOf(itemKeyAt(item), itemKeyLength(item));
   atomic.add<i32>(load<u32>(H_SLOT_KEYS_AT) + (n << 2), keys);
 }

@@ -1,4 +1,6 @@
 /** The rows of the benchmark: every data command, and then other sizes, depths and uses. */
+
+import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { Connection, encodeCommands } from './connection.js';
 import { parseExample, VALUE } from './examples.js';
 import { type Client, limitedRequest, openClient, sessionRequest } from './libraries.js';
@@ -10,7 +12,6 @@ import {
   type Shape,
   type Workload,
 } from './load.js';
-import { KEYSPACE_COMMANDS } from './temporaryTable.js';
 
 export interface NamedWorkload {
   readonly name: string;

@@ -19,11 +19,11 @@
  * low they keep waiting, because accepted writes are still flushed.
  */
 
-import { type Deliver, DIRECT, type Stage } from './stage.js';
 import { LOW_SPACE, readOnlyStatusFor, type WalState } from '../persistence/wal/walState.js';
 import { type Held, HoldQueue } from './holdQueue.js';
 import { acknowledgesWrite, failWrites } from './responses.js';
 import type { Session } from './session.js';
+import { type Deliver, DIRECT, type Stage } from './stage.js';
 
 export interface DurabilityDeps {
   readonly walState: WalState;

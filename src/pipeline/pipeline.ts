@@ -13,7 +13,7 @@
  * Every frame for the executor, also from `submitLocal`, passes the stage for computed writes,
  * which runs CALLs and lets no MERGE of siblings reach the core without being joined.
  */
-import { type Deliver, DIRECT, type Stage } from './stage.js';
+
 import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBudget.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
@@ -37,6 +37,7 @@ import type { Protocol } from './requests/requestTable.js';
 import { RequestTracker, type TrackerDeps } from './requests/requestTracker.js';
 import type { Session } from './session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
+import { type Deliver, DIRECT, type Stage } from './stage.js';
 import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps

@@ -102,7 +102,10 @@ export class Privileges {
     this.roles = names;
     this.#readableAndWritable = read.intersect(write);
     this.#deniedCommands = firewall['denied-commands'];
-    this.callRule = this.checkOperation({ name: 'call', category: read.isEmpty ? 'write' : 'read' });
+    this.callRule = this.checkOperation({
+      name: 'call',
+      category: read.isEmpty ? 'write' : 'read',
+    });
     const lowest = (limit: 'max-key' | 'max-value' | 'max-work'): number =>
       Math.min(NO_LIMIT, ...names.map((name) => firewall.roles.get(name)?.[limit] ?? NO_LIMIT));
     this.#maxKeyBytes = lowest('max-key');

@@ -10,7 +10,12 @@ import { ITEM_BYTES, type Policy } from '../config/config.js';
 import { ArenaQuotas } from './arenaQuotas.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
-import { type ArenaGeometry, computeGeometry, workspacesAt, type GeometryOptions } from './geometry.js';
+import {
+  type ArenaGeometry,
+  computeGeometry,
+  type GeometryOptions,
+  workspacesAt,
+} from './geometry.js';
 import { adviseHugePages } from './hugePages.js';
 import { Lane } from './lane.js';
 import { NoticeBuffer } from './readNotices.js';

@@ -8,9 +8,9 @@ import {
   parseExample,
 } from '../../bench/commands/examples.js';
 import { cycleWorkload, withCleanup } from '../../bench/commands/load.js';
-import { KEYSPACE_COMMANDS } from '../../bench/commands/temporaryTable.js';
 import { seededRandom } from '../../src/base/random.js';
-import { keysOf } from '../../src/redis/datatypes/redisCommand.js';
+import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
+import { keysOf } from '../../src/redis/engine/redisCommand.js';
 import { RespClient } from '../support/respClient.js';
 import { startServer, type TestServer } from './support/server.js';
 

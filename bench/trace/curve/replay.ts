@@ -6,7 +6,13 @@ import { ITEM_BYTES, type Policy } from '../../../src/config/config.js';
 import type { HitRatioCurve } from '../../../src/protocol/hitRatioCurve.js';
 import { requestFrame } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { FLAG_NO_VALUE, OP_GET, OP_SET, RESPONSE_STATUS_AT, REQUEST_HEADER_BYTES } from '../../../src/protocol/wire.js';
+import {
+  FLAG_NO_VALUE,
+  OP_GET,
+  OP_SET,
+  REQUEST_HEADER_BYTES,
+  RESPONSE_STATUS_AT,
+} from '../../../src/protocol/wire.js';
 import { HitRatioEstimator } from '../../../src/store/curve/estimator.js';
 import { DONE, type Lane } from '../../../src/store/lane.js';
 import { Store } from '../../../src/store/store.js';

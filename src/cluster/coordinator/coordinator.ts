@@ -20,12 +20,12 @@
  * without being parsed.
  */
 
-import { DIRECT, type Stage } from '../../pipeline/stage.js';
 import { copyInto } from '../../base/byteRanges.js';
 import type { Timer } from '../../base/timers.js';
 import { FrameQueue } from '../../pipeline/frameQueue.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
+import { DIRECT, type Stage } from '../../pipeline/stage.js';
 import { isRouted } from '../../protocol/commands.js';
 import { type ConsistencyLevel, decodeLevel, isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -205,7 +205,9 @@ export class Coordinator implements Stage {
   directAccessTo(session: Session, key: Uint8Array): number {
     const { read, readModifyWrite } = this.#relay.routes.pathsOf(session, key, 0, key.length, true);
     if (typeof read === 'object' && read === readModifyWrite) return DIRECT.relayed;
-    return (read === 'local' ? DIRECT.reads : 0) | (readModifyWrite === 'local' ? DIRECT.writes : 0);
+    return (
+      (read === 'local' ? DIRECT.reads : 0) | (readModifyWrite === 'local' ? DIRECT.writes : 0)
+    );
   }
 
   get routeGeneration(): number {

@@ -24,9 +24,15 @@ import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { unknownCommandError } from '../../redis/engine/commandTable.js';
 import type { Engine, TransactionHost } from '../../redis/engine/engine.js';
-import { INVALID_CURSOR } from '../../redis/engine/keyScan.js';
 import { arityError } from '../../redis/engine/redisCommand.js';
-import { appendReply, CORE_UNITS, MODE, OUTCOME, REFUSALS, W } from '../../redis/engine/workspace.js';
+import {
+  appendReply,
+  CORE_UNITS,
+  MODE,
+  OUTCOME,
+  REFUSALS,
+  W,
+} from '../../redis/engine/workspace.js';
 import { evaluate } from '../../redis/scripting/evalCommands.js';
 import {
   CallAborted,
@@ -150,7 +156,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     const isOverBudget = thrown instanceof OverBudgetError;
     if (isOverBudget) this.refusals.push({ rule: 'work', name: this.#name });
     const prefix = thrown instanceof CallAborted ? '' : 'ERR internal error: ';
-    const text = isOverBudget ? `ERR ${thrown.message}${NOTHING_STORED}` : prefix + messageOf(thrown);
+    const text = isOverBudget
+      ? `ERR ${thrown.message}${NOTHING_STORED}`
+      : prefix + messageOf(thrown);
     call.hits = call.misses = this.messages.length = 0;
     for (const reader = call.read(); reader.next(); ) output.write(error(text));
     return STATUS.OK;
@@ -310,7 +318,8 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (outcome === OUTCOME.WRONG_ARITY) throw new ReplyError(WRONG_ARITY);
     if (outcome === OUTCOME.NOT_NOW) throw new ReplyError(READ_ONLY_SCRIPT);
     if (outcome === OUTCOME.OTHER_NODE) throw new ReplyError(NOT_LOCAL);
-    if (outcome === OUTCOME.MALFORMED) throw new ReplyError('ERR the command exceeds the size limit');
+    if (outcome === OUTCOME.MALFORMED)
+      throw new ReplyError('ERR the command exceeds the size limit');
     if (outcome === REFUSED) throw new ReplyError(this.#keepRefusalOfCore().text);
     return this.#interrupt(this.#resultOf(outcome));
   }
@@ -328,9 +337,8 @@ export class Attempt implements ScriptHost, TransactionHost {
       call.isExclusive = true;
       this.#interrupt(this.#interruption ?? 'again');
     }
-    const page = scanInTransaction(this.#deps.engine, this, cursor, prefix, limit);
-    if (page === undefined) throw new ReplyError(INVALID_CURSOR);
-    return page === 'stalled' ? this.#interrupt(page) : page;
+    const { engine } = this.#deps;
+    return scanInTransaction(engine, this, cursor, prefix, limit) ?? this.#interrupt('stalled');
   }
 
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {

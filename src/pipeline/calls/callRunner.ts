@@ -238,7 +238,9 @@ export class CallRunner {
     let result: Result = 'again';
     while (result === 'again') {
       this.#output.truncate(start);
-      result = prepared.isExclusive ? this.#tryExclusively(queue, prepared) : this.#try(queue, prepared);
+      result = prepared.isExclusive
+        ? this.#tryExclusively(queue, prepared)
+        : this.#try(queue, prepared);
       // A costly call is repeated in its next turn.
       if (result === 'again' && this.#deps.clock.monotonicMs() >= this.#endMs) return undefined;
     }
@@ -325,7 +327,12 @@ export class CallRunner {
         later.push(nameOf(next.key()));
     const named = (!earlier && this.#describe(call)?.keys) || [];
     const onDisk = (names: Uint8Array[]) => this.#fetcher.findOnDisk(database, names, nowMs);
-    return this.#fetcher.fetch(call, values, [...onDisk(named), keyOnDisk as Buffer], onDisk(later));
+    return this.#fetcher.fetch(
+      call,
+      values,
+      [...onDisk(named), keyOnDisk as Buffer],
+      onDisk(later),
+    );
   }
 }
 

@@ -4,9 +4,9 @@
  * messages is discarded, and the call is repeated once their subscribers have been counted.
  */
 import { ignore } from '../../base/ignore.js';
+import { mapKeyOf } from '../../base/mapKey.js';
 import { requestFrame } from '../../protocol/request.js';
 import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
-import { mapKeyOf } from '../../base/mapKey.js';
 
 /** The thread's part of pub/sub. */
 export interface Publisher {

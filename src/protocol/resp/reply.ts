@@ -36,7 +36,6 @@ export const pairs = (items: readonly Reply[]): Reply => ({ type: 'pairs', items
 export const set = (items: readonly Reply[]): Reply => ({ type: 'set', items });
 export const push = (items: readonly Reply[]): Reply => ({ type: 'push', items });
 
-
 export const OK = status('OK');
 export const NULL_ARRAY: Reply = { type: 'nullArray' };
 

@@ -1,6 +1,7 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
-import { FrameWriter } from '../frameWriter.js';
+
 import { viewOf } from '../bytes.js';
+import { FrameWriter } from '../frameWriter.js';
 import { ARRAY, BULK, endLine, writeHeader } from './command.js';
 import type { Reply, RespVersion } from './reply.js';
 
@@ -13,7 +14,6 @@ const MAX_HEADER_BYTES = 13;
 const SHORT_BYTES = 128;
 /** Redis prints integral doubles up to this magnitude as integers. */
 const MAX_PLAIN_INTEGER = 2 ** 62;
-
 
 const utf8 = new TextEncoder();
 
@@ -203,7 +203,12 @@ export function copyRange(source: DataView, at: number, end: number, target: Fra
 }
 
 /** Like `copyRange`, for bytes without a view. */
-export function appendRange(target: FrameWriter, source: Uint8Array, at: number, end: number): void {
+export function appendRange(
+  target: FrameWriter,
+  source: Uint8Array,
+  at: number,
+  end: number,
+): void {
   const to = target.extend(end - at);
   const { bytes } = target;
   if (end - at > SHORT_BYTES / 2) bytes.set(source.subarray(at, end), to);

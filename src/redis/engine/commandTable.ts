@@ -57,7 +57,9 @@ export const NO_KEYS: KeySpec = { first: 1, last: 0, step: 1 };
 export const ROWS: readonly KeyspaceCommand[] = readRows();
 
 /** The commands on keys that a client can send: the data commands, and the scripts. */
-export const KEYED_COMMANDS = ROWS.filter(({ keys, isInternal }) => keys !== NO_KEYS && !isInternal);
+export const KEYED_COMMANDS = ROWS.filter(
+  ({ keys, isInternal }) => keys !== NO_KEYS && !isInternal,
+);
 
 /** The data commands. */
 export const KEYSPACE_COMMANDS = KEYED_COMMANDS.filter(({ group }) => group !== 'scripting');

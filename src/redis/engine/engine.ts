@@ -120,7 +120,8 @@ export class Engine {
         const start = (at - inboxAt) | 0;
         return this.#host?.isLocal(inbox, start, start + length) === true;
       },
-      digest: (at, length, to) => lane.memory.set(digestOf(workspace.bytesAt(at, length)), to >>> 0),
+      digest: (at, length, to) =>
+        lane.memory.set(digestOf(workspace.bytesAt(at, length)), to >>> 0),
     };
   }
 
@@ -152,7 +153,7 @@ export class Engine {
     if (this.#used.includes(workspace)) return workspace;
     this.#used.push(workspace);
     const limits = this.#host?.limits;
-    if (limits !== undefined) workspace.useLimits(limits);
+    if (limits !== undefined) workspace.loadLimits(limits);
     workspace.core.begin(this.#mode, this.#nowMs);
     return workspace;
   }

@@ -1,9 +1,10 @@
 /** The arguments of SCAN and KEYS, which run on a connection and in scripts. */
+
+import { collectionTypeOf } from '../../protocol/collections.js';
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
 import { TYPE_MASK } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
 import { checkPattern } from './glob.js';
-import { collectionTypeOf } from '../../protocol/collections.js';
 import type { Arguments } from './redisCommand.js';
 
 export const INVALID_CURSOR = 'ERR invalid cursor';

@@ -83,7 +83,12 @@ export function load(target: Uint8Array, source: Uint8Array, at: number, end: nu
 }
 
 /** Appends the first bytes of an outbox, or of other memory that `view` is on. */
-export function appendReply(target: FrameWriter, bytes: Uint8Array, view: DataView, length: number) {
+export function appendReply(
+  target: FrameWriter,
+  bytes: Uint8Array,
+  view: DataView,
+  length: number,
+) {
   if (length <= SHORT_REPLY_BYTES) copyRange(view, 0, length, target);
   else {
     const to = target.extend(length);
@@ -150,7 +155,7 @@ export class Workspace {
   }
 
   /** Puts the limits where the core reads them in `MODE.LIMITS`. */
-  useLimits(limits: CallLimits): void {
+  loadLimits(limits: CallLimits): void {
     if (limits === this.#limits) return;
     this.#limits = limits;
     this.bytes.set(compiledLimits.get(limits) ?? compile(limits), W.LIMITS);

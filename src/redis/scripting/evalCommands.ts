@@ -27,7 +27,11 @@ export function loadScriptEngine(): Promise<ScriptEngine> {
 }
 
 /** Returns undefined until `loadScriptEngine` has resolved. Throws like `ScriptEngine.run`. */
-export function evaluate(host: ScriptHost, args: Arguments, isReadOnly: boolean): Reply | undefined {
+export function evaluate(
+  host: ScriptHost,
+  args: Arguments,
+  isReadOnly: boolean,
+): Reply | undefined {
   const count = parseInteger(argument(args, 2));
   if (count > args.length - FIRST_KEY)
     throw new ReplyError("ERR Number of keys can't be greater than number of args");

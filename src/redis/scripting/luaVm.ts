@@ -11,9 +11,9 @@ import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
-import { CallAborted } from './scriptHost.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
 import { ITERATIONS_PER_CALL } from './metering.js';
+import { CallAborted } from './scriptHost.js';
 
 const NONE = -1;
 export const NIL = 0;

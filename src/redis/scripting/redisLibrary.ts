@@ -1,13 +1,7 @@
 /** The `redis` table of scripts. */
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
-import {
-  ARRAY,
-  BULK,
-  decodeCommand,
-  endLine,
-  writeHeader,
-} from '../../protocol/resp/command.js';
+import { ARRAY, BULK, decodeCommand, endLine, writeHeader } from '../../protocol/resp/command.js';
 import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import { encodeReply, formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { pushReply, pushTagged } from './conversions.js';

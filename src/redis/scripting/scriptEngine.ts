@@ -1,14 +1,13 @@
 /** Compiles and runs scripts on one thread, within the budget of work and the limit on memory. */
 
 import { BytesMemo } from '../../base/bytesMemo.js';
+import { mapKeyOf } from '../../base/mapKey.js';
 import type { Random } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { WasmModule } from '../../store/wasm.js';
-import { CallAborted, type ScriptHost } from './scriptHost.js';
-import { mapKeyOf } from '../../base/mapKey.js';
 import type { Arguments } from '../engine/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
 import { ReplyReader } from './conversions.js';
@@ -18,6 +17,7 @@ import { BOOLEAN, LuaVm, NUMBER, REGISTRY, STRING, TABLE, TYPE_NAMES } from './l
 import { openMessagePackLibrary } from './messagePackLibrary.js';
 import { openRedisLibrary, type Run } from './redisLibrary.js';
 import { BYTECODE_MARK, openSandbox } from './sandbox.js';
+import { CallAborted, type ScriptHost } from './scriptHost.js';
 import { MAX_SCRIPT_BYTES, parseScript, sha1Of } from './scriptSource.js';
 
 /** Beyond any, the instance is replaced, and scripts are compiled again when they next run. */

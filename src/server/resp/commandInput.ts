@@ -144,7 +144,7 @@ export class CommandInput {
     const workspace = engine.workspaces[this.#arena] as Workspace;
     engine.current = workspace;
     this.replyBytes = 0;
-    if (options.limits !== undefined) workspace.useLimits(options.limits);
+    if (options.limits !== undefined) workspace.loadLimits(options.limits);
     if (this.#bytes[this.#start] !== ARRAY) return this.#serveInline(options);
     const outcome = this.#knownBytes === 0 ? DONE : this.#findEnd(workspace, options.mode);
     if (outcome !== DONE) return outcome;
@@ -165,7 +165,13 @@ export class CommandInput {
     if (workspace.inputId !== this.#sliceId)
       load(workspace.input, bytes, this.#sliceAt, this.#sliceEnd);
     workspace.inputId = this.#sliceId;
-    return this.#run(bytes, start, this.#sliceEnd, (workspace.inputAt - this.#sliceAt) | 0, options);
+    return this.#run(
+      bytes,
+      start,
+      this.#sliceEnd,
+      (workspace.inputAt - this.#sliceAt) | 0,
+      options,
+    );
   }
 
   /** `bytes[at, end)` are in the arena, at positions that are higher by `shift`. */

@@ -7,17 +7,18 @@
  * The core counts the commands that it serves. A run of them has one place among the replies.
  * A queued command is counted and timed with the EXEC that runs it, by its own reply in the array.
  */
-import { constant } from '../../redis/engine/tableCore.js';
-import { W, type Workspace } from '../../redis/engine/workspace.js';
-import { NO_SLOT, type ParsedCommand } from './parsedCommand.js';
+
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import { OUTCOME, type Outcome } from '../../pipeline/requests/requestTable.js';
 import { errorCodeOf } from '../../protocol/resp/errorCodes.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { constant } from '../../redis/engine/tableCore.js';
+import { W, type Workspace } from '../../redis/engine/workspace.js';
 import { isRefusal } from './errorReplies.js';
 import { CostliestCommand, HotKeySample } from './keySamples.js';
+import { NO_SLOT, type ParsedCommand } from './parsedCommand.js';
 import { type CommandSeries, type RecordedCommand, TAG } from './recordedCommand.js';
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
@@ -157,7 +158,10 @@ export class CommandRecorder {
     if (sampledKeys === 0) return;
     workspace.setWord(W.SAMPLED_KEYS, 0);
     const command = table.ofRow[workspace.word(W.SAMPLE_ROW)] as RecordedCommand;
-    const name = workspace.bytesAt(workspace.word(W.SAMPLE_KEY_AT), workspace.word(W.SAMPLE_KEY_LENGTH));
+    const name = workspace.bytesAt(
+      workspace.word(W.SAMPLE_KEY_AT),
+      workspace.word(W.SAMPLE_KEY_LENGTH),
+    );
     this.#sample?.offer(command, database, name, sampledKeys);
   }
 

@@ -11,8 +11,7 @@ import {
   status,
 } from '../../protocol/resp/reply.js';
 import { STATUS } from '../../protocol/status.js';
-import { argument, keyword, parseInteger } from '../../redis/engine/arguments.js';
-import { parseDatabase } from '../../redis/engine/arguments.js';
+import { argument, keyword, parseDatabase, parseInteger } from '../../redis/engine/arguments.js';
 import { type Arguments, arityError } from '../../redis/engine/redisCommand.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { parseClientName } from './clientCommands.js';

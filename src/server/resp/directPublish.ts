@@ -2,12 +2,12 @@
  * The fast path of PUBLISH and SPUBLISH: from the input's bytes to a native request, without
  * an object for each argument. A command that the pipeline would not refuse in the same words is left to `dispatch`.
  */
-import { appendRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
-import type { ParsedCommand } from './parsedCommand.js';
+
 import type { Session } from '../../pipeline/session.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { error } from '../../protocol/resp/reply.js';
+import { appendRange, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -19,6 +19,7 @@ import {
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { errorReplyOf, NO_CHANNEL_PERMISSION } from './errorReplies.js';
+import type { ParsedCommand } from './parsedCommand.js';
 
 /** The state of a connection that decides how it publishes. */
 interface Publisher {

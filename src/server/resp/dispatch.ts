@@ -1,9 +1,10 @@
 /** Starts a command that the core has not run. The checks come in Redis' order. */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeObjects, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { NOT_WATCHING } from '../../protocol/resp/call.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
-import { asBuffer } from '../../base/asBuffer.js';
 import {
   commandNameOf,
   KEYED_COMMANDS,
@@ -32,7 +33,9 @@ const COMMANDS = new Map<string, ConnectionCommand>(
   SERVER_COMMANDS.map((command) => [command.name, command]),
 );
 const NAMES = [...KEYED_COMMANDS, ...SERVER_COMMANDS].map(({ name }) => name);
-const PARENTS = new Set(NAMES.filter((name) => name.includes('|')).map((name) => name.split('|')[0]));
+const PARENTS = new Set(
+  NAMES.filter((name) => name.includes('|')).map((name) => name.split('|')[0]),
+);
 
 /** `name` is in lower case. A subcommand is `parent|name`; its parent alone also counts. */
 export function hasCommand(name: string): boolean {

@@ -22,7 +22,12 @@ export function routedKey(key: Uint8Array): Routed {
 const NO_KEY = routedKey(Buffer.from('{}'));
 
 /** Throws `ReplyError` unless `bytes[at, end)` is a key that can be stored. */
-export function checkKey(client: ConnectionState, bytes: Uint8Array, at: number, end: number): void {
+export function checkKey(
+  client: ConnectionState,
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+): void {
   if (end > at && end - at <= SAFE_NAME_BYTES) return;
   const maxBytes = maxNameBytes(client.database, bytes.subarray(at, end));
   if (end === at || end - at > maxBytes)

@@ -1,8 +1,9 @@
 /** The port's commands for the record of requests, found by the bytes of their names. */
-import type { ParsedCommand } from './parsedCommand.js';
+
 import { NO_DATABASE } from '../../pipeline/requests/requestTable.js';
 import { NameTable } from '../../redis/engine/nameTable.js';
 import { type DescribedCommand, describeCommands } from './admin/introspectionCommands.js';
+import type { ParsedCommand } from './parsedCommand.js';
 import { type RecordedCommand, TAG } from './recordedCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
 

@@ -1,7 +1,8 @@
 /** The Redis commands as the record of requests knows them. */
-import { ROWS } from '../../redis/engine/commandTable.js';
+
 import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import type { Series, SeriesName } from '../../pipeline/requests/requestTable.js';
+import { ROWS } from '../../redis/engine/commandTable.js';
 
 /** The fields of a *tag*, which is all that is kept of a command in progress. A push has 0. */
 export const TAG = {

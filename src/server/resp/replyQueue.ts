@@ -3,7 +3,7 @@
  * number. A reply is encoded straight into the output if it is the next one, and is otherwise kept
  * until the replies before it have been written.
  */
-import { appendReply, type Workspace } from '../../redis/engine/workspace.js';
+
 import type { Socket } from 'node:net';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import { IdTable } from '../../base/idTable.js';
@@ -11,8 +11,8 @@ import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
-
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
+import { appendReply, type Workspace } from '../../redis/engine/workspace.js';
 import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
 
 import type { CommandRecorder } from './commandRecorder.js';

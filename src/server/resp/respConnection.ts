@@ -9,15 +9,6 @@
  * then collects up to a limit, beyond which the socket is no longer read.
  */
 
-import type { Engine } from '../../redis/engine/engine.js';
-import { MODE, OUTCOME, W, type Workspace } from '../../redis/engine/workspace.js';
-import { CommandInput, RespProtocolError } from './commandInput.js';
-import { DirectAccess } from './directAccess.js';
-import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
-import type { ParsedCommand } from './parsedCommand.js';
-import { portCommandOf } from './portCommands.js';
-import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
-import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './serverCommand.js';
 import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
@@ -29,6 +20,8 @@ import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import type { Engine } from '../../redis/engine/engine.js';
+import { MODE, OUTCOME, W, type Workspace } from '../../redis/engine/workspace.js';
 import { Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { type Principal, UNAUTHENTICATED } from '../../security/principal.js';
@@ -36,11 +29,18 @@ import { DirectSocket } from '../../sockets/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
+import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
 import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
+import { DirectAccess } from './directAccess.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
+import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
+import type { ParsedCommand } from './parsedCommand.js';
+import { portCommandOf } from './portCommands.js';
+import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
+import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './serverCommand.js';
 
 export interface ConnectionHost extends RespHost {
   readonly engine: Engine;
@@ -380,7 +380,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     // The core has to check the command again, with the limits of that login.
     if (this.#token === undefined && isKeyed(parsed) && this.isAuthenticated()) return;
     const own = parsed.command ? undefined : portCommandOf(parsed);
-    const command = own ?? (this.host.commandSeries.ofRow[parsed.command?.index ?? 0] as RecordedCommand);
+    const command =
+      own ?? (this.host.commandSeries.ofRow[parsed.command?.index ?? 0] as RecordedCommand);
     const isPublish = own?.isPublish === true && isDirectPublish(this, parsed);
     if ((isPublish || this.#isPublishing) && !this.#keepsOrderOfMessages(isPublish)) return;
     this.#input.skip();

@@ -1,10 +1,5 @@
 /** The pipeline session of a RESP connection: batches requests and turns responses into replies. */
 
-import { type CallHead, hitsOf, missesOf, valueSizeOf, writeCallHead } from '../../protocol/resp/call.js';
-import { error, ReplyError } from '../../protocol/resp/reply.js';
-import { copyRange } from '../../protocol/resp/replyWriter.js';
-import { statusErrorText } from './errorReplies.js';
-import type { ParsedCommand, Routed } from './parsedCommand.js';
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { type KillFilter, Session } from '../../pipeline/session.js';
@@ -13,6 +8,15 @@ import type { ClientDescription } from '../../protocol/diagnostics.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
+import {
+  type CallHead,
+  hitsOf,
+  missesOf,
+  valueSizeOf,
+  writeCallHead,
+} from '../../protocol/resp/call.js';
+import { error, ReplyError } from '../../protocol/resp/reply.js';
+import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
@@ -29,6 +33,8 @@ import {
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 import { encodePublish, writePublishReply } from './directPublish.js';
+import { statusErrorText } from './errorReplies.js';
+import type { ParsedCommand, Routed } from './parsedCommand.js';
 import { type ReplyQueue, SEQUENCE_MASK } from './replyQueue.js';
 
 /** Gets a response that is valid during the call, or undefined if the session has closed. */

@@ -3,18 +3,18 @@
  * node that runs the script need not know it.
  */
 
-import type { KeyedCommand } from './parsedCommand.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { BytesMemo } from '../../base/bytesMemo.js';
 import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { argument, keyword } from '../../redis/engine/arguments.js';
-import { CallAborted } from '../../redis/scripting/scriptHost.js';
 import type { Arguments } from '../../redis/engine/redisCommand.js';
 import { loadScriptEngine } from '../../redis/scripting/evalCommands.js';
 import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptCache.js';
+import { CallAborted } from '../../redis/scripting/scriptHost.js';
 import { sha1Of } from '../../redis/scripting/scriptSource.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { inTurn } from './inTurn.js';
+import type { KeyedCommand } from './parsedCommand.js';
 import type { RespClient, RespHost, ServerCommand } from './serverCommand.js';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';

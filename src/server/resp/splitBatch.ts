@@ -196,10 +196,15 @@ class SplitBatch {
       for (const { key, pieces } of calls) {
         const commandBytes = pieces.reduce((sum, piece) => sum + sizeOf(piece), 0);
         const head = { version, watched: NOT_WATCHING, commandBytes };
-        const frame = session.beginCall(key, head, this.#isReadOnly && this.#name !== 'exec', (response) => {
-          this.#collect(pieces, response);
-          if (--pending === 0) resolve();
-        });
+        const frame = session.beginCall(
+          key,
+          head,
+          this.#isReadOnly && this.#name !== 'exec',
+          (response) => {
+            this.#collect(pieces, response);
+            if (--pending === 0) resolve();
+          },
+        );
         for (const piece of pieces) writePiece(frame, piece);
       }
       if (isCounted) session.submit();
@@ -295,7 +300,11 @@ class SplitBatch {
 }
 
 /** Whether the command `name`, which is one of `commands` or `exec`, runs slot by slot. */
-export function isSplit(client: ConnectionState, name: string, commands: readonly Routed[]): boolean {
+export function isSplit(
+  client: ConnectionState,
+  name: string,
+  commands: readonly Routed[],
+): boolean {
   if (!spansSlots(client, commands)) return false;
   if (name !== 'exec' && name !== 'mset') return JOINS.has(name);
   // These lose their atomicity. A cluster client splits its own.

@@ -5,9 +5,10 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
+import { writeLatin1 } from '../../base/byteRanges.js';
 import { OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
-import { hitsOf, missesOf, type Lookups, NOTHING_STORED } from '../../protocol/resp/call.js';
+import { hitsOf, type Lookups, missesOf, NOTHING_STORED } from '../../protocol/resp/call.js';
 import {
   error,
   NULL_ARRAY,
@@ -31,10 +32,9 @@ import {
 import { errorReplyOf, statusErrorText } from './errorReplies.js';
 import { checkKey, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
-import { prepareScript, tryPrepareScript } from './scriptCommands.js';
-import { writeLatin1 } from '../../base/byteRanges.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
+import { prepareScript, tryPrepareScript } from './scriptCommands.js';
 import { EncodedReplies, type Outcome, type ServerCommand } from './serverCommand.js';
 import { isSplit, runSplit } from './splitBatch.js';
 

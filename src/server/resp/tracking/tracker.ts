@@ -164,7 +164,8 @@ export class Tracker implements Reader, Tracking {
         const key = binaryName(storedKey(database, name));
         // The stream would report it only after the client's next read from its cache.
         if (isWrite && !isNoLoop && mode !== 'bcast') this.#invalidateIfTracked(key);
-        if (isTracked && redirect?.errorFor(name, 0, name.length) === undefined) this.#track(key, name);
+        if (isTracked && redirect?.errorFor(name, 0, name.length) === undefined)
+          this.#track(key, name);
       }
     }
     this.#client.submit();
