@@ -20,6 +20,10 @@ export interface FiberExports extends CoreFunctions {
 /** Called before each memory access (`writes` is 1 or 0). It may suspend the fiber. */
 export type AccessHook = (address: number, bytes: number, writes: number) => void;
 
+function throwUnexpected(): never {
+  throw new Error('the core has called an import');
+}
+
 export class Fiber {
   readonly exports: FiberExports;
   /** Return value of the last completed call. */
@@ -40,7 +44,10 @@ export class Fiber {
     stackAt: number,
     point: AccessHook,
   ) {
-    const instance = new WebAssembly.Instance(module, { env: { memory, point } });
+    // Only Redis commands call the core's own imports, and no scenario has one.
+    const unused = WebAssembly.Module.imports(module).map(({ name }) => [name, throwUnexpected]);
+    const env = { ...Object.fromEntries(unused), memory, point };
+    const instance = new WebAssembly.Instance(module, { env });
     this.exports = instance.exports as unknown as FiberExports;
     this.#words = new Uint32Array(memory.buffer);
     this.#stackAt = stackAt;

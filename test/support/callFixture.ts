@@ -1,4 +1,8 @@
-import { expect } from 'vitest';
+import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
+import { Engine } from '../../src/redis/engine/engine.js';
+import { CORE_UNITS, OUTCOME, W, type Workspace } from '../../src/redis/engine/workspace.js';
+import { Rig } from './rig.js';
+import { expect, onTestFinished, vi } from 'vitest';
 import type { Quota } from '../../src/base/databases.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Request } from '../../src/protocol/request.js';
@@ -10,9 +14,13 @@ import { PipelineHarness } from './pipelineHarness.js';
 
 export const call = (...commands: (string | string[])[]): Request => callRequest(0, commands);
 
+type Step = 'begin' | 'validate' | 'commit';
+
 /** A pipeline that runs calls synchronously. */
 export class CallFixture extends PipelineHarness {
   readonly client = this.session();
+  readonly engine = Engine.of(this.lane, this.store.geometry, DEFAULT_WORK_LIMITS);
+  #other: Rig | undefined;
 
   /** Two arenas, and the call runner loaded, so that all further work is synchronous. */
   static async start(
@@ -42,9 +50,65 @@ export class CallFixture extends PipelineHarness {
     return this.runFor(0, requests);
   }
 
+  /** The second lane, which stands in for another thread. */
+  get other(): Rig {
+    this.#other ??= new Rig({}, 1, this.store);
+    this.#other.nowMs = this.timers.nowMs();
+    return this.#other;
+  }
+
+  /** Calls `task` after each command that the core runs, with the number of those so far. */
+  afterCommands(task: (count: number) => void): () => void {
+    const { engine } = this;
+    let count = 0;
+    const spy = vi.spyOn(engine, 'run').mockImplementation((...args) => {
+      const outcome = Engine.prototype.run.apply(engine, args);
+      if (outcome === OUTCOME.DONE) task(++count);
+      return outcome;
+    });
+    onTestFinished(() => spy.mockRestore());
+    return () => spy.mockRestore();
+  }
+
+  /** Unpins the lane after so many commands, as a long call does, and runs `task` once. */
+  pauseAfter(commands: number, task: () => void): void {
+    this.afterCommands((count) => {
+      if (count !== commands) return;
+      this.engine.pause();
+      task();
+    });
+  }
+
+  /** Calls `task` whenever an arena's core is about to take this step of a transaction. */
+  before(arena: number, step: Step, task: () => void): void {
+    const workspace = this.engine.workspaces[arena] as Workspace;
+    const { core } = workspace;
+    const intercepted = (...args: unknown[]): unknown => {
+      task();
+      return Reflect.apply(core[step], core, args);
+    };
+    Object.assign(workspace, { core: { ...core, [step]: intercepted } });
+  }
+
+  /** The units of work that the core charges for the commands of `task`. */
+  workOf(task: () => void): number {
+    let units = 0;
+    const stop = this.afterCommands(() => {
+      units += this.engine.current.word(W.WORK) / CORE_UNITS;
+    });
+    task();
+    stop();
+    return units;
+  }
+
+  /** The first of the keys `k0`, `k1` and so on that is in an arena. */
+  keyIn(arena: number): string {
+    for (let n = 0; ; n++) if (this.store.arenaOf(Buffer.from(`k${n}`)) === arena) return `k${n}`;
+  }
+
   /** Another lane enters its exclusive section. */
   closeGate(): ExclusiveSection {
-    const section = new ExclusiveSection(this.store.openLane(1));
+    const section = new ExclusiveSection(this.other.lane);
     expect(section.enter()).toBe('entered');
     return section;
   }

@@ -1,4 +1,5 @@
 /** Reads packed collections independently of the core. */
+import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { u32At, viewOf } from '../../src/protocol/bytes.js';
 import type { Element } from '../../src/protocol/elements.js';
 import { ProtocolError } from '../../src/protocol/errors.js';
@@ -40,4 +41,15 @@ export function decodeElements(type: number, packed: Uint8Array): Element[] {
   const strings = elements.length * (type === wire.TYPE_HASH ? 2 : 1);
   if (packed.length < COUNT_BYTES || u32At(packed, 0) !== strings) throwMalformed();
   return elements;
+}
+
+/** The packed form of any strings, whether or not they are a valid collection. */
+export function packStrings(strings: readonly Uint8Array[]): Uint8Array {
+  const writer = new FrameWriter();
+  writer.u32(strings.length);
+  for (const string of strings) {
+    writer.varint(string.length);
+    writer.data(string);
+  }
+  return writer.frame();
 }

@@ -162,13 +162,22 @@ describe('WebAssembly rules', () => {
   const PREAMBLE = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
   const MEMORY = [5, 3, 1, 0, 1];
   const DATA = [11, 7, 1, 0, 0x41, 0, 0x0b, 1, 0x78];
+  /** An object of 8 bytes at the offset 8192. Class 1 is a buffer, 2 a string. */
+  const object = (id: number, ...fields: number[]): number[] => {
+    const words = Uint32Array.of(28, 0, 0, id, 8, ...fields);
+    return [11, 36, 1, 0, 0x41, 0x80, 0xc0, 0, 0x0b, 28, ...new Uint8Array(words.buffer)];
+  };
   const IMPORT = [1, 4, 1, 0x60, 0, 0, 2, 7, 1, 1, 0x61, 1, 0x62, 0, 0];
   const START = [1, 4, 1, 0x60, 0, 0, 3, 2, 1, 0, 8, 1, 0, 10, 4, 1, 2, 0, 0x0b];
 
-  it('report data segments, imports and a start function', () => {
+  it('report misplaced or mutable data, imports and a start function', () => {
     const problems = (...parts: number[][]) =>
       wasmProblems('sample', new Uint8Array([...PREAMBLE, ...parts.flat()]));
-    expect(problems(MEMORY, DATA).join()).toMatch(/data segments/);
+    expect(problems(MEMORY, DATA).join()).toMatch(/outside its region/);
+    for (const mutable of [object(0, 0, 0), object(1, 1, 0), object(4, 0, 0), object(4, 1, 2)])
+      expect(problems(MEMORY, mutable).join()).toMatch(/mutable static data/);
+    for (const constant of [object(2, 97, 98), object(4, 1, 0)])
+      expect(problems(MEMORY, constant)).toEqual([]);
     expect(problems(IMPORT).join()).toMatch(/imports a\.b/);
     expect(problems(START).join()).toMatch(/start function/);
     expect(problems(MEMORY)).toEqual([]);

@@ -96,7 +96,7 @@ describe('the record of third-party dependencies', () => {
 
 describe('the compiled core', () => {
   it.each(['core.release.wasm', 'core.debug.wasm'])(
-    '%s has no data, start function or heap',
+    '%s has no mutable data, start function or heap',
     (name) => {
       const bytes = new Uint8Array(readFileSync(packageFile('build', name)));
       expect(wasmProblems(name, bytes)).toEqual([]);

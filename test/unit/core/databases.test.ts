@@ -1,3 +1,4 @@
+import { TestKeyspace } from '../../support/testKeyspace.js';
 import { describe, expect, test } from 'vitest';
 import {
   clearTarget,
@@ -144,7 +145,12 @@ describe('quotas', () => {
       rig.set(keyOf(1, name), VALUE.repeat(90), { ttlMs: 60_000 }).status;
     expect([large('a'), large('b')]).toEqual([STATUS.OK, STATUS.NO_SPACE]);
     rig.nowMs += 60_000;
-    expect(rig.firstLane.checkQuota(1, 90_000, 0, rig.nowMs)).not.toBe('refused');
+    // A transaction checks the quota for all its writes at once.
+    const keyspace = new TestKeyspace(rig);
+    keyspace.database = 1;
+    const writes = ['c', 'd'].map((key) => ['psetex', key, 60_000, VALUE.repeat(45)]);
+    expect(keyspace.call(...writes)).toBe('+OK\r\n+OK\r\n');
+    rig.nowMs += 60_000;
     expect(large('b')).toBe(STATUS.OK);
   });
 

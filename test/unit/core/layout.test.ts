@@ -1,6 +1,8 @@
-import { readFileSync } from 'node:fs';
+import { KEYSPACE_COMMANDS } from '../../../src/redis/engine/commandTable.js';
+import { argumentListsOf, fillCommand } from '../../support/commandExamples.js';
+import { TestKeyspace } from '../../support/testKeyspace.js';
+import { STATIC_AT } from '../../tidy/rules/wasm.js';
 import { describe, expect, test } from 'vitest';
-import { packageFile } from '../../../src/base/packageRoot.js';
 import { VERSION_COUNTER_BITS } from '../../../src/base/versionTime.js';
 import { STATUSES } from '../../../src/protocol/status.js';
 import * as protocol from '../../../src/protocol/wire.js';
@@ -13,7 +15,7 @@ import { ENCODING, FLAG, OP, RESPONSE, STATUS } from '../../support/wire.js';
 
 /** The constants that the core exports, read without creating an arena. */
 const constants = (build: 'debug' | 'release') => {
-  const core = instantiateCore(loadCore(build), createMemory(1));
+  const core = instantiateCore(loadCore(build), createMemory(2));
   return new Map(core.constantNames().map((name) => [name, core.constant(name)]));
 };
 
@@ -94,35 +96,22 @@ describe.each(['debug', 'release'] as const)('layout (%s)', (build) => {
   });
 });
 
-describe('the Wasm module', () => {
-  test('has no data section, which every thread would write again', () => {
-    for (const build of ['debug', 'release'] as const) {
-      const bytes = readFileSync(packageFile('build', `core.${build}.wasm`));
-      expect(sections(bytes)).not.toContain(DATA_SECTION);
+describeBuilds('the static data', (open) => {
+  test('is left alone by every command, since each new thread writes it again', () => {
+    const keyspace = new TestKeyspace(open());
+    const { arena, lane } = keyspace.rig;
+    const staticData = (): Buffer =>
+      Buffer.from(lane.arenaLanes[0]?.memory.slice(STATIC_AT, arena.constant('STATIC_END')) ?? []);
+    const before = staticData();
+    expect(before.includes(Buffer.from('WRONGTYPE', 'utf16le'))).toBe(true);
+    for (const { name, group } of KEYSPACE_COMMANDS) {
+      for (const words of argumentListsOf(name, 'k')) {
+        keyspace.reply(['del', 'k', 'other'], fillCommand(group, 'k', 3), words);
+      }
     }
+    expect(staticData().equals(before)).toBe(true);
   });
 });
-
-const DATA_SECTION = 11;
-
-/** The section ids of a WebAssembly binary. */
-function sections(bytes: Uint8Array): number[] {
-  const found: number[] = [];
-  let at = 8;
-  while (at < bytes.length) {
-    found.push(bytes[at] ?? 0);
-    at += 1;
-    let size = 0;
-    for (let shift = 0; ; shift += 7) {
-      const byte = bytes[at] ?? 0;
-      at += 1;
-      size += (byte & 0x7f) * 2 ** shift;
-      if (byte < 0x80) break;
-    }
-    at += size;
-  }
-  return found;
-}
 
 describeBuilds('overhead', (open) => {
   test('per item with a TTL is at most 39 bytes in a full arena', SLOW, () => {

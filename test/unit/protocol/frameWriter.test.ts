@@ -1,15 +1,15 @@
+import { writeCommand } from '../../../src/protocol/resp/command.js';
 import { expect, test } from 'vitest';
 import { viewOf } from '../../../src/protocol/bytes.js';
 import { CHANGE_SET, writeChange } from '../../../src/protocol/changes.js';
 import { writeOperation, writeQuery } from '../../../src/protocol/elements.js';
 import { encodeReceivers } from '../../../src/protocol/pubsub.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
-import { beginRequest, rangesOf } from '../../../src/protocol/resp/argumentRanges.js';
 import { writeCallHead } from '../../../src/protocol/resp/call.js';
 import { double } from '../../../src/protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../../src/protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../../src/protocol/response.js';
-import { FIELD_FLAGS, FLAG_TTL, RESPONSE_FIELD_FLAGS } from '../../../src/protocol/wire.js';
+import { FIELD_FLAGS, RESPONSE_FIELD_FLAGS } from '../../../src/protocol/wire.js';
 
 const key = Buffer.from('a key');
 const long = Buffer.alloc(200, 7);
@@ -30,7 +30,7 @@ const WRITES: Record<string, (writer: ReplyWriter) => unknown> = {
   'a change': (writer) => writeChange(writer, CHANGE_SET, 2n ** 63n, key),
   'a request': (writer) =>
     encodeRequest(writer, { id: 1, opcode: 2, flags: FIELD_FLAGS, author: 3, key, value: 'v' }, 5),
-  'the start of a request': (writer) => beginRequest(writer, 2, FLAG_TTL, 9, 5, rangesOf([key]), 0),
+  'a command': (writer) => writeCommand(writer, [key, long]),
   'a response': (writer) =>
     encodeResponse(writer, { id: 1, opcode: 2, status: 0, flags: RESPONSE_FIELD_FLAGS, body: key }),
   'a count of receivers': (writer) => encodeReceivers(writer, 1, 70_000),

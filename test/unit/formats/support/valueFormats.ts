@@ -1,4 +1,6 @@
 /** Stored keys and values, and the tokens and cursors that clients keep. */
+import type { Element } from '../../../../src/protocol/elements.js';
+import { pack } from '../../../support/collections.js';
 import {
   decodeCursor,
   encodeCursor,
@@ -27,8 +29,6 @@ import {
 } from '../../../../src/protocol/typedValue.js';
 import { decodeValue, encodeValue } from '../../../../src/protocol/value.js';
 import * as wire from '../../../../src/protocol/wire.js';
-import type { Element } from '../../../../src/redis/datatypes/elements.js';
-import { packElements } from '../../../../src/redis/datatypes/packedElements.js';
 import { decodeElements } from '../../../support/packedElements.js';
 import { START_MS } from '../../persistence/support/files.js';
 import { BOOT_A, BOOT_B, bytesOf, KEY } from './fixtures.js';
@@ -36,7 +36,7 @@ import { type Format, type Sample, sample, samples } from './golden.js';
 
 function collectionSample(type: number, elements: readonly Partial<Element>[]): Sample {
   return {
-    write: () => packElements(type, elements as readonly Element[]),
+    write: () => pack(type, elements as readonly Element[]),
     read: (bytes) => decodeElements(type, bytes),
     meaning: elements,
   };

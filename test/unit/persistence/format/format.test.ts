@@ -104,7 +104,7 @@ test('a record has the documented layout', () => {
 });
 
 test("record constants match the core's change feed", () => {
-  const core = instantiateCore(loadCore('release'), createMemory(1));
+  const core = instantiateCore(loadCore('release'), createMemory(2));
   expect(core.constant('RECORD_HEADER_BYTES')).toBe(RECORD_HEADER_BYTES);
   expect(core.constant('RECORD_PUT')).toBe(KIND.put);
   expect(core.constant('RECORD_REMOVE')).toBe(KIND.remove);

@@ -1,33 +1,24 @@
-import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
-import { BufferedKeyspace } from '../../../../src/pipeline/calls/bufferedKeyspace.js';
-import { ITEM_AT, READ } from '../../../../src/pipeline/calls/directLane.js';
-import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
-import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import type { Request } from '../../../../src/protocol/request.js';
-import { encodeLimits } from '../../../../src/protocol/resp/call.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { PEER } from '../../../../src/security/principal.js';
 import { frameOf, get, set } from '../../../e2e/support/rawSocket.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { call, CallFixture as Fixture } from '../../../support/callFixture.js';
-import { callRequest, outcomeOf } from '../../../support/calls.js';
+import { callRequest, outcomeOf, withLimits } from '../../../support/calls.js';
 import { SLOW_MS } from '../../../support/pipelineHarness.js';
 
 const MIB = 1024 * 1024;
 
 test('a slow call is in the slow log, and the call that was answered with it is not', async () => {
   const f = await Fixture.start();
-  const { beginCommand } = BufferedKeyspace.prototype;
-  const spy = vi.spyOn(BufferedKeyspace.prototype, 'beginCommand');
-  onTestFinished(() => spy.mockRestore());
-  spy.mockImplementation(function (this: BufferedKeyspace, name, args) {
-    if (name === 'append') f.timers.advance(SLOW_MS);
-    beginCommand.call(this, name, args);
+  f.afterCommands(() => {
+    if (f.engine.row.name === 'append') f.timers.advance(SLOW_MS);
   });
   f.slowLog.reset();
   const calls = [call('strlen before'), call('append slow x'), call('strlen after')];
@@ -42,21 +33,15 @@ test('a slow call is in the slow log, and the call that was answered with it is 
 test('a call that throws passes on no part of its response, and is stored whole', async () => {
   const f = await Fixture.start();
   const defect = new Error('a defect');
-  const { bigU64 } = FrameWriter.prototype;
   const transaction = { ...call('set a 1', 'set b 2', 'set c 3'), flags: wire.FLAG_WITH_META };
   f.pipeline.submit(f.client, frameOf(call('incr n'), transaction));
-  const spy = vi.spyOn(FrameWriter.prototype, 'bigU64');
-  const write = vi.spyOn(StoreAccess.prototype, 'write');
-  onTestFinished(() => void vi.restoreAllMocks());
-  // Fails in the list of the transaction's writes, which has their versions.
-  spy.mockImplementation(function (this: FrameWriter, value) {
-    if (value !== 0n) throw defect;
-    bigU64.call(this, value);
+  vi.spyOn(f.engine, 'listKeys').mockImplementation(() => {
+    throw defect;
   });
   for (let n = 0; n < 20; n++) f.timers.tick();
   expect(f.failures).toEqual([defect]);
   expect(f.client.responses.map(outcomeOf)).toEqual([':1']);
-  expect(write.mock.calls.map(([{ key }]) => `${key}`)).toEqual(['n', 'a', 'b', 'c']);
+  expect(['n', 'a', 'b', 'c'].map((key) => f.other.get(key))).toEqual(['1', '1', '2', '3']);
 });
 
 test('calls and native requests of one frame run in order', async () => {
@@ -174,24 +159,18 @@ test('a store that rejects writes still answers calls that read', async () => {
   ]);
 });
 
-/** A call as a node forwards it for a user. */
-function forwarded(user: string, maxWork: number, ...commands: (string | string[])[]): Request {
-  const sizes = { maxKeyBytes: MIB, maxValueBytes: MIB };
-  const limits = { user, read: [''], write: [''], denied: [], ...sizes, maxWork };
-  const json = (value: object): Buffer => Buffer.from(JSON.stringify(value));
-  const prefix = encodeLimits(json(limits), json({ user, address: 'peer' }));
-  const request = call(...commands);
-  return { ...request, value: Buffer.concat([prefix, request.value as Uint8Array]) };
-}
+const forwarded = (user: string, maxWork: number, ...commands: (string | string[])[]): Request =>
+  withLimits(call(...commands), { user, maxWork });
 
 test('a forwarded call has the budget of its user, and stores nothing beyond it', async () => {
   const f = await Fixture.start();
   const peer = f.session(PEER);
   const writes = Array.from({ length: 20 }, (_, n) => `set k${n} v`);
-  expect(f.runFor(0, [forwarded('ann', 120, ...writes)], peer)[0]).toMatch(/^-ERR .*max-work 120/);
-  expect(f.runFor(0, [forwarded('ann', 5, ...writes)], peer)).toEqual(['TOO_LARGE']);
+  expect(f.runFor(0, [forwarded('ann', 50, ...writes)], peer)[0]).toMatch(/^-ERR .*max-work 50/);
+  const many = forwarded('ann', 5, ['mset', ...writes.flatMap((_, n) => [`k${n}`, 'v'])]);
+  expect(f.runFor(0, [many], peer)[0]).toMatch(/^-ERR .*max-work 5\b/);
   expect(f.run(call('exists k0 k19'))).toEqual([':0']);
-  expect(f.refusals).toEqual(['work set ann peer', 'work call ann peer']);
+  expect(f.refusals).toEqual(['work set ann peer', 'work mset ann peer']);
   expect(f.runFor(0, [forwarded('ann', 1000, ...writes)], peer)[0]).toMatch(/^\+OK/);
 });
 
@@ -209,32 +188,18 @@ test('a call pays for the values that it uses, which the quota does not need', a
   ]);
 });
 
-test('a call reads and writes without frames, in the layout that the core exports', async () => {
+test('a call reads and writes without frames', async () => {
   const f = await Fixture.start();
   const pushes = f.lane.arenaLanes.map((lane) => vi.spyOn(lane, 'push'));
   expect(f.run(call('incr a', 'expire a 9', 'rename a b', 'ttl b'))).toEqual([':1 :1 +OK :9']);
   for (const push of pushes) expect(push).not.toHaveBeenCalled();
-  const valuesOf = (prefix: string, names: string): number[] =>
-    names.split(' ').map((name) => f.store.constant(prefix + name));
-  expect(Object.values(READ)).toEqual(valuesOf('DIRECT_', 'DONE ON_DISK MISS FALLBACK'));
-  expect(Object.values(ITEM_AT)).toEqual(
-    valuesOf('READ_ITEM_', 'LENGTH VERSION EXPIRY FOOTPRINT CHARGE VALUE'),
-  );
 });
 
 test('a call is repeated if a long value changes before it is copied', async () => {
   const f = await Fixture.start();
   f.run(set(0, 'k', 'a'.repeat(5000)));
-  const { readValue } = StoreAccess.prototype;
-  const spy = vi.spyOn(StoreAccess.prototype, 'readValue');
-  spy.mockImplementationOnce(function (this: StoreAccess, database, key, stored, nowMs) {
-    const item = { kind: 0, value: Buffer.alloc(5000, 'b'), expiryMs: nowMs + 7000 };
-    this.write({ database, key, item }, undefined, nowMs);
-    return readValue.call(this, database, key, stored, nowMs);
-  });
-  const outcomes = f.run(call('ttl k', 'getrange k 0 1'));
-  spy.mockRestore();
-  expect(outcomes).toEqual([':7 $2 bb']);
+  f.pauseAfter(1, () => f.other.set('k', 'b'.repeat(5000), { ttlMs: 7000 }));
+  expect(f.run(call('ttl k', 'getrange k 0 1'))).toEqual([':7 $2 bb']);
 });
 
 test('PERSIST cannot exceed a volatile quota on a node with peers', async () => {

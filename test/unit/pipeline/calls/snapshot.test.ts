@@ -1,4 +1,5 @@
 /** Reads of several keys, while a second lane writes between a read and its check. */
+import { CallFixture, call } from '../../../support/callFixture.js';
 import { describe, expect, test, vi } from 'vitest';
 import type { Request } from '../../../../src/protocol/request.js';
 import { OP_CLEAR, OP_DELETE } from '../../../../src/protocol/wire.js';
@@ -6,88 +7,70 @@ import { CLIENT } from '../../../../src/security/principal.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { DONE, type Lane } from '../../../../src/store/lane.js';
 import { frameOf, set } from '../../../e2e/support/rawSocket.js';
-import { callRequest, outcomeOf } from '../../../support/calls.js';
-import { PipelineHarness } from '../../../support/pipelineHarness.js';
 
 const remove = (key: string): Request => ({ id: 0, opcode: OP_DELETE, key });
 
 /** `a` and `b` are in different arenas, and have the value 0. */
 async function start() {
-  const node = new PipelineHarness(2);
-  const session = node.session();
-  const other = node.store.openLane(1);
-  const collect = (): string[] => {
-    for (let n = 0; n < 20; n++) node.timers.tick();
-    return session.responses.splice(0).map(outcomeOf);
-  };
-  const run = (...commands: string[]): string[] => {
-    node.pipeline.submit(session, frameOf(callRequest(0, commands)));
-    return collect();
-  };
+  const node = await CallFixture.start();
+  const other = node.other.lane;
+  const collect = (): string[] => node.run();
+  const run = (...commands: string[]): string[] => node.run(call(...commands));
   const write = (...requests: Request[]): void => {
     other.push(0, CLIENT.permissions, 0, frameOf(...requests));
     while (other.execute(node.timers.nowMs()) !== DONE);
   };
-  const arenaOf = (key: string): number => node.store.arenaOf(Buffer.from(key));
-  const keys = Array.from({ length: 20 }, (_, n) => `k${n}`);
-  const [a = '', b = ''] = [0, 1].map((arena) => keys.find((key) => arenaOf(key) === arena));
-  run(`mset ${a} 0 ${b} 0`);
-  await expect.poll(collect, { timeout: 30_000, interval: 5 }).toEqual(['+OK']);
-  const [first, second] = node.lane.arenaLanes as [Lane, Lane];
-  const closeGate = vi.spyOn(first, 'closeGate');
-  /** Runs `task` when the second arena is about to be read, or about to be checked. */
-  const interleave = (method: 'readKeys' | 'readItem' | 'areKeysUnchanged', task: () => void) => {
-    const original = second[method].bind(second) as (...args: unknown[]) => never;
+  const [a, b] = [node.keyIn(0), node.keyIn(1)];
+  // The next call starts in the arena of the last one.
+  expect([run(`set ${b} 0`), run(`set ${a} 0`)]).toEqual([['+OK'], ['+OK']]);
+  const closeGate = vi.spyOn(node.lane.arenaLanes[0] as Lane, 'closeGate');
+  /** Runs `task` once, when `a` has been read and `b` is about to be. */
+  const interleave = (task: () => void): void => {
     const tasks = [task];
-    vi.spyOn(second, method).mockImplementation((...args: unknown[]) => {
-      tasks.pop()?.();
-      return original(...args);
-    });
+    node.before(1, 'begin', () => tasks.pop()?.());
   };
-  return { node, other, first, a, b, run, collect, write, interleave, closeGate };
+  return { node, other, a, b, run, collect, write, interleave, closeGate };
 }
 
 describe.each([
-  ['an MGET', 'readKeys', (a: string, b: string) => [`mget ${a} ${b}`], '*2 '],
-  ['a transaction of reads', 'readItem', (a: string, b: string) => [`get ${a}`, `get ${b}`], ''],
-] as const)('%s', (_, secondRead, commandsOf, head) => {
+  ['an MGET', (a: string, b: string) => [`mget ${a} ${b}`], '*2 '],
+  ['a transaction of reads', (a: string, b: string) => [`get ${a}`, `get ${b}`], ''],
+] as const)('%s', (_, commandsOf, head) => {
   test('is repeated if a key changes, and leaves the gate open', async () => {
     const { a, b, run, write, interleave, closeGate } = await start();
-    interleave(secondRead, () => write(set(0, a, '1'), set(0, b, '1')));
+    interleave(() => write(set(0, a, '1'), set(0, b, '1')));
     expect(run(...commandsOf(a, b))).toEqual([`${head}$1 1 $1 1`]);
     expect(closeGate).not.toHaveBeenCalled();
   });
 
   test('notices an absent key that was created and deleted again', async () => {
-    const { a, b, run, write, interleave, first } = await start();
+    const { node, a, b, run, write, interleave } = await start();
     write(remove(a));
     // Whenever `b` is 1, `a` exists.
-    interleave(secondRead, () => write(set(0, a, '1'), set(0, b, '1')));
-    const check = first.areKeysUnchanged.bind(first);
-    const verdicts: boolean[] = [];
-    vi.spyOn(first, 'areKeysUnchanged').mockImplementation((...args) => {
-      if (verdicts.length === 0) write(set(0, b, '2'), remove(a));
-      verdicts.push(check(...args));
-      return verdicts.at(-1) as boolean;
+    interleave(() => write(set(0, a, '1'), set(0, b, '1')));
+    let checks = 0;
+    node.before(0, 'validate', () => {
+      if (++checks === 1) write(set(0, b, '2'), remove(a));
     });
     expect(run(...commandsOf(a, b))).toEqual([`${head}$-1 $1 2`]);
-    expect(verdicts).toEqual([false, true]);
+    expect(checks).toBe(2);
   });
 
   test('notices a clear', async () => {
     const { a, b, run, write, interleave } = await start();
-    interleave(secondRead, () => write({ id: 0, opcode: OP_CLEAR }, set(0, b, '1')));
+    interleave(() => write({ id: 0, opcode: OP_CLEAR }, set(0, b, '1')));
     expect(run(...commandsOf(a, b))).toEqual([`${head}$-1 $1 1`]);
   });
 
   test('waits for a section that begins while it reads', async () => {
     const { node, other, a, b, run, collect, write, interleave, closeGate } = await start();
     const section = new ExclusiveSection(other);
-    interleave(secondRead, () => {
-      expect(section.enter()).toBe('entered');
-      write(set(0, b, '1'));
-    });
+    // The section cannot start while the reader is pinned.
+    interleave(() => expect(section.enter()).toBe('closing'));
     expect(run(...commandsOf(a, b))).toEqual([]);
+    expect(section.enter()).toBe('entered');
+    write(set(0, b, '1'));
+    expect(collect()).toEqual([]);
     write(set(0, a, '1'));
     section.leave();
     node.timers.advance(2);
@@ -96,8 +79,10 @@ describe.each([
   });
 
   test('finishes although a key changes during every attempt', async () => {
-    const { a, b, run, first, closeGate } = await start();
-    vi.spyOn(first, 'areKeysUnchanged').mockReturnValue(false);
+    const { node, a, b, run, write, closeGate } = await start();
+    node.before(0, 'validate', () => {
+      if (closeGate.mock.calls.length === 0) write(set(0, a, '0'));
+    });
     expect(run(...commandsOf(a, b))).toEqual([`${head}$1 0 $1 0`]);
     expect(closeGate).toHaveBeenCalledOnce();
   });

@@ -1,10 +1,10 @@
 /** The promises of a call, for collections that the store holds as trees. */
+import { packStrings } from '../../../support/packedElements.js';
+import type { Lane } from '../../../../src/store/lane.js';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import { MIB } from '../../../../src/base/sizes.js';
-import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import * as wire from '../../../../src/protocol/wire.js';
-import { CORRUPT, pack } from '../../../../src/redis/datatypes/packed.js';
 import { LOCAL_WRITER } from '../../../../src/security/principal.js';
 import { frameOf, set } from '../../../e2e/support/rawSocket.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
@@ -12,6 +12,7 @@ import { callRequest } from '../../../support/calls.js';
 import { fillCommand } from '../../../support/commandExamples.js';
 import { encodeStub } from '../../../support/wire.js';
 
+const CORRUPT = 'ERR the stored collection is corrupt';
 const ELEMENTS = 1000;
 const NAMES = Array.from({ length: ELEMENTS }, (_, n) => `element:${n}`);
 const membersIn = (reply = ''): string[] => reply.match(/element:\d+|new\d*/g) ?? [];
@@ -59,13 +60,15 @@ test.each([
   expect([drain(), f.run(call('scard k'))]).toEqual([[record], [`:${ELEMENTS + count}`]]);
 });
 
-test('members with one score are ranked with few comparisons', async () => {
+test('members with one score are ranked with little work', async () => {
   const { f } = await start('sorted-set');
   const added = Array.from({ length: 200 }, (_, n) => `new${(n * 7) % 200}`);
-  const compare = vi.spyOn(Buffer, 'compare');
   const adding = ['zadd', 'k', ...added.flatMap((member) => ['-1', member])];
-  const [reply] = f.run(call(adding, 'zrangebyscore k -1 -1'));
-  expect(compare.mock.calls.length).toBeLessThan(200 * 20);
+  let reply: string | undefined;
+  const work = f.workOf(() => {
+    [reply] = f.run(call(adding, 'zrangebyscore k -1 -1'));
+  });
+  expect(work).toBeLessThan(200 * 5);
   expect(membersIn(reply)).toEqual(added.toSorted());
 });
 
@@ -148,46 +151,22 @@ test('an edit and an expiry are changes for WATCH, and are listed for tracking',
   }
 });
 
-test.each([1, 2, 3])('a call is repeated if its tree changes after query %i', async (count) => {
+test.each([1, 2])('a call is repeated if its tree changes after command %i', async (count) => {
   const { f } = await start('set');
-  const { query } = StoreAccess.prototype;
-  let queries = 0;
-  vi.spyOn(StoreAccess.prototype, 'query').mockImplementation(function (
-    this: StoreAccess,
-    ...args
-  ) {
-    const result = query.apply(this, args);
-    const [database, key, , , nowMs] = args;
-    if (++queries === count) this.write({ database, key, item: undefined }, undefined, nowMs);
-    return result;
-  });
+  f.pauseAfter(count, () => f.other.delete('k'));
   expect(f.run(call('sadd k new', 'srem k element:1'), call('scard k'))).toEqual([':1 :0', ':1']);
 });
 
-test.each([1, 2])('a call fetches a tree that moves to disk after query %i', async (count) => {
-  const packed = pack(NAMES.map((name) => Buffer.from(name)));
+test.each([1, 2])('a call fetches a tree that moves to disk after command %i', async (count) => {
+  const packed = packStrings(NAMES.map((name) => Buffer.from(name)));
   const read = vi.fn(() => Promise.resolve(packed));
   const f = await CallFixture.start(undefined, undefined, { read: (_, use) => read().then(use) });
   f.run(call(fillCommand('set', 'k', ELEMENTS)));
-  const other = f.store.openLane(1);
-  const { query } = StoreAccess.prototype;
-  let queries = 0;
-  vi.spyOn(StoreAccess.prototype, 'query').mockImplementation(function (
-    this: StoreAccess,
-    ...args
-  ) {
-    const result = query.apply(this, args);
-    const [database, key, { version, kind }, , nowMs] = args;
-    if (++queries !== count) return result;
-    this.write({ database, key, item: undefined }, undefined, nowMs);
-    const stub = encodeStub(
-      { key, version, expiryMs: 0, kind },
-      { file: 4, offset: 128 },
-      packed.length,
-    );
-    other.push(0, LOCAL_WRITER.permissions, nowMs, stub);
-    other.execute(nowMs);
-    return result;
+  const item = { key: Buffer.from('k'), version: f.versionOf('k'), expiryMs: 0, kind: wire.TYPE_SET };
+  f.pauseAfter(count, () => {
+    f.other.delete('k');
+    f.other.permissions = LOCAL_WRITER.permissions;
+    f.other.send(encodeStub(item, { file: 4, offset: 128 }, packed.length));
   });
   const outcomes = f.run(call('sadd k new', 'scard k'));
   await expect.poll(() => outcomes.push(...f.runFor(1)), { interval: 1 }).toBe(1);
@@ -196,16 +175,18 @@ test.each([1, 2])('a call fetches a tree that moves to disk after query %i', asy
 
 test('a tree that is evicted while a transaction is stored gets a delete record', async () => {
   const { f, drain } = await start('set', ['{k}1', '{k}2']);
-  const { write } = StoreAccess.prototype;
-  const spy = vi.spyOn(StoreAccess.prototype, 'write');
-  spy.mockImplementationOnce(function (this: StoreAccess, first, version, nowMs) {
+  const arena = f.store.arenaOf(Buffer.from('{k}1'));
+  const lane = f.lane.arenaLanes[arena] as Lane;
+  f.before(arena, 'commit', () => {
     // Like an eviction, this leaves no record.
     f.store.publish(false);
-    write.call(this, { database: 0, key: Buffer.from('{k}2'), item: undefined }, undefined, nowMs);
+    lane.push(0, LOCAL_WRITER.permissions, 0, frameOf({ id: 0, opcode: wire.OP_DELETE, key: '{k}2' }));
+    lane.execute(f.timers.nowMs());
     f.store.publish(true);
-    return write.call(this, first, version, nowMs);
   });
-  expect(f.run(call('sadd {k}1 new', 'sadd {k}2 new'))).toEqual([':1 :1']);
+  // With a key of another arena, the host takes the steps of the commit one by one.
+  const transaction = call('sadd {k}1 new', 'sadd {k}2 new', `exists ${f.keyIn(1 - arena)}`);
+  expect(f.run(transaction)).toEqual([':1 :1 :0']);
   expect(drain()).toEqual(['edit {k}1', 'remove {k}2']);
 });
 

@@ -1,22 +1,20 @@
 /**
  * Runs random commands on collections around the size at which they become trees. The model is a
- * map of packed values, without a store, an overlay or edits.
+ * store of one arena that keeps every collection packed, and so has no trees or edit records.
  */
-import { expect, it, vi } from 'vitest';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
+import { MIB, Rig } from '../../../support/rig.js';
+import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { StoreAccess } from '../../../../src/pipeline/calls/storeAccess.js';
 import { encodeCall } from '../../../../src/protocol/resp/call.js';
-import { ReplyWriter } from '../../../../src/protocol/resp/replyWriter.js';
 import { OP_CALL } from '../../../../src/protocol/wire.js';
-import { keyspaceCommandOf, runCommand } from '../../../../src/redis/engine/commandTable.js';
-import { Overlay } from '../../../../src/redis/datatypes/overlay.js';
-import { callCommandOf } from '../../../../src/redis/scripting/evalCommands.js';
+import { keyspaceCommandOf } from '../../../../src/redis/engine/commandTable.js';
+import { loadScriptEngine } from '../../../../src/redis/scripting/evalCommands.js';
 import { Comparison } from '../../../compat/differential/comparison.js';
 import { LargeDraw } from '../../../compat/differential/draw.js';
 import { drawCommand } from '../../../compat/differential/workload.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { CallFixture } from '../../../support/callFixture.js';
-import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 import { parseFrame, type RespCommand, type RespFrame } from '../../../support/respClient.js';
 import { effort, replayLine, seed } from '../../../support/seed.js';
 import { byTier, SLOW } from '../../../support/tier.js';
@@ -63,10 +61,8 @@ function runOnStore(f: CallFixture, commands: Buffer[][]): readonly RespFrame[] 
   return framesOf(body, commands.length);
 }
 
-function runOnModel(model: MemoryKeyspace, commands: Buffer[][]): readonly RespFrame[] {
-  const output = new ReplyWriter(2);
-  for (const args of commands) output.write(runCommand(model, args, callCommandOf(args)));
-  return framesOf(output.frame(), commands.length);
+function runOnModel(model: TestKeyspace, commands: Buffer[][]): readonly RespFrame[] {
+  return framesOf(Buffer.from(model.reply(...commands), 'latin1'), commands.length);
 }
 
 it.each([
@@ -74,14 +70,17 @@ it.each([
   ['in transactions', 20, false],
   ['in scripts', 20, true],
 ])('commands on trees reply like the model, %s', SLOW, async (_, most, isScript) => {
-  const f = await CallFixture.start();
+  const f = await CallFixture.start(undefined, []);
+  const feeds = f.store.openFeeds(0);
+  f.store.publish(true);
+  let edits = 0;
   const scriptOf = (commands: RespCommand[]): Buffer[] =>
     bytesOf(['eval', SCRIPT, 0, ...commands.flatMap((command) => [command.length, ...command])]);
-  await callCommandOf(scriptOf([]))?.load?.();
-  const writes = vi.spyOn(StoreAccess.prototype, 'write');
+  await loadScriptEngine();
   const draw = new LargeDraw(seededRandom(seed + most + Number(isScript)));
-  const model = new MemoryKeyspace();
-  model.nowMs = f.timers.nowMs();
+  const treeShape = { packedBytes: MIB, leafBytes: 1024, children: 16 };
+  const model = new TestKeyspace(new Rig({ memoryBytes: 128 * MIB, treeShape }));
+  model.rig.nowMs = f.timers.nowMs();
   const comparison = new Comparison(true);
   for (let round = 0; round < ROUNDS; round++) {
     for (const left = drawRound(draw); left.length > 0; ) {
@@ -90,6 +89,10 @@ it.each([
       const [actual, expected] = [runOnStore(f, sent), runOnModel(model, sent)].map((frames) =>
         isScript ? frames[0]?.items : frames,
       );
+      for (const feed of feeds) {
+        while (feed.next()) edits += Number(feed.kind === 'edit');
+        feed.release();
+      }
       for (const [n, command] of commands.entries()) {
         const [ours, theirs] = [actual?.[n], expected?.[n]];
         if (ours && theirs && comparison.isEqual(command, ours, theirs)) continue;
@@ -98,7 +101,6 @@ it.each([
       }
     }
   }
-  const edits = writes.mock.calls.filter(([{ item }]) => item instanceof Overlay);
-  writes.mockRestore();
-  expect(edits.length, replayLine(FILE)).toBeGreaterThan(ROUNDS);
+  expect(edits, replayLine(FILE)).toBeGreaterThan(ROUNDS);
+  expect(model.rig.store.stats().trees.built).toBe(0);
 });

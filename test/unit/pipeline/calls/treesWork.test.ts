@@ -1,8 +1,7 @@
 /** The commands whose work grows with a collection are exactly those that the docs list. */
 import { readFileSync } from 'node:fs';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { packageFile } from '../../../../src/base/packageRoot.js';
-import { WorkBudget } from '../../../../src/base/workBudget.js';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { fillCommand } from '../../../support/commandExamples.js';
@@ -102,10 +101,10 @@ it('only the documented commands read or record a whole collection', SLOW, async
     f.run(call(`copy ${group} k replace`, 'del other', 'expire k 100'), call(`${SIZES[group]} k`));
     takeRecordBytes();
     const { built } = f.store.stats().trees;
-    const runs = vi.spyOn(WorkBudget.prototype, 'run');
-    const [reply] = f.runFor(5, [call(line)]);
-    const work = Math.max(...runs.mock.contexts.map((budget) => (budget as WorkBudget).used));
-    runs.mockRestore();
+    let reply: string | undefined;
+    const work = f.workOf(() => {
+      [reply] = f.runFor(5, [call(line)]);
+    });
     expect(reply, line).toMatch(/^[+:$*]/);
     expect(f.store.stats().trees.built).toBe(built);
     if (work > MAX_WORK || takeRecordBytes() > MAX_RECORD_BYTES) linear.push(name.toUpperCase());

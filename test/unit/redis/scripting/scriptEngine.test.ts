@@ -1,7 +1,6 @@
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_WORK_LIMITS, WorkBudget } from '../../../../src/base/workBudget.js';
-import { ReplyError } from '../../../../src/protocol/resp/reply.js';
-import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 import { type RunScript, scriptRunner } from '../../../support/scripts.js';
 
 let run: RunScript;
@@ -22,28 +21,25 @@ describe('commands', () => {
   });
 
   it("takes TIME from the call's clock", () => {
-    const keyspace = new MemoryKeyspace();
-    keyspace.nowMs = 1_800_000_000_123;
+    const keyspace = new TestKeyspace();
+    keyspace.rig.nowMs = 1_800_000_000_123;
     expect(run("return table.concat(redis.call('time'), ' ')", { keyspace })).toContain(
       '1800000000 123000',
     );
   });
 
   it('refuses the writes of a read-only script', () => {
-    const keyspace = new MemoryKeyspace();
+    const keyspace = new TestKeyspace();
     expect(run("redis.call('set', 'k', 1)", { keyspace, isReadOnly: true })).toMatch(/read-only/);
     expect(keyspace.writes).toBe(0);
   });
 
   it('asks for permission before each command', () => {
-    const keyspace = Object.assign(new MemoryKeyspace(), {
-      beginCommand(_name: string, args: readonly Buffer[]) {
-        if (`${args[1]}` !== 'mine') throw new ReplyError('NOPERM no');
-      },
-    });
+    const keyspace = new TestKeyspace();
+    keyspace.limits = { read: ['mine'], write: ['mine'] };
     const script = "redis.call('set', 'mine', 1) redis.call('set', 'other', 1)";
     expect(run(script, { keyspace })).toMatch(/^-NOPERM/);
-    expect([...keyspace.items.keys()]).toEqual(['mine']);
+    expect(keyspace.rig.scan()).toEqual(['mine']);
   });
 });
 
@@ -137,7 +133,7 @@ describe('limits', () => {
   });
 
   it('shares the budget among the scripts of one call', () => {
-    const keyspace = new MemoryKeyspace();
+    const keyspace = new TestKeyspace();
     const runMany = (): void => {
       for (let n = 0; n < 2000; n++) run('return 1', { keyspace });
     };
@@ -174,8 +170,11 @@ describe('limits', () => {
 });
 
 describe('users', () => {
-  const runAs = (user: string, script: string): string =>
-    run(script, { keyspace: Object.assign(new MemoryKeyspace(), { user }) });
+  const keyspace = new TestKeyspace();
+  const runAs = (user: string, script: string): string => {
+    keyspace.limits = { user };
+    return run(script, { keyspace });
+  };
   const DRAW = 'return math.random(1e9)';
 
   it("cannot seed each other's random numbers", () => {

@@ -74,7 +74,7 @@ test('records values larger than a feed that omits them, which only it may consu
   expect(changes()).toEqual(Object.keys(values).map((key) => [CHANGE_SET, key]));
   expect(() => store.publish(true, 'peers')).toThrow('omit values');
   timers.advance(2 * LINGER_MS);
-  expect(rig.lane.arenaLanes[0]?.feedFreeBytes).toBe(Number.POSITIVE_INFINITY);
+  expect(rig.arena.headerWord('H_FEED_CONSUMERS')[0]).toBe(0);
 });
 
 test('records an edit of a large collection as a set', async () => {

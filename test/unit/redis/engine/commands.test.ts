@@ -1,7 +1,9 @@
 /** The behaviour that the comparison with Redis (test/compat/differential) cannot check. */
+import { TestKeyspace } from '../../../support/testKeyspace.js';
+import { decodeElements, packStrings as pack } from '../../../support/packedElements.js';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { error, WRONG_TYPE } from '../../../../src/protocol/resp/reply.js';
+import { WRONG_TYPE } from '../../../../src/protocol/resp/reply.js';
 import {
   ENCODING_MSGPACK,
   TYPE_HASH,
@@ -10,32 +12,30 @@ import {
   TYPE_SIBLINGS,
   TYPE_SORTED_SET,
 } from '../../../../src/protocol/wire.js';
-import { CORRUPT, Cursor, pack, TOO_LARGE } from '../../../../src/redis/datatypes/packed.js';
-import { REPLY_TOO_LARGE } from '../../../../src/redis/datatypes/sampling.js';
-import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 import { checkProperty } from '../../../support/seed.js';
 
-const FILE = 'test/unit/redis/datatypes/commands.test.ts';
-const anError = expect.objectContaining({ type: 'error' });
+const FILE = 'test/unit/redis/engine/commands.test.ts';
+const CORRUPT = 'ERR the stored collection is corrupt';
+const TOO_LARGE = 'ERR the value exceeds the size limit of 32 bytes';
+const REPLY_TOO_LARGE = 'ERR the reply would exceed the maximum value size';
+const anError = expect.any(Error);
+const error = (text: string): Error => new Error(text);
 
-let keyspace: MemoryKeyspace;
+let keyspace: TestKeyspace;
 beforeEach(() => {
-  keyspace = new MemoryKeyspace();
+  keyspace = new TestKeyspace();
 });
 
 const run = (command: string) => keyspace.run(command);
-
-function store(kind: number, value: Uint8Array): void {
-  keyspace.set(Buffer.from('k'), { kind, value, expiryMs: undefined });
-}
+const store = (kind: number, value: Uint8Array): void => keyspace.store('k', kind, value);
 
 describe('expiry', () => {
   it('is exact to the millisecond, and TTL rounds to the nearest second', () => {
     run('set k 1 PX 1500');
     expect([run('pttl k'), run('ttl k')]).toEqual([1500, 2]);
-    keyspace.nowMs += 1;
+    keyspace.rig.nowMs += 1;
     expect([run('incr k'), run('pttl k'), run('ttl k')]).toEqual([2, 1499, 1]);
-    keyspace.nowMs += 1499;
+    keyspace.rig.nowMs += 1499;
     expect([run('get k'), run('incr k'), run('pttl k')]).toEqual([null, 1, -1]);
   });
 
@@ -63,7 +63,7 @@ describe('random elements', () => {
   });
 
   it('SPOP removes exactly the members that it returns', () => {
-    const itemsOf = (command: string) => (run(command) as { items: readonly string[] }).items;
+    const itemsOf = (command: string) => run(command) as string[];
     const seen = [run('spop set'), ...itemsOf('spop set 2'), ...itemsOf('smembers set')];
     expect(seen.sort()).toEqual(MEMBERS);
   });
@@ -79,7 +79,7 @@ it.each([
   ['sunionstore shortSet shortSet set', error(TOO_LARGE)],
   ['zadd zset 2 b', error(TOO_LARGE)],
 ])('changes nothing if a value would be too large: %s', (command, reply) => {
-  keyspace.maxValueBytes = 32;
+  keyspace.limits = { maxValueBytes: 32 };
   const long = 'x'.repeat(24);
   run(`set string ${long}12`);
   run(`hset hash f ${long}`);
@@ -90,6 +90,8 @@ it.each([
   run('sadd shortSet 123456');
   expect(keyspace.writes).toBe(7);
   expect(run(command)).toEqual(reply);
+  // In a transaction, the writes of a command that has failed would stay in the stage.
+  expect(keyspace.call(command, 'exists none')).toMatch(/^-ERR/);
   expect(keyspace.writes).toBe(7);
 });
 
@@ -106,8 +108,9 @@ it('restores only well-formed collections', () => {
   const restore = (kind: number, value: Uint8Array) =>
     keyspace.run('orlop.restore', 'k', kind, 0, value);
   run('zadd zset 1 a 1 b 2 a2');
-  const cursor = new Cursor(keyspace.items.get('zset')?.value as Buffer);
-  const sorted = Array.from({ length: cursor.count }, () => cursor.advance().bytes());
+  // Its strings, each a score and a member, are laid out like those of a list.
+  const packed = keyspace.valueOf('zset', TYPE_SORTED_SET) as Uint8Array;
+  const sorted = decodeElements(TYPE_LIST, packed).map(({ member }) => Buffer.from(member));
   const [a, b, c] = sorted as [Buffer, Buffer, Buffer];
   const malformed: [number, Buffer[]][] = [
     [TYPE_SIBLINGS, [a]],
@@ -129,7 +132,7 @@ describe('items of native clients', () => {
   it('a serialized value is a string but no number, and EXPIRE keeps its encoding', () => {
     store(ENCODING_MSGPACK, Buffer.from('1'));
     expect([run('get k'), run('incr k'), run('expire k 5')]).toEqual(['1', anError, 1]);
-    expect(keyspace.items.get('k')?.kind).toBe(ENCODING_MSGPACK);
+    expect(keyspace.rig.meta('k').encoding).toBe(ENCODING_MSGPACK);
   });
 
   it('siblings have the wrong type', () => {
@@ -150,7 +153,7 @@ describe('items of native clients', () => {
       value[at % value.length] = byte === 9 ? 0xff : byte;
       for (const command of commands.split(',')) {
         store(kind, value);
-        if (JSON.stringify(run(command)).includes(CORRUPT)) corrupt++;
+        if (keyspace.reply(command).includes(CORRUPT)) corrupt++;
       }
     });
     checkProperty(FILE, 400, property, () => corrupt > 0);

@@ -1,15 +1,16 @@
 import { expect, it } from 'vitest';
-import { DEFAULT_WORK_LIMITS, WorkBudget } from '../../../../src/base/workBudget.js';
-import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
+import { W } from '../../../../src/redis/engine/workspace.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 it('looks a few members up in a large set for little more work than one', () => {
-  const keyspace = new MemoryKeyspace();
+  const keyspace = new TestKeyspace();
   keyspace.run('sadd', 'k', ...Array.from({ length: 5000 }, (_, n) => `member:${n}`));
   const workOf = (...members: string[]): number => {
-    const budget = new WorkBudget(DEFAULT_WORK_LIMITS);
-    budget.run(() => keyspace.run('smismember', 'k', ...members));
-    return budget.used;
+    keyspace.call(['smismember', 'k', ...members]);
+    return keyspace.engine.current.word(W.WORK);
   };
+  // The first use builds the tree.
+  workOf('absent');
   expect(workOf('absent', 'member:4999')).toBeLessThan(5 * workOf('absent'));
   expect(keyspace.run('smismember', 'k', 'member:4999', 'Member:4999')).toEqual([1, 0]);
 });

@@ -1,11 +1,9 @@
 /** A command that asks only for `write` must not reveal what is stored, however it is spelled. */
+import { fitsArity } from '../../../../src/redis/engine/redisCommand.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { expect, it } from 'vitest';
-import { ReplyError } from '../../../../src/protocol/resp/reply.js';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
-import type { Access, Item } from '../../../../src/redis/datatypes/keyspace.js';
-import { MemoryKeyspace } from '../../../support/memoryKeyspace.js';
 
-const REFUSED = new ReplyError('NOPERM');
 const OPTIONS = 'NX XX GT LT CH INCR GET IFEQ IFNE KEEPTTL PERSIST BEFORE'.split(' ');
 /** By group, a command that stores a secret under the key `k`. */
 const STORES: Readonly<Record<string, (secret: number) => string>> = {
@@ -16,23 +14,16 @@ const STORES: Readonly<Record<string, (secret: number) => string>> = {
   'sorted-set': (secret) => `zadd k ${secret} m`,
 };
 
-class WriteOnlyKeyspace extends MemoryKeyspace {
-  override get(key: Buffer, access: Access = 'read'): Item | undefined {
-    if (access === 'read') throw REFUSED;
-    return super.get(key);
-  }
-}
+const keyspace = new TestKeyspace();
 
 /** Returns a function that runs a command on a fresh copy of the secret. */
 function withSecret(group: string, secret: number): (words: string[]) => string {
-  const keyspace = new WriteOnlyKeyspace();
-  keyspace.run(STORES[group]?.(secret) ?? `set k ${secret}`);
-  keyspace.run(`expire k ${secret}`);
-  const item = keyspace.items.get('k') as Item;
+  const store = STORES[group]?.(secret) ?? `set k ${secret}`;
   return (words) => {
-    keyspace.items.clear();
-    keyspace.items.set('k', item);
-    return JSON.stringify(keyspace.run(...words), (_, v) => (typeof v === 'bigint' ? `${v}` : v));
+    keyspace.limits = undefined;
+    keyspace.reply('del k 7 m', store, `expire k ${secret}`);
+    keyspace.limits = { read: [] };
+    return keyspace.reply(words);
   };
 }
 
@@ -46,13 +37,16 @@ function* argumentLists(operands: string[] = []): Generator<string[]> {
 
 it('no write replies differently for different values, scores or expiry times', () => {
   const leaks: string[] = [];
-  for (const { name, group, category } of KEYSPACE_COMMANDS) {
+  for (const command of KEYSPACE_COMMANDS) {
+    const { name, group, category } = command;
     if (category !== 'write') continue;
     const [runOnOne, runOnOther] = [withSecret(group, 7), withSecret(group, 5)];
     for (const args of argumentLists()) {
       const words = [name, 'k', ...args];
+      if (!fitsArity(command, words.length)) continue;
       if (runOnOne(words) !== runOnOther(words)) leaks.push(words.join(' '));
     }
   }
   expect(leaks).toEqual([]);
+  expect(['set k 1', 'getset k 1'].map((line) => withSecret('string', 7)(line.split(' ')))).toEqual(['+OK\r\n', '-FORBIDDEN\r\n']);
 });
