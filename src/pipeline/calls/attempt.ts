@@ -71,6 +71,8 @@ export interface AttemptDeps {
 const { DONE, FAILED, CONFLICT, UNKNOWN, SCRIPT, REFUSED } = OUTCOME;
 /** After this many, the exclusive section guarantees progress. */
 const MAX_CONFLICTS = 4;
+/** After this many in a row the call waits, because cleaning does not help against a full feed. */
+const MAX_CLEANINGS = 4;
 /** About a millisecond of work, after which other lanes may free memory or enter the section. */
 const PINNED_WORK = 1000;
 /** The work of counting a channel's subscribers, and of passing a message to threads and peers. */
@@ -272,7 +274,7 @@ export class Attempt implements ScriptHost, TransactionHost {
         call.isExclusive = true;
         return 'again';
       case OUTCOME.CLEANED:
-        return 'again';
+        return ++call.cleanings % MAX_CLEANINGS === 0 ? 'stalled' : 'again';
       case OUTCOME.WAIT:
         return 'stalled';
       case OUTCOME.ON_DISK:

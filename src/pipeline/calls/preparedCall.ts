@@ -55,6 +55,7 @@ export class PreparedCall implements Lookups {
   /** Whether `max-work` applies to it. */
   hasBudget = true;
   conflicts = 0;
+  cleanings = 0;
   /** Those of the latest attempt, so that a repeated call does not count them twice. */
   hits = 0;
   misses = 0;
