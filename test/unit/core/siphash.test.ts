@@ -1,6 +1,7 @@
+import { instantiateCore } from '../../../src/store/core.js';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { createMemory, instantiate, loadCore } from '../../../src/store/wasm.js';
+import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { sipHash } from '../../support/sipHash.js';
 
 const counting = (length: number) => Uint8Array.from({ length }, (_, index) => index & 0xff);
@@ -11,7 +12,8 @@ const K1 = 0x0f0e0d0c0b0a0908n;
 function coreHash(build: 'debug' | 'release') {
   const memory = createMemory(2);
   type Hash = (at: number, length: number, k0: bigint, k1: bigint) => bigint;
-  const hash = instantiate<{ sipHash13: Hash }>(loadCore(build), memory).sipHash13;
+  const { functions } = instantiateCore(loadCore(build), memory);
+  const hash = (functions as unknown as { sipHash13: Hash }).sipHash13;
   return (data: Uint8Array, k0: bigint, k1: bigint): bigint => {
     new Uint8Array(memory.buffer).fill(0xee).set(data, 4097);
     return BigInt.asUintN(64, hash(4097, data.length, k0, k1));

@@ -23,6 +23,8 @@ describe.runIf(process.platform === 'linux')('huge pages', () => {
     const large = Arena.create({ memoryBytes: 128 * MIB, lanes: 1, maxValueBytes: 65_536 });
     expect(advisedBytes() - before).toBe(128 * MIB);
     expect(large.handle.memory.buffer.byteLength).toBeGreaterThan(130 * MIB);
-    expect(small.handle.memory.buffer.byteLength).toBeLessThan(64 * MIB);
+    // It is the store's size that counts, not that of the whole memory.
+    expect(small.geometry.storeBytes).toBeLessThan(64 * MIB);
+    expect(small.handle.memory.buffer.byteLength).toBeGreaterThan(64 * MIB);
   });
 });

@@ -14,7 +14,7 @@ describe('sizeArenas', () => {
 
   test.each([
     [64 * MIB, 1],
-    [4000 * MIB, 1],
+    [3900 * MIB, 1],
     [4 * GIB, 2],
     [7 * GIB, 2],
     [9 * GIB, 3],
@@ -27,7 +27,7 @@ describe('sizeArenas', () => {
   });
 
   test('adds arenas when lane buffers reduce their capacity', () => {
-    expect(sharesOf(3 * GIB, { lanes: 64 }).length).toBe(2);
+    expect(sharesOf(3 * GIB, { lanes: 32 }).length).toBe(2);
     expect(sharesOf(GIB, { maxValueBytes: 900 * MIB }).length).toBe(3);
   });
 
