@@ -84,7 +84,7 @@ export class TestKeyspace {
     let mode = this.database | MODE.READS | MODE.WRITES;
     const limits = this.limits && this.prepare([]).limits;
     if (limits !== undefined) {
-      workspace.useLimits(limits);
+      workspace.loadLimits(limits);
       mode |= MODE.LIMITS;
     }
     const { inputAt, outbox } = workspace;

@@ -31,7 +31,7 @@ describe.each([
   ['a transaction', (commands: string[]) => call(...commands)],
   ['a script', (commands: string[]) => call(scriptOf(commands))],
 ])('%s', (_, requestOf) => {
-  const [ELEMENTS, EDITS] = [30_000, 2500];
+  const [ELEMENTS, EDITS] = [10_000, 2500];
 
   test.each([
     ['set', 'srem k element:N', 'scard', -EDITS],
@@ -45,7 +45,7 @@ describe.each([
     f.run(call(fillCommand(group, 'k', ELEMENTS)));
     const commands = times(EDITS, (n) => line.replaceAll('N', `${n}`));
     const work = f.workOf(() => expect(f.runFor(50, [requestOf(commands)])[0]).toMatch(/^[:+$]/));
-    // One copy of the collection costs more than 200.
+    // One copy of the collection costs more than 60.
     expect(work / EDITS).toBeLessThan(25);
     expect(f.run(call(`${size} k`))).toEqual([`:${ELEMENTS + change}`]);
   });
@@ -108,9 +108,7 @@ test.each(['noeviction', 'volatile'] as const)('a full %s quota refuses only wha
     for (const line of lines) {
       const words = line.map((word) => (word === 'other' ? longer : word));
       for (const isAlone of [true, false]) {
-        rig.clear();
-        rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
-        keyspace.reply(fill, 'set filler x');
+        keyspace.reply(['del', ...words], fill, 'set filler x');
         for (let bytes = 16_384; bytes >= 1; bytes /= 2) keyspace.reply(['append', 'filler', 'x'.repeat(bytes)]);
         expect(keyspace.reply('append filler xxxx')).toBe('-NO_SPACE\r\n');
         const reply = isAlone ? keyspace.reply(words) : keyspace.call(words, 'exists none');

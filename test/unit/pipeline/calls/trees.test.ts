@@ -177,12 +177,16 @@ test('a tree that is evicted while a transaction is stored gets a delete record'
   const { f, drain } = await start('set', ['{k}1', '{k}2']);
   const arena = f.store.arenaOf(Buffer.from('{k}1'));
   const lane = f.lane.arenaLanes[arena] as Lane;
-  f.before(arena, 'commit', () => {
-    // Like an eviction, this leaves no record.
-    f.store.publish(false);
-    lane.push(0, LOCAL_WRITER.permissions, 0, frameOf({ id: 0, opcode: wire.OP_DELETE, key: '{k}2' }));
+  const execute = (opcode: number): void => {
+    lane.push(0, LOCAL_WRITER.permissions, 0, frameOf({ id: 0, opcode, key: '{k}2' }));
     lane.execute(f.timers.nowMs());
+  };
+  f.before(arena, 'commit', () => {
+    // Like an eviction, this leaves no record. The lane looks for consumers before each batch.
+    f.store.publish(false);
+    execute(wire.OP_DELETE);
     f.store.publish(true);
+    execute(wire.OP_GET);
   });
   // With a key of another arena, the host takes the steps of the commit one by one.
   const transaction = call('sadd {k}1 new', 'sadd {k}2 new', `exists ${f.keyIn(1 - arena)}`);
