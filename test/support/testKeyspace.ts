@@ -11,7 +11,7 @@ import { STATUS, statusName } from '../../src/protocol/status.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { INPUT_BYTES, MODE, OUTCOME, W } from '../../src/redis/engine/workspace.js';
-import type { CallLimitsData } from '../../src/security/callLimits.js';
+import type { CallLimits, CallLimitsData } from '../../src/security/callLimits.js';
 import { withLimits } from './calls.js';
 import {
   encodeCommand,
@@ -27,6 +27,8 @@ import { OP } from './wire.js';
 
 const SERVE_WORK = 4000;
 const MAX_ATTEMPTS = 1000;
+
+const parsed = new WeakMap<object, CallLimits | undefined>();
 
 /** A single string is split at spaces. */
 const wordsOf = (command: string | RespCommand): RespCommand =>
@@ -82,7 +84,7 @@ export class TestKeyspace {
     if (bytes.length > INPUT_BYTES) return undefined;
     workspace.input.set(bytes);
     let mode = this.database | MODE.READS | MODE.WRITES;
-    const limits = this.limits && this.prepare([]).limits;
+    const limits = this.#parsedLimits();
     if (limits !== undefined) {
       workspace.loadLimits(limits);
       mode |= MODE.LIMITS;
@@ -92,6 +94,12 @@ export class TestKeyspace {
     this.engine.serve(inputAt, end, mode, SERVE_WORK, this.rig.nowMs);
     if (workspace.word(W.AT) !== end) return undefined;
     return Buffer.from(outbox.subarray(0, workspace.word(W.REPLY_BYTES))).toString('latin1');
+  }
+
+  #parsedLimits(): CallLimits | undefined {
+    const { limits } = this;
+    if (limits !== undefined && !parsed.has(limits)) parsed.set(limits, this.prepare([]).limits);
+    return limits && parsed.get(limits);
   }
 
   prepare(commands: readonly (string | RespCommand)[]): PreparedCall {

@@ -1,4 +1,5 @@
 /** What the stage promises: cheap edits, all arenas, any size, pauses, and values on disk. */
+import { SLOW } from '../../../support/tier.js';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import * as wire from '../../../../src/protocol/wire.js';
@@ -119,7 +120,8 @@ test.each(['noeviction', 'volatile'] as const)('a full %s quota refuses only wha
   expect(refused).toEqual([]);
 });
 
-test.each([3, 600])('commands on keys of several arenas reply as in one: %i elements', (count) => {
+/** Runs every command that has several keys, on collections of `count` elements. */
+function compareWithOneArena(count: number): void {
   const [one, several] = [1, 2].map((arenas) => new TestKeyspace(new Rig({ arenas, memoryBytes: 64 * MIB }))) as [TestKeyspace, TestKeyspace];
   const arenaOf = (key: string): number => several.rig.store.arenaOf(Buffer.from(key));
   const other = times(9, (n) => `other${n}`).find((key) => arenaOf(key) !== arenaOf('k')) as string;
@@ -154,7 +156,10 @@ test.each([3, 600])('commands on keys of several arenas reply as in one: %i elem
     }
   }
   expect(compared).toBeGreaterThan(100);
-});
+}
+
+test('commands on keys of two arenas reply as in one', () => compareWithOneArena(3));
+test('commands on trees of two arenas reply as in one', SLOW, () => compareWithOneArena(600));
 
 test('a transaction that one arena refuses stores nothing in the other', async () => {
   const f = await CallFixture.start(undefined, [{ database: 0, bytes: 20_000, mode: 'noeviction' }]);

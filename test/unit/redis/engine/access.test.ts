@@ -14,6 +14,7 @@ const STORES: Readonly<Record<string, (secret: number) => string>> = {
   'sorted-set': (secret) => `zadd k ${secret} m`,
 };
 
+const WRITE_ONLY = { read: [] };
 const keyspace = new TestKeyspace();
 
 /** Returns a function that runs a command on a fresh copy of the secret. */
@@ -21,8 +22,8 @@ function withSecret(group: string, secret: number): (words: string[]) => string 
   const store = STORES[group]?.(secret) ?? `set k ${secret}`;
   return (words) => {
     keyspace.limits = undefined;
-    keyspace.reply('del k 7 m', store, `expire k ${secret}`);
-    keyspace.limits = { read: [] };
+    keyspace.reply(['del', ...words], store, `expire k ${secret}`);
+    keyspace.limits = WRITE_ONLY;
     return keyspace.reply(words);
   };
 }

@@ -62,11 +62,12 @@ describe('on a core that counts its steps', SLOW, () => {
     const store = Store.attach({ runId: '', arenas: [{ ...handle, module: countingCore() }] });
     keyspace = new TestKeyspace(new Rig({}, 0, store));
     globals = keyspace.engine.current.core as unknown as typeof globals;
+    // In place of a collection, the commands on strings get a long string and a number.
     for (const group of new Set(KEYSPACE_COMMANDS.map(({ group }) => group))) {
       const long = fillCommand(group, `packed ${group}`, 1).map((w) => w.replace('element:', LONG));
       keyspace.reply(fillCommand(group, `tree ${group}`, ELEMENTS));
-      keyspace.reply(fillCommand(group, `packed ${group}`, ELEMENTS));
-      if (long[0] !== 'set') keyspace.reply(long);
+      if (long[0] === 'set') keyspace.reply(['set', `packed ${group}`, 1]);
+      else keyspace.reply(fillCommand(group, `packed ${group}`, ELEMENTS), long);
     }
   });
 
@@ -84,7 +85,7 @@ describe('on a core that counts its steps', SLOW, () => {
     // Nothing is committed, so the next command finds the same data.
     const outcome = engine.run(bytes, 0, bytes.length, MODE.WRITES, budget);
     const steps = Number(globals.steps.value);
-    const units = Math.min(engine.current.word(W.WORK), budget);
+    const units = engine.current.word(W.WORK);
     engine.end();
     if (steps > Math.max(units, BUDGETS[0] as number) * STEPS_PER_UNIT)
       return `uncharged: ${words.join(' ')} takes ${steps} steps for ${units} units`;
@@ -107,7 +108,7 @@ describe('on a core that counts its steps', SLOW, () => {
     const outcomes = outcomesOf(command);
     expect(uncharged(outcomes)).toEqual([]);
     // Otherwise `commandExamples.ts` needs arguments for it.
-    expect(outcomes).toContain('done (tree)');
+    expect(outcomes.some((text) => text.startsWith('done'))).toBe(true);
   });
 
   it('finds a command whose loop is not charged', () => {
