@@ -39,7 +39,7 @@ import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, rewrite,
   setQuotaChecked, write, written,
 } from "../commands/write";
-import { database, hasMode, setWord } from "./context";
+import { database, hasMode, liftBudget, setWord } from "./context";
 import { sizeOf } from "./dictionary";
 import {
   HAS_KEYS, HAS_REMOVALS, HAS_SEVERAL_KEYS, HAS_WRITES, OUTCOME_CLEANED, OUTCOME_CONFLICT,
@@ -92,6 +92,7 @@ export function storeRemoval(hash: u64, keyAt: u32, keyLength: u32): u32 {
 
 function counted(result: u32, counter: u32, hash: u64, keyAt: u32, keyLength: u32, item: u32): u32 {
   if (result != WRITTEN) return result;
+  liftBudget();
   stored = item;
   count(counter);
   sampleWrite(hash, keyAt, keyLength, item);

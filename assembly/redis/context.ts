@@ -75,6 +75,12 @@ export function startBudget(units: u32): void {
   workLimit = units;
 }
 
+/** A command that has written to the store must not be interrupted, or it would be repeated. */
+@inline
+export function liftBudget(): void {
+  workLimit = u32.MAX_VALUE;
+}
+
 /** Charges for work that is about to be done. Four units are about a microsecond. */
 @inline
 export function charge(units: u32): void {

@@ -23,6 +23,7 @@ export function matchesGlob(pattern: u32, patternEnd: u32, text: u32, textEnd: u
   // In Redis, `**` does not match the empty string.
   if (text == textEnd && patternEnd - pattern > 1) return false;
   const passCost = 1 + ((patternEnd - pattern) >> 6);
+  if (passCost > 1) charge(passCost);
   let afterStar = NO_MATCH;
   let starText: u32 = 0;
   for (let retries: u32 = 0; text < textEnd;) {

@@ -172,7 +172,8 @@ function parseWhole(at: u32, end: u32): bool {
   largeTable = 0;
   const outcome = parseCommand(at, end, workspace + W_ARGUMENTS, ARGUMENTS_CAPACITY);
   if (outcome != OUTCOME_DONE || parsedEnd != end || argumentCount == 0) return false;
-  if (storedCount == argumentCount) return true;
+  // The host needs the row even if the stage has no room for the arguments.
+  if (storedCount == argumentCount || checkCommand() == OUTCOME_UNKNOWN) return true;
   largeTableBytes = argumentCount * ARGUMENT_BYTES;
   largeTable = allocated(allocateBlock(largeTableBytes));
   return parseCommand(at, end, largeTable, argumentCount) == OUTCOME_DONE;

@@ -43,7 +43,7 @@ describe('FrameSplitter', () => {
     const core = instantiateCore(loadCore(build), createMemory(2));
     expect(core.constant('SLOTS')).toBe(SLOTS);
     expect(core.constant('SPLIT_ARENAS_MAX')).toBe(ARENAS_MAX);
-    const memory = createMemory(3);
+    const memory = createMemory(5);
     const instance = instantiateCore(loadCore(build), memory);
     const bytes = new Uint8Array(memory.buffer);
     instance.functions.splitFormat(65_536);
