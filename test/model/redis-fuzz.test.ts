@@ -1,0 +1,49 @@
+import { setImmediate } from 'node:timers/promises';
+import { runInNewContext } from 'node:vm';
+import { expect, test } from 'vitest';
+import { replayLine, seed } from '../support/seed.js';
+import { byTier } from '../support/tier.js';
+import { Round, STORES, Totals } from './support/redisFuzz/round.js';
+
+const FILE = 'test/model/redis-fuzz.test.ts';
+/** The length of a campaign; see `npm run test:fuzz`. */
+const CAMPAIGN_MS = 60_000 * Number(process.env.FUZZ_MINUTES ?? 0);
+const ROUNDS_MIN = STORES.length * byTier({ quick: 1, nightly: 30 });
+/** Replays need the same number in every tier. */
+const STEPS = 500;
+/** A round takes about a second. */
+const HANG_MS = 120_000;
+
+function play(roundSeed: number, totals: Totals): void {
+  const round = new Round(roundSeed, totals);
+  try {
+    // Only the timeout of a script can end a loop in the core.
+    runInNewContext('round.play(STEPS)', { round, STEPS }, { timeout: HANG_MS });
+  } catch (cause) {
+    const replay = replayLine(FILE).replace(`${seed}`, `${roundSeed}`);
+    const [step, ...trace] = round.trace;
+    throw new Error([replay, step, ...trace.slice(-40)].join('\n'), { cause });
+  }
+}
+
+test('hostile Redis commands and stored values do no harm', {
+  timeout: CAMPAIGN_MS + 1_200_000,
+}, async () => {
+  const totals = new Totals();
+  const endMs = performance.now() + CAMPAIGN_MS;
+  const unsuccessful = (): string[] =>
+    totals.rows.filter(({ successes }) => successes === 0).map(({ name }) => name);
+  const isEnough = (): boolean =>
+    totals.rounds >= (unsuccessful().length > 0 ? 4 : 1) * ROUNDS_MIN && performance.now() >= endMs;
+  try {
+    while (!isEnough()) {
+      play(seed + totals.rounds, totals);
+      await setImmediate();
+    }
+  } finally {
+    if (CAMPAIGN_MS > 0) process.stdout.write(`seed ${seed}: ${totals}\n`);
+  }
+  expect(unsuccessful(), replayLine(FILE)).toEqual([]);
+  expect(totals.cuts).toBeGreaterThan(1000);
+  expect(totals.malformedValues).toBeGreaterThan(50);
+});

@@ -1,0 +1,76 @@
+/** Limits of the engine that random input (`test/model/redis-fuzz.test.ts`) rarely reaches. */
+import { afterEach, describe, expect, test } from 'vitest';
+import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
+import { Driver, nameOf } from '../../../model/support/redisFuzz/driver.js';
+import { type Command, encode } from '../../../model/support/redisFuzz/inputs.js';
+import { MIB } from '../../../support/rig.js';
+
+const VALUE_BYTES = 2 * MIB;
+const AMPLE_WORK = 2 ** 30;
+
+describe.each([1, 3])('the engine on %i arenas', (arenas) => {
+  const driver = new Driver({ arenas, memoryBytes: arenas * 48 * MIB, maxValueBytes: VALUE_BYTES });
+  afterEach(() => driver.checkGuards());
+
+  /** The reply of a lone command, or else its outcome. */
+  function call(command: Command, work = AMPLE_WORK, mode = 0): string {
+    return driver.transaction(mode, () => {
+      const { outcome, replies } = driver.run(encode(command), MODE.WRITES | MODE.ALONE, work);
+      if (outcome === OUTCOME.DONE) expect(nameOf(driver.engine.commit(false))).toBe('DONE');
+      return replies[0] ?? nameOf(outcome);
+    });
+  }
+
+  test('does not interrupt a command that has written, whatever its budget', () => {
+    // Printing a score of another magnitude than the last takes work.
+    for (let work = 0; work < 60; work++) {
+      const score = work % 2 === 0 ? '1.5e+300' : '1.5';
+      call(['DEL', 'z']);
+      const reply = call(['ZINCRBY', 'z', score, 'm'], work);
+      expect(call(['ZCARD', 'z']), `${work} units`).toBe(
+        reply === 'OVER_BUDGET' ? ':0\r\n' : ':1\r\n',
+      );
+    }
+  });
+
+  test('names a command whose arguments do not fit into the stage', () => {
+    const command = ['SADD', 's'].concat(new Array(300_000).fill(''));
+    expect(call(['unknown'])).toBe('UNKNOWN');
+    expect(call(command)).toBe('STAGE_FULL');
+    expect(driver.engine.row.name).toBe('sadd');
+    expect(call(command, AMPLE_WORK, MODE.EXCLUSIVE)).toBe(':1\r\n');
+    expect(call(command.with(0, 'unknown'))).toBe('UNKNOWN');
+  });
+
+  test('charges for a long pattern that never backtracks', () => {
+    call(['SADD', 'members', ...Array.from({ length: 1000 }, (_, n) => `m${n}`)]);
+    const workOf = (pattern: string): number => {
+      call(['SSCAN', 'members', '0', 'COUNT', '1000', 'MATCH', pattern]);
+      return driver.engine.current.word(W.WORK);
+    };
+    expect(workOf(`[${'x'.repeat(1000)}]`)).toBeGreaterThan(5 * workOf('x'));
+  });
+
+  test('keeps the largest values within scratch space', () => {
+    const element = 'x'.repeat(VALUE_BYTES - 7);
+    expect(call(['SETRANGE', 'a', `${VALUE_BYTES - 1}`, 'x'])).toBe(`:${VALUE_BYTES}\r\n`);
+    expect(call(['APPEND', 'a', 'x'])).toMatch(/^-ERR string exceeds/);
+    expect(call(['SETBIT', 'a', `${8 * VALUE_BYTES}`, '1'])).toMatch(/^-ERR string exceeds/);
+    for (const key of ['b', 'c', 'd']) {
+      expect(call(['COPY', 'a', key], AMPLE_WORK, MODE.EXCLUSIVE)).toBe(':1\r\n');
+      expect(call(['RPUSH', 'from', element], AMPLE_WORK, MODE.EXCLUSIVE)).toBe(':1\r\n');
+      const move = ['RPOPLPUSH', 'from', `list ${key}`];
+      expect(call(move, AMPLE_WORK, MODE.EXCLUSIVE)).toContain(element);
+      expect(call(['RPUSH', `list ${key}`, element])).toMatch(/^-ERR the value exceeds/);
+    }
+    expect(call(['MGET', 'a', 'b', 'c', 'd', 'a'])).toMatch(/^-ERR the reply would be too large/);
+    driver.audit();
+  });
+
+  test('prints the longest numbers within its text area', () => {
+    for (const number of ['1.18e4932', '-1.18e4932', `0.${'0'.repeat(4940)}${'9'.repeat(177)}`]) {
+      call(['DEL', 'n']);
+      expect(call(['INCRBYFLOAT', 'n', number])).toMatch(/^\$(4933|4934|1)\r\n/);
+    }
+  });
+});
