@@ -336,14 +336,16 @@ function applyInStage(type: u32, mayBuild: bool): void {
   if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGE_FULL);
 }
 
-/** Returns false if there is too little scratch space. */
+/**
+ * Returns false if there is too little scratch space, or if members are repeated or out of order.
+ * The value then stays packed: an error could come after the command has written another key.
+ */
 function buildInStage(type: u32): bool {
   if (!prepareBuild(type, packedEnd, scratchEnd())) return false;
   charge(elementCount());
   if (buildTree(0)) useBuiltTree();
-  else if (updateResult == UPDATE_OK) fail(CORRUPT);
-  else interrupt(OUTCOME_STAGE_FULL);
-  return true;
+  else if (updateResult != UPDATE_OK) interrupt(OUTCOME_STAGE_FULL);
+  return isTreeOpen;
 }
 
 /** Applies the operations to the entry's collection, which is open. */
