@@ -48,7 +48,8 @@ export class Driver {
   readonly #maps: ArenaMap[];
   readonly #guards: Guards[];
 
-  constructor(options: Partial<StoreOptions>, limits?: CallLimits) {
+  /** `stageBytes` is the size of the stage in `MODE.EXCLUSIVE`, a multiple of 8. */
+  constructor(options: Partial<StoreOptions>, limits?: CallLimits, stageBytes = 8 * MIB) {
     this.rig = new Rig({ ...options, lanes: LANE + 2 });
     const { store } = this.rig;
     const lane = store.openLane(LANE);
@@ -56,11 +57,12 @@ export class Driver {
       ...DEFAULT_WORK_LIMITS,
       maxHeapBytes: 8 * MIB,
     });
-    const { workspaces, maxBytes } = this.engine;
+    const { workspaces } = this.engine;
+    for (const workspace of workspaces) workspace.setWord(W.STAGE_BYTES_MAX, stageBytes);
     this.#host = { limits, isLocal: (_, at, end) => end - at !== 7, valueOnDisk: () => undefined };
     this.#section = new ExclusiveSection(lane);
     this.#maps = store.arenas.map((arena) => new ArenaMap(memoryOf(arena)));
-    this.#guards = workspaces.map((workspace) => new Guards(workspace, store.geometry, maxBytes));
+    this.#guards = workspaces.map((workspace) => new Guards(workspace, store.geometry, stageBytes));
     for (const workspace of workspaces) {
       if (limits !== undefined) workspace.useLimits(limits);
       // Most slots are served here; the others are unknown, foreign or read-only.

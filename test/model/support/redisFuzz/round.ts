@@ -83,7 +83,9 @@ export class Round {
     this.#isFull = options.memoryBytes <= 2 * MIB;
     this.#inputs = new Inputs(random, options.maxValueBytes, this.#damages);
     this.#database = this.#inputs.pick([0, 0, 1, 15]);
-    this.#driver = new Driver(options, this.#hasLimits ? this.#limits() : undefined);
+    // A small stage makes each allocation fail at some time.
+    const stageBytes = this.#inputs.pick([8 * MIB, 1024, 4096, 32_768]) + 8 * random.below(64);
+    this.#driver = new Driver(options, this.#hasLimits ? this.#limits() : undefined, stageBytes);
     const { store } = this.#driver.rig;
     if (options.feedBytes) store.publish(true);
     this.#feeds = options.feedBytes ? [0, 1].flatMap((lane) => store.openFeeds(lane)) : [];
@@ -203,7 +205,10 @@ export class Round {
     const mode = this.#mode() | MODE.READS | MODE.WRITES;
     const encoded = commands.map(encode);
     const input = Buffer.concat(encoded);
-    if (input.length > INPUT_BYTES) return this.#call(commands, 0);
+    if (input.length > INPUT_BYTES) {
+      this.#call(commands, 0);
+      return;
+    }
     for (const command of commands) this.#note(`serve in mode ${mode}`, command);
     for (let next = 0, at = 0, attempts = 0; next < commands.length; ) {
       const [writes, from] = [driver.writes, at];
@@ -231,7 +236,7 @@ export class Round {
   #call(commands: Command[], alone: number): void {
     const driver = this.#driver;
     const mode = this.#mode();
-    let exclusive = this.#inputs.oneIn(20) ? MODE.EXCLUSIVE : 0;
+    let exclusive = this.#inputs.oneIn(6) ? MODE.EXCLUSIVE : 0;
     for (let attempts = 1; ; attempts++) {
       const writes = driver.writes;
       const outcome = driver.transaction((mode & ~MODE.RESP3) | exclusive, () =>

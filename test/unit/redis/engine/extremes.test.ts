@@ -1,8 +1,10 @@
 /** Limits of the engine that random input (`test/model/redis-fuzz.test.ts`) rarely reaches. */
 import { afterEach, describe, expect, test } from 'vitest';
+import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { Driver, nameOf } from '../../../model/support/redisFuzz/driver.js';
-import { type Command, encode } from '../../../model/support/redisFuzz/inputs.js';
+import { bytesOf, type Command, encode } from '../../../model/support/redisFuzz/inputs.js';
+import { pack } from '../../../support/collections.js';
 import { MIB } from '../../../support/rig.js';
 
 const VALUE_BYTES = 2 * MIB;
@@ -40,6 +42,17 @@ describe.each([1, 3])('the engine on %i arenas', (arenas) => {
     expect(driver.engine.row.name).toBe('sadd');
     expect(call(command, AMPLE_WORK, MODE.EXCLUSIVE)).toBe(':1\r\n');
     expect(call(command.with(0, 'unknown'))).toBe('UNKNOWN');
+  });
+
+  test('does not fail between the two writes of a move from a set with repeated members', () => {
+    const members = Array.from({ length: 5000 }, (_, n) => ({ member: bytesOf(`m${n % 4999}`) }));
+    driver.rig.set('malformed', pack(TYPE_SET, members), { encoding: TYPE_SET });
+    const [, moved] = driver.transaction(0, () =>
+      ['COPY malformed copy', 'SMOVE copy target m1'].map((text) =>
+        driver.run(encode(text.split(' ')), MODE.WRITES, AMPLE_WORK),
+      ),
+    );
+    expect(moved?.replies).toEqual([':1\r\n']);
   });
 
   test('charges for a long pattern that never backtracks', () => {
