@@ -174,8 +174,6 @@ export const H_CLEAR_VERSIONS: u32 = 2560;
 export const H_QUOTA_BYTES: u32 = 2752;
 /** Written by the host: the masks of the databases with a quota, in a u64 (`quota.ts`). */
 export const H_QUOTAS: u32 = 2816;
-/** Written by the host: the most work of one edit, 0 = no limit. */
-export const H_MAX_WORK: u32 = 2824;
 /** Written by the host: the factor by which a merge may exceed a quota, an f32. */
 export const H_QUOTA_SLACK: u32 = 2828;
 /** One u64 per database: see `evictionWatermark.ts`. */

@@ -99,7 +99,7 @@ export const QUERY_BELOW: u32 = 4;
 export const QUERY_UP_TO: u32 = 5;
 export const QUERY_SCAN: u32 = 6;
 
-/** The first byte of each operation of an EDIT. */
+/** The first byte of each operation of an edit. */
 export const EDIT_PUT: u32 = 1;
 export const EDIT_REMOVE: u32 = 2;
 export const EDIT_INCREMENT: u32 = 3;
@@ -108,7 +108,6 @@ export const EDIT_PUSH_RIGHT: u32 = 5;
 export const EDIT_DROP_LEFT: u32 = 6;
 export const EDIT_DROP_RIGHT: u32 = 7;
 export const EDIT_SET: u32 = 8;
-export const EDIT_LIMIT: u32 = 9;
 export const EDIT_OPERATIONS_MAX: u32 = 4096;
 
 /** The responses to both describe the item, and how the node holds it. */

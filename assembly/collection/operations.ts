@@ -3,9 +3,9 @@
  * of `wire.ts` and its operands, with elements and members in packed form.
  */
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_LIMIT, EDIT_PUSH_LEFT,
-  EDIT_PUSH_RIGHT, EDIT_PUT, EDIT_REMOVE, EDIT_SET, STATUS_OK, STATUS_OUT_OF_RANGE,
-  STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_PUT,
+  EDIT_REMOVE, EDIT_SET, STATUS_OK, STATUS_OUT_OF_RANGE, STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET,
+  TYPE_SORTED_SET,
 } from "../base/wire";
 import {
   SCORE_BYTES, memberAt, memberLength, parseElement, parseString, parsedScore, readElement,
@@ -14,23 +14,21 @@ import {
 import {
   elementCount, findMember, isTreeOpen, packedLength, replaceFound, spliceList,
 } from "./collection";
-import { UPDATE_OK, updateResult } from "./treeUpdate";
 import { packedElement } from "./packedCollection";
+import { UPDATE_OK, updateResult } from "./treeUpdate";
 
-/** The size of a count, an index or a limit. */
+/** The size of a count or an index. */
 const NUMBER_BYTES: u32 = 4;
-const LIMIT_BYTES: u32 = 1 + 2 * NUMBER_BYTES;
 
-/** The operations that `readOperations` has checked, without their limits. */
+/** The operations that `readOperations` has checked. */
 export let operationsAt: u32 = 0;
 export let operationsEnd: u32 = 0;
 export let operationCount: u32 = 0;
 export let hasIncrement: bool = false;
 /** The size of the largest element that they store. */
 export let largestOperand: u32 = 0;
-/** The lowest of their limits on the packed length, and on the work for a packed value. */
+/** The packed length beyond which they may not make the collection grow. */
 export let lengthLimit: u32 = 0;
-export let workLimit: u32 = 0;
 let type: u32 = 0;
 let nextOperation: u32 = 0;
 
@@ -42,11 +40,7 @@ export let isChanged: bool = false;
 /** Returns false unless the bytes are valid operations on a collection of the type `kind`. */
 export function readOperations(kind: u32, at: u32, end: u32): bool {
   type = kind;
-  lengthLimit = workLimit = u32.MAX_VALUE;
-  for (; end - at >= LIMIT_BYTES && u32(load<u8>(at)) == EDIT_LIMIT; at += LIMIT_BYTES) {
-    lengthLimit = min<u32>(lengthLimit, load<u32>(at, 1));
-    workLimit = min<u32>(workLimit, load<u32>(at, 1 + NUMBER_BYTES));
-  }
+  lengthLimit = u32.MAX_VALUE;
   operationsAt = at;
   operationsEnd = end;
   operationCount = largestOperand = 0;

@@ -170,6 +170,7 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   const command = commandFor(op);
   if (command == COMMAND_NONE) return op == OP_HELLO ? STATUS_BAD_REQUEST : STATUS_UNSUPPORTED;
   if (level() > LEVEL_MAX) return STATUS_UNSUPPORTED;
+  if ((op == OP_ELEMENTS || op == OP_EDIT) && !isOwn(permissions)) return STATUS_UNSUPPORTED;
   if (namespace_() != 0) return STATUS_BAD_NAMESPACE;
   if ((flags & ~flagsFor(op)) != 0 || reservedByte() != 0 || !isKindValid(op, permissions)) {
     return STATUS_BAD_REQUEST;
@@ -187,20 +188,25 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   return STATUS_OK;
 }
 
+/** Whether the request is from the node itself. */
+@inline
+function isOwn(permissions: u32): bool {
+  return (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
+}
+
 /**
  * Only the node itself may SET siblings and collections, whose format it relies on. A peer may not,
  * because it forwards the requests of clients with its own permissions.
  */
 @inline
 function isKindValid(op: u32, permissions: u32): bool {
-  const isOwn = (permissions & (PERMISSION_PEER | (1 << COMMAND_MERGE))) == 1 << COMMAND_MERGE;
-  if (kind() == TYPE_ANY) return (op == OP_GET || op == OP_ELEMENTS) && isOwn;
+  if (kind() == TYPE_ANY) return (op == OP_GET || op == OP_ELEMENTS) && isOwn(permissions);
   if (op == OP_ELEMENTS || op == OP_EDIT) return isCollection(kind());
   if (kind() <= KIND_MAX) return true;
   if (op == OP_CLEAR) return kind() < CLEAR_TARGETS;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
   if ((kind() & ~TYPE_MASK) != 0 || kind() > TYPE_SORTED_SET) return false;
-  return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn);
+  return op == OP_GET || op == OP_MERGE || (op == OP_SET && isOwn(permissions));
 }
 
 /** Whether a request has waited past its deadline (0 = none). */

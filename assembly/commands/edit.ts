@@ -1,10 +1,6 @@
 /**
- * EDIT: changes elements of a collection atomically. It is counted as SET.
- *
- * A packed collection is changed in scratch space and written whole. A tree publishes an edit
- * record, which names the exact state that it applies to. Peers and recovery apply such a record
- * with the same code. It arrives as a MERGE, because an EDIT would be routed, and because a peer
- * forwards the EDITs of clients with its own permissions.
+ * EDIT changes elements of a collection atomically, and is counted as SET; see `elements.ts`. A
+ * MERGE applies the edit records of `change.ts`, for peers and in recovery.
  */
 import {
   COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_SET_ERROR, COUNTER_SET_MISS,

@@ -1,4 +1,7 @@
-/** ELEMENTS: reads a part of a collection. It is counted as GET, unless with PEEK or INSPECT. */
+/**
+ * ELEMENTS: reads a part of a collection. It is counted as GET, unless with PEEK or INSPECT. Like
+ * EDIT, it is not part of the protocol: the tests of trees drive the core with these two.
+ */
 import { COUNTER_GET_ERROR, COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import { packedBytesMax } from "../base/layout";
 import {

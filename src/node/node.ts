@@ -243,7 +243,6 @@ class RunningNode implements Node {
       this.#resolveDecommissioned = resolve;
     });
     this.#store = store;
-    store.setMaxWork(config.maxWork);
     this.#dataLog = dataLog;
     this.#loadingServer = loadingServer;
     this.#sharedState = SharedState.create(this.threads + 1);

@@ -38,7 +38,6 @@ export async function reconfigure(parts: NodeParts, next: Config, previous: Conf
 
   log.level = next.logLevel;
   if (hasNewQuotas) store.setQuotas(quotas);
-  store.setMaxWork(next.maxWork);
   if (dataLog !== undefined) dataLog.walState.fsync = next.fsync;
   if (cluster !== undefined) {
     cluster.rebalancer.setRate(next.cluster.migrationBytesPerSecond);

@@ -6,22 +6,14 @@
  */
 import { copyInto } from '../base/byteRanges.js';
 import { viewOf } from '../protocol/bytes.js';
-import { commandOf, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
+import { commandOf, isCall, isPubSub, isWatch, requiredPermissions } from '../protocol/commands.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { countCommands, encodeLimits } from '../protocol/resp/call.js';
 import { responseMessage } from '../protocol/response.js';
 import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { validateStrongRequest } from '../protocol/transaction.js';
-import {
-  NAMESPACE_STRONG,
-  OP_CALL,
-  OP_EDIT,
-  OP_PUBLISH,
-  OP_SCAN,
-  OP_TXN,
-  SIZE_AT,
-} from '../protocol/wire.js';
+import { NAMESPACE_STRONG, OP_PUBLISH, OP_SCAN, OP_TXN, SIZE_AT } from '../protocol/wire.js';
 import { STATUS_BY_RULE } from '../security/accessControl.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import { CLIENT } from '../security/principal.js';
@@ -46,7 +38,7 @@ export function authorize(session: Session, frame: Uint8Array): Uint8Array | und
 function checkMask(session: Session, frame: Uint8Array): Uint8Array | undefined {
   const { permissions } = session.principal;
   return filter(session, frame, ({ opcode, flags }) =>
-    opcode !== OP_CALL && (requiredPermissions(opcode, flags) & ~permissions) === 0
+    !isCall(opcode) && (requiredPermissions(opcode, flags) & ~permissions) === 0
       ? STATUS.OK
       : STATUS.FORBIDDEN,
   );
@@ -92,8 +84,7 @@ function checkEach(
     // Logged now, because a client that disconnects gets no response although its request runs.
     if (command?.category === 'admin')
       principal.record({ event: 'admin', outcome: 'allowed', action: command.name });
-    const isLimitedEdit = request.opcode === OP_EDIT && privileges.editLimit !== undefined;
-    if (request.opcode === OP_CALL || isLimitedEdit) limited++;
+    if (isCall(request.opcode)) limited++;
     if (request.opcode === OP_SCAN)
       session.scanScope = privileges.readable.hasAllKeys ? undefined : privileges.readable;
     return STATUS.OK;
@@ -103,10 +94,10 @@ function checkEach(
 
 /** A transaction counts as its commands in rate limits. */
 function commandsIn(frame: Uint8Array, { opcode, valueAt, end }: RequestReader): number {
-  if (opcode !== OP_CALL && opcode !== OP_TXN) return 1;
+  if (!isCall(opcode) && opcode !== OP_TXN) return 1;
   const value = frame.subarray(valueAt, end);
   let count = 0;
-  if (opcode === OP_CALL) count = countCommands(value);
+  if (isCall(opcode)) count = countCommands(value);
   else for (const step = new RequestReader(value); step.next(); ) count++;
   return Math.max(1, count);
 }
@@ -114,21 +105,18 @@ function commandsIn(frame: Uint8Array, { opcode, valueAt, end }: RequestReader):
 const encodedLimits = new WeakMap<ClientPrincipal, Uint8Array>();
 const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
-/** Puts the principal's limits in front of the value of `count` CALLs and EDITs. */
+/** Puts the principal's limits in front of the value of `count` calls. */
 function withLimits(frame: Uint8Array, count: number, principal: ClientPrincipal): Uint8Array {
-  const callPrefix =
+  const prefix =
     encodedLimits.get(principal) ??
     encodeLimits(jsonOf(principal.callLimits), jsonOf(principal.origin));
-  encodedLimits.set(principal, callPrefix);
-  const { editLimit } = principal.privileges;
-  // The prefix of an edit is the shorter one.
-  const result = Buffer.allocUnsafe(frame.length + count * callPrefix.length);
+  encodedLimits.set(principal, prefix);
+  const result = Buffer.allocUnsafe(frame.length + count * prefix.length);
   let from = 0;
   let to = 0;
   for (const reader = new RequestReader(frame); reader.next(); ) {
     const { opcode, at, valueAt, end } = reader;
-    const prefix = opcode === OP_CALL ? callPrefix : opcode === OP_EDIT ? editLimit : undefined;
-    if (prefix === undefined) continue;
+    if (!isCall(opcode)) continue;
     to = copyInto(result, to, frame, from, valueAt);
     result.writeUInt32LE(end - at + prefix.length, to - (valueAt - at) + SIZE_AT);
     to = copyInto(result, to, prefix, 0, prefix.length);

@@ -11,7 +11,7 @@
  */
 import { clearVersionOf, databaseOf } from '../base/databases.js';
 import { copyBytes, u32At } from '../protocol/bytes.js';
-import { isWrite, requiredPermissions } from '../protocol/commands.js';
+import { isCall, isWrite, requiredPermissions } from '../protocol/commands.js';
 import { isWellFramed, RequestReader } from '../protocol/requestReader.js';
 import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
@@ -82,7 +82,7 @@ const BATCHES_PER_TICK = 16;
 const HEADER_BYTES = wire.REQUEST_HEADER_BYTES;
 const OPCODE_AT = wire.REQUEST_OPCODE_AT;
 const ENCODING_AT = wire.REQUEST_ENCODING_AT;
-const { OP_CALL, OP_GET, OP_MERGE, OP_JOIN_SIBLINGS, TYPE_SIBLINGS } = wire;
+const { OP_CALL, OP_GET, OP_MERGE, OP_JOIN_SIBLINGS, OP_READ_CALL, TYPE_SIBLINGS } = wire;
 
 /**
  * Invariants:
@@ -212,6 +212,7 @@ export class ComputedWrites implements Stage {
   #takes(frame: Uint8Array, at: number, opcode: number): boolean {
     const isTaken =
       (opcode >= OP_CALL && opcode <= OP_JOIN_SIBLINGS) ||
+      opcode === OP_READ_CALL ||
       opcode === (this.#deps.view.hasPrimaries ? OP_GET : OP_MERGE);
     return isTaken && isWellFramed(frame, at);
   }
@@ -274,7 +275,7 @@ export class ComputedWrites implements Stage {
     let end = u32At(bytes, 0);
     let count = 1;
     for (; count < maxCount && isWellFramed(bytes, end); count++) {
-      if (bytes[end + OPCODE_AT] !== OP_CALL) break;
+      if (!isCall(bytes[end + OPCODE_AT] as number)) break;
       if (session.isPeer && forwardedUserOf(bytes, end) !== user) break;
       end += u32At(bytes, end);
     }
@@ -352,11 +353,11 @@ export class ComputedWrites implements Stage {
 
   /** A batch has either calls or writes of siblings, because the two run independently. */
   #startBatch(backlog: Backlog): void {
-    const isCalls = backlog.frames.peek()?.bytes[OPCODE_AT] === OP_CALL;
+    const isCalls = isCall(backlog.frames.peek()?.bytes[OPCODE_AT] ?? 0);
     for (let left = BATCH_REQUESTS; left > 0; ) {
       const frame = backlog.frames.peek();
       if (!frame?.bytes.length || this.#plainLength(frame.bytes) > 0) return;
-      if (isCalls !== (frame.bytes[OPCODE_AT] === OP_CALL)) return;
+      if (isCalls !== isCall(frame.bytes[OPCODE_AT] as number)) return;
       if (isCalls) left -= this.#takeCalls(backlog, frame, left);
       else {
         const request = backlog.take(u32At(frame.bytes, 0));

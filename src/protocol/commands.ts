@@ -50,6 +50,7 @@ import {
   OP_PING,
   OP_PUBLISH,
   OP_PUT_SIBLING,
+  OP_READ_CALL,
   OP_SCAN,
   OP_SESSION,
   OP_SET,
@@ -88,11 +89,8 @@ export interface Command {
   readonly name: string;
   /** The part of a node that executes it. */
   readonly handler: 'handshake' | 'core' | 'service' | 'calls' | 'siblings' | 'strong';
-  /**
-   * Its effect on stored data. A write with a condition flag is a read-modify-write too. A
-   * `leader-read` is routed like one, because a quorum read can only compare whole values.
-   */
-  readonly access: 'none' | 'read' | 'leader-read' | 'write' | 'read-modify-write';
+  /** Its effect on stored data. A write with a condition flag is a read-modify-write too. */
+  readonly access: 'none' | 'read' | 'write' | 'read-modify-write';
   /** Its class in the metrics. That follows `access`, unless it stores nothing for its client. */
   readonly countsAs: 'read' | 'write' | 'none';
   /** Whether the coordinator sends it to the owners of its key. */
@@ -119,7 +117,6 @@ type Traits = Partial<Omit<Command, 'opcode' | 'name'>>;
 const COUNTS_AS = {
   none: 'none',
   read: 'read',
-  'leader-read': 'read',
   write: 'write',
   'read-modify-write': 'write',
 } as const;
@@ -245,20 +242,12 @@ export const COMMANDS: readonly Command[] = [
     flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_NO_VALUE,
     value: true,
   }),
-  command(OP_ELEMENTS, 'elements', {
-    access: 'leader-read',
+  command(OP_READ_CALL, 'read_call', {
+    handler: 'calls',
+    access: 'read',
     routed: true,
     category: 'read',
-    permission: PERMISSION.get,
-    flags: READ_FLAGS,
-    value: true,
-  }),
-  command(OP_EDIT, 'edit', {
-    access: 'read-modify-write',
-    routed: true,
-    category: 'write',
-    permission: PERMISSION.set,
-    flags: EXPIRY_FLAGS | CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
+    flags: FLAG_WITH_META,
     value: true,
   }),
   command(OP_TOPOLOGY, 'topology', { handler: 'service', flags: FLAG_VERSION }),
@@ -341,7 +330,13 @@ export function requiredPermissions(opcode: number, flags: number): number {
 /** Whether the core executes it on one key, and so in the arena of that key. */
 export function isKeyed(opcode: number): boolean {
   const found = BY_OPCODE[opcode];
-  return found?.handler === 'core' && found.key === 'required';
+  if (found === undefined) return opcode === OP_ELEMENTS || opcode === OP_EDIT;
+  return found.handler === 'core' && found.key === 'required';
+}
+
+/** Whether its value has Redis commands: see `resp/call.ts`. */
+export function isCall(opcode: number): boolean {
+  return opcode === OP_CALL || opcode === OP_READ_CALL;
 }
 
 /** Whether it is a pub/sub request, which no request of another kind may precede in its frame. */
@@ -367,18 +362,14 @@ export function isWrite(opcode: number): boolean {
   return access === 'write' || access === 'read-modify-write';
 }
 
-/**
- * Whether it is a write to one key that gets its version from the executing node's clock, or is
- * routed like one.
- */
+/** Whether it is a write to one key that gets its version from the executing node's clock. */
 export function isRoutedWrite(opcode: number): boolean {
   return isRouted(opcode) && !isRead(opcode);
 }
 
 /** Whether the outcome depends on the stored item, so that a single owner has to execute it. */
 export function isReadModifyWrite(opcode: number, flags: number): boolean {
-  const access = BY_OPCODE[opcode]?.access;
-  if (access === 'read-modify-write' || access === 'leader-read') return true;
+  if (BY_OPCODE[opcode]?.access === 'read-modify-write') return true;
   return (flags & CONDITION_FLAGS) !== 0 && isRoutedWrite(opcode);
 }
 

@@ -38,8 +38,6 @@ import {
   MAX_TTL_MS,
   OP_CLEAR,
   OP_DELETE,
-  OP_EDIT,
-  OP_ELEMENTS,
   OP_FILL,
   OP_GET,
   OP_IDENTIFY,
@@ -253,10 +251,7 @@ export class RequestReader {
   #isHeaderValid(syntax: RequestSyntax): boolean {
     const { opcode, encoding } = this;
     const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
-    const needsCollection = opcode === OP_ELEMENTS || opcode === OP_EDIT;
-    if (needsCollection && collectionTypeOf(encoding) === undefined) return false;
     const isTyped =
-      needsCollection ||
       (isType && (opcode === OP_GET || opcode === OP_MERGE)) ||
       (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));
     const maxEncoding = opcode === OP_CLEAR ? CLEAR_TARGETS - 1 : ENCODING_CUSTOM;

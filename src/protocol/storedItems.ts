@@ -1,16 +1,65 @@
 /** The requests that read and write an item as it is stored, whatever its type. */
 import { databaseOf, nameOf } from '../base/databases.js';
-import { collectionTypeOf, RESTORE_COLLECTION } from './collections.js';
-import { encodeQuery, type Query } from './elements.js';
+import { type CollectionType, collectionTypeOf, RESTORE_COLLECTION } from './collections.js';
 import type { Request } from './request.js';
 import { encodeCall } from './resp/call.js';
+import { decodeCommand } from './resp/command.js';
 import type { ResponseReader } from './responseReader.js';
 import { STATUS } from './status.js';
-import { FLAG_INSPECT, FLAG_NO_VALUE, OP_CALL, OP_ELEMENTS, OP_GET, TYPE_MASK } from './wire.js';
+import { readText, textBytes } from './text.js';
+import { FLAG_INSPECT, FLAG_NO_VALUE, OP_CALL, OP_GET, OP_READ_CALL, TYPE_MASK } from './wire.js';
 
 /** A key may change its type between two reads. */
 const MAX_TYPED_READS = 8;
-const ENCODER = new TextEncoder();
+const WRONG_TYPE = '-WRONGTYPE';
+
+/** The element with a member, or up to `limit` elements from the rank `start` on. */
+export type Query = readonly [member: string] | readonly [start: number, limit: number];
+
+export interface ElementsResult {
+  readonly type: CollectionType;
+  readonly version: bigint;
+  readonly ttlMs: number | undefined;
+  /** The elements of the whole collection; a field and its value are one. */
+  readonly count: number;
+  /** The length of the whole value. */
+  readonly bytes: number;
+  /** A view of the selected elements, as a packed value. */
+  readonly packed: Uint8Array;
+}
+
+/** Builds the read of a part of a collection. `key` is the stored key; only INSPECT counts. */
+export function elementsRequest(key: Uint8Array, flags: number, query: Query): Request {
+  const name = nameOf(key);
+  const command = textBytes(flags & FLAG_INSPECT ? 'orlop.inspect' : 'orlop.elements');
+  const commands = [[command, name, ...query.map((word) => textBytes(String(word)))]];
+  const value = encodeCall({ version: 2, commands, watched: [] });
+  return { id: 0, opcode: OP_READ_CALL, database: databaseOf(key), key: name, value };
+}
+
+/** Reads the response to `elementsRequest`. Undefined if the key is absent, or after an error. */
+export function readElements(response: ResponseReader): ElementsResult | undefined {
+  const { opcode, status, bytes, bodyAt, bodyEnd } = response;
+  if (opcode !== OP_READ_CALL || status !== STATUS.OK) return undefined;
+  const fields = decodeCommand(bytes, bodyAt, bodyEnd) ?? [];
+  const packed = fields.pop();
+  const [kind, version = 0, ttlMs, count, length] = fields.map((field) => readText(field));
+  const type = collectionTypeOf(Number(kind));
+  if (type === undefined || packed === undefined) return undefined;
+  const sizes = { count: Number(count), bytes: Number(length) };
+  return {
+    type,
+    version: BigInt.asUintN(64, BigInt(version)),
+    ttlMs: Number(ttlMs) || undefined,
+    ...sizes,
+    packed,
+  };
+}
+
+function isWrongType({ opcode, status, bytes, bodyAt, bodyEnd }: ResponseReader): boolean {
+  if (opcode !== OP_READ_CALL) return status === STATUS.WRONG_TYPE;
+  return readText(bytes, bodyAt, Math.min(bodyEnd, bodyAt + WRONG_TYPE.length)) === WRONG_TYPE;
+}
 
 /**
  * Reads an item of unknown type. A GET must name the type, which a GET without the value tells.
@@ -40,17 +89,17 @@ export class AnyTypeRead {
     const [database, key] = [databaseOf(this.#key), nameOf(this.#key)];
     const get = { id: 0, opcode: OP_GET, database, key, flags, encoding };
     if (this.#query === undefined || collectionTypeOf(encoding) === undefined) return get;
-    return { ...get, opcode: OP_ELEMENTS, value: encodeQuery(this.#query) };
+    return elementsRequest(this.#key, flags, this.#query);
   }
 
   /** Takes the response to `request`. Returns true if it is the result: the item, or a failure. */
-  accept({ status, encoding }: ResponseReader): boolean {
+  accept(response: ResponseReader): boolean {
     if (this.#type === undefined) {
-      this.#type = encoding & TYPE_MASK;
-      return status !== STATUS.OK;
+      this.#type = response.encoding & TYPE_MASK;
+      return response.status !== STATUS.OK;
     }
     this.#type = undefined;
-    return status !== STATUS.WRONG_TYPE || ++this.#typedReads === MAX_TYPED_READS;
+    return !isWrongType(response) || ++this.#typedReads === MAX_TYPED_READS;
   }
 }
 
@@ -68,7 +117,7 @@ export function restoreCollectionRequest(
   { key, value, encoding, expiryMs }: StoredCollection,
   ifAbsent: boolean,
 ): Request {
-  const text = (word: string | number): Uint8Array => ENCODER.encode(String(word));
+  const text = (word: string | number): Uint8Array => textBytes(String(word));
   const name = nameOf(key);
   const command = [text(RESTORE_COLLECTION), name, text(encoding), text(expiryMs), value];
   const watched = ifAbsent ? [{ key: name, version: 0n }] : [];

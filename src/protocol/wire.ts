@@ -99,10 +99,12 @@ export const OP_JOIN_SIBLINGS = 0x1a;
 export const OP_LEASE = 0x1b;
 /** Stores a value in place of a lease, or releases the lease. */
 export const OP_FILL = 0x1c;
-/** Reads a part of a collection: see `elements.ts`. */
+/** Internal to a node, like the next one: reads a part of a collection. */
 export const OP_ELEMENTS = 0x1d;
-/** Changes elements of a collection atomically. */
+/** Applies the operations of an edit record to a collection, whatever its state. */
 export const OP_EDIT = 0x1e;
+/** A CALL that may only read, and so is routed and retried as a read. */
+export const OP_READ_CALL = 0x1f;
 /** The longest lease, in milliseconds. */
 export const MAX_LEASE_MS = 3_600_000;
 
@@ -289,7 +291,7 @@ export const QUERY_BELOW = 4;
 export const QUERY_UP_TO = 5;
 export const QUERY_SCAN = 6;
 
-/** The first byte of each operation of an EDIT. */
+/** The first byte of each operation of an edit. */
 export const EDIT_PUT = 1;
 export const EDIT_REMOVE = 2;
 export const EDIT_INCREMENT = 3;
@@ -298,8 +300,7 @@ export const EDIT_PUSH_RIGHT = 5;
 export const EDIT_DROP_LEFT = 6;
 export const EDIT_DROP_RIGHT = 7;
 export const EDIT_SET = 8;
-export const EDIT_LIMIT = 9;
-/** The most operations of an EDIT, besides its limits. */
+/** The most operations of an edit. */
 export const EDIT_OPERATIONS_MAX = 256;
 
 /** The size of the fields that start the body of a response to ELEMENTS or EDIT. */

@@ -7,10 +7,10 @@ import {
   COMMANDS,
   type Command,
   commandOf,
+  isCall,
   PERMISSION,
   requiredPermissions,
 } from '../protocol/commands.js';
-import { encodeOperations } from '../protocol/elements.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { hasLimits } from '../protocol/resp/call.js';
 import {
@@ -23,7 +23,6 @@ import {
   OP_CALL,
   OP_CLEAR,
   OP_COMPARE,
-  OP_EDIT,
   OP_GET,
   OP_INCR,
   OP_LEASE,
@@ -59,7 +58,7 @@ const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
   change_config: ['config'],
   lease: ['get', 'set'],
   fill: ['set'],
-  elements: ['get', 'call'],
+  read_call: ['call'],
   edit: ['set', 'call'],
   lock: ['get', 'set'],
   unlock: ['delete'],
@@ -82,8 +81,6 @@ export class Privileges {
   readonly roles: readonly string[];
   /** The budget of one request, if it is below the node's. */
   readonly maxWork: number;
-  /** The operation that applies `max-value` and `max-work` to an EDIT, if either is set. */
-  readonly editLimit: Uint8Array | undefined;
   /** The rule that refuses all CALLs, if any. */
   readonly callRule: Rule | undefined;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
@@ -111,24 +108,16 @@ export class Privileges {
     this.#maxKeyBytes = lowest('max-key');
     this.#maxValueBytes = lowest('max-value');
     this.maxWork = lowest('max-work');
-    const limit = { kind: 'limit', bytes: this.#maxValueBytes, work: this.maxWork } as const;
-    this.editLimit = this.limitsValueOrWork ? encodeOperations([limit]) : undefined;
     const allowed = COMMANDS.filter((command) => this.checkOperation(command) === undefined);
     // A merge chooses the version of its item, so no client may send one.
     this.permissions =
       allowed.reduce((mask, { permission }) => mask | permission, 0) & ~PERMISSION.merge;
     for (const command of allowed) {
-      // An administrative command must reach the audit log, which the fast path skips.
-      if (command.routed && command.category !== 'admin')
+      // An administrative command must reach the audit log, which the fast path skips. A call
+      // counts as its commands in rate limits, and has to be given limits.
+      if (command.routed && command.category !== 'admin' && !isCall(command.opcode))
         this.#keyScopes[command.opcode] = this.#scopeFor(command, 0);
     }
-    // A call counts as its commands in rate limits, and has to be given limits.
-    this.#keyScopes[OP_CALL] = undefined;
-    if (this.editLimit !== undefined) this.#keyScopes[OP_EDIT] = undefined;
-  }
-
-  get limitsValueOrWork(): boolean {
-    return this.#maxValueBytes < NO_LIMIT || this.maxWork < NO_LIMIT;
   }
 
   callLimits(user: string): CallLimits {
@@ -179,10 +168,10 @@ export class Privileges {
     // A comparison reveals as much as a read.
     const command = commandOf(opcode === OP_COMPARE ? OP_GET : opcode);
     if (command === undefined) return 'role';
-    if (opcode === OP_CALL) {
+    if (isCall(opcode)) {
       // Only a node may add limits, because they name the user for the audit log.
       if (valueAt < end && hasLimits(frame, valueAt)) return 'role';
-      return this.callRule;
+      return opcode === OP_CALL ? this.callRule : this.checkOperation(command);
     }
     const rule = this.checkOperation(command);
     if (rule !== undefined) return rule;
@@ -237,7 +226,7 @@ export class Privileges {
   /** Every step of a transaction must be permitted, whichever branch would run. */
   #checkSteps(body: Uint8Array): Rule | undefined {
     for (const step = new RequestReader(body); step.next(); ) {
-      const isNested = step.opcode === OP_TXN || step.opcode === OP_CALL;
+      const isNested = step.opcode === OP_TXN || isCall(step.opcode);
       const rule = isNested ? 'role' : this.checkRequest(body, step);
       if (rule !== undefined) return rule;
     }

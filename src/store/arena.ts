@@ -155,11 +155,6 @@ export class Arena {
     raiseWatermarks();
   }
 
-  /** Refuses the edits of clients that take more than `units` of work. */
-  setMaxWork(units: number): void {
-    Atomics.store(this.headerWord('H_MAX_WORK'), 0, units);
-  }
-
   /** A view of the u32 in the arena's header at the exported offset `name`. */
   headerWord(name: string): Uint32Array {
     return new Uint32Array(this.handle.memory.buffer, this.constant(name), 1);

@@ -7,7 +7,7 @@
  *            8 version u64 | 16 expiry u64, Unix ms, 0 = never | 24 value length u32
  *            28 origin u32, 0 = this node | 32 key | value
  *   edit     the value: 0 ticket u64 | 8 previous version u64 | 16 previous digest u32
- *            20 new digest u32 | 24 operations, as in an EDIT request; none for a touch, or if the
+ *            20 new digest u32 | 24 operations (`operations.ts`); none for a touch, or if the
  *            feed omits values
  *
  *        tail                position             head

@@ -151,11 +151,6 @@ export class Store {
     for (const arena of this.arenas) arena.quotas.enforce(on);
   }
 
-  /** See `Arena.setMaxWork`. */
-  setMaxWork(units: number): void {
-    for (const arena of this.arenas) arena.setMaxWork(units);
-  }
-
   /** See `Arena.setLocalClearVersion`. */
   setLocalClearVersion(version: bigint): void {
     for (const arena of this.arenas) arena.setLocalClearVersion(version);

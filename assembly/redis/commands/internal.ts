@@ -5,14 +5,21 @@ import { hashKey } from "../../memory/hash";
 import {
   compareMember, isCollection, memberAt, memberLength, parsedScore,
 } from "../../memory/packed";
+import { nowMs } from "../../memory/version";
 import { elementCount, openValue } from "../../collection/collection";
-import { atMost, integerAtLeast } from "../arguments";
+import { SYNTAX_ERROR, atMost, integerAtLeast } from "../arguments";
 import { charge, temporary } from "../context";
-import { beginReading, read, readRank } from "../elements";
-import { AGAIN, READ, WRITE, hasValueOnDisk, open, put, selectKey, version } from "../keyspace";
-import { argumentAt, argumentLength } from "../parser";
-import { fail, replyInteger, replyOk } from "../reply";
-import { ADDS, AS_GET, IS_INTERNAL, ONE_KEY, beginGroup, command } from "../table";
+import {
+  addElement, beginPacked, beginReading, chargeElements, findArgument, openElements, read, readRank,
+  replyPacked,
+} from "../elements";
+import {
+  AGAIN, READ, WRITE, WRONG_TYPE, expiryMs, hasValueOnDisk, kind, length, open, put, selectKey,
+  version,
+} from "../keyspace";
+import { argumentAt, argumentCount, argumentLength } from "../parser";
+import { fail, replyArray, replyInteger, replyNull, replyNumberAsBulk, replyOk } from "../reply";
+import { ADDS, AS_GET, IS_INTERNAL, ONE_KEY, READS, beginGroup, command } from "../table";
 import { CORRUPT } from "../transaction";
 
 /** Uses linear probing in a table of offsets: a dictionary would copy all members. */
@@ -72,6 +79,36 @@ function hasVersion(): void {
   replyInteger(i64(argumentLength(2) == 8 && load<u64>(argumentAt(2)) == found));
 }
 
+/**
+ * Describes a collection of any type, for the HTTP API. The arguments after the key are a member,
+ * or a first rank and a limit. The reply has bulk strings: the encoding byte, the version, the TTL
+ * in ms or 0, the count, the packed length, and the selected elements as a packed value.
+ */
+function describeElements(): void {
+  if (argumentCount > 4) fail(SYNTAX_ERROR);
+  if (!open(1, READ)) {
+    replyNull();
+    return;
+  }
+  if (!isCollection(kind)) fail(WRONG_TYPE);
+  const isRange = argumentCount == 4;
+  if (!isRange && kind == TYPE_LIST) fail("ERR a list has no members to find; use offset");
+  const count = openElements(1, kind, AGAIN);
+  const from = isRange ? atMost(integerAtLeast(2, 0), count) : 0;
+  const member = isRange ? 0 : findArgument(2);
+  const selected = isRange ? atMost(integerAtLeast(3, 0), count - from) : u32(member != 0);
+  chargeElements(selected);
+  beginPacked();
+  for (let n: u32 = 0; n < selected; n++) addElement(isRange ? readRank(from + n) : member);
+  replyArray(6);
+  replyNumberAsBulk(kind);
+  replyNumberAsBulk(version());
+  replyNumberAsBulk(expiryMs == 0 ? 0 : expiryMs - nowMs);
+  replyNumberAsBulk(count);
+  replyNumberAsBulk(length());
+  replyPacked(selected);
+}
+
 function isOnDisk(): void {
   replyInteger(i64(open(1, AGAIN) && hasValueOnDisk()));
 }
@@ -82,6 +119,10 @@ export function addInternalCommands(): void {
     "Replaces a key with a collection from a backup.", "");
   command("orlop.hasversion", 3, AS_GET | IS_INTERNAL, ONE_KEY, hasVersion,
     "Checks a key that a transaction watches.", "");
+  command("orlop.elements", -3, READS | IS_INTERNAL, ONE_KEY, describeElements,
+    "Reads a page of a collection of any type.", "");
+  command("orlop.inspect", -3, AS_GET | IS_INTERNAL, ONE_KEY, describeElements,
+    "Reads a page of a collection, which is no access to its key.", "");
   command("orlop.isondisk", 2, IS_INTERNAL, ONE_KEY, isOnDisk,
     "Tells whether a key's value has to be read from the disk tier.", "");
 }

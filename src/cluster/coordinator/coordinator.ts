@@ -41,6 +41,7 @@ import {
   OP_CLEAR,
   OP_FOR_MASTER,
   OP_INDIRECT,
+  OP_READ_CALL,
   OP_SCAN,
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
@@ -268,7 +269,7 @@ export class Coordinator implements Stage {
     const nowMs = this.#deps.clock.monotonicMs();
     detectTimeJumps(this.#deps);
     const relay = this.#relay.beginFrame(session);
-    const toMaster = session.routesToMaster || prefix === 'forMaster';
+    const isForMaster = session.routesToMaster || prefix === 'forMaster';
     while (reader.next()) {
       const { opcode, at, end } = reader;
       const isOrdered = mustFollow(session, reader);
@@ -279,6 +280,8 @@ export class Coordinator implements Stage {
       }
       let isLocal: boolean;
       if (isRouted(opcode) && prefix !== 'fence') {
+        // Only the master is sure to have the result of an earlier call.
+        const toMaster = isForMaster || opcode === OP_READ_CALL;
         const path = relay.route(frame, reader, copier, nowMs, toMaster);
         isLocal = path === 'local';
         if (path === 'dispatcher' || (isLocal && isEvictedRead(this.#deps, session, reader))) {

@@ -5,27 +5,23 @@
  *   route (`routing.ts`) ─┬─ another node ─▶ `forwarding.ts`
  *                         ├─ its master is changing ─▶ wait
  *                         ├─ read above `one` ─▶ `readBatch.ts`, or `quorumRead.ts`
+ *                         ├─ READ_CALL above `one` ─▶ `versionCheck.ts` ─▶ execute
  *                         ├─ write above `one` ─▶ `versionCheck.ts` ─▶ execute ─▶ `writeAcks.ts`
  *                         └─ otherwise ─▶ execute
  *
  * After a wait, `#resume` routes the request again from the start, because the topology or the
  * key's master may have changed. `KeyRequest` records the steps that it has completed. `accept`,
- * `#dispatch`, `#applyLevel` and `#write` return true if it is to be executed locally now.
+ * `#dispatch`, `#applyLevel` and `#checkAndExecute` return true if it is to be executed locally
+ * now.
  */
 import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
-import { commandOf, isReadModifyWrite } from '../../protocol/commands.js';
+import { commandOf, isCall, isReadModifyWrite } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import {
-  FLAG_NO_VALUE,
-  FLAG_WITH_META,
-  ID_AT,
-  OP_CALL,
-  TYPE_SIBLINGS,
-} from '../../protocol/wire.js';
+import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
 import { AckConditions } from './ackConditions.js';
@@ -162,15 +158,15 @@ export class Dispatcher {
     request.followsLocalRequests = false;
     order.enqueue(request);
     // Without this head start, each pipelined write of one key would cost a round trip.
-    const needsCheck = !request.isRead && request.level !== 'one';
+    const needsCheck = !request.isPlainRead && request.level !== 'one';
     if (needsCheck && this.#routeOf(request).kind === 'localWithLevel' && this.#hasKeys(request))
       this.#versionCheck.start(request);
     return false;
   }
 
-  /** Whether a write uses any key. Undefined for a CALL while the commands are not loaded. */
+  /** Whether a request uses any key. Undefined for a call while the commands are not loaded. */
   #hasKeys(request: KeyRequest): boolean | undefined {
-    if (request.opcode !== OP_CALL) return true;
+    if (!isCall(request.opcode)) return true;
     request.callKeys ??= this.#deps.calls.keysOf(request.bytes);
     return request.callKeys && request.callKeys.length > 0;
   }
@@ -275,7 +271,7 @@ export class Dispatcher {
   }
 
   #onSubmitted(request: KeyRequest): void {
-    if (request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
+    if (!request.isRead && request.level !== 'one' && request.length >= LARGE_WRITE_BYTES)
       this.#reserveUntilAcknowledged(request);
     this.#finish(request);
   }
@@ -346,7 +342,7 @@ export class Dispatcher {
     const usesSiblings =
       request.type === TYPE_SIBLINGS || commandOf(request.opcode)?.handler === 'siblings';
     if (usesSiblings && this.#deps.view.hasPrimaries) return true;
-    if (request.isRead && this.#readWithToken(request)) return false;
+    if (request.isPlainRead && this.#readWithToken(request)) return false;
     const route = this.#routeOf(request);
     if (route.kind === 'local') return true;
     if (route.kind === 'localWithLevel') return this.#applyLevel(request);
@@ -408,7 +404,7 @@ export class Dispatcher {
 
   /** Involves as many owners as the level requires, for a request that this node coordinates. */
   #applyLevel(request: KeyRequest): boolean {
-    if (!request.isRead) return this.#write(request);
+    if (!request.isPlainRead) return this.#checkAndExecute(request);
     if (request.level === 'one') return !this.#readEvicted(request);
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request)) return false;
     // A batch compares only versions, and two different joins of siblings can have the same one.
@@ -495,22 +491,24 @@ export class Dispatcher {
     });
   }
 
-  #write(request: KeyRequest): boolean {
-    const { level } = request;
+  /** For a write or a call, which runs on this node's copy of its keys. */
+  #checkAndExecute(request: KeyRequest): boolean {
+    const { level, isRead } = request;
     // A script without keys has no owners to wait for.
     const needsOwners = level !== 'one' && this.#hasKeys(request);
-    if (needsOwners === false) return !this.#awaitClock(request);
+    if (needsOwners === false) return isRead || !this.#awaitClock(request);
     if (needsOwners === undefined) {
       if (this.#beginWait(request)) this.#deps.calls.whenLoaded(() => this.#resume(request));
       return false;
     }
     const owners = this.#ownerSets.ofRequest(request);
-    if (!this.#conditions.isWritable(owners, level))
+    if (!isRead && !this.#conditions.isWritable(owners, level))
       return this.#reject(request, STATUS.UNAVAILABLE);
     if (request.versionCheck === 'due') {
       if (this.#beginWait(request)) this.#versionCheck.start(request);
       return false;
     }
+    if (isRead) return true;
     if (this.#awaitClock(request)) return false;
     return this.#awaitAcks(request, this.#conditions.ofWrite(request, owners));
   }

@@ -18,6 +18,7 @@ import {
   OP_CLOCK,
   OP_GET,
   OP_INDIRECT,
+  OP_READ_CALL,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
@@ -75,7 +76,7 @@ export function isLocalFrame(
     if (isRouted(opcode)) {
       if (!isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
       if (hasUnmetWatermarks) return false;
-      if (!isBlind(frame, at, opcode)) return false;
+      if (opcode === OP_READ_CALL || !isBlind(frame, at, opcode)) return false;
     } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK || opcode === OP_INDIRECT)
       return false;
     else if (isPeer ? isFutureWrite(frame, at, limitMs) : opcode === OP_CLEAR) return false;
@@ -129,7 +130,7 @@ function isLocalWithPrimaries(
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
     const isWrite = isRoutedWrite(opcode);
     if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK || opcode === OP_CLEAR) return false;
-    if (isSkewExceeded && isWrite) return false;
+    if (opcode === OP_READ_CALL || (isSkewExceeded && isWrite)) return false;
     // The response to a chain write has to be held.
     if (isWrite && isChain) return false;
     if (isRouted(opcode) && !canServeAlone(view, frame, at)) return false;

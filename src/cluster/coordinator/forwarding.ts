@@ -10,13 +10,14 @@
  * 3. It forwards the write.
  * 4. If this node is an owner too, it fetches the result, which the client's next read finds here.
  *    The result of an edit may be a large collection, so it first waits for replication.
+ *
+ * A READ_CALL takes the first three, because it runs on the master too.
  */
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { OP_ELEMENTS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { sendWithFailover } from './hedgedRequest.js';
@@ -82,7 +83,7 @@ export class Forwarding {
     const { view, clock, runLocally, reject } = this.#deps;
     const { deadlineMs } = request;
     if (target.id === view.self) runLocally(request);
-    else if (request.isRead) forwardRequest(this.#deps, target, request, callback);
+    else if (request.isPlainRead) forwardRequest(this.#deps, target, request, callback);
     else {
       this.#shareCopy(request, target, () =>
         this.#awaitTargetClock(request, target, () => {
@@ -163,7 +164,7 @@ export class Forwarding {
     const deadlineMs = clock.monotonicMs() + FETCH_RESULT_MS;
     const fetch = (): void => this.#sync(request, target, view.self, deadlineMs, done);
     // A chain acknowledges a write only when the node that serves its reads has it.
-    if (view.topology?.strategy === 'chain' || request.opcode === OP_ELEMENTS) done();
+    if (view.topology?.strategy === 'chain') done();
     else if (!mayUseElements(request) || this.#ownerToSync(request) === undefined) fetch();
     else readYourWrites.awaitWritesOf(target, deadlineMs, (hasAll) => (hasAll ? done() : fetch()));
   }

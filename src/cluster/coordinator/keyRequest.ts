@@ -2,7 +2,7 @@
 import { slotOf } from '../../base/slot.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
-import { isRead } from '../../protocol/commands.js';
+import { isCall, isRead } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { TYPE_MASK } from '../../protocol/wire.js';
@@ -83,9 +83,11 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   hasLeftBatch = false;
   /** It was relayed before, and has waited long enough to be hedged at once. */
   isOverdue = false;
-  /** For a write above level `one`; see `versionCheck.ts`. */
+  /** For a write or a call above level `one`; see `versionCheck.ts`. */
   versionCheck: 'due' | 'running' | 'passed' | 'failed' = 'due';
-  /** For a CALL above level `one`: the stored keys that it names, once they are known. */
+  /** Its check has found that the owners differ in a value which is not a collection. */
+  needsRepair = false;
+  /** For a call above level `one`: the stored keys that it names, once they are known. */
   callKeys: readonly Uint8Array[] | undefined;
   /** A write must not be executed before this node's clock reaches this Unix time in ms. */
   notBeforeMs = 0;
@@ -118,6 +120,11 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   }
 
   #key: Uint8Array | undefined;
+
+  /** Whether it is a read that returns a stored item, so that several owners can answer it. */
+  get isPlainRead(): boolean {
+    return this.isRead && !isCall(this.opcode);
+  }
 
   /** A view of the whole request. */
   get bytes(): Uint8Array {

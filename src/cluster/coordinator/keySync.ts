@@ -6,8 +6,9 @@
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
+import { isCall } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
-import { FLAG_NO_VALUE, OP_CALL, OP_EDIT, OP_ELEMENTS } from '../../protocol/wire.js';
+import { FLAG_NO_VALUE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { resolveVersions } from '../replication/readRepair.js';
 import {
@@ -36,8 +37,8 @@ export interface KeySync {
 export type SyncResult = readonly ReplicaResponse[] | 'failed' | 'outdated';
 
 /** Whether a request may use a few elements of a collection, which is too large to copy for it. */
-export function mayUseElements({ opcode }: KeyRequest): boolean {
-  return opcode === OP_EDIT || opcode === OP_ELEMENTS || opcode === OP_CALL;
+export function mayUseElements({ opcode, needsRepair }: KeyRequest): boolean {
+  return isCall(opcode) && !needsRepair;
 }
 
 /** Calls `done` once, asynchronously. */
@@ -55,6 +56,7 @@ export function syncKey(
     reservation: request.reservation as MemoryReservation,
     flags: FLAG_NO_VALUE,
     omitsValues: mayUseElements(request),
+    skipsRepair: !request.needsRepair,
     onResolved: (responses: readonly ReplicaResponse[]): void => {
       replicas = responses;
     },

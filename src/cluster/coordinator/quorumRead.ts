@@ -86,7 +86,7 @@ export function readFromOwners(
     topologyVersion: view.topology?.version ?? 0,
     nowMs: () => clock.nowMs(),
     maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
-    readRepair: !view.hasPrimaries && read.onResolved === undefined,
+    readRepair: !view.hasPrimaries && !read.skipsRepair,
     timers,
     isReachable: (id) => {
       const member = members.get(id);
@@ -153,7 +153,8 @@ export interface QuorumReadRequest
   extends Pick<QuorumReadDeps, 'key' | 'flags' | 'type' | 'omitsValues' | 'level' | 'required'> {
   readonly groups: readonly (readonly Member[])[];
   readonly reservation: MemoryReservation;
-  /** If set, gets the owners' responses once the level is met, and there is no read repair. */
+  readonly skipsRepair?: boolean;
+  /** If set, gets the owners' responses once the level is met. */
   readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
 }
 

@@ -223,6 +223,8 @@ export class SessionRelay {
     const path = this.#relay.routes.pathOf(session, frame, reader, routesToMaster);
     if (path === 'dispatcher') return path;
     if (path === 'local') return this.#isLocked(frame, reader) ? 'dispatcher' : path;
+    // The master may lack the session's other writes: see step 1 in `forwarding.ts`.
+    if (routesToMaster && !session.routesToMaster) return 'dispatcher';
     const orderGroup = this.#relay.routes.orderGroupOf(reader.opcode);
     if (orderGroup !== this.#orderGroup) this.lockKeys();
     this.#orderGroup = orderGroup;

@@ -1,9 +1,9 @@
 /**
  * Decides where a request for a key is executed.
  *
- * Multi-master: any owner may execute it, except that read-modify-writes and the requests of Redis
- * clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for a
- * master that is alive but unreachable, because two nodes would update the key concurrently.
+ * Multi-master: any owner may execute it, except that read-modify-writes, calls and the requests of
+ * Redis clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for
+ * a master that is alive but unreachable, because two nodes would update the key concurrently.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -26,7 +26,7 @@ export interface RoutedRequest {
   readonly session: Session;
   readonly opcode: number;
   readonly key: Uint8Array;
-  /** Like `Session.routesToMaster`, also of the session for which a peer has forwarded it. */
+  /** True for a READ_CALL, and if the client's session has `routesToMaster`, here or on a peer. */
   readonly routesToMaster: boolean;
 }
 

@@ -10,10 +10,13 @@
  * An owner without the item reports the version up to which it has evicted keys instead. If that is
  * ahead of this node's clock, the write waits until the clock has passed it.
  *
- * A CALL is checked for every key that it names.
+ * A call is checked for every key that it names. For a READ_CALL, the check is the quorum read: its
+ * commands then find the newest items here. As in `quorumRead.ts`, owners with an older value are
+ * repaired, unless it is a collection, which may be large and differs during every edit.
  */
 import { VERSION_COUNTER_BITS, versionTimeMs } from '../../base/versionTime.js';
 import { u32At } from '../../protocol/bytes.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
 import { isReadModifyWrite } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
@@ -38,6 +41,7 @@ import {
   type PeekBatcherDeps,
 } from './peekBatch.js';
 import type { ReplicaAccess } from './quorumRead.js';
+import { VersionAgreement } from './versionAgreement.js';
 
 export interface VersionCheckDeps
   extends ReplicaAccess,
@@ -60,18 +64,27 @@ const VERSION_ONLY = FLAG_NO_VALUE | FLAG_WITH_META;
 
 export class VersionCheck {
   readonly #deps: VersionCheckDeps;
-  readonly #batcher: PeekBatcher;
+  readonly #writes: PeekBatcher;
+  readonly #reads: PeekBatcher;
   /** By the request for one of the keys. */
   readonly #calls = new Map<KeyRequest, CallCheck>();
 
   constructor(deps: VersionCheckDeps) {
     this.#deps = deps;
     const pass = (requests: readonly KeyRequest[]): void => this.#report(requests, 'passed');
-    this.#batcher = new PeekBatcher({
+    const fallBack = (request: KeyRequest): void => this.#checkAlone(request);
+    this.#reads = new PeekBatcher({
+      ...deps,
+      // These peeks count as accesses, so that the peers do not evict keys that are being read.
+      peerFlags: FLAG_NO_VALUE,
+      createComparison: (requests) => new ReadCallComparison(requests, deps.clock, pass),
+      fallBack,
+    });
+    this.#writes = new PeekBatcher({
       ...deps,
       peerFlags: VERSION_ONLY,
       createComparison: (requests) => new WriteComparison(requests, deps.clock, pass),
-      fallBack: (request) => this.#checkAlone(request),
+      fallBack,
     });
   }
 
@@ -79,14 +92,15 @@ export class VersionCheck {
   start(request: KeyRequest): void {
     request.versionCheck = 'running';
     const { callKeys } = request;
+    const batcher = request.isRead ? this.#reads : this.#writes;
     if (callKeys === undefined || callKeys.every((key) => Buffer.compare(key, request.key) === 0)) {
-      this.#batcher.add(request);
+      batcher.add(request);
       return;
     }
     const check: CallCheck = { call: request, uncheckedKeys: callKeys.length, outcome: 'passed' };
     for (const part of requestsFor(request, callKeys)) {
       this.#calls.set(part, check);
-      this.#batcher.add(part);
+      batcher.add(part);
     }
   }
 
@@ -130,7 +144,7 @@ export class VersionCheck {
   }
 }
 
-/** An empty CALL for each stored key, with the level, deadline and reservation of `call`. */
+/** An empty call for each stored key, with the level, deadline and reservation of `call`. */
 function requestsFor(call: KeyRequest, keys: readonly Uint8Array[]): KeyRequest[] {
   const { session, id, opcode, level, timeoutMs, deadlineMs } = call;
   const writer = new FrameWriter();
@@ -229,15 +243,21 @@ class WriteComparison implements Comparison {
     const current: number[] = [];
     let count = 0;
     for (; response.next(); count++) {
-      const { id, bytes, at, flags, bodyAt, bodyEnd } = response;
-      const isCurrent =
-        ((flags & RESPONSE_VERSION) !== 0 &&
-          this.#reachesNewest(id, bytes, at + RESPONSE_HEADER_BYTES)) ||
-        (bodyEnd - bodyAt === FIELD_BYTES && this.#reachesNewest(id, bytes, bodyAt));
-      if (isCurrent) current.push(id);
+      const request = this.#requests[response.id];
+      if (request !== undefined && this.mayPass(request, response)) current.push(response.id);
     }
     this.#resolve(current);
     return count;
+  }
+
+  /** Takes the response to the local peek. */
+  protected mayPass(_: KeyRequest, response: ResponseReader): boolean {
+    const { id, bytes, at, flags, bodyAt, bodyEnd } = response;
+    return (
+      ((flags & RESPONSE_VERSION) !== 0 &&
+        this.#reachesNewest(id, bytes, at + RESPONSE_HEADER_BYTES)) ||
+      (bodyEnd - bodyAt === FIELD_BYTES && this.#reachesNewest(id, bytes, bodyAt))
+    );
   }
 
   #resolve(indexes: readonly number[]): void {
@@ -248,5 +268,30 @@ class WriteComparison implements Comparison {
       if (request !== undefined) passed.push(request);
     }
     this.#pass(passed);
+  }
+}
+
+/** Passes the READ_CALLs of a batch that leave nothing to fetch or to repair. */
+class ReadCallComparison extends WriteComparison {
+  readonly #agreement: VersionAgreement;
+
+  constructor(...[requests, clock, pass]: ConstructorParameters<typeof WriteComparison>) {
+    super(requests, clock, pass);
+    this.#agreement = new VersionAgreement(requests.length);
+  }
+
+  override onPeerResponse(index: number, response: ResponseReader): void {
+    super.onPeerResponse(index, response);
+    this.#agreement.record(index, response);
+  }
+
+  override onPeersDone(): boolean {
+    return true;
+  }
+
+  protected override mayPass(request: KeyRequest, response: ResponseReader): boolean {
+    if (this.#agreement.record(response.id, response)) return true;
+    request.needsRepair = collectionTypeOf(response.encoding) === undefined;
+    return !request.needsRepair && super.mayPass(request, response);
   }
 }

@@ -82,6 +82,7 @@ const MESSAGE_OVERHEAD_BYTES = 256;
 const QUOTED_ARGUMENTS = 64;
 const HAS_VERSION = Buffer.from('orlop.hasversion');
 const ONE = '1'.charCodeAt(0);
+const READ_ONLY_CALL = 'ERR Write commands are not allowed in a read-only call';
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const NO_CLUSTER_SCAN =
   "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's keys";
@@ -217,13 +218,15 @@ export class Attempt implements ScriptHost, TransactionHost {
   #runCommand(reader: CallReader<Buffer>, output: ReplyWriter, isAlone: boolean): Result {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
-    const mode = MODE.WRITES | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
+    const writes = this.#call.mayWrite ? MODE.WRITES : 0;
+    const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
     if (outcome === DONE || outcome === FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === SCRIPT && !this.#name.startsWith('evalsha'))
       return withTemporaryObjects(() => this.#runScript(reader, output));
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
+    else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
     else if (outcome === UNKNOWN || outcome === SCRIPT) {
       chargeWork(COST.command);
       const args = decodeCommand(bytes, commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
@@ -245,7 +248,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (args === undefined) return STATUS.BAD_REQUEST;
     const start = output.at;
     try {
-      const reply = evaluate(this, args, this.#name === 'eval_ro');
+      const reply = evaluate(this, args, this.#name === 'eval_ro' || !this.#call.mayWrite);
       if (reply === undefined) return 'lua';
       output.write(reply);
     } catch (thrown) {

@@ -192,9 +192,9 @@ export class CallRunner {
   #runCall(queue: CallQueue, prepared: PreparedCall): boolean {
     const output = this.#output;
     const start = output.at;
-    const { id } = prepared;
+    const { id, opcode } = prepared;
     const flags = wire.RESPONSE_CURSOR;
-    encodeResponse(output, { id, opcode: wire.OP_CALL, status: STATUS.OK, flags });
+    encodeResponse(output, { id, opcode, status: STATUS.OK, flags });
     const bodyAt = output.at;
     const keys = this.#keys;
     keys.clear(KEEP_BYTES);
@@ -212,7 +212,7 @@ export class CallRunner {
       if (attempt?.isReadOnly)
         output.bytes[start + wire.RESPONSE_FLAGS_AT] = flags | wire.RESPONSE_READ_ONLY;
       writeLookups(output.view, bodyAt, prepared);
-    } else encodeResponse(output, { id, opcode: wire.OP_CALL, status });
+    } else encodeResponse(output, { id, opcode, status });
     if (prepared.awaitsReplicas) this.#deps.onCalled(queue.session, id, keys.frame().slice());
     if (attempt !== undefined && attempt.refusals.length > 0) this.#report(prepared, attempt);
     return true;

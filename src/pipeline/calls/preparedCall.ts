@@ -7,7 +7,7 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { CallReader, decodeLimits, type Lookups } from '../../protocol/resp/call.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_WITH_META } from '../../protocol/wire.js';
+import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
 import { keyspaceCommandOf } from '../../redis/engine/commandTable.js';
 import { hasValidArity, keysOf } from '../../redis/engine/redisCommand.js';
 import { type CallLimits, parseLimits } from '../../security/callLimits.js';
@@ -41,6 +41,9 @@ export class CallFrame {
 
 export class PreparedCall implements Lookups {
   readonly id: number;
+  readonly opcode: number;
+  /** False for a READ_CALL. */
+  readonly mayWrite: boolean;
   readonly deadlineMs: number;
   /** Whether the response lists the keys that it has read and written. */
   readonly listsKeys: boolean;
@@ -76,6 +79,8 @@ export class PreparedCall implements Lookups {
     const { bytes, request } = frame;
     const { keyAt, valueAt } = request;
     this.id = request.id;
+    this.opcode = request.opcode;
+    this.mayWrite = request.opcode !== OP_READ_CALL;
     this.deadlineMs = request.deadlineMs;
     this.listsKeys = (request.flags & FLAG_WITH_META) !== 0;
     this.database = databaseOf(bytes, keyAt, valueAt);
@@ -85,7 +90,7 @@ export class PreparedCall implements Lookups {
     this.#valueAt = valueAt;
     this.#end = request.end;
     this.#view = view;
-    this.awaitsReplicas = this.hasPeers && !isLevelOne(request.level);
+    this.awaitsReplicas = this.mayWrite && this.hasPeers && !isLevelOne(request.level);
     const status = request.validate();
     this.failure = status === STATUS.OK ? this.#readLimits() : status;
   }

@@ -5,7 +5,7 @@
  * `inboxRequests.ts` is the fast path.
  */
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
-import { commandOf, usesDatabase } from '../../protocol/commands.js';
+import { commandOf, isCall, usesDatabase } from '../../protocol/commands.js';
 import { isLockWait } from '../../protocol/lock.js';
 import { hitsOf, missesOf } from '../../protocol/resp/call.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -30,7 +30,6 @@ const RESP_ERROR = '-'.charCodeAt(0);
 const byOpcode = (compute: (opcode: number) => number): Uint8Array =>
   Uint8Array.from({ length: 256 }, (_, opcode) => compute(opcode));
 const HAS_DATABASE = byOpcode((opcode) => Number(usesDatabase(opcode)));
-const IS_LOOKUP = byOpcode((opcode) => Number(opcode === OP_GET || opcode === wire.OP_ELEMENTS));
 const FIELDS_BYTES = byOpcode((flags) => FIELD_BYTES * wire.fieldsIn(flags));
 
 /** A cursor on a copied request. Its key may be cut or, if it is malformed, missing. */
@@ -73,7 +72,7 @@ class CopiedRequest {
 
   /** Such a read is neither a hit nor a miss, and makes no key hot. */
   get isInspection(): boolean {
-    return IS_LOOKUP[this.opcode] === 1 && (this.flags & wire.FLAG_INSPECT) !== 0;
+    return this.opcode === OP_GET && (this.flags & wire.FLAG_INSPECT) !== 0;
   }
 
   get hasTagKey(): boolean {
@@ -203,9 +202,9 @@ export class RequestTracker {
   /** Counts the current request. Returns whether it is to be timed. */
   #count(series: Series): boolean {
     const { opcode, database } = request;
-    let outcome = outcomeOf(response.status, IS_LOOKUP[opcode] === 1 && !request.isInspection);
+    let outcome = outcomeOf(response.status, opcode === OP_GET && !request.isInspection);
     if (opcode <= OP_SET && this.#checksTags && this.#isTagStep(series, outcome)) return false;
-    if (opcode === OP_CALL && response.status === STATUS.OK) {
+    if (isCall(opcode) && response.status === STATUS.OK) {
       series.countLookups(database, hitsOf(response), missesOf(response));
       const hasReply = response.bodyAt < response.bodyEnd;
       if (hasReply && response.bytes[response.bodyAt] === RESP_ERROR) outcome = OUTCOME.error;
@@ -256,7 +255,7 @@ export class RequestTracker {
     if (command?.category === undefined) return;
     this.#slowCount++;
     const visitsManyKeys = command.key !== 'required' && command.access !== 'none';
-    const isCostly = visitsManyKeys || request.opcode === OP_CALL;
+    const isCostly = visitsManyKeys || isCall(request.opcode);
     const cost = isCostly ? Number.MAX_SAFE_INTEGER : request.size + response.size;
     const known = this.#slowest;
     if (known && (durationMs - known.durationMs || cost - known.cost) < 0) return;

@@ -1,6 +1,6 @@
 /**
- * The value of a CALL request: Redis commands that run as one unit on one node. The request's key
- * is the first key of the commands; it decides which node runs them.
+ * The value of a CALL or READ_CALL request: Redis commands that run as one unit on one node. The
+ * request's key is the first key of the commands; it decides which node runs them.
  *
  *   value     [limits] | RESP version u8 | number of watched keys u32 | watched keys | commands
  *   limits    0 u8 | length u32 | JSON | origin, added by the receiving node

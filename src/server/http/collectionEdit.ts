@@ -1,19 +1,15 @@
-/**
- * `POST /v1/collections/{key}`: the Redis commands for a change, in one CALL. An EDIT would not do,
- * because it cannot remove an element from the middle of a list.
- */
+/** `POST /v1/collections/{key}`: the Redis commands for a change, in one CALL. */
 import { systemRandom } from '../../base/random.js';
 import type { CollectionEdit, JsonBytes } from '../../protocol/collections.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
 import { encodeCall, type WatchedKey } from '../../protocol/resp/call.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS, type StatusName } from '../../protocol/status.js';
-import { readText, textBytes } from '../../protocol/text.js';
+import { textBytes } from '../../protocol/text.js';
 import { FLAG_IF_PRESENT, OP_CALL } from '../../protocol/wire.js';
+import { callFailure } from './collections.js';
 import type { Reply, RequestHeaders } from './exchange.js';
 import { parseCondition } from './preconditions.js';
-import { codeReply, statusReply } from './replies.js';
 
 type Argument = JsonBytes | Uint8Array | number;
 /** The name, and the arguments after the key. */
@@ -23,11 +19,6 @@ const MARKER_BYTES = 16;
 const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
 const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM' } as const;
-const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
-  [/^WRONGTYPE/, 'WRONG_TYPE'],
-  [/^NOPERM/, 'FORBIDDEN'],
-  [/ exceeds? /, 'TOO_LARGE'],
-];
 
 function putCommand({ type, put }: CollectionEdit): Command | undefined {
   if (put === undefined) return undefined;
@@ -94,11 +85,5 @@ export function collectionEditRequest(
 }
 
 export function collectionEditReply(response: ResponseReader): Reply {
-  if (response.status !== STATUS.OK) return codeReply(response.status);
-  // Each of these commands replies with one line.
-  const replies = readText(response.bytes, response.bodyAt, response.bodyEnd);
-  const error = /^-(.*)/m.exec(replies)?.[1];
-  if (error === undefined) return { status: 204, headers: [], body: '' };
-  const status = FAILURES.find(([pattern]) => pattern.test(error))?.[1] ?? 'BAD_REQUEST';
-  return statusReply(status, error.replace(/^[A-Z]+ /, ''));
+  return callFailure(response) ?? { status: 204, headers: [], body: '' };
 }

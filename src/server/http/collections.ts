@@ -1,11 +1,10 @@
 /** The query and the reply of `GET /v1/collections/{key}`; `keyRoutes.ts` has the route. */
 import { COST, chargeWork } from '../../base/workBudget.js';
-import { collectionTypeOf } from '../../protocol/collections.js';
-import { decodeElementsResult, type Query } from '../../protocol/elements.js';
 import { jsonElements } from '../../protocol/packed.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
-import { OP_ELEMENTS } from '../../protocol/wire.js';
+import { STATUS, type StatusName } from '../../protocol/status.js';
+import { type Query, readElements } from '../../protocol/storedItems.js';
+import { readText } from '../../protocol/text.js';
 import { etagOf } from './etags.js';
 import type { Reply } from './exchange.js';
 import { badRequest, type Rejection } from './preconditions.js';
@@ -13,14 +12,18 @@ import { codeReply, jsonReply, statusReply } from './replies.js';
 
 export const DEFAULT_PAGE_ELEMENTS = 100;
 export const MAX_PAGE_ELEMENTS = 1000;
-/** The start of a range is an i32. */
-const MAX_START = 2 ** 31 - 1;
+const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
+  [/^WRONGTYPE/, 'WRONG_TYPE'],
+  [/^NOPERM/, 'FORBIDDEN'],
+  [/ exceeds? /, 'TOO_LARGE'],
+  [/ is corrupt/, 'CORRUPT'],
+];
 
 export function parsePageQuery(query: string): Query | Rejection {
   const parameters = new URLSearchParams(query);
   const member = parameters.get('member');
   if (member !== null) {
-    if (!parameters.has('offset')) return { kind: 'find', member: Buffer.from(member) };
+    if (!parameters.has('offset')) return [member];
     return badRequest('give either member or offset');
   }
   const offset = parameters.get('offset') ?? '0';
@@ -28,22 +31,25 @@ export function parsePageQuery(query: string): Query | Rejection {
   if (!/^\d{1,10}$/.test(offset)) return badRequest('offset must be a position, counted from 0');
   if (!/^[1-9]\d*$/.test(limit) || Number(limit) > MAX_PAGE_ELEMENTS)
     return badRequest(`limit must be 1 to ${MAX_PAGE_ELEMENTS}`);
-  return { kind: 'range', start: Math.min(Number(offset), MAX_START), limit: Number(limit) };
+  return [Number(offset), Number(limit)];
 }
 
-/** `response` is the result of an `AnyTypeRead` with a query and the metadata. */
-export function collectionReply(response: ResponseReader): Reply {
-  if (response.status === STATUS.BAD_REQUEST && response.opcode === OP_ELEMENTS)
-    return statusReply('BAD_REQUEST', 'a list has no members to find; use offset');
+/** The reply for a call that has failed, or else undefined. Each reply must be one line. */
+export function callFailure(response: ResponseReader): Reply | undefined {
   if (response.status !== STATUS.OK) return codeReply(response.status);
-  const type = collectionTypeOf(response.encoding);
-  if (type === undefined) {
-    return statusReply('WRONG_TYPE', 'the key holds no hash, list, set or sorted set');
-  }
-  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const { count, packed } = decodeElementsResult(body);
+  const error = /^-(.*)/m.exec(readText(response.bytes, response.bodyAt, response.bodyEnd))?.[1];
+  if (error === undefined) return undefined;
+  const status = FAILURES.find(([pattern]) => pattern.test(error))?.[1] ?? 'BAD_REQUEST';
+  return statusReply(status, error.replace(/^[A-Z]+ /, ''));
+}
+
+/** `response` is that to an `elementsRequest`. */
+export function collectionReply(response: ResponseReader): Reply {
+  const result = readElements(response);
+  if (result === undefined) return callFailure(response) ?? codeReply(STATUS.NOT_FOUND);
+  const { type, count, packed, version } = result;
   const maxElements = Math.min(packed.length, MAX_PAGE_ELEMENTS);
   chargeWork(packed.length * COST.textByte + maxElements * COST.object);
   const page = { type, length: count, elements: jsonElements(type, packed) };
-  return jsonReply(200, page, [['etag', etagOf(response.version() ?? 0n)]]);
+  return jsonReply(200, page, [['etag', etagOf(version)]]);
 }

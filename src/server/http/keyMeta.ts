@@ -3,13 +3,11 @@
 import { STANDALONE } from '../../admin/diagnostics/messages.js';
 import { databaseOf } from '../../base/databases.js';
 import { slotOf } from '../../base/slot.js';
-import { collectionTypeOf } from '../../protocol/collections.js';
 import type { KeyMeta } from '../../protocol/diagnostics.js';
-import { decodeElementsResult } from '../../protocol/elements.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { AnyTypeRead } from '../../protocol/storedItems.js';
+import { AnyTypeRead, readElements } from '../../protocol/storedItems.js';
 import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
 import { readText } from '../../protocol/text.js';
 import { type StoredValue, typedValueOf } from '../../protocol/typedValue.js';
@@ -22,6 +20,7 @@ import {
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
+import { callFailure } from './collections.js';
 import type { Reply } from './exchange.js';
 import { codeReply, jsonReply } from './replies.js';
 
@@ -39,18 +38,21 @@ export function withoutTags(response: ResponseReader): StoredValue {
   return decodeTaggedEntry(value) ?? { value, encoding: ENCODING_RAW };
 }
 
+/** Undefined if a collection could not be read. */
 function contentOf(response: ResponseReader) {
-  const value = bodyOf(response);
-  const collection = collectionTypeOf(response.encoding);
+  const collection = readElements(response);
   if (collection !== undefined) {
-    const { count, length } = decodeElementsResult(value);
-    return { type: collection, length: count, bytes: length };
+    const { type, count, bytes, version, ttlMs = null } = collection;
+    return { type, length: count, bytes, version: String(version), ttl_ms: ttlMs };
   }
+  if (response.opcode !== OP_GET) return undefined;
   const { encoding, typeName } = typedValueOf(withoutTags(response));
   return {
     type: TYPE_NAMES[response.encoding] ?? encoding,
     ...(typeName !== undefined && { type_name: typeName }),
-    bytes: value.length,
+    bytes: bodyOf(response).length,
+    version: String(response.version() ?? 0n),
+    ttl_ms: response.ttlMs() ?? null,
   };
 }
 
@@ -69,7 +71,7 @@ export class MetaRead {
   constructor(key: Uint8Array, view: ClusterView) {
     this.#key = key;
     this.#view = view;
-    this.#item = new AnyTypeRead(key, FLAG_WITH_META | FLAG_INSPECT, { kind: 'count' });
+    this.#item = new AnyTypeRead(key, FLAG_WITH_META | FLAG_INSPECT, [0, 0]);
   }
 
   get request(): Request {
@@ -88,15 +90,15 @@ export class MetaRead {
   }
 
   #describe(response: ResponseReader): void {
+    const content = contentOf(response);
+    if (content === undefined) return;
     const isTagged = response.encoding === TYPE_TAGGED;
     const entry = isTagged ? decodeTaggedEntry(bodyOf(response)) : undefined;
     this.#tags = [...(entry?.tags ?? [])];
     const { self } = this.#view;
     this.#meta = {
-      ...contentOf(response),
+      ...content,
       ...(entry !== undefined && { tags: [...entry.tags.keys()] }),
-      version: String(response.version() ?? 0n),
-      ttl_ms: response.ttlMs() ?? null,
       slot: slotOf(this.#key),
       owners: this.#view.groupsOf(this.#key)[0]?.map(({ id }) => id) ?? [self || STANDALONE],
     };
@@ -112,7 +114,7 @@ export class MetaRead {
 
   /** `response` is the last one that was accepted. */
   reply(response: ResponseReader): Reply {
-    if (this.#meta === undefined) return codeReply(response.status);
+    if (this.#meta === undefined) return callFailure(response) ?? codeReply(STATUS.NOT_FOUND);
     const checks = { invalidated_tags: this.#invalidated, unchecked_tags: this.#unchecked };
     return jsonReply(200, { ...this.#meta, ...(this.#meta.tags && checks) });
   }

@@ -30,7 +30,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readToken, SessionToken } from '../../protocol/sessionToken.js';
 import { encodeSiblingWrite } from '../../protocol/siblings.js';
 import { STATUS } from '../../protocol/status.js';
-import { AnyTypeRead } from '../../protocol/storedItems.js';
+import { type AnyTypeRead, elementsRequest } from '../../protocol/storedItems.js';
 import { MAX_STRONG_REQUEST_BYTES } from '../../protocol/transaction.js';
 import {
   ENCODING_MASK,
@@ -274,7 +274,7 @@ export class KeyRoutes {
     if (flags === undefined) return;
     const query = parsePageQuery(call.exchange.query);
     if ('status' in query) this.#reject(call.exchange, query);
-    else this.#readInSteps(call, new AnyTypeRead(storedKeyOf(call), flags, query), collectionReply);
+    else this.#execute(call, elementsRequest(storedKeyOf(call), flags, query), collectionReply);
   }
 
   #listStrong(call: Call, kind: 'keys' | 'locks'): void {
