@@ -33,6 +33,8 @@ export interface ComputedWritesDeps extends CallRunnerDeps {
     Store,
     'clearVersions' | 'canQuotaRefuse' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
   >;
+  /** For a simulation, which cannot wait for the first call to load it. */
+  readonly callRunner?: typeof CallRunner | undefined;
   readonly turns: FairQueue;
   readonly nextDot: () => Dot;
   readonly maxPipelinedBytes: number;
@@ -115,6 +117,7 @@ export class ComputedWrites implements Stage {
     const clearVersion = (key: Uint8Array): bigint =>
       clearVersionOf(store.clearVersions, databaseOf(key));
     this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
+    this.#calls = deps.callRunner && new deps.callRunner(deps);
     this.#writer = new SiblingWriter(deps.executor, deps.timers, store.geometry.maxValueBytes);
   }
 

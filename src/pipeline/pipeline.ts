@@ -42,7 +42,10 @@ import type { TokenState } from './tokenState.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
-    Pick<ComputedWritesDeps, 'store' | 'view' | 'nextDot' | 'recordRefusal' | 'publisher'> {
+    Pick<
+      ComputedWritesDeps,
+      'store' | 'view' | 'nextDot' | 'recordRefusal' | 'publisher' | 'callRunner'
+    > {
   /** The limits on all sessions together. */
   readonly budget?: SessionMemoryLimits | undefined;
   readonly work?: WorkLimits | undefined;

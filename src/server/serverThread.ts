@@ -59,7 +59,7 @@ import type {
 import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
-import { buildPipeline } from './stages.js';
+import { buildPipeline, type StagesDeps } from './stages.js';
 import { listClients } from './websocket/clientList.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
 import { Connection, type ConnectionDeps } from './websocket/connection.js';
@@ -71,7 +71,7 @@ import { Timeouts, tickMs } from './websocket/timeouts.js';
 /** The connections that a drain closes. */
 export type DrainScope = 'clients' | 'all';
 
-export interface ServerThreadDeps {
+export interface ServerThreadDeps extends Pick<StagesDeps, 'callRunner'> {
   readonly store: Store;
   readonly lane: StoreLane;
   readonly sharedState: SharedState;
@@ -364,6 +364,7 @@ export class ServerThread implements ExchangeHost {
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,
       changeRing: this.#deps.changeRing,
+      callRunner: this.#deps.callRunner,
       onFailure,
     });
   }

@@ -24,6 +24,7 @@ import {
   ID_AT,
   OP_CALL,
   OP_PUBLISH,
+  OP_READ_CALL,
   REQUEST_DEADLINE_AT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
@@ -137,7 +138,7 @@ export class RespSession extends Session {
   beginCall(
     { bytes, keyAt: at, keyEnd: end }: Pick<Routed, 'bytes' | 'keyAt' | 'keyEnd'>,
     head: CallHead,
-    _isReadOnly: boolean,
+    isReadOnly: boolean,
     callback?: ResponseCallback,
   ): FrameWriter {
     const { database, callObserver } = this;
@@ -153,7 +154,7 @@ export class RespSession extends Session {
     const { view } = frame;
     view.setInt32(start + SIZE_AT, size, true);
     view.setInt32(start + ID_AT, id, true);
-    view.setInt32(start + REQUEST_OPCODE_AT, OP_CALL, true);
+    view.setInt32(start + REQUEST_OPCODE_AT, isReadOnly ? OP_READ_CALL : OP_CALL, true);
     view.setInt32(start + REQUEST_FLAGS_AT, flags | (keyBytes << 16), true);
     view.setInt32(start + REQUEST_DEADLINE_AT, 0, true);
     const keyAt = start + REQUEST_HEADER_BYTES;
