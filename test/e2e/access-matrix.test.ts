@@ -5,8 +5,7 @@
 
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { COMMANDS, commandOf } from '../../src/protocol/commands.js';
-import { encodeOperations, encodeQuery } from '../../src/protocol/elements.js';
+import { COMMANDS, commandOf, isCall } from '../../src/protocol/commands.js';
 import { encodeHello } from '../../src/protocol/hello.js';
 import { HTTP_ROUTES, RESP_MEDIA_TYPE } from '../../src/protocol/httpRoutes.js';
 import type { Request } from '../../src/protocol/request.js';
@@ -59,9 +58,6 @@ const NO_CONTEXT = Uint8Array.of(0, 0);
 /** It leaves no key behind. */
 const RENEWAL = { flags: wire.FLAG_TTL | wire.FLAG_IF_PRESENT, ttlMs: 1, value: 'owner' };
 
-const OF_LIST = { encoding: wire.TYPE_LIST };
-const DROP = { ...OF_LIST, value: encodeOperations([{ kind: 'dropLeft', count: 1 }]) };
-
 const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   hello: [{ needs: '' }],
   ping: [{ needs: '' }],
@@ -105,11 +101,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   join_siblings: [{ needs: 'admin', request: { value: NO_CONTEXT } }],
   lease: [{ needs: 'read write', request: { flags: wire.FLAG_TTL, ttlMs: 1 } }],
   fill: [{ needs: 'write', request: { flags: wire.FLAG_VERSION, version: 1n, value: '1' } }],
-  elements: [{ needs: 'read', request: { ...OF_LIST, value: encodeQuery({ kind: 'count' }) } }],
-  edit: [
-    { needs: 'write', request: DROP },
-    { needs: 'read write', request: { ...DROP, flags: wire.FLAG_RETURN_OLD } },
-  ],
+  read_call: [{ needs: 'read', call: (key) => `strlen ${key}` }],
   topology: [{ needs: '' }],
   watch_topology: [{ needs: '' }],
   session: [{ needs: '' }],
@@ -258,7 +250,7 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
           const base = { opcode, ...(keyRule !== 'none' && { key }), ...request };
           // It renews the connection's login.
           if (name === 'hello') Object.assign(base, { value: encodeHello(keyOf(role)) });
-          if (call) Object.assign(base, callRequest(id, [call(key)]));
+          if (call) Object.assign(base, callRequest(id, [call(key)]), { opcode });
           const label = `${name} ${key} variant ${at} needs ${needs}`;
           yield [label, { ...base, ...variant, id: id++ }, isGranted(role, n, needs)];
         }
@@ -269,7 +261,7 @@ function* commandCases(role: string): Generator<[string, Request, boolean]> {
 
 /** A command of a CALL fails with an error reply, under the status OK. */
 function statusNameOf({ opcode }: Request, response: { status: number; body: Uint8Array }): string {
-  const outcome = opcode === wire.OP_CALL ? outcomeOf(response) : '';
+  const outcome = isCall(opcode) ? outcomeOf(response) : '';
   if (outcome.startsWith('-')) return outcome;
   return statusName(response.status);
 }

@@ -1,8 +1,8 @@
 /** Sequential specification of a single key, for the linearizability check. */
 
 import { collectionTypeOf } from '../../src/protocol/collections.js';
-import { decodeEditResult } from '../../src/protocol/elements.js';
 import { applyEdit, canonical, type EditRequest, pack } from '../support/collections.js';
+import { decodeEditResult } from '../support/elements.js';
 import { decodeElements } from '../support/packedElements.js';
 import { bytesOf, FLAG, OP, type Request, type Response, STATUS, textOf } from '../support/wire.js';
 import type { Operation } from './history.js';

@@ -13,6 +13,7 @@ import { Replicator } from '../../src/cluster/replicator.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import { RPC_TOPICS } from '../../src/cluster/transport/rpc.js';
+import { CallRunner } from '../../src/pipeline/calls/callRunner.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { Session } from '../../src/pipeline/session.js';
@@ -146,6 +147,7 @@ export class DataNode implements Process {
       timers,
       counters,
       log: undefined,
+      callRunner: CallRunner,
       onFailure: fail,
       maxPipelinedBytes: 64 * MIB,
       view,

@@ -6,12 +6,7 @@
  * - Racing clients edit a few lists at `one`. The owners must end with the same elements.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
-import {
-  decodeEditResult,
-  type Element,
-  encodeOperations,
-  type Operation,
-} from '../../src/protocol/elements.js';
+import { CHANGE_VERSION_AT } from '../../src/protocol/changes.js';
 import type { Request } from '../../src/protocol/request.js';
 import type { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
@@ -19,11 +14,11 @@ import {
   FLAG_WITH_META,
   LEVEL_ONE,
   LEVEL_QUORUM,
-  OP_EDIT,
   TYPE_LIST,
   TYPE_SET,
 } from '../../src/protocol/wire.js';
-import { applyEdit, canonical, pack } from '../support/collections.js';
+import { applyEdit, canonical, editCall, pack } from '../support/collections.js';
+import type { Element, Operation } from '../support/elements.js';
 import { decodeElements } from '../support/packedElements.js';
 import type { KeyState } from './dataNode.js';
 import type { World } from './world.js';
@@ -55,8 +50,17 @@ export function editRequest(
   operations: readonly Operation[],
   level = LEVEL_ONE,
 ): Omit<Request, 'id'> {
-  const value = encodeOperations(operations);
-  return { opcode: OP_EDIT, flags: FLAG_WITH_META, encoding: type, key, value, level };
+  return { ...editCall(type, key, operations), flags: FLAG_WITH_META, level };
+}
+
+/** The count and the version after an `editRequest` that has the status OK. */
+export function editResult(response: ResponseReader): { count: number; version: bigint } {
+  const body = Buffer.from(response.body());
+  const changesEnd = body.length - 8;
+  const changesAt = changesEnd - body.readUInt32LE(changesEnd);
+  const count = Number(/:(\d+)\r\n$/.exec(body.toString('latin1', 0, changesAt))?.[1]);
+  const hasChange = changesAt < changesEnd;
+  return { count, version: hasChange ? body.readBigUInt64LE(changesAt + CHANGE_VERSION_AT) : 0n };
 }
 
 /** The elements in an order that is the same on all nodes, or the empty string for no value. */
@@ -119,8 +123,9 @@ export class EditWorkload {
       if (response.status !== STATUS.OK) return;
       collection.elements = elements;
       this.#acknowledged++;
-      this.#hasMissedEdit ||= decodeEditResult(response.body()).count !== elements.length;
-      this.#onAcknowledged(key, response.version() ?? 0n);
+      const { count, version } = editResult(response);
+      this.#hasMissedEdit ||= count !== elements.length;
+      this.#onAcknowledged(key, version);
     });
   }
 
@@ -147,7 +152,7 @@ export class EditWorkload {
     const send = (operation: Operation, callback: (response: ResponseReader) => void): void =>
       node.send({ ...editRequest(key, TYPE_LIST, [operation]), deadlineMs: DEADLINE_MS }, callback);
     send({ kind: 'pushRight', member: this.#newMember() }, (response) => {
-      const count = response.status === STATUS.OK ? decodeEditResult(response.body()).count : 0;
+      const count = response.status === STATUS.OK ? editResult(response).count : 0;
       if (count > ELEMENTS + 4) send({ kind: 'dropLeft', count: 2 }, () => {});
     });
   }

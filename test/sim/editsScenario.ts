@@ -7,20 +7,16 @@
  * - An edit at `all` is acknowledged only when every owner has it, even one that had lost the key.
  */
 import { dropRequest } from '../../src/cluster/replication/replicaRequests.js';
-import { encodeQuery, type Operation } from '../../src/protocol/elements.js';
-import { requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
-import {
-  LEVEL_ALL,
-  LEVEL_ONE,
-  LEVEL_QUORUM,
-  OP_ELEMENTS,
-  TYPE_LIST,
-} from '../../src/protocol/wire.js';
+import { elementsRequest } from '../../src/protocol/storedItems.js';
+import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM, TYPE_LIST } from '../../src/protocol/wire.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Strategy } from '../../src/topology/topology.js';
+import { edit } from '../support/collections.js';
+import type { Operation } from '../support/elements.js';
+import { encodeRequest } from '../support/wire.js';
 import { DataNode } from './dataNode.js';
-import { contentOf, editRequest } from './editWorkload.js';
+import { contentOf, editRequest, editResult } from './editWorkload.js';
 import type { Host } from './host.js';
 import type { Report } from './report.js';
 import { createStore } from './store.js';
@@ -91,17 +87,17 @@ class EditsScenario {
   #editOnLanes(): void {
     const { random } = this.#world;
     const [leader] = this.#members;
-    const edit = (key: string, operations: Operation[]): void =>
-      this.#execute(leader, requestFrame({ ...editRequest(key, TYPE_LIST, operations), id: 0 }));
+    const push = (key: string, operations: Operation[]): void =>
+      this.#execute(leader, encodeRequest(edit(TYPE_LIST, key, operations)));
     for (const key of KEYS) {
       const operations = Array.from({ length: ELEMENTS }, () => this.#push(PADDING_BYTES));
-      edit(key, operations);
-      edit(key, [this.#push()]);
+      push(key, operations);
+      push(key, [this.#push()]);
       // Two of these values would overflow the small queues of a simulated node.
       this.#world.run(SETTLE_MS / KEYS.length);
     }
     for (let n = 0; n < EDITS; n++) {
-      edit(KEYS[random.below(KEYS.length)] as string, [this.#push()]);
+      push(KEYS[random.below(KEYS.length)] as string, [this.#push()]);
       if (random.below(20) === 0) this.#world.run(20);
     }
     this.#world.run(SETTLE_MS);
@@ -114,12 +110,12 @@ class EditsScenario {
   #requestThroughEachNode(): void {
     const { network } = this.#world;
     const [key] = KEYS;
-    const value = encodeQuery({ kind: 'count' });
+    const read = elementsRequest(Buffer.from(key), 0, [0, 1]);
     const sentBytes = network.sentBytes;
     for (const { node } of this.#members) {
       for (const level of [LEVEL_ONE, LEVEL_QUORUM]) {
         this.#edit(node, key, level, [node]);
-        node.send({ opcode: OP_ELEMENTS, encoding: TYPE_LIST, key, value, level }, ({ status }) => {
+        node.send({ ...read, level }, ({ status }) => {
           if (status !== STATUS.OK) this.#violations.add(`a read got status ${status}`);
         });
         this.#world.run(REQUEST_MS);
@@ -134,7 +130,8 @@ class EditsScenario {
     let isAcknowledged = false;
     node.send(editRequest(key, TYPE_LIST, [this.#push()], level), (response) => {
       isAcknowledged = response.status === STATUS.OK;
-      if (required.some((owner) => owner.peek(key).version < (response.version() ?? 0n)))
+      const version = isAcknowledged ? editResult(response).version : 0n;
+      if (required.some((owner) => owner.peek(key).version < version))
         this.#violations.add('an edit was acknowledged before a replica had it');
     });
     this.#world.run(REQUEST_MS);

@@ -2,6 +2,7 @@
  * A simulated node with all cluster modules: the production server thread, replicator and cluster
  * services over the release core, composed as in `src/node/node.ts` without I/O threads.
  */
+
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
@@ -16,6 +17,7 @@ import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
+import { CallRunner } from '../../src/pipeline/calls/callRunner.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
@@ -105,6 +107,7 @@ export class FullNode implements Process {
       lane,
       sharedState: this.#sharedState,
       limits: limitsOf(config, 0, OPEN_FILES),
+      callRunner: CallRunner,
       security: undefined,
       writeAudit: () => {},
       clusterState,

@@ -14,7 +14,7 @@ import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { FIRST_ERROR, statusName } from '../../src/protocol/status.js';
-import { OP_EDIT, OP_GET, OP_INCR, OP_SET, TYPE_SET } from '../../src/protocol/wire.js';
+import { OP_CALL, OP_GET, OP_INCR, OP_SET, TYPE_SET } from '../../src/protocol/wire.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { simulatedConfig } from './config.js';
 import { editRequest } from './editWorkload.js';
@@ -101,7 +101,7 @@ class HandoverScenario {
     const onExecute = (frame: Uint8Array): void => {
       for (const request = new RequestReader(frame); request.next(); ) {
         const member =
-          request.opcode === OP_EDIT && /<\d+>/.exec(`${Buffer.from(request.value())}`);
+          request.opcode === OP_CALL && /<\d+>/.exec(`${Buffer.from(request.value())}`);
         if (member) this.#executors.set(member[0], host);
       }
     };
@@ -129,8 +129,8 @@ class HandoverScenario {
 
   #nextRequest(): Request {
     const [phase, random, id] = [this.#phase, this.#random, this.#nextId++];
-    const opcode = [OP_INCR, OP_INCR, OP_SET, OP_GET, OP_EDIT, OP_EDIT][random.below(6)] as number;
-    const key = `${phase.name} ${opcode === OP_EDIT ? 'set' : 'counter'} ${random.below(KEYS)}`;
+    const opcode = [OP_INCR, OP_INCR, OP_SET, OP_GET, OP_CALL, OP_CALL][random.below(6)] as number;
+    const key = `${phase.name} ${opcode === OP_CALL ? 'set' : 'counter'} ${random.below(KEYS)}`;
     const before = phase.counters.get(key);
     if (opcode === OP_INCR) phase.counters.set(key, (before ?? 0) + 1);
     if (opcode === OP_SET) phase.counters.set(key, 1000 * id);
@@ -142,10 +142,10 @@ class HandoverScenario {
         return;
       }
       this.#acked++;
-      if (opcode === OP_EDIT) phase.members.set(`<${id}>`, key);
+      if (opcode === OP_CALL) phase.members.set(`<${id}>`, key);
       else if (found !== expected && !phase.hasFault) this.#report(phase, 'missed a write');
     });
-    if (opcode !== OP_EDIT)
+    if (opcode !== OP_CALL)
       return { id, opcode, key, value: opcode === OP_SET ? `${1000 * id}` : '' };
     return { id, ...editRequest(key, TYPE_SET, [{ kind: 'put', member: Buffer.from(`<${id}>`) }]) };
   }

@@ -1,4 +1,10 @@
 /** Requests on the elements of collections, and a plain model of their effects. */
+
+import { FrameWriter } from '../../src/protocol/frameWriter.js';
+import { encodeCall } from '../../src/protocol/resp/call.js';
+import { OP_CALL, TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET } from '../../src/protocol/wire.js';
+import type { TreeShape } from '../../src/store/arena.js';
+import type { FeedReader } from '../../src/store/feedReader.js';
 import {
   type Element,
   encodeOperations,
@@ -6,11 +12,7 @@ import {
   type Operation,
   type Query,
   writeElement,
-} from '../../src/protocol/elements.js';
-import { FrameWriter } from '../../src/protocol/frameWriter.js';
-import { TYPE_HASH, TYPE_LIST, TYPE_SORTED_SET } from '../../src/protocol/wire.js';
-import type { TreeShape } from '../../src/store/arena.js';
-import type { FeedReader } from '../../src/store/feedReader.js';
+} from './elements.js';
 import { decodeElements } from './packedElements.js';
 import { FLAG, OP, type Request, STATUS } from './wire.js';
 
@@ -42,6 +44,30 @@ export function query(
 ): Request {
   const flags = FLAG.WITH_META | (more.flags ?? 0);
   return { op: OP.ELEMENTS, encoding: type, key, value: encodeQuery(asked), ...more, flags };
+}
+
+function commandOf(operation: Operation): [name: string, ...args: (string | Uint8Array)[]] {
+  switch (operation.kind) {
+    case 'put':
+      return ['SADD', operation.member];
+    case 'remove':
+      return ['SREM', operation.member];
+    case 'pushRight':
+      return ['RPUSH', operation.member];
+    case 'dropLeft':
+      return ['LPOP', `${operation.count}`];
+    default:
+      throw new Error(`there is no command for ${operation.kind}`);
+  }
+}
+
+/** The CALL with which a client edits a list or a set. Its last reply is the new count. */
+export function editCall(type: number, key: string, operations: readonly Operation[]) {
+  const count = [type === TYPE_LIST ? 'LLEN' : 'SCARD'] as const;
+  const commands = [...operations.map(commandOf), count].map(([name, ...args]) =>
+    [name, key, ...args].map((word) => Buffer.from(word)),
+  );
+  return { opcode: OP_CALL, key, value: encodeCall({ version: 2, commands, watched: [] }) };
 }
 
 /** The MERGE that applies the current record of a feed. */
@@ -94,7 +120,6 @@ export function applyEdit(before: readonly Element[], operations: readonly Opera
   const elements = [...before];
   const result = { status: 0, elements, added: 0, removed: 0, returned: [] as Element[] };
   for (const operation of operations) {
-    if (operation.kind === 'limit') continue;
     if ('count' in operation) {
       const from = operation.kind === 'dropLeft' ? 0 : elements.length - operation.count;
       result.returned = elements.splice(Math.max(from, 0), operation.count);

@@ -1,9 +1,9 @@
 /** Reads packed collections independently of the core. */
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { u32At, viewOf } from '../../src/protocol/bytes.js';
-import type { Element } from '../../src/protocol/elements.js';
 import { ProtocolError } from '../../src/protocol/errors.js';
 import * as wire from '../../src/protocol/wire.js';
+import type { Element } from './elements.js';
 
 const SCORE_BYTES = 8;
 const COUNT_BYTES = 4;

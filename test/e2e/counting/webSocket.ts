@@ -1,7 +1,6 @@
 /** Each row of `COMMANDS`, and a pipeline of the commands that have fast paths. */
 import { clearTarget } from '../../../src/base/databases.js';
 import { COMMANDS, type Command, usesDatabase } from '../../../src/protocol/commands.js';
-import { encodeOperations, encodeQuery } from '../../../src/protocol/elements.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { statusName } from '../../../src/protocol/status.js';
 import { transactionRequest } from '../../../src/protocol/transactionBuilder.js';
@@ -20,7 +19,6 @@ type Case = Partial<Request> & { readonly lookups?: readonly [hits: number, miss
 
 const LEVELS = { one: wire.LEVEL_ONE, quorum: wire.LEVEL_QUORUM, all: wire.LEVEL_ALL };
 const STRONG = { namespace: wire.NAMESPACE_STRONG };
-const OF_LIST = { encoding: wire.TYPE_LIST };
 const TTL = { flags: wire.FLAG_TTL, ttlMs: 60_000 };
 /** Also a register without siblings. */
 const NO_CONTEXT = Uint8Array.of(0, 0);
@@ -59,9 +57,12 @@ export const CASES: Readonly<Record<string, (keys: Keys, token: string) => Case[
   join_siblings: (keys) => [{ key: keys.absent(), value: NO_CONTEXT }],
   lease: (keys) => onEach(keys, TTL),
   fill: (keys) => [{ key: keys.absent(), flags: wire.FLAG_VERSION, version: 1n, value: '1' }],
-  elements: (keys) => onEach(keys, { ...OF_LIST, value: encodeQuery({ kind: 'count' }) }),
-  edit: (keys) =>
-    onEach(keys, { ...OF_LIST, value: encodeOperations([{ kind: 'dropLeft', count: 1 }]) }),
+  read_call: (keys) =>
+    [
+      call(`llen ${keys.list}`, 1),
+      call(`llen ${keys.absent()}`, 0, 1),
+      call(`llen ${keys.value()}`, 1),
+    ].map((request) => ({ ...request, opcode: wire.OP_READ_CALL })),
   topology: () => [{}],
   watch_topology: () => [{}],
   session: () => [{}],
@@ -88,7 +89,7 @@ function expectResponse(turn: Turn, command: Command, request: Case, response: D
   const { name, handler } = command;
   const counted = request.namespace && handler === 'core' ? `strong_${name}` : name;
   const status = statusName(response.status);
-  const isErrorReply = name === 'call' && outcomeOf(response).startsWith('-');
+  const isErrorReply = handler === 'calls' && outcomeOf(response).startsWith('-');
   // A request without a key has no database either, and the node takes that for 0.
   const database = request.key === '' ? 0 : databaseOf(command, request, turn);
   turn.counts.addStatus(counted, database, isErrorReply ? 'WRONG_TYPE' : status);

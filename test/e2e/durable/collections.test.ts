@@ -2,11 +2,10 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { KeyPage } from '../../../src/protocol/diagnostics.js';
-import { encodeOperations } from '../../../src/protocol/elements.js';
 import { kindOfKeyType } from '../../../src/protocol/keyTypes.js';
 import { jsonElements } from '../../../src/protocol/packed.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { FLAG_WITH_META, OP_EDIT, TYPE_LIST } from '../../../src/protocol/wire.js';
+import { FLAG_WITH_META } from '../../../src/protocol/wire.js';
 import { RespClient, type RespValue } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
@@ -118,11 +117,7 @@ it('recovers them from the log after a crash, and from a backup', async () => {
   await before.call('SREM', 'emptied', 'a');
   // This list is exactly as large as a value may be.
   for (let n = 0; n < 6; n++) await before.call('RPUSH', 'full', ...Array(5461).fill('x'));
-  const socket = await RawSocket.connect(crashed.url);
-  const value = encodeOperations([{ kind: 'set', index: 1, member: Buffer.from('y') }]);
-  const edit = { id: 1, opcode: OP_EDIT, encoding: TYPE_LIST, key: 'full', value };
-  expect((await socket.request(edit)).status).toBe(STATUS.OK);
-  await socket.close();
+  expect(await before.call('LSET', 'full', 1, 'y')).toBe('OK');
   await crashed.stop('SIGKILL');
   const [server, redis] = await start(...flags);
   await expectFilled(redis);

@@ -1,7 +1,8 @@
 /** Races on large collections, between writers, readers, the node cleaner and a dying thread. */
-import type { Operation } from '../../../src/protocol/elements.js';
+
 import { TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
 import { edit, pack, query } from '../../support/collections.js';
+import type { Operation } from '../../support/elements.js';
 import { START_MS } from '../../support/rig.js';
 import { OP, type Request } from '../../support/wire.js';
 import { ArenaMap } from '../arenaMap.js';

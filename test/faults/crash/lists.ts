@@ -2,8 +2,9 @@
  * Lists for the crash workloads. Each edit appends a unique element and drops the oldest, so a list
  * that misses an edit, or has one twice, is in a state that its oracle has never seen.
  */
-import type { Operation } from '../../../src/protocol/elements.js';
+
 import { TYPE_LIST } from '../../../src/protocol/wire.js';
+import type { Operation } from '../../support/elements.js';
 import { decodeElements } from '../../support/packedElements.js';
 import type { State } from './oracle.js';
 

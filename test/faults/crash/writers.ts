@@ -1,18 +1,17 @@
 /** Writers that load a node until it dies and record every write in the oracle. */
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { encodeOperations } from '../../../src/protocol/elements.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import {
   FLAG_IF_ABSENT,
   OP_DELETE,
-  OP_EDIT,
   OP_GET,
   OP_INCR,
   OP_SET,
   TYPE_LIST,
 } from '../../../src/protocol/wire.js';
 import { type DecodedResponse, RawSocket } from '../../e2e/support/rawSocket.js';
+import { editCall } from '../../support/collections.js';
 import { isList, LARGE_ELEMENT_BYTES, listState, nextListEdit } from './lists.js';
 import { KeyOracle, type PendingWrite, type Results, recordFailure, type State } from './oracle.js';
 
@@ -213,9 +212,7 @@ export function sendListEdit(
   name: string,
 ): { request: RequestFields; sent: PendingWrite } {
   const { operations, state } = nextListEdit(list.state, name, LARGE_ELEMENT_BYTES);
-  const value = encodeOperations(operations);
-  const request = { opcode: OP_EDIT, encoding: TYPE_LIST, key: list.key, value };
-  return { request, sent: list.send(state) };
+  return { request: editCall(TYPE_LIST, list.key, operations), sent: list.send(state) };
 }
 
 /** A handler that requires OK and acknowledges the write. */

@@ -5,13 +5,6 @@
 import assert from 'node:assert/strict';
 import { storedKey } from '../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import {
-  decodeEditResult,
-  decodeElementsResult,
-  type Element,
-  type Operation,
-  type Query,
-} from '../../../src/protocol/elements.js';
 import * as wire from '../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../src/store/feedReader.js';
 import type { StoreOptions } from '../../../src/store/store.js';
@@ -27,6 +20,13 @@ import {
   pack,
   query,
 } from '../../support/collections.js';
+import {
+  decodeEditResult,
+  decodeElementsResult,
+  type Element,
+  type Operation,
+  type Query,
+} from '../../support/elements.js';
 import { decodeElements } from '../../support/packedElements.js';
 import { Rig } from '../../support/rig.js';
 import { FLAG, OP, type Request, type Response, STATUS } from '../../support/wire.js';

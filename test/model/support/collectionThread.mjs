@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { parentPort, workerData } from 'node:worker_threads';
 import { seededRandom } from '../../../dist/src/base/random.js';
-import * as elements from '../../../dist/src/protocol/elements.js';
 import { requestFrame } from '../../../dist/src/protocol/request.js';
 import { ResponseReader } from '../../../dist/src/protocol/responseReader.js';
 import { STATUS } from '../../../dist/src/protocol/status.js';
@@ -37,40 +36,56 @@ function call(request) {
   }
 }
 
+/** The members have less than 120 bytes, so a length is one byte. */
+const string = (...parts) => [parts.flat().length, ...parts.flat()];
+const ONE = [...new Uint8Array(Float64Array.of(1).buffer)];
+
+/** Returns the change in the number of elements. */
 function edit(key, encoding, operation, flags = 0) {
-  const value = elements.encodeOperations([operation]);
-  const body = call({ opcode: wire.OP_EDIT, key, encoding, value, flags });
-  return body && elements.decodeEditResult(body);
+  const body = call({
+    opcode: wire.OP_EDIT,
+    key,
+    encoding,
+    value: Uint8Array.from(operation),
+    flags,
+  });
+  return body === undefined
+    ? 0
+    : Buffer.from(body).readInt32LE(8) - Buffer.from(body).readInt32LE(12);
 }
 
 function scoreOf(member) {
-  const value = elements.encodeQuery({ kind: 'find', member });
+  const value = Uint8Array.of(wire.QUERY_FIND, ...member);
   const body = call({ opcode: wire.OP_ELEMENTS, key: 'z', encoding: wire.TYPE_SORTED_SET, value });
-  const packed = body && elements.decodeElementsResult(body).packed;
-  // The score follows the count and the length, which is one byte for these members.
-  return packed?.length > 4 ? Buffer.from(packed).readDoubleLE(5) : undefined;
+  // The score follows the count and the length.
+  const at = wire.COLLECTION_HEADER_BYTES + 5;
+  return body?.length > at ? Buffer.from(body).readDoubleLE(at) : undefined;
 }
 
 const scores = new Map();
 let listed = 0;
 for (let step = 0; step < steps; step++) {
   const name = `${index}:${random.below(members)}`;
-  const member = Buffer.from(name);
+  const member = [...Buffer.from(name)];
   const roll = random.below(10);
   assert.equal(scoreOf(member), scores.get(name));
   if (roll < 4) {
-    edit('z', wire.TYPE_SORTED_SET, { kind: 'increment', member, score: 1 }, wire.FLAG_RETURN_OLD);
+    edit(
+      'z',
+      wire.TYPE_SORTED_SET,
+      [wire.EDIT_INCREMENT, ...string(ONE, member)],
+      wire.FLAG_RETURN_OLD,
+    );
     scores.set(name, (scores.get(name) ?? 0) + 1);
   } else if (roll < 6) {
-    const removed = edit('z', wire.TYPE_SORTED_SET, { kind: 'remove', member })?.removed ?? 0;
-    assert.equal(removed, Number(scores.delete(name)));
+    const change = edit('z', wire.TYPE_SORTED_SET, [wire.EDIT_REMOVE, ...string(member)]);
+    assert.equal(change, scores.delete(name) ? -1 : 0);
   } else if (roll < 9) {
     const operation =
       random.below(2 * members) < listed
-        ? { kind: 'dropLeft', count: 1 }
-        : { kind: 'pushRight', member };
-    const { added, removed } = edit('l', wire.TYPE_LIST, operation);
-    listed += added - removed;
+        ? [wire.EDIT_DROP_LEFT, 1, 0, 0, 0]
+        : [wire.EDIT_PUSH_RIGHT, ...string(member)];
+    listed += edit('l', wire.TYPE_LIST, operation);
   } else {
     const value = new Uint8Array(random.below(3000));
     call({ opcode: wire.OP_SET, database: 0, key: `${index} ${step}`, value });

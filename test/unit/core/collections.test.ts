@@ -3,11 +3,6 @@ import { expect, test } from 'vitest';
 import { storedKey } from '../../../src/base/databases.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
-import {
-  decodeElementsResult,
-  type Element,
-  type Operation,
-} from '../../../src/protocol/elements.js';
 import * as wire from '../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../src/store/feedReader.js';
 import { memoryOf } from '../../explorer/arenaMap.js';
@@ -15,6 +10,7 @@ import { auditArena } from '../../explorer/audit.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds } from '../../support/builds.js';
 import { canonical, edit, mergeOf, pack, query, TINY_TREES } from '../../support/collections.js';
+import { decodeElementsResult, type Element, type Operation } from '../../support/elements.js';
 import { decodeElements } from '../../support/packedElements.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig, START_MS } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
@@ -74,49 +70,28 @@ describeBuilds('a collection', (open) => {
     expect(describeKey(rig).status).toBe(STATUS.WRONG_TYPE);
     expect(rig.call(add(1)).status).toBe(STATUS.WRONG_TYPE);
     rig.permissions = CLIENT_PERMISSIONS;
-    expect(describeKey(rig, 'k', wire.TYPE_ANY).status).toBe(STATUS.BAD_REQUEST);
+    expect([describeKey(rig).status, rig.call(add(1)).status]).toEqual(
+      Array(2).fill(STATUS.UNSUPPORTED),
+    );
   });
 
   test.each([10, 300])('of %i elements obeys conditions, limits and expiry', (count) => {
     const rig = open({ maxValueBytes: 4 + 21 * (count + 2) });
     store(rig, members(count));
-    const { version = 0n, length = 0 } = describeKey(rig);
+    const { version = 0n } = describeKey(rig);
     const statusOf = (operations: Operation[], more: Partial<Request> = {}): number =>
       rig.call(edit(TYPE_SET, 'k', operations, more)).status;
     expect(statusOf([put(-1)], { version: version + 1n })).toBe(STATUS.VERSION_MISMATCH);
     expect(rig.call(query(TYPE_SET, 'k', { kind: 'count' }, { version: 1n })).status).toBe(3);
     expect(statusOf([put(-1), put(-2), put(-3)])).toBe(STATUS.TOO_LARGE);
-    expect(statusOf([{ kind: 'limit', bytes: length + 20 }, put(-1)])).toBe(STATUS.TOO_LARGE);
     expect(statusOf([put(0), { kind: 'remove', member: memberOf(-1) }])).toBe(STATUS.OK);
     expect(describeKey(rig)).toMatchObject({ count, version });
-    expect(statusOf([{ kind: 'limit', bytes: 1 }], { version, ttlMs: 50 })).toBe(STATUS.OK);
+    expect(statusOf([], { version, ttlMs: 50 })).toBe(STATUS.OK);
     expect(rig.call(add(-1)).ttlMs).toBe(50);
     rig.nowMs += 50;
     expect(describeKey(rig).status).toBe(STATUS.NOT_FOUND);
     rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
     expect(problemsOf(rig)).toEqual([]);
-  });
-
-  test('is not changed in packed form beyond a limit on the work', () => {
-    const rig = open();
-    store(rig, members(10_000));
-    const statusOf = (work: number, ...operations: Operation[]): number =>
-      rig.call(edit(TYPE_SET, 'k', [{ kind: 'limit', bytes: MIB, work }, ...operations])).status;
-    const puts = Array.from({ length: 10 }, (_, n) => put(-1 - n));
-    const long = put(0, 20_000);
-    expect([statusOf(100, ...puts), statusOf(100, long)]).toEqual([STATUS.OK, STATUS.TOO_LARGE]);
-    expect(describeKey(rig)).toMatchObject({ count: 10_010, form: FORM_TREE });
-    expect([statusOf(1000, long), statusOf(1000, ...puts)]).toEqual([STATUS.OK, STATUS.TOO_LARGE]);
-  });
-
-  test('is not changed in packed form beyond the max-work of the node', () => {
-    const rig = open();
-    store(rig, members(10_000));
-    const statusUnder = (maxWork: number): number => {
-      rig.store.setMaxWork(maxWork);
-      return rig.call(edit(TYPE_SET, 'k', [put(0, 20_000)])).status;
-    };
-    expect([statusUnder(100), statusUnder(1000)]).toEqual([STATUS.TOO_LARGE, STATUS.OK]);
   });
 
   test.each<[string, number, number, number[], number?]>([
@@ -196,14 +171,13 @@ describeBuilds('a collection', (open) => {
     });
   });
 
-  test('with a huge element stays packed, and limits the work of an edit', () => {
+  test('with a huge element stays packed', () => {
     const rig = open();
     const value = Buffer.concat([pack(TYPE_LIST, members(1, 17_000)), Buffer.alloc(200_000)]);
     value.writeUInt32LE(200_001);
     rig.call({ op: OP.SET, key: 'k', encoding: TYPE_LIST, value });
     const drops = (length: number): Operation[] =>
       Array(length).fill({ kind: 'dropRight', count: 1 });
-    expect(rig.call(edit(TYPE_LIST, 'k', drops(256))).status).toBe(STATUS.TOO_LARGE);
     expect(rig.call(edit(TYPE_LIST, 'k', drops(2))).status).toBe(STATUS.OK);
     expect(describeKey(rig, 'k', TYPE_LIST)).toMatchObject({ count: 199_999, form: FORM_PACKED });
   });

@@ -8,10 +8,8 @@ import {
   PERMISSION,
   requiredPermissions,
 } from '../../../src/protocol/commands.js';
-import { TYPE_SET } from '../../../src/protocol/wire.js';
 import { BACKUP, CLIENT, PEER } from '../../../src/security/principal.js';
 import { COMMANDS as COUNTED_COMMANDS } from '../../../src/store/stats.js';
-import { edit, query } from '../../support/collections.js';
 import { Rig, START_MS } from '../../support/rig.js';
 import { encodeRequest, FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
@@ -33,8 +31,6 @@ const REQUESTS: Request[] = [
   { op: OP.CLEAR, version },
   { op: OP.LEASE, key: 'key', ttlMs: 1000 },
   { op: OP.FILL, key: 'key', value: 'v', version },
-  query(TYPE_SET, 'key', { kind: 'count' }),
-  edit(TYPE_SET, 'key', [{ kind: 'put', member: Buffer.from('m') }]),
 ];
 const coreCommands = COMMANDS.filter(({ handler }) => handler === 'core');
 
@@ -44,12 +40,13 @@ function flagsOf(request: Request): number {
 
 test('the core implements exactly the commands that the table assigns to it', () => {
   const rig = new Rig();
+  rig.permissions = PEER.permissions;
   const implemented = Array.from({ length: 256 }, (_, op) => op).filter(
     (op) => op !== OP.HELLO && rig.call({ op }).status !== STATUS.UNSUPPORTED,
   );
   expect(coreCommands.map(({ opcode }) => opcode)).toEqual(implemented);
   expect([...new Set(REQUESTS.map(({ op }) => op))]).toEqual(implemented);
-  const countedAsGetOrSet = ['lease', 'fill', 'elements', 'edit'];
+  const countedAsGetOrSet = ['lease', 'fill'];
   const counted = coreCommands.filter(({ name }) => !countedAsGetOrSet.includes(name));
   expect(counted.map(({ name }) => name).sort()).toEqual([...COUNTED_COMMANDS].sort());
 });
@@ -88,7 +85,7 @@ test('a command is a write if it can change an item', () => {
   for (const { opcode, name } of coreCommands) {
     const rig = new Rig();
     if (opcode === OP.FILL) rig.call({ op: OP.LEASE, key: 'key', ttlMs: 1000 });
-    else if (opcode !== OP.LEASE && opcode !== OP.EDIT) rig.set('key', '1');
+    else if (opcode !== OP.LEASE) rig.set('key', '1');
     const flags = FLAG.PEEK | FLAG.WITH_META;
     const read = () => rig.call({ op: OP.GET, key: 'key', flags });
     const state = (): string => `${read().status} ${read().version}`;

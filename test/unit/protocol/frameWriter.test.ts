@@ -2,7 +2,6 @@ import { writeCommand } from '../../../src/protocol/resp/command.js';
 import { expect, test } from 'vitest';
 import { viewOf } from '../../../src/protocol/bytes.js';
 import { CHANGE_SET, writeChange } from '../../../src/protocol/changes.js';
-import { writeOperation, writeQuery } from '../../../src/protocol/elements.js';
 import { encodeReceivers } from '../../../src/protocol/pubsub.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
 import { writeCallHead } from '../../../src/protocol/resp/call.js';
@@ -34,8 +33,6 @@ const WRITES: Record<string, (writer: ReplyWriter) => unknown> = {
   'a response': (writer) =>
     encodeResponse(writer, { id: 1, opcode: 2, status: 0, flags: RESPONSE_FIELD_FLAGS, body: key }),
   'a count of receivers': (writer) => encodeReceivers(writer, 1, 70_000),
-  'a query': (writer) => writeQuery(writer, { kind: 'scan', cursor: 2 ** 40, limit: 3 }),
-  'an operation': (writer) => writeOperation(writer, { kind: 'put', member: long, score: 0.5 }),
   'the head of a call': (writer) =>
     writeCallHead(writer, { version: 3, watched: [{ key, version: 7n }] }),
   'a reply': (writer) => writer.write([12_345, 'text', key, null, double(25), double(0.5)]),

@@ -4,10 +4,9 @@ import { seededRandom } from '../../../src/base/random.js';
 import { configFromFlags } from '../../../src/config/load.js';
 import { viewOf } from '../../../src/protocol/bytes.js';
 import { COMMANDS } from '../../../src/protocol/commands.js';
-import { encodeOperations } from '../../../src/protocol/elements.js';
 import { passwordToken } from '../../../src/protocol/hello.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
-import { OP_EDIT, OP_SCAN } from '../../../src/protocol/wire.js';
+import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { Refusal } from '../../../src/security/accessControl.js';
 import { type AuditEvent, AuditLog } from '../../../src/security/audit.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
@@ -144,9 +143,9 @@ it('the fast path permits no frame that the check of each request refuses', () =
 });
 
 it.each([
-  ['set', ['set', 'lease', 'fill', 'edit', 'lock']],
-  ['get', ['get', 'lease', 'elements', 'lock']],
-  ['call', ['call', 'elements', 'edit']],
+  ['set', ['set', 'lease', 'fill', 'lock']],
+  ['get', ['get', 'lease', 'lock']],
+  ['call', ['call', 'read_call']],
   ['delete', ['delete', 'unlock']],
   ['lease', ['lease']],
 ])('denying %s denies %j', (name, expected) => {
@@ -154,15 +153,6 @@ it.each([
   const privileges = new Privileges(['r'], roles, firewall(`denied-commands: [${name}]`));
   const denied = COMMANDS.filter((one) => privileges.checkOperation(one) === 'denied_command');
   expect(denied.map((one) => one.name)).toEqual(expected);
-});
-
-it('an edit carries the max-work of its role', () => {
-  const roles = new Map([['r', [{ allow: ['write' as const], prefixes: [''] }]]]);
-  const privileges = new Privileges(['r'], roles, firewall('{roles: {r: {max-work: 2000}}}'));
-  expect(privileges.editLimit).toEqual(
-    encodeOperations([{ kind: 'limit', bytes: 2 ** 30, work: 2000 }]),
-  );
-  expect(privileges.permitsSomeKey(OP_EDIT)).toBe(false);
 });
 
 it('the early check of a write applies max-key to the name in a database', () => {

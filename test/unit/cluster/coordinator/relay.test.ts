@@ -3,21 +3,19 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Dispatcher } from '../../../../src/cluster/coordinator/dispatcher.js';
 import { TokenState } from '../../../../src/pipeline/tokenState.js';
 import { COMMANDS } from '../../../../src/protocol/commands.js';
-import { encodeOperations, encodeQuery } from '../../../../src/protocol/elements.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { encodeCall } from '../../../../src/protocol/resp/call.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';
 import {
   LEVEL_QUORUM,
   OP_CALL,
-  OP_EDIT,
-  OP_ELEMENTS,
   OP_FOR_MASTER,
   OP_INDIRECT,
-  TYPE_LIST,
+  OP_READ_CALL,
 } from '../../../../src/protocol/wire.js';
 import { RANK } from '../../../../src/topology/masters.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
+import { outcomeOf } from '../../../support/calls.js';
 import { concat, encodeRequest, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedPipelines, type NodeOptions } from '../support/linkedPipelines.js';
@@ -96,17 +94,14 @@ describe.each(['multi-master', 'primary-replica'] as const)('under %s', (strateg
     expect([accept.mock.calls.length, client.forwardedBytes]).toEqual([0, 0]);
   });
 
-  test('relays the requests on a collection and its expiry in one frame, in order', () => {
-    const { send, framesAt, client } = rig({ strategy, routesToMaster: true });
-    const value = encodeOperations([{ kind: 'pushLeft', member: Buffer.from('a') }]);
-    const push = { op: OP_EDIT, encoding: TYPE_LIST, value };
-    const count = { op: OP_ELEMENTS, encoding: TYPE_LIST, value: encodeQuery({ kind: 'count' }) };
-    const requests = [push, { op: OP.TOUCH }, push, count, GET, set('1'), count];
+  test('relays calls and read-only calls in one frame, in order', () => {
+    const { send, framesAt, client, key } = rig({ strategy, routesToMaster: true });
+    const push = call('LPUSH', key, 'a');
+    const count = { ...call('LLEN', key), op: OP_READ_CALL };
+    const requests = [count, push, count, call('PEXPIRE', key, '9000'), push, count];
     send(...requests);
     expect(framesAt('a')).toEqual([requests.map(({ op }) => op)]);
-    const { WRONG_TYPE } = STATUS;
-    const statuses = client.responses.map(({ status }) => status);
-    expect(statuses).toEqual([OK, OK, OK, OK, WRONG_TYPE, OK, WRONG_TYPE]);
+    expect(client.responses.map(outcomeOf).join(' ')).toBe(':0 :1 :1 :1 :2 :2');
   });
 
   test('relays every routed opcode, and responds as the dispatcher does', async () => {

@@ -5,6 +5,7 @@ import { ReplicationProgress } from '../../../../src/cluster/replication/replica
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
+import { CallRunner } from '../../../../src/pipeline/calls/callRunner.js';
 import { SharedState } from '../../../../src/pipeline/counters.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { FrameCall } from '../../../../src/pipeline/localClient.js';
@@ -74,6 +75,7 @@ export class LinkedNode {
       maxPipelinedBytes,
       budget,
       log: undefined,
+      callRunner: CallRunner,
       tier: reader && { reader },
       cluster: { progress, forwarder: this.forwarder },
       store,

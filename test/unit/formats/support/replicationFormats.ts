@@ -6,16 +6,12 @@ import {
   type ReplicaResponse,
 } from '../../../../src/cluster/replication/replicaRequests.js';
 import { encodeReplicatedWrite } from '../../../../src/cluster/replication/replicatedWrite.js';
-import {
-  decodeElementsResult,
-  encodeOperations,
-  encodeQuery,
-} from '../../../../src/protocol/elements.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { pack, TINY_TREES } from '../../../support/collections.js';
+import { decodeElementsResult, encodeOperations, encodeQuery } from '../../../support/elements.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';
 import { bytesOf, KEY, responseIn, VERSION } from './fixtures.js';
 import type { Format, Sample } from './golden.js';

@@ -11,12 +11,6 @@ import { RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
 import { u32At } from '../../../../src/protocol/bytes.js';
 import * as changes from '../../../../src/protocol/changes.js';
 import { COMMANDS } from '../../../../src/protocol/commands.js';
-import {
-  encodeOperations,
-  encodeQuery,
-  type Operation,
-  type Query,
-} from '../../../../src/protocol/elements.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import {
   decodeHelloResponse,
@@ -43,6 +37,7 @@ import {
   setBit,
 } from '../../../../src/services/pubsub/channelFilter.js';
 import * as channels from '../../../../src/services/pubsub/requests.js';
+import { encodeOperations, type Operation } from '../../../support/elements.js';
 import { START_MS } from '../../persistence/support/files.js';
 import {
   BOOT_A,
@@ -109,6 +104,7 @@ const REQUESTS: Record<string, Partial<Request>> = {
   OP_SCAN: { key, flags: wire.FLAG_CURSOR | wire.FLAG_LIMIT, cursor: 9n, limit: 100 },
   OP_CLEAR: { encoding: 4 },
   OP_CALL: { key, value: encodeCall(CALL) },
+  OP_READ_CALL: { key, value: encodeCall(CALL) },
   OP_PUT_SIBLING: { key, value: encodeSiblingWrite(bytesOf('context'), value) },
   OP_JOIN_SIBLINGS: { key, value: bytesOf('register') },
   OP_LEASE: leaseRequest(key, 1000, VERSION),
@@ -133,16 +129,6 @@ const REQUESTS: Record<string, Partial<Request>> = {
 
 const OPCODES = numbersOf(wire, /^OP_/);
 
-const QUERIES: Record<Query['kind'], Query> = {
-  count: { kind: 'count' },
-  find: { kind: 'find', member },
-  rank: { kind: 'rank', member },
-  range: { kind: 'range', start: -2, limit: 10 },
-  below: { kind: 'below', score: 1.5, member },
-  upTo: { kind: 'upTo', score: 1.5 },
-  scan: { kind: 'scan', cursor: 9, limit: 10 },
-};
-
 const OPERATIONS: Record<Operation['kind'], Operation> = {
   put: { kind: 'put', member, value },
   remove: { kind: 'remove', member },
@@ -152,7 +138,6 @@ const OPERATIONS: Record<Operation['kind'], Operation> = {
   dropLeft: { kind: 'dropLeft', count: 2 },
   dropRight: { kind: 'dropRight', count: 2 },
   set: { kind: 'set', index: -1, member },
-  limit: { kind: 'limit', bytes: 4096, work: 100 },
 };
 
 function variants(name: string, of: Samples): Samples {
@@ -286,14 +271,10 @@ export const REQUEST_FORMATS: readonly Format[] = [
   { name: 'rpc-topics', samples: numberSamples(RPC_TOPICS) },
   {
     name: 'requests',
-    // `raft-batches` has the requests of Raft.
-    kinds: Object.keys(OPCODES).filter((name) => name !== 'OP_RAFT'),
+    // `raft-batches` has the requests of Raft. EDIT stands for the operations of edit records.
+    kinds: Object.keys(OPCODES).filter((name) => name !== 'OP_RAFT' && name !== 'OP_ELEMENTS'),
     samples: {
       ...mapValues(REQUESTS, (fields, name) => requestSample(OPCODES[name] ?? 0, fields)),
-      ...variants(
-        'OP_ELEMENTS',
-        mapValues(QUERIES, (query) => collectionRequest(wire.OP_ELEMENTS, encodeQuery(query))),
-      ),
       ...variants(
         'OP_EDIT',
         mapValues(OPERATIONS, (it) => collectionRequest(wire.OP_EDIT, encodeOperations([it]))),

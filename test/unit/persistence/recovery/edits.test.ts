@@ -13,7 +13,6 @@ import { replaceManifest } from '../../../../src/persistence/format/manifest.js'
 import type { LogRecord } from '../../../../src/persistence/format/record.js';
 import { Locator } from '../../../../src/persistence/tier/locator.js';
 import { RecordReader } from '../../../../src/persistence/tier/recordReader.js';
-import type { Operation } from '../../../../src/protocol/elements.js';
 import {
   MAX_TTL_MS,
   TYPE_HASH,
@@ -24,6 +23,7 @@ import {
 import type { StoreOptions } from '../../../../src/store/store.js';
 import { pendingReadsOf } from '../../../model/support/disk.js';
 import { canonical, edit, pack, TINY_TREES } from '../../../support/collections.js';
+import type { Operation } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';

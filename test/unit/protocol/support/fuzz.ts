@@ -18,8 +18,6 @@ import {
   FLAG_PEEK,
   FLAG_VERSION,
   OP_CLEAR,
-  OP_EDIT,
-  OP_ELEMENTS,
   OP_HELLO,
   OP_MERGE,
   OP_PING,
@@ -82,9 +80,7 @@ function predict(frame: Uint8Array): { expectations: Expectation[]; malformed: b
     const status = reader.opcode === OP_HELLO ? STATUS.BAD_REQUEST : valid;
     // A CLEAR with a version is a replicated clear, and its version may be too high.
     const isClear = reader.opcode === OP_CLEAR && (reader.flags & FLAG_VERSION) !== 0;
-    const hasElements = reader.opcode === OP_ELEMENTS || reader.opcode === OP_EDIT;
-    const mayBeBadRequest =
-      isClear || hasElements || (reader.flags & (FLAG_EXPIRY | FLAG_CURSOR)) !== 0;
+    const mayBeBadRequest = isClear || (reader.flags & (FLAG_EXPIRY | FLAG_CURSOR)) !== 0;
     const forbidden = status === STATUS.OK && isForPeers(reader);
     expectations.push({
       id: reader.id,
