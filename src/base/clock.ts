@@ -12,6 +12,9 @@ export function clockOf(source: { now(): number }): Clock {
   return { nowMs: () => Date.now(), monotonicMs: () => source.now() };
 }
 
+/** Node's global is a getter. */
+const { performance } = globalThis;
+
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),

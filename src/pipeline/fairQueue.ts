@@ -60,6 +60,16 @@ export class FairQueue {
     this.#schedule();
   }
 
+  /** Whether costly work may start now without a turn. It must then be passed to `charge`. */
+  get isFree(): boolean {
+    return this.#waiting.size === 0 && this.#tickMs < TICK_MS && this.#pauses === 0;
+  }
+
+  charge(user: string, source: object, durationMs: number): void {
+    this.#record({ source }, this.#shareOf(user), durationMs);
+    this.#schedule();
+  }
+
   /** Runs `task` in a turn, and settles with its outcome. */
   run<T>(user: string, source: object, task: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -120,7 +130,7 @@ export class FairQueue {
     return share;
   }
 
-  #record({ source }: Turn, share: Share, durationMs: number): void {
+  #record({ source }: Pick<Turn, 'source'>, share: Share, durationMs: number): void {
     this.#tickMs += durationMs;
     this.#now = Math.max(share.finish, this.#now);
     share.finish = this.#now + durationMs;

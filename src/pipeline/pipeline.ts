@@ -18,6 +18,7 @@ import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBu
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal } from '../security/principal.js';
 import { authorize, filterScans } from './authorization.js';
+import type { EngineOptions } from './calls/attempt.js';
 import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { COUNTER, increment, type ThreadCounters } from './counters.js';
 import { Executor, type ExecutorDeps } from './executor.js';
@@ -61,8 +62,9 @@ function toSession(inbox: InboxRequests | undefined): Deliver {
 }
 
 export class Pipeline {
-  /** What `Engine.of` needs for this thread's lane. */
-  readonly engineOptions: Pick<PipelineDeps, 'lane' | 'store'> & { readonly work: WorkLimits };
+  /** For the Redis port, which runs commands and transactions itself where it can. */
+  readonly engineOptions: EngineOptions;
+  readonly turns: Pick<FairQueue, 'isFree' | 'charge'>;
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #work: WorkLimits;
@@ -73,6 +75,8 @@ export class Pipeline {
   readonly #tracking: TrackerDeps | undefined;
   readonly #stages: Stage[] = [];
   readonly #requestStages: Stage[] = [];
+  readonly #executedHooks: (() => void)[] = [];
+  readonly #accessHooks: ((session: Session) => number)[] = [];
   /** The response stages in order, followed by the session. */
   readonly #responsePath: Deliver[];
   #localClient: LocalClient | undefined;
@@ -82,8 +86,9 @@ export class Pipeline {
   constructor(deps: PipelineDeps) {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
-    this.engineOptions = { lane: deps.lane, store: deps.store, work: this.#work };
+    this.engineOptions = { ...deps, work: this.#work };
     this.#turns = new FairQueue(deps.clock, deps.timers);
+    this.turns = this.#turns;
     this.#counters = deps.counters;
     const { recorder } = deps;
     this.#tracking = recorder && {
@@ -98,7 +103,7 @@ export class Pipeline {
       deliver: this.#responsePathFrom(0),
       onResumed: (session) => this.#computed.wake(session),
       onExecuted: () => {
-        for (const stage of this.#stages) stage.executed?.();
+        for (const executed of this.#executedHooks) executed();
       },
     });
     const executor = this.#executor;
@@ -117,6 +122,8 @@ export class Pipeline {
     const path = this.#responsePath;
     const stage = create(this.#responsePathFrom(path.length));
     this.#stages.push(stage);
+    if (stage.executed !== undefined) this.#executedHooks.push(stage.executed.bind(stage));
+    if (stage.directAccess !== undefined) this.#accessHooks.push(stage.directAccess.bind(stage));
     if (stage.directAccessTo !== undefined) this.#router = stage;
     if (stage.request !== undefined) this.#requestStages.push(stage);
     if (stage.response !== undefined) path.splice(-1, 0, stage.response.bind(stage));
@@ -186,7 +193,7 @@ export class Pipeline {
    */
   directAccess(session: Session): number {
     let access: number = DIRECT.all;
-    for (const stage of this.#stages) access &= stage.directAccess?.(session) ?? DIRECT.all;
+    for (const accessOf of this.#accessHooks) access &= accessOf(session);
     return access;
   }
 

@@ -88,6 +88,18 @@ export function writeDirectly(
   if (rest !== undefined) socket.write(Buffer.concat(rest));
 }
 
+/** `writeDirectly` for the first `length` of some bytes, which needs no view of them. */
+export function writeStart(socket: Socket, descriptor: number, bytes: Uint8Array, length: number) {
+  let written = 0;
+  try {
+    if (descriptor >= 0 && socket.writable && socket.writableLength === 0)
+      written = writeSync(descriptor, bytes, 0, length);
+  } catch {
+    // As in `tryWrite`.
+  }
+  if (written < length) socket.write(Buffer.from(bytes.subarray(written, length)));
+}
+
 function tryWrite(descriptor: number, parts: readonly Uint8Array[]): number {
   try {
     const [first] = parts;

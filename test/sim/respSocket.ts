@@ -4,11 +4,11 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { seededRandom } from '../../src/base/random.js';
 import { MIB } from '../../src/base/sizes.js';
+import { attemptDepsOf } from '../../src/pipeline/calls/attempt.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import type { Limits } from '../../src/pipeline/limits.js';
 import { RequestRecorder } from '../../src/pipeline/requests/recorder.js';
 import { RequestTable } from '../../src/pipeline/requests/requestTable.js';
-import { Engine } from '../../src/redis/engine/engine.js';
 import { NodeScripts, type ScriptRequest } from '../../src/redis/scripting/scriptCache.js';
 import { CLIENT } from '../../src/security/principal.js';
 import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
@@ -53,13 +53,12 @@ export class RespSocket {
         throw thrown;
       },
     } as unknown as ProtocolHost;
-    const { lane, store, work } = thread.pipeline.engineOptions;
-    const engine = Engine.of(lane, store.geometry, work);
+    const attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     const login = () => CLIENT;
     const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
     const recording = { table: new RequestTable(), clock: thread.clock, random: seededRandom(0) };
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
-    const host = { thread, hasPeers: cluster.nodes.size > 1, engine, commandSeries };
+    const host = { thread, hasPeers: cluster.nodes.size > 1, attemptDeps, commandSeries };
     new RespConnection(host, connection, 1);
   }
 

@@ -1,9 +1,11 @@
-import { TestKeyspace } from './testKeyspace.js';
 import { seededRandom } from '../../src/base/random.js';
+import { FrameWriter } from '../../src/protocol/frameWriter.js';
+import { ArgumentReader, writeCommand } from '../../src/protocol/resp/command.js';
 import { error, ReplyError, type RespVersion } from '../../src/protocol/resp/reply.js';
 import { encodeReply } from '../../src/protocol/resp/replyWriter.js';
 import { ScriptEngine } from '../../src/redis/scripting/scriptEngine.js';
 import { seed } from './seed.js';
+import { TestKeyspace } from './testKeyspace.js';
 
 export interface ScriptOptions {
   /** By default, an empty one. */
@@ -26,9 +28,13 @@ export async function scriptRunner(): Promise<RunScript> {
     if (keyspace === shared) shared.rig.clear();
     const keys = (options.keys ?? []).map(bytesOf);
     const values = (options.values ?? []).map(bytesOf);
+    const command = new FrameWriter();
+    writeCommand(command, [...keys, ...values]);
+    const counts = { keyCount: keys.length, valueCount: values.length };
     return keyspace.transact((host) => {
+      const args = new ArgumentReader().reset(command.bytes, 0, command.at);
       try {
-        const reply = engine.run(host, { script: bytesOf(script), keys, values, isReadOnly });
+        const reply = engine.run(host, { script: bytesOf(script), args, ...counts, isReadOnly });
         return Buffer.from(encodeReply(reply, version)).toString('latin1');
       } catch (thrown) {
         if (!(thrown instanceof ReplyError)) throw thrown;

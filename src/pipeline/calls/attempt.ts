@@ -2,6 +2,7 @@
  * One attempt at a CALL: a transaction of the engine, which runs the commands and then commits their
  * writes. An attempt that would have to wait, or that exceeds its budget of work, stores nothing.
  */
+import { asBuffer } from '../../base/asBuffer.js';
 import { messageOf } from '../../base/errors.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import {
@@ -12,18 +13,17 @@ import {
   WorkBudget,
   type WorkLimits,
   withoutCharge,
-  withTemporaryObjects,
 } from '../../base/workBudget.js';
 import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
-import { type CallReader, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
-import { decodeCommand, writeCommand } from '../../protocol/resp/command.js';
+import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
+import { ArgumentReader, decodeCommand, writeCommand } from '../../protocol/resp/command.js';
 import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { unknownCommandError } from '../../redis/engine/commandTable.js';
-import type { Engine, TransactionHost } from '../../redis/engine/engine.js';
+import { Engine, type TransactionHost } from '../../redis/engine/engine.js';
 import { arityError } from '../../redis/engine/redisCommand.js';
 import {
   appendReply,
@@ -44,8 +44,9 @@ import {
 import { STATUS_BY_RULE } from '../../security/accessControl.js';
 import type { Rule } from '../../security/audit.js';
 import { type CallLimits, DEFAULT_USER, type Refusal } from '../../security/callLimits.js';
-import { LaneTrap } from '../../store/lane.js';
-import type { PreparedCall } from './preparedCall.js';
+import { LaneTrap, type StoreLane } from '../../store/lane.js';
+import type { Store } from '../../store/store.js';
+import type { Call, Commands, Script } from './preparedCall.js';
 import { type Publisher, type ScriptMessage, topicOf } from './scriptMessages.js';
 import { scanInTransaction } from './scriptScan.js';
 
@@ -62,9 +63,20 @@ export interface AttemptDeps {
   readonly engine: Engine;
   readonly work: WorkLimits;
   readonly maxValueBytes: number;
-  /** The limit on the values, on the messages and on the replies of one call. */
-  readonly maxBytes: number;
   readonly publisher: Publisher | undefined;
+}
+
+export interface EngineOptions {
+  readonly lane: StoreLane;
+  readonly store: Pick<Store, 'geometry'>;
+  readonly work: WorkLimits;
+  /** Without it, scripts cannot publish. */
+  readonly publisher?: Publisher | undefined;
+}
+
+export function attemptDepsOf({ lane, store, work, publisher }: EngineOptions): AttemptDeps {
+  const engine = Engine.of(lane, store.geometry, work);
+  return { engine, work, publisher, maxValueBytes: store.geometry.maxValueBytes };
 }
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
@@ -99,7 +111,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** After `disk`: the stored key whose value is missing. */
   keyOnDisk: Buffer | undefined;
   readonly #deps: AttemptDeps;
-  readonly #call: PreparedCall;
+  readonly #call: Call;
   readonly #fetched: FetchedValues | undefined;
   readonly #budget: WorkBudget;
   /** The command that is running, which may be a script's. */
@@ -109,7 +121,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** Why the attempt has to end. A script gets only errors from then on. */
   #interruption: Result | undefined;
 
-  constructor(deps: AttemptDeps, call: PreparedCall, nowMs: number, fetched?: FetchedValues) {
+  constructor(deps: AttemptDeps, call: Call, nowMs: number, fetched?: FetchedValues) {
     this.#deps = deps;
     this.#call = call;
     this.#fetched = fetched;
@@ -122,8 +134,13 @@ export class Attempt implements ScriptHost, TransactionHost {
     this.#budget = new WorkBudget(work, call.limits?.maxWork);
   }
 
+  /** In the units of `base/workBudget.ts`. */
+  get usedWork(): number {
+    return this.#budget.used;
+  }
+
   /** Appends the replies to `output`, and the keys of a call that lists them to `keys`. */
-  run(output: ReplyWriter, keys: FrameWriter): Result {
+  run(output: ReplyWriter, keys?: FrameWriter): Result {
     const { engine } = this.#deps;
     const call = this.#call;
     const start = output.at;
@@ -139,7 +156,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       const outcome = engine.commit(!this.#grows);
       if (outcome !== DONE) return this.#resultOf(outcome);
       isStored = true;
-      if (call.listsKeys || call.awaitsReplicas) engine.listKeys(keys, false);
+      if (keys && (call.listsKeys || call.awaitsReplicas)) engine.listKeys(keys, false);
       return STATUS.OK;
     } catch (thrown) {
       // A call that has been stored must be neither repeated nor reported as failed.
@@ -175,7 +192,7 @@ export class Attempt implements ScriptHost, TransactionHost {
       if (result !== STATUS.OK) return result;
     }
     output.version = reader.version;
-    const limit = output.at + this.#deps.maxBytes;
+    const limit = output.at + this.#deps.engine.maxBytes;
     let mayBeAlone = reader.watched.length === 0 && !call.listsKeys && !call.awaitsReplicas;
     for (; reader.next(); mayBeAlone = false) {
       const start = output.at;
@@ -215,21 +232,22 @@ export class Attempt implements ScriptHost, TransactionHost {
     return outcome;
   }
 
-  #runCommand(reader: CallReader<Buffer>, output: ReplyWriter, isAlone: boolean): Result {
+  #runCommand(reader: Commands, output: ReplyWriter, isAlone: boolean): Result {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
+    if (reader.script !== undefined) return this.#runScript(reader, output, reader.script);
     const writes = this.#call.mayWrite ? MODE.WRITES : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
     if (outcome === DONE || outcome === FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === SCRIPT && !this.#name.startsWith('evalsha'))
-      return withTemporaryObjects(() => this.#runScript(reader, output));
+      return this.#runScript(reader, output, { command: engine.row, source: undefined });
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
     else if (outcome === UNKNOWN || outcome === SCRIPT) {
       chargeWork(COST.command);
-      const args = decodeCommand(bytes, commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
+      const args = decodeCommand(asBuffer(bytes), commandAt, commandEnd, QUOTED_ARGUMENTS) ?? [];
       output.write(error(unknownCommandError(args)));
     } else if (outcome === OUTCOME.OVER_BUDGET && isAlone && this.#mayLiftBudget) {
       this.#call.hasBudget = false;
@@ -243,25 +261,29 @@ export class Attempt implements ScriptHost, TransactionHost {
     return this.#name === RESTORE_COLLECTION && this.limits === undefined && this.#call.hasBudget;
   }
 
-  #runScript({ bytes, commandAt, commandEnd }: CallReader<Buffer>, output: ReplyWriter): Result {
-    const args = decodeCommand(bytes, commandAt, commandEnd);
-    if (args === undefined) return STATUS.BAD_REQUEST;
+  #runScript(reader: Commands, output: ReplyWriter, { command, source }: Script): Result {
     const start = output.at;
+    const { objects } = this.#budget;
+    const isReadOnly = command.category === 'read' || !this.#call.mayWrite;
+    this.#name = command.name;
     try {
-      const reply = evaluate(this, args, this.#name === 'eval_ro' || !this.#call.mayWrite);
+      const args = new ArgumentReader().reset(reader.bytes, reader.commandAt, reader.commandEnd);
+      const reply = evaluate(this, args, source, isReadOnly);
       if (reply === undefined) return 'lua';
       output.write(reply);
     } catch (thrown) {
       if (!(thrown instanceof ReplyError)) throw thrown;
       output.write(error(thrown.message));
     }
+    this.#budget.objects = objects;
     chargeWork(3 * (output.at - start) * COST.byte);
     return this.#interruption ?? STATUS.OK;
   }
 
   /** For an outcome that ends the attempt. Throws if the call must fail with an error reply. */
   #resultOf(outcome: number): Result {
-    const { engine, maxBytes } = this.#deps;
+    const { engine } = this.#deps;
+    const { maxBytes } = engine;
     const call = this.#call;
     switch (outcome) {
       case CONFLICT:
@@ -347,7 +369,8 @@ export class Attempt implements ScriptHost, TransactionHost {
   }
 
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {
-    const { publisher, maxValueBytes, maxBytes } = this.#deps;
+    const { publisher, maxValueBytes, engine } = this.#deps;
+    const { maxBytes } = engine;
     const refusal = this.limits?.checkChannel(channel);
     if (refusal !== undefined) throw new ReplyError(this.#keep(refusal).text);
     const valueBytesMax = Math.min(maxValueBytes, this.limits?.maxValueBytes ?? maxValueBytes);

@@ -10,7 +10,7 @@ import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
 import type { Timers } from '../../base/timers.js';
-import { OverBudgetError, WorkBudget, type WorkLimits } from '../../base/workBudget.js';
+import { OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -19,18 +19,22 @@ import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
-import { Engine } from '../../redis/engine/engine.js';
 import { loadScriptEngine } from '../../redis/scripting/evalCommands.js';
 import type { Origin, Rule } from '../../security/audit.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
-import type { StoreLane } from '../../store/lane.js';
-import type { Store } from '../../store/store.js';
 import { COUNTER, increment, type ThreadCounters } from '../counters.js';
 import type { Executor, LogLink } from '../executor.js';
 import type { FrameQueue, QueuedFrame } from '../frameQueue.js';
 import type { Session } from '../session.js';
 import type { Stage } from '../stage.js';
-import { Attempt, type AttemptDeps, type FetchedValues, type Result } from './attempt.js';
+import {
+  Attempt,
+  type AttemptDeps,
+  attemptDepsOf,
+  type EngineOptions,
+  type FetchedValues,
+  type Result,
+} from './attempt.js';
 import { CallFrame, type CallView, PreparedCall } from './preparedCall.js';
 import { countSubscribers, type Publisher, sendMessages } from './scriptMessages.js';
 import { TierFetcher } from './tierFetcher.js';
@@ -38,21 +42,16 @@ import { TierFetcher } from './tierFetcher.js';
 /** Counts and audits a refusal. `action` is the name of the command. */
 export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
 
-export interface CallRunnerDeps {
+export interface CallRunnerDeps extends EngineOptions {
   readonly executor: Executor;
-  readonly lane: StoreLane;
-  readonly store: Pick<Store, 'geometry'>;
   readonly view: CallView;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: LogLink | undefined;
-  readonly work: WorkLimits;
   readonly counters: ThreadCounters;
   readonly onCalled: NonNullable<Stage['called']>;
   /** Absent on a node without access control. */
   readonly recordRefusal?: RecordRefusal | undefined;
-  /** Without it, scripts cannot publish. */
-  readonly publisher?: Publisher | undefined;
 }
 
 /** The CALLs of one session that have not finished. */
@@ -104,13 +103,10 @@ export class CallRunner {
 
   constructor(deps: CallRunnerDeps) {
     this.#deps = deps;
-    const { lane, store, work, publisher } = deps;
-    const engine = Engine.of(lane, store.geometry, work);
-    const { maxBytes } = engine;
-    const { maxValueBytes } = store.geometry;
-    this.#attemptDeps = { engine, work, publisher, maxValueBytes, maxBytes };
-    this.#section = new ExclusiveSection(lane);
-    this.#fetcher = new TierFetcher(engine, deps.executor, maxBytes);
+    this.#attemptDeps = attemptDepsOf(deps);
+    const { engine } = this.#attemptDeps;
+    this.#section = new ExclusiveSection(deps.lane);
+    this.#fetcher = new TierFetcher(engine, deps.executor, engine.maxBytes);
   }
 
   /**

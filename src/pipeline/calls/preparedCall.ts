@@ -1,5 +1,5 @@
 /** A CALL request, and what its attempts have learned so far. It keeps only the request's bytes. */
-import { bufferAt, equalsRange } from '../../base/byteRanges.js';
+import { bufferAt } from '../../base/byteRanges.js';
 import { databaseOf, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
@@ -9,7 +9,7 @@ import { decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
 import { keyspaceCommandOf } from '../../redis/engine/commandTable.js';
-import { hasValidArity, keysOf } from '../../redis/engine/redisCommand.js';
+import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/engine/redisCommand.js';
 import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { SubscriberCounts } from './scriptMessages.js';
@@ -39,34 +39,56 @@ export class CallFrame {
   }
 }
 
-export class PreparedCall implements Lookups {
-  readonly id: number;
-  readonly opcode: number;
-  /** False for a READ_CALL. */
-  readonly mayWrite: boolean;
-  readonly deadlineMs: number;
-  /** Whether the response lists the keys that it has read and written. */
-  readonly listsKeys: boolean;
-  /** That of the request's key. The commands and watches have names in it. */
-  readonly database: number;
-  readonly hasPeers: boolean;
-  /** Its response will be held until other owners have its writes. */
-  readonly awaitsReplicas: boolean;
-  readonly frame: CallFrame;
+/** A script whose command has been checked. Without `source`, that is its first argument. */
+export interface Script {
+  readonly command: KeyspaceCommand;
+  readonly source: Buffer | undefined;
+}
+
+/** A cursor over the commands of a call. */
+export interface Commands extends Omit<CallReader<Uint8Array>, never> {
+  readonly script?: Script | undefined;
+}
+
+/** Commands that run as one unit, and what their attempts have learned so far. */
+export abstract class Call implements Lookups {
+  /** The commands and watches have names in it. */
+  database = 0;
   limits: CallLimits | undefined;
+  hasPeers = false;
+  /** False for a READ_CALL. */
+  mayWrite = true;
+  /** Whether the response lists the keys that it has read and written. */
+  listsKeys = false;
+  /** Its response will be held until other owners have its writes. */
+  awaitsReplicas = false;
   isExclusive = false;
   /** Whether `max-work` applies to it. */
   hasBudget = true;
   conflicts = 0;
+  /** The attempts in a row that have found no memory, and cleaned. */
   cleanings = 0;
   /** Those of the latest attempt, so that a repeated call does not count them twice. */
   hits = 0;
   misses = 0;
+  /** Set once the channels of a script's messages have been looked up. */
+  subscribers: SubscriberCounts | undefined;
+
+  /** A cursor before the first command. It charges the running budget. */
+  abstract read(): Commands;
+
+  /** With peers: whether it may use the key with the name `bytes[at, end)`. */
+  abstract isLocal(bytes: Uint8Array, at: number, end: number): boolean;
+}
+
+export class PreparedCall extends Call {
+  readonly id: number;
+  readonly opcode: number;
+  readonly deadlineMs: number;
+  readonly frame: CallFrame;
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
   stalledSinceMs: number | undefined;
   takenSinceMs: number | undefined;
-  /** Set once the channels of a script's messages have been looked up. */
-  subscribers: SubscriberCounts | undefined;
   /** The status of a call that is refused, or for which something that it waited for has failed. */
   failure: number | undefined;
   readonly #nameAt: number;
@@ -76,6 +98,7 @@ export class PreparedCall implements Lookups {
 
   /** For the current request of `frame`. */
   constructor(frame: CallFrame, view: CallView) {
+    super();
     const { bytes, request } = frame;
     const { keyAt, valueAt } = request;
     this.id = request.id;
@@ -110,7 +133,6 @@ export class PreparedCall implements Lookups {
     return prefix && this.frame.viewOf(prefix.originAt, prefix.end);
   }
 
-  /** A reader before the first command. It charges the running budget. */
   read(): CallReader<Buffer> {
     return new CallReader(this.frame.bytes, this.#valueAt, this.#end);
   }
@@ -130,10 +152,14 @@ export class PreparedCall implements Lookups {
     return { isReadOnly, keys: keys.flat() };
   }
 
-  /** Whether the name `bytes[at, end)` has the same owners as the request's key. */
+  /** It must have the same owners as the request's key. */
   isLocal(bytes: Uint8Array, at: number, end: number): boolean {
-    const own = this.frame.viewOf(this.#nameAt, this.#valueAt);
-    if (equalsRange(own, bytes, at, end)) return true;
+    const { frame } = this;
+    const shift = this.#nameAt - at;
+    let same = this.#valueAt - shift === end ? at : end + 1;
+    while (same < end && bytes[same] === frame.bytes[same + shift]) same++;
+    if (same === end) return true;
+    const own = frame.viewOf(this.#nameAt, this.#valueAt);
     if (slotOfName(bytes, at, end) !== slotOfName(own)) return false;
     // Under range partitioning, keys of one slot can have different owners.
     const view = this.#view;

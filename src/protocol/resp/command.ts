@@ -12,6 +12,7 @@ const ZERO = 0x30;
 export const ARRAY = 0x2a;
 export const BULK = 0x24;
 const MIN_ARGUMENT_BYTES = 6;
+const NO_BYTES = new Uint8Array(0);
 
 export function digitsOf(value: number): number {
   let digits = 1;
@@ -62,12 +63,12 @@ export class ArgumentReader {
   /** The current argument is `bytes[at, end)`. */
   at = 0;
   end = 0;
-  #bytes: Uint8Array = new Uint8Array(0);
+  bytes: Uint8Array = NO_BYTES;
   #limit = 0;
 
   /** Starts on the command `bytes[at, end)`. If that is malformed, `count` may be 0. */
   reset(bytes: Uint8Array, at: number, end: number): this {
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.#limit = end;
     const count = this.#readHeader(at, ARRAY);
     this.count = count > 0 && count * MIN_ARGUMENT_BYTES <= end - this.at ? count : 0;
@@ -85,7 +86,7 @@ export class ArgumentReader {
 
   /** Returns -1 if there is none. */
   #readHeader(start: number, type: number): number {
-    const bytes = this.#bytes;
+    const { bytes } = this;
     if (start >= this.#limit || bytes[start] !== type) return -1;
     let value = 0;
     let at = start + 1;
@@ -100,7 +101,6 @@ export class ArgumentReader {
 }
 
 const reader = new ArgumentReader();
-const NO_BYTES = new Uint8Array(0);
 
 /**
  * Views on the first `max` arguments of `bytes[at, end)`; undefined if it is malformed. Charges the

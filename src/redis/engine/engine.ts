@@ -270,8 +270,7 @@ export class Engine {
   }
 
   end(): void {
-    this.pause();
-    this.#used.length = 0;
+    while (this.#used.length > 0) this.#used.pop()?.core.pause();
     this.#host = undefined;
     this.#spilled.clear(KEEP_BYTES);
   }

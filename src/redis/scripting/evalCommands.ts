@@ -1,12 +1,15 @@
 /** EVAL and EVAL_RO. */
+
+import { asBuffer } from '../../base/asBuffer.js';
 import { systemRandom } from '../../base/random.js';
+import type { ArgumentReader } from '../../protocol/resp/command.js';
 import { type Reply, ReplyError } from '../../protocol/resp/reply.js';
-import { argument, parseInteger } from '../engine/arguments.js';
-import type { Arguments } from '../engine/redisCommand.js';
+import { parseInteger } from '../engine/arguments.js';
 import type { ScriptEngine } from './scriptEngine.js';
 import type { ScriptHost } from './scriptHost.js';
 
 const FIRST_KEY = 3;
+const ZERO = 0x30;
 
 let engine: ScriptEngine | undefined;
 let loading: Promise<ScriptEngine> | undefined;
@@ -26,17 +29,26 @@ export function loadScriptEngine(): Promise<ScriptEngine> {
   return loading;
 }
 
-/** Returns undefined until `loadScriptEngine` has resolved. Throws like `ScriptEngine.run`. */
+/**
+ * Runs the command that `args` has been reset to. `source` replaces its first argument. Returns
+ * undefined until `loadScriptEngine` has resolved. Throws like `ScriptEngine.run`.
+ */
 export function evaluate(
   host: ScriptHost,
-  args: Arguments,
+  args: ArgumentReader,
+  source: Buffer | undefined,
   isReadOnly: boolean,
 ): Reply | undefined {
-  const count = parseInteger(argument(args, 2));
-  if (count > args.length - FIRST_KEY)
+  const current = (): Buffer => asBuffer(args.bytes).subarray(args.at, args.end);
+  args.next();
+  args.next();
+  const script = source ?? current();
+  args.next();
+  const digit = args.end - args.at === 1 ? (args.bytes[args.at] as number) - ZERO : -1;
+  const keyCount = digit >= 0 && digit <= 9 ? digit : parseInteger(current());
+  const valueCount = args.count - FIRST_KEY - keyCount;
+  if (valueCount < 0)
     throw new ReplyError("ERR Number of keys can't be greater than number of args");
-  if (count < 0) throw new ReplyError("ERR Number of keys can't be negative");
-  const keys = args.slice(FIRST_KEY, FIRST_KEY + count);
-  const values = args.slice(FIRST_KEY + count);
-  return engine?.run(host, { script: argument(args, 1), keys, values, isReadOnly });
+  if (keyCount < 0) throw new ReplyError("ERR Number of keys can't be negative");
+  return engine?.run(host, { script, args, keyCount, valueCount, isReadOnly });
 }

@@ -6,9 +6,9 @@ import type { Random } from '../../base/random.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
+import type { ArgumentReader } from '../../protocol/resp/command.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { WasmModule } from '../../store/wasm.js';
-import type { Arguments } from '../engine/redisCommand.js';
 import { openBitLibrary } from './bitLibrary.js';
 import { ReplyReader } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
@@ -34,8 +34,10 @@ const COMPILE_ERROR = 'ERR Error compiling script (new function):';
 
 export interface Invocation {
   readonly script: Buffer;
-  readonly keys: Arguments;
-  readonly values: Arguments;
+  /** Its next arguments are the keys, and then the values. */
+  readonly args: ArgumentReader;
+  readonly keyCount: number;
+  readonly valueCount: number;
   readonly isReadOnly: boolean;
 }
 
@@ -116,7 +118,7 @@ class Interpreter {
     return compiled;
   }
 
-  run(host: ScriptHost, { script, keys, values, isReadOnly }: Invocation): Reply {
+  run(host: ScriptHost, { script, args, keyCount, valueCount, isReadOnly }: Invocation): Reply {
     const vm = this.#vm;
     const { c, state } = vm;
     chargeWork(2 * COST.command);
@@ -131,8 +133,8 @@ class Interpreter {
     this.#run = run;
     this.#errorPosition = '';
     c.lua_rawgeti(state, REGISTRY, this.#globals);
-    this.#setArray(this.#keysName, keys);
-    this.#setArray(this.#valuesName, values);
+    this.#setArray(this.#keysName, args, keyCount);
+    this.#setArray(this.#valuesName, args, valueCount);
     c.lua_rawgeti(state, REGISTRY, this.#errorHandler);
     c.lua_rawgeti(state, REGISTRY, reference);
     const hasFailed = c.lua_pcall(state, 0, 1, -2) !== 0;
@@ -143,13 +145,13 @@ class Interpreter {
   }
 
   /** Sets a field of the table on top. A new stack has room for the few values that this takes. */
-  #setArray(name: number, items: Arguments): void {
+  #setArray(name: number, args: ArgumentReader, count: number): void {
     const vm = this.#vm;
     vm.c.lua_rawgeti(vm.state, REGISTRY, name);
-    vm.pushTable(items.length);
-    for (let at = 0; at < items.length; at++) {
-      vm.pushString(items[at] as Buffer);
-      vm.setElement(at + 1);
+    vm.pushTable(count);
+    for (let n = 1; n <= count && args.next(); n++) {
+      vm.pushRange(args.bytes, args.at, args.end);
+      vm.setElement(n);
     }
     vm.c.lua_rawset(vm.state, -3);
   }

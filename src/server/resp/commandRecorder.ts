@@ -131,15 +131,17 @@ export class CommandRecorder {
 
   /**
    * Counts the commands that `serve` has run, and clears the core's figures. Their replies must be
-   * reserved next, as one.
+   * reserved next, as one. Returns whether any may have written.
    */
-  takeServed(workspace: Workspace, database: number): void {
+  takeServed(workspace: Workspace, database: number): boolean {
     const table = this.#table;
+    let mayHaveWritten = false;
     const rows = workspace.word(W.COUNTED_ROWS);
     if (this.#served.length === 0) this.#servedSinceMs = this.#readMs;
     for (let n = 0; n < rows; n++) {
       const row = workspace.bytes[W.COUNTED + n] as number;
       this.#countServed(workspace, row, database);
+      mayHaveWritten ||= table.ofRow[row]?.access === 'write';
     }
     if (rows > 0) {
       const work = workspace.word(W.COSTLIEST_WORK);
@@ -155,7 +157,7 @@ export class CommandRecorder {
     workspace.setWord(W.COUNTED_ROWS, 0);
     workspace.setWord(W.COSTLIEST_WORK, 0);
     const sampledKeys = workspace.word(W.SAMPLED_KEYS);
-    if (sampledKeys === 0) return;
+    if (sampledKeys === 0) return mayHaveWritten;
     workspace.setWord(W.SAMPLED_KEYS, 0);
     const command = table.ofRow[workspace.word(W.SAMPLE_ROW)] as RecordedCommand;
     const name = workspace.bytesAt(
@@ -163,6 +165,7 @@ export class CommandRecorder {
       workspace.word(W.SAMPLE_KEY_LENGTH),
     );
     this.#sample?.offer(command, database, name, sampledKeys);
+    return mayHaveWritten;
   }
 
   #countServed(workspace: Workspace, row: number, selected: number): void {
@@ -173,10 +176,11 @@ export class CommandRecorder {
     const commands = workspace.takeWord(at);
     const hits = workspace.takeWord(at + 4);
     const misses = workspace.takeWord(at + 8);
-    series.count(database, HIT, hits);
-    series.count(database, MISS, misses);
-    series.count(database, OK, commands - hits - misses);
-    series.countLookups(database, workspace.takeWord(at + 12), workspace.takeWord(at + 16));
+    const [found, missing] = [workspace.takeWord(at + 12), workspace.takeWord(at + 16)];
+    if (hits > 0) series.count(database, HIT, hits);
+    if (misses > 0) series.count(database, MISS, misses);
+    if (commands > hits + misses) series.count(database, OK, commands - hits - misses);
+    if (found + missing > 0) series.countLookups(database, found, missing);
     this.#served.push(tag & INDEX_MASK, commands);
     this.servedCommands += commands;
   }

@@ -1,13 +1,15 @@
 /** The state that handshake and transaction commands need beyond `RespClient`. */
 import type { WorkBudget } from '../../base/workBudget.js';
+import type { AttemptDeps } from '../../pipeline/calls/attempt.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { Arguments, KeyspaceCommand } from '../../redis/engine/redisCommand.js';
 import type { Refusal } from '../../security/accessControl.js';
+import type { CallLimits } from '../../security/callLimits.js';
 import type { Principal } from '../../security/principal.js';
 import type { Routed } from './parsedCommand.js';
 import type { ReplyQueue } from './replyQueue.js';
 import type { RespSession } from './respSession.js';
-import type { Outcome, RespClient, ServerCommand } from './serverCommand.js';
+import type { Outcome, RespClient, RespHost, ServerCommand } from './serverCommand.js';
 
 /** A command on keys is a `KeyedCommand`. */
 export interface QueuedCommand {
@@ -50,6 +52,15 @@ export interface Tracking {
 export interface ConnectionState extends RespClient {
   readonly session: RespSession;
   readonly replies: ReplyQueue;
+  readonly host: RespHost & { readonly attemptDeps: AttemptDeps };
+  readonly access: {
+    readonly limits: CallLimits | undefined;
+    readonly nowMs: number;
+    /** Whether a call that is routed by this key may run at once. */
+    mayCall(key: Routed | undefined): boolean;
+    /** Follows such a call, with the work that it has done. */
+    onCalled(units: number): void;
+  };
   transaction: Transaction;
   tracking: Tracking | undefined;
   /** Increases whenever all input so far has been started, so a pipeline is within one batch. */

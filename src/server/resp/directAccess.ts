@@ -8,14 +8,16 @@ import type { Engine } from '../../redis/engine/engine.js';
 import { constants } from '../../redis/engine/tableCore.js';
 import { MODE, W } from '../../redis/engine/workspace.js';
 import type { CallLimits } from '../../security/callLimits.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
 import type { ServeOptions } from './commandInput.js';
 import type { ConnectionState } from './connectionState.js';
-import type { ParsedCommand } from './parsedCommand.js';
+import type { Routed } from './parsedCommand.js';
 
 /** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
 const WORK_PER_READ = 4000;
+/** Direct calls count in the fair queue whenever they have done so many units of work together. */
+const CHARGED_WORK = 500;
 const SLOT = constants('SLOT_', ['KNOWN', 'RELAYED']);
 
 /** The generation of the routes that an engine's bytes for the slots were filled from. */
@@ -33,7 +35,12 @@ export class DirectAccess implements ServeOptions {
   readonly #engine: Engine;
   /** `DIRECT` bits: what the pipeline allows. */
   #access = 0;
+  #uncharged = 0;
   #isSampling = false;
+  /** Whether the client's state allows it. */
+  #isDirect = false;
+  /** The core may have written since `begin`. */
+  hasWritten = false;
 
   constructor(client: ConnectionState, engine: Engine) {
     this.#client = client;
@@ -52,6 +59,7 @@ export class DirectAccess implements ServeOptions {
     this.work = WORK_PER_READ;
     this.nowMs = clock.nowMs();
     this.#isSampling = false;
+    this.#uncharged = 0;
     const { routeGeneration } = pipeline;
     if (routeGeneration === undefined || generations.get(this.#engine) === routeGeneration) return;
     generations.set(this.#engine, routeGeneration);
@@ -60,6 +68,13 @@ export class DirectAccess implements ServeOptions {
 
   sample(): void {
     this.#isSampling = true;
+  }
+
+  /** Wakes those who follow the writes, and ends the run of commands. */
+  end(): void {
+    if (this.hasWritten) this.#client.host.thread.pipeline.onDirectWrites();
+    this.hasWritten = false;
+    this.suspend();
   }
 
   /** A request has been added that may run on this node. Later commands must not overtake it. */
@@ -78,24 +93,46 @@ export class DirectAccess implements ServeOptions {
       ? !principal.hasRateLimit && principal.privileges.callRule === undefined
       : (CLIENT.permissions & ~principal.permissions) === 0;
     const isPlain =
-      !isQueuing &&
       client.subscriptionCount === 0 &&
       client.tracking === undefined &&
-      !client.replies.skipsNext &&
       client.redirect?.mayAnnounce() !== true;
-    const isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
+    this.#isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
+    const isServed = this.#isDirect && !isQueuing && !client.replies.skipsNext;
     this.limits = hasRole ? principal.callLimits : undefined;
     this.mode =
       client.database |
-      (isDirect ? modeOf(this.#access) : 0) |
+      (isServed ? modeOf(this.#access) : 0) |
       (client.version === 3 ? MODE.RESP3 : 0) |
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |
       (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : this.#isSampling ? MODE.SAMPLE : 0);
   }
 
+  mayCall(key: Routed | undefined): boolean {
+    const { pipeline, lane } = this.#client.host.thread;
+    if (this.#access !== DIRECT.all || !this.#isDirect) return false;
+    // A transaction needs the inboxes for its commands.
+    if (lane.queuedBytes > 0 || !pipeline.turns.isFree) return false;
+    if (!this.#client.host.hasPeers) return true;
+    if (key === undefined || key.slot < 0) return false;
+    const { bytes } = this.#engine.current;
+    if (bytes[W.SLOTS + key.slot] === 0) this.learnSlot(key);
+    return bytes[W.SLOTS + key.slot] === (SLOT.KNOWN | modeOf(DIRECT.all));
+  }
+
+  onCalled(units: number): void {
+    const { pipeline, clock } = this.#client.host.thread;
+    this.hasWritten = true;
+    this.#uncharged += units;
+    if (this.#uncharged < CHARGED_WORK) return;
+    const { session } = this.#client;
+    pipeline.turns.charge(userOf(session.principal), session, this.#uncharged / 1000);
+    this.#uncharged = 0;
+    this.nowMs = clock.nowMs();
+  }
+
   /** Tells the core what may run here in the slot of a command. */
-  learnSlot({ bytes, keyAt, keyEnd, slot }: ParsedCommand): void {
+  learnSlot({ bytes, keyAt, keyEnd, slot }: Routed): void {
     const { session, host } = this.#client;
     const access = host.thread.pipeline.directAccessTo(session, bytes.subarray(keyAt, keyEnd));
     const byte = access === DIRECT.relayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);

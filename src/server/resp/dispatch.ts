@@ -16,10 +16,11 @@ import { type Arguments, arityError, fitsArity, keysOf } from '../../redis/engin
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
+import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { sendCall } from './keyedCommands.js';
-import type { KeyedCommand, ParsedCommand } from './parsedCommand.js';
+import { type KeyedCommand, type ParsedCommand, SEVERAL_SLOTS } from './parsedCommand.js';
 import { prepareScript, tryPrepareScript } from './scriptCommands.js';
 import type { Outcome } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
@@ -127,6 +128,13 @@ function runServerCommand(client: ConnectionState, name: string, args: Arguments
 function send(client: ConnectionState, parsed: KeyedCommand): void {
   const { name } = parsed.command;
   const commands = [parsed];
+  DirectCall.clearReplies();
+  const mayRunHere = parsed.command.group === 'scripting' || parsed.slot === SEVERAL_SLOTS;
+  const lookups = mayRunHere ? DirectCall.run(client, commands, NOT_WATCHING) : undefined;
+  if (lookups !== undefined) {
+    client.replies.putWritten(directReplies, lookups);
+    return;
+  }
   client.tracking?.beforeKeys(commands);
   if (!isSplit(client, name, commands)) {
     sendCall(client, commands, NOT_WATCHING);

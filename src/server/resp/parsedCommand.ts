@@ -45,6 +45,8 @@ export class ParsedCommand implements Routed {
   slot = NO_SLOT;
   /** Why the limits of its user refuse it, if they do. */
   refusal: (typeof REFUSALS)[number];
+  /** Of a script, once it is known. */
+  source: Buffer | undefined;
   /** In a CALL, these replace the arguments before `#restAt`. */
   #leading: Arguments | undefined;
   #restAt = 0;
@@ -56,6 +58,7 @@ export class ParsedCommand implements Routed {
     this.bytes = bytes;
     this.at = at;
     this.end = end;
+    this.source = undefined;
     this.#leading = undefined;
     this.#args = undefined;
   }

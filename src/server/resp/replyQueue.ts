@@ -10,10 +10,11 @@ import { IdTable } from '../../base/idTable.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import { viewOf } from '../../protocol/bytes.js';
+import type { Lookups } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { appendReply, type Workspace } from '../../redis/engine/workspace.js';
-import { descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
+import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
 
 import type { CommandRecorder } from './commandRecorder.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
@@ -194,17 +195,25 @@ export class ReplyQueue {
   }
 
   /** Adds the first `length` bytes of an outbox: the replies of commands that the core has run. */
-  putServed({ outbox, outboxView }: Workspace, length: number): void {
+  putServed({ outbox, outboxView }: Workspace, length: number, isLast: boolean): void {
     const sequence = this.reserve();
     const isNext = sequence === this.#nextToWrite && this.#muted === undefined;
-    if (isNext && length >= UNCOPIED_BYTES) {
+    if (isNext && (length >= UNCOPIED_BYTES || (isLast && this.#output === undefined))) {
       this.#nextToWrite = this.#nextToReserve;
-      this.flush(outbox.subarray(0, length));
+      this.flush(outbox, length);
       return;
     }
     const writer = this.begin(sequence);
     appendReply(writer, outbox, outboxView, length);
     this.#advance(sequence, writer);
+  }
+
+  /** Adds the reply of the latest command. */
+  putWritten({ view, at }: ReplyWriter, { hits, misses }: Lookups): void {
+    const sequence = this.reserve();
+    const writer = this.begin(sequence);
+    copyRange(view, 0, at, writer);
+    this.commit(sequence, writer, hits, misses);
   }
 
   put(sequence: number, outcome: Outcome): void {
@@ -246,8 +255,8 @@ export class ReplyQueue {
       this.#flushTimer ??= timers.after(MAX_DELAY_MS, () => this.flush());
   }
 
-  /** Writes the output, and then `more`. */
-  flush(more?: Uint8Array): void {
+  /** Writes the output, and then the first bytes of `more`. */
+  flush(more?: Uint8Array, length = 0): void {
     const writer = this.#output;
     if (writer === undefined && more === undefined) return;
     this.#output = undefined;
@@ -255,11 +264,11 @@ export class ReplyQueue {
     this.#flushTimer = undefined;
     this.recorder.onSent(this.length);
     const socket = this.#socket;
-    const bytes = (writer?.at ?? 0) + (more?.length ?? 0);
+    const bytes = (writer?.at ?? 0) + length;
     if (socket.writable && bytes > 0) {
-      const parts: Uint8Array[] = writer === undefined ? [] : [writer.frame()];
-      if (more !== undefined) parts.push(more);
-      writeDirectly(socket, this.#descriptor, parts);
+      if (writer && more)
+        writeDirectly(socket, this.#descriptor, [writer.frame(), more.subarray(0, length)]);
+      else writeStart(socket, this.#descriptor, more ?? (writer as ReplyWriter).bytes, bytes);
       this.sentBytes += bytes;
       increment(this.#counters, COUNTER.bytesOut, bytes);
       if (socket.writableLength > 0) this.#onBuffered(bytes);

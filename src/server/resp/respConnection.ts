@@ -13,6 +13,7 @@ import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
+import type { AttemptDeps } from '../../pipeline/calls/attempt.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
 import type { KillFilter } from '../../pipeline/session.js';
@@ -20,7 +21,6 @@ import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import type { Engine } from '../../redis/engine/engine.js';
 import { MODE, OUTCOME, W, type Workspace } from '../../redis/engine/workspace.js';
 import { Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
@@ -43,7 +43,7 @@ import { RespSession, type SessionOwner } from './respSession.js';
 import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './serverCommand.js';
 
 export interface ConnectionHost extends RespHost {
-  readonly engine: Engine;
+  readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
 }
 
@@ -71,6 +71,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   readonly socket: Socket;
   readonly session: RespSession;
   readonly replies: ReplyQueue;
+  readonly access: DirectAccess;
   name = '';
   libraryName = '';
   libraryVersion = '';
@@ -84,7 +85,6 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   readonly #thread: ProtocolHost;
   readonly #connection: ClientConnection;
   readonly #input: CommandInput;
-  readonly #access: DirectAccess;
   readonly #recorder: CommandRecorder;
   readonly openedMs: number;
   #resetListeners: (() => void)[] = [];
@@ -98,8 +98,6 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** The memory of a long command that has not finished. */
   #argumentBytes = 0;
   #startedCommands = 0;
-  /** Since the last `onDirectWrites`. */
-  #hasServed = false;
   #retries = 0;
   #isProcessing = false;
   /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
@@ -125,8 +123,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#connection = connection;
     this.#processSoon = coalesce(thread.timers, () => this.#continue());
     this.openedMs = thread.clock.monotonicMs();
-    this.#input = new CommandInput(host.engine);
-    this.#access = new DirectAccess(this, host.engine);
+    this.#input = new CommandInput(host.attemptDeps.engine);
+    this.access = new DirectAccess(this, host.attemptDeps.engine);
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.#recorder = new CommandRecorder(host.commandSeries, thread.counters, this);
     this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
@@ -252,8 +250,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     try {
       this.#startCommands();
       this.#recorder.endBatch();
-      if (this.#hasServed) this.#thread.pipeline.onDirectWrites();
-      this.#hasServed = false;
+      this.access.end();
       this.session.submit();
     } catch (thrown) {
       this.#thread.fail(thrown);
@@ -308,7 +305,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** Returns true if it has run out of input. */
   #runInput(): boolean {
     const input = this.#input;
-    const access = this.#access;
+    const access = this.access;
     // A command that has waited may have added requests.
     this.session.submit();
     access.begin();
@@ -337,18 +334,17 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   /** Runs the commands that the core can, and starts the next. Returns false if it is incomplete. */
   #serve(): boolean {
     const input = this.#input;
-    const access = this.#access;
+    const access = this.access;
     // See `#keepsOrderOfMessages`.
     if (this.#isPublishing) access.mode &= ~RUNS;
     const outcome = input.serve(access);
-    const workspace = this.host.engine.current;
+    const workspace = this.host.attemptDeps.engine.current;
     const hasError = outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN;
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
-    this.#recorder.takeServed(workspace, this.database);
+    if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
     if (servedBytes > 0) {
       access.work = workspace.word(W.WORK);
-      this.#hasServed = true;
-      this.replies.putServed(workspace, servedBytes);
+      this.replies.putServed(workspace, servedBytes, !hasError && input.unreadBytes === 0);
     }
     if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
@@ -389,15 +385,12 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     // A client without a login must not fill the slow log or the hot keys.
     if (this.#token === undefined) this.#recorder.skipTiming();
     else this.#recorder.offerKey(command, parsed, this.database);
-    if (outcome !== OTHER_NODE && this.#mayRunHere(parsed, command)) this.#access.suspend();
+    const { addedRequests } = this.session;
     if (isPublish) this.session.addPublish(parsed);
     else if (isLong(this, parsed)) this.holdUntil(this.#startLong(parsed.copy()));
     else dispatch(this, parsed, own?.firstWord);
-  }
-
-  /** Any other server command has finished, or holds up the later ones. */
-  #mayRunHere(parsed: ParsedCommand, { command }: RecordedCommand): boolean {
-    return isKeyed(parsed) ? this.transaction.queued === undefined : command === 'exec';
+    if (outcome !== OTHER_NODE && this.session.addedRequests !== addedRequests)
+      this.access.suspend();
   }
 
   #begin(command: RecordedCommand): void {

@@ -1,5 +1,5 @@
 /** One thread's server of the Redis protocol. */
-import { Engine } from '../../redis/engine/engine.js';
+import { type AttemptDeps, attemptDepsOf } from '../../pipeline/calls/attempt.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
 import type {
@@ -19,7 +19,7 @@ const FIRST_IDS = { port: 0, http: ID_STEP / 4, clusterPort: ID_STEP / 2 };
 
 export class RespServer extends ConnectionSet implements ProtocolServer, ConnectionHost {
   readonly thread: ProtocolHost;
-  readonly engine: Engine;
+  readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
@@ -30,8 +30,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.#isClusterPort = kind === 'clusterPort';
     this.thread = thread;
     this.#tracking = ThreadTracking.of(thread);
-    const { lane, store, work } = thread.pipeline.engineOptions;
-    this.engine = Engine.of(lane, store.geometry, work);
+    this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
   }

@@ -75,6 +75,7 @@ export class RespSession extends Session {
   /** The database of the requests that are added. */
   database = 0;
   callObserver: CallObserver | undefined;
+  addedRequests = 0;
   readonly #thread: ProtocolHost;
   readonly #replies: ReplyQueue;
   readonly #owner: SessionOwner;
@@ -189,6 +190,7 @@ export class RespSession extends Session {
   }
 
   #makeRoom(bytes: number): void {
+    this.addedRequests = (this.addedRequests + 1) & SEQUENCE_MASK;
     if (frame.at + bytes > FRAME_BYTES) this.submit();
   }
 

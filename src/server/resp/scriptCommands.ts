@@ -82,6 +82,7 @@ export function tryPrepareScript(client: RespClient, script: KeyedCommand): bool
   reader.next();
   const shaOf = hasSha(script) ? shaOfDigits : shaOfSource;
   const source = scriptsOf(client).peek(shaOf(script.bytes, reader.at, reader.end));
+  script.source = source;
   if (source && hasSha(script)) script.rewrite(reader, [NAMES[script.command.category], source]);
   return source !== undefined;
 }
@@ -94,7 +95,8 @@ export async function prepareScript(client: RespClient, script: KeyedCommand): P
   if (!hasSha(script)) return void (await add(client, 'remember', text));
   const source = await scriptsOf(client).fetch(userOf(client.principal), shaIn(text));
   if (source === undefined) throw new ReplyError(NO_SCRIPT);
-  script.rewrite(reader, [NAMES[script.command.category], Buffer.from(source, 'latin1')]);
+  script.source = Buffer.from(source, 'latin1');
+  script.rewrite(reader, [NAMES[script.command.category], script.source]);
 }
 
 async function exists(client: RespClient, args: Arguments): Promise<Reply> {

@@ -8,7 +8,13 @@ import { asBuffer } from '../../base/asBuffer.js';
 import { writeLatin1 } from '../../base/byteRanges.js';
 import { OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
-import { hitsOf, type Lookups, missesOf, NOTHING_STORED } from '../../protocol/resp/call.js';
+import {
+  hitsOf,
+  type Lookups,
+  missesOf,
+  NOT_WATCHING,
+  NOTHING_STORED,
+} from '../../protocol/resp/call.js';
 import {
   error,
   NULL_ARRAY,
@@ -29,6 +35,7 @@ import {
   type QueuedCommand,
   Transaction,
 } from './connectionState.js';
+import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, statusErrorText } from './errorReplies.js';
 import { checkKey, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
@@ -181,7 +188,7 @@ function abortReplyIn(replies: Buffer): Buffer | undefined {
 }
 
 /** If all commands are ready, it has its place among the requests before this returns. */
-async function exec(client: ConnectionState): Promise<Outcome> {
+function exec(client: ConnectionState): Outcome | Promise<Outcome> {
   const { transaction } = client;
   const { queued } = transaction;
   if (queued === undefined) throw new ReplyError('ERR EXEC without MULTI');
@@ -190,6 +197,20 @@ async function exec(client: ConnectionState): Promise<Outcome> {
   if (transaction.hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   if (transaction.principal !== client.principal) authorizeAll(client, queued);
+  DirectCall.clearReplies();
+  directReplies.arrayHeader(queued.length);
+  const isWhole = queued.length > 0 && queued.every((it) => isReady(client, it));
+  const watched = transaction.watched.size === 0 ? NOT_WATCHING : [...transaction.watched.values()];
+  const lookups = isWhole && DirectCall.run(client, queued as KeyedCommand[], watched);
+  if (lookups) return new EncodedReplies(directReplies.frame(), lookups);
+  return execInCall(client, transaction, queued);
+}
+
+async function execInCall(
+  client: ConnectionState,
+  transaction: Transaction,
+  queued: QueuedCommand[],
+): Promise<Outcome> {
   client.tracking?.beforeKeys(queued);
   let scriptBytes = 0;
   for (let at = 0; at < queued.length; at++) {

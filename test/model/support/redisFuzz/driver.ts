@@ -64,7 +64,7 @@ export class Driver {
     this.#maps = store.arenas.map((arena) => new ArenaMap(memoryOf(arena)));
     this.#guards = workspaces.map((workspace) => new Guards(workspace, store.geometry, stageBytes));
     for (const workspace of workspaces) {
-      if (limits !== undefined) workspace.useLimits(limits);
+      if (limits !== undefined) workspace.loadLimits(limits);
       // Most slots are served here; the others are unknown, foreign or read-only.
       const states = [0, 1, 1 | MODE.READS];
       for (let slot = 0; slot < constant('SLOTS'); slot++)
