@@ -1,7 +1,8 @@
 /** Reads packed collections independently of the core. */
-import { FrameWriter } from '../../src/protocol/frameWriter.js';
+
 import { u32At, viewOf } from '../../src/protocol/bytes.js';
 import { ProtocolError } from '../../src/protocol/errors.js';
+import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import * as wire from '../../src/protocol/wire.js';
 import type { Element } from './elements.js';
 

@@ -1,10 +1,10 @@
-import { writeCommand } from '../../../src/protocol/resp/command.js';
 import { expect, test } from 'vitest';
 import { viewOf } from '../../../src/protocol/bytes.js';
 import { CHANGE_SET, writeChange } from '../../../src/protocol/changes.js';
 import { encodeReceivers } from '../../../src/protocol/pubsub.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
 import { writeCallHead } from '../../../src/protocol/resp/call.js';
+import { writeCommand } from '../../../src/protocol/resp/command.js';
 import { double } from '../../../src/protocol/resp/reply.js';
 import { copyRange, ReplyWriter } from '../../../src/protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../../src/protocol/response.js';

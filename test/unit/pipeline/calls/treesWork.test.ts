@@ -11,11 +11,12 @@ const ELEMENTS = 10_000;
 /** Copying the smallest of the collections once costs twice as much. */
 const MAX_WORK = 60;
 const MAX_RECORD_BYTES = 256;
-const SIZES: Readonly<Record<string, string>> = {
-  hash: 'hlen',
-  list: 'llen',
-  set: 'scard',
-  'sorted-set': 'zcard',
+/** By group, a read that makes a collection a tree. */
+const READS: Readonly<Record<string, string>> = {
+  hash: 'hget',
+  list: 'lindex',
+  set: 'sismember',
+  'sorted-set': 'zscore',
 };
 
 /** By group: commands, and the arguments with which they use a few elements, such as `E`. */
@@ -79,7 +80,7 @@ const ROWS = Object.entries(EXAMPLES).flatMap(([group, examples]) =>
 );
 
 it('has an example of each command that accepts a collection', () => {
-  const rows = KEYSPACE_COMMANDS.filter(({ group }) => group in SIZES || group === 'generic');
+  const rows = KEYSPACE_COMMANDS.filter(({ group }) => group in READS || group === 'generic');
   expect(ROWS.map(({ name }) => name).sort()).toEqual(rows.map(({ name }) => name).sort());
 });
 
@@ -95,10 +96,10 @@ it('only the documented commands read or record a whole collection', SLOW, async
     }
     return bytes;
   };
-  for (const group in SIZES) f.run(call(fillCommand(group, group, ELEMENTS)));
+  for (const group in READS) f.run(call(fillCommand(group, group, ELEMENTS)));
   const linear: string[] = [];
   for (const { group, name, line } of ROWS) {
-    f.run(call(`copy ${group} k replace`, 'del other', 'expire k 100'), call(`${SIZES[group]} k`));
+    f.run(call(`copy ${group} k replace`, 'del other', 'expire k 100'), call(`${READS[group]} k 0`));
     takeRecordBytes();
     const { built } = f.store.stats().trees;
     let reply: string | undefined;
