@@ -300,8 +300,6 @@ export const EDIT_PUSH_RIGHT = 5;
 export const EDIT_DROP_LEFT = 6;
 export const EDIT_DROP_RIGHT = 7;
 export const EDIT_SET = 8;
-/** The most operations of an edit. */
-export const EDIT_OPERATIONS_MAX = 256;
 
 /** The size of the fields that start the body of a response to ELEMENTS or EDIT. */
 export const COLLECTION_HEADER_BYTES = 20;

@@ -78,8 +78,8 @@ it.each([
     bytesOf(['eval', SCRIPT, 0, ...commands.flatMap((command) => [command.length, ...command])]);
   await loadScriptEngine();
   const draw = new LargeDraw(seededRandom(seed + most + Number(isScript)));
-  const treeShape = { packedBytes: MIB, leafBytes: 1024, children: 16 };
-  const model = new TestKeyspace(new Rig({ memoryBytes: 128 * MIB, treeShape }));
+  // It has too few segments for trees.
+  const model = new TestKeyspace(new Rig({ memoryBytes: 160 * MIB, segmentBytes: MIB, lanes: 16 }));
   model.rig.nowMs = f.timers.nowMs();
   const comparison = new Comparison(true);
   for (let round = 0; round < ROUNDS; round++) {
