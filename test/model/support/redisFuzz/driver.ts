@@ -65,10 +65,11 @@ export class Driver {
     this.#guards = workspaces.map((workspace) => new Guards(workspace, store.geometry, stageBytes));
     for (const workspace of workspaces) {
       if (limits !== undefined) workspace.loadLimits(limits);
-      // Most slots are served here; the others are unknown, foreign or read-only.
-      const states = [0, 1, 1 | MODE.READS];
+      // Most slots are served here; the others are unknown, relayed, closed or read-only.
+      const known = constant('SLOT_KNOWN');
+      const states = [0, constant('SLOT_RELAYED'), known, known | MODE.READS];
       for (let slot = 0; slot < constant('SLOTS'); slot++)
-        workspace.bytes[W.SLOTS + slot] = states[slot % 16] ?? 1 | MODE.READS | MODE.WRITES;
+        workspace.bytes[W.SLOTS + slot] = states[slot % 16] ?? known | MODE.READS | MODE.WRITES;
     }
   }
 
