@@ -342,10 +342,9 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const hasError = outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN;
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
     if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
-    if (servedBytes > 0) {
-      access.work = workspace.word(W.WORK);
+    if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
+    if (servedBytes > 0)
       this.replies.putServed(workspace, servedBytes, !hasError && input.unreadBytes === 0);
-    }
     if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
     else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);
