@@ -3,24 +3,26 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
-import { startServer } from '../e2e/support/server.js';
+import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { startRedis } from '../support/redisServer.js';
 import {
   encodeCommand,
+  type RespArgument,
   RespClient,
   type RespCommand,
   type RespFrame,
 } from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';
+import { useTempDir } from '../support/tempDir.js';
 import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { Comparison, nameOf } from './differential/comparison.js';
-import { Draw, LargeDraw } from './differential/draw.js';
+import { Draw, flatten, KEY_TYPES, type KeyType, LargeDraw, type Nested } from './differential/draw.js';
 import { drawCommands } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
-const COMMANDS = effort * byTier({ quick: 100_000, nightly: 500_000 });
+const COMMANDS = effort * byTier({ quick: 60_000, nightly: 400_000 });
 const MAX_PIPELINE = 400;
 /** Commands of one slot can take a round trip each, which counts towards the later deadlines. */
 const MAX_CLUSTER_PIPELINE = 12;
@@ -56,29 +58,23 @@ interface Run {
   readonly isTracking?: boolean;
   /** In a cluster, the hash tags start with this number, which is unique to the run. */
   readonly tag?: string;
+  /** On a single node, the keys start with this number, which is unique to the connection. */
+  readonly prefix?: string;
 }
 
-/** Returns the names of the commands that have succeeded. */
-async function compare(port: number, run: Run): Promise<Set<string>> {
-  const { version, count, hasTrees, isTracking, tag } = run;
+/** One connection to Orlop, and one to a Redis of its own. */
+async function connectBoth(port: number, { version, hasTrees, isTracking }: Omit<Run, 'count'>) {
   const redis = await startRedis(COMPACT);
   onTestFinished(() => redis.stop());
   const orlop = await RespClient.connect(port, version);
   onTestFinished(() => orlop.close());
   const reference = await RespClient.connect(redis.port, version);
   if (isTracking) expect(await orlop.call('CLIENT', 'TRACKING', 'ON', 'NOLOOP')).toBe('OK');
-  const draw = new (hasTrees ? LargeDraw : Draw)(seededRandom(seed + version + Number(tag ?? 0)));
   const comparison = new Comparison(hasTrees);
+  /** The names of the commands that have succeeded. */
   const succeeded = new Set<string>();
-  for (let sent = 0; sent < count; ) {
-    const renews = sent === 0 || draw.chance(0.1);
-    // Abandoned keys would fill the node, which would then evict others.
-    const commands: RespCommand[] = renews && sent > 0 ? [['del', ...draw.keys]] : [];
-    // Another tag also means another master, which may be the node of the connection.
-    if (renews) draw.renewKeys(tag && `{${tag}.${sent}}`);
-    commands.push(
-      ...drawCommands(draw, draw.between(1, tag ? MAX_CLUSTER_PIPELINE : MAX_PIPELINE)),
-    );
+  let sent = 0;
+  const expectSameReplies = async (commands: RespCommand[]): Promise<void> => {
     const startMs = Date.now();
     const [actual, expected] = await Promise.all([
       repliesOf(orlop, commands),
@@ -94,20 +90,110 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
       expect.fail([`command ${sent + at}:`, ...recent, ...replies, replayLine(FILE)].join('\n'));
     }
     sent += commands.length;
+  };
+  return { expectSameReplies, succeeded };
+}
+
+/** Returns the names of the commands that have succeeded. */
+async function compare(port: number, run: Run): Promise<Set<string>> {
+  const { version, count, hasTrees, tag, prefix } = run;
+  const { expectSameReplies, succeeded } = await connectBoth(port, run);
+  const random = seededRandom(seed + version + Number(tag ?? prefix ?? 0));
+  const draw = new (hasTrees ? LargeDraw : Draw)(random);
+  for (let sent = 0; sent < count; ) {
+    const renews = sent === 0 || draw.chance(0.1);
+    // Abandoned keys would fill the node, which would then evict others.
+    const commands: RespCommand[] = renews && sent > 0 ? [['del', ...draw.keys]] : [];
+    // Another tag also means another master, which may be the node of the connection.
+    if (renews) draw.renewKeys(tag ? `{${tag}.${sent}}` : prefix && `${prefix}.`);
+    commands.push(
+      ...drawCommands(draw, draw.between(1, tag ? MAX_CLUSTER_PIPELINE : MAX_PIPELINE)),
+    );
+    await expectSameReplies(commands);
+    sent += commands.length;
   }
   return succeeded;
+}
+
+async function startNode(...flags: string[]): Promise<TestServer> {
+  const node = await startServer({ flags: ['--resp-port', '0', ...flags] });
+  onTestFinished(async () => void (await node.stop('SIGKILL')));
+  return node;
 }
 
 it.each([
   { version: 2, sizes: 'small', count: COMMANDS },
   { version: 3, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 4 },
+  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3 },
 ] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
-  const node = await startServer({ flags: ['--resp-port', '0'] });
-  onTestFinished(async () => void (await node.stop('SIGKILL')));
+  const node = await startNode();
   const succeeded = await compare(node.respPort, { ...run, hasTrees: run.sizes !== 'small' });
   const names = KEYSPACE_COMMANDS.map(({ name }) => name.split('|')[0] as string);
   expect(names.filter((name) => !succeeded.has(name))).toEqual([]);
+});
+
+it.each([1, 3])('replies like Redis on two threads at once, with %i arenas', async (arenas) => {
+  const { respPort } = await startNode('--threads', '2', '--arenas', `${arenas}`);
+  const runs: Run[] = [
+    { version: 2, hasTrees: false, count: COMMANDS / 6 },
+    { version: 3, hasTrees: false, count: COMMANDS / 6 },
+    { version: 3, hasTrees: true, count: COMMANDS / 15 },
+  ];
+  await Promise.all(runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })));
+});
+
+describe('a node with a disk tier', () => {
+  const temp = useTempDir();
+  const POOLS = COMMANDS / 300;
+  const POOLS_PER_ROUND = 200;
+  const FILLERS = Array.from({ length: 160 }, (_, n) => `filler:${n}`);
+
+  /** Gives each key a value that is large enough for the tier, and too small for a tree. */
+  function fill(draw: Draw): RespCommand[] {
+    const members = (): RespArgument[] => ['x'.repeat(300), ...draw.some(() => draw.element())];
+    const commands: Record<KeyType, (key: string) => Nested> = {
+      string: (key) => ['set', key, 'x'.repeat(draw.between(300, 3000))],
+      hash: (key) => ['hset', key, members().map((it) => [it, draw.between(0, 9)])],
+      list: (key) => ['rpush', key, members()],
+      set: (key) => ['sadd', key, members()],
+      zset: (key) => ['zadd', key, members().map((it) => [draw.between(-8, 8), it])],
+    };
+    return KEY_TYPES.flatMap((type) =>
+      draw.keys.filter((key) => key.startsWith(draw.tag + type)).map(commands[type]),
+    ).map(flatten);
+  }
+
+  it('replies like Redis to commands whose values are on disk', async () => {
+    const sizes = ['--memory', '32mb', '--max-value', '1mb', '--tier', 'ssd:256mb'];
+    const node = await startNode('--data-dir', temp.dataDir, ...sizes);
+    const stats = async () =>
+      (await (await fetch(`${node.httpUrl}/v1/stats`)).json()) as {
+        log: { records: number };
+        tier: { items: number; hits: number };
+      };
+    const { expectSameReplies } = await connectBoth(node.respPort, { version: 3, hasTrees: false });
+    const random = seededRandom(seed);
+    const client = await RespClient.connect(node.respPort);
+    onTestFinished(() => client.close());
+    for (let from = 0; from < POOLS; from += POOLS_PER_ROUND) {
+      const draws = Array.from({ length: POOLS_PER_ROUND }, () => new Draw(random));
+      for (const [n, draw] of draws.entries()) draw.renewKeys(`${from + n}.`);
+      const fills = draws.flatMap(fill);
+      const before = await stats();
+      await expectSameReplies(fills);
+      // A value is lost if it is evicted before it has reached the log.
+      const logged = async () => (await stats()).log.records - before.log.records;
+      await expect.poll(logged).toBeGreaterThanOrEqual(fills.length);
+      // Keys that are read push out those that are not.
+      for (const key of FILLERS)
+        await client.pipeline([['setrange', key, 256 * 1024, 'x'], ['getrange', key, 0, 0]]);
+      await client.call('del', ...FILLERS);
+      expect((await stats()).tier.items).toBeGreaterThan(0.9 * fills.length);
+      for (const draw of draws)
+        await expectSameReplies([...drawCommands(draw, 25), ['del', ...draw.keys]]);
+      expect((await stats()).tier.hits - before.tier.hits).toBeGreaterThan(3 * draws.length);
+    }
+  });
 });
 
 describe('a cluster', () => {
@@ -133,7 +219,7 @@ describe('a cluster', () => {
     const changed = await fetch(`${httpUrl}/v1/settings`, { method: 'POST', headers, body });
     expect(changed.status).toBe(200);
     const common = { version: 3, isTracking } as const;
-    await compare(respPort, { ...common, count: COMMANDS / 100, hasTrees: false, tag: `${n}0` });
-    await compare(respPort, { ...common, count: COMMANDS / 500, hasTrees: true, tag: `${n}1` });
+    await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
+    await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
   });
 });
