@@ -400,9 +400,12 @@ describe('a transaction', () => {
   });
 });
 
-// It stops the file's node, so it comes last.
 it('a shutdown sends the replies to all commands that have started', async () => {
-  const [idle, busy] = [await open(), await open()];
+  // No command would start once the unread replies had reached the usual limit.
+  const limits = ['--max-backpressure', '32mb', '--drain-timeout', '10m'];
+  const server = await startServer({ flags: ['--resp-port', '0', '--threads', '2', ...limits] });
+  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const [idle, busy] = [await open(2, server), await open(2, server)];
   await busy.call('SET', 'large', LARGE);
   // These replies exceed the kernel's buffers, so some are still in the node at the signal.
   busy.socket.write('INCR n\r\nGET large\r\n'.repeat(64));

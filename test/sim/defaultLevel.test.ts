@@ -16,7 +16,6 @@ import * as wire from '../../src/protocol/wire.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import type { KeyspaceCommand } from '../../src/redis/engine/redisCommand.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
-import { NATIVE_COMMANDS } from '../../src/server/resp/nativeCommands.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
@@ -155,11 +154,6 @@ class Cluster extends ScriptedCluster {
 }
 
 beforeAll(() => loadScriptEngine());
-
-it('the table of commands includes the translated ones', () => {
-  const names = KEYSPACE_COMMANDS.map(({ name }) => name);
-  expect(names).toEqual(expect.arrayContaining(NATIVE_COMMANDS.map(({ name }) => name)));
-});
 
 describe('every Redis command on keys', () => {
   const expected = new Map<string, Outcome>();

@@ -1,15 +1,18 @@
 /** The cases that real nodes cannot be made to show; `test/e2e/counting/` has every command. */
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { BufferedKeyspace } from '../../../../src/pipeline/calls/bufferedKeyspace.js';
-import { Snapshot } from '../../../../src/pipeline/calls/snapshot.js';
+import { expect, it, vi } from 'vitest';
 import { COUNTER } from '../../../../src/pipeline/counters.js';
 import { NO_DATABASE, type SeriesStats } from '../../../../src/pipeline/requests/requestTable.js';
 import { jsonKeyOfSample } from '../../../../src/pipeline/sampledKey.js';
+import { findKeyspaceCommand } from '../../../../src/redis/engine/commandTable.js';
+import { constant } from '../../../../src/redis/engine/tableCore.js';
+import { OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { PORT_COMMANDS } from '../../../../src/server/resp/portCommands.js';
 import type { RespConnection } from '../../../../src/server/resp/respConnection.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { type PipelineHarness, SLOW_MS } from '../../../support/pipelineHarness.js';
-import { connect, newNode } from './support/localNode.js';
+import { connect, engineOf, newNode, withoutDirectAccess } from './support/localNode.js';
+
+const ROW_COUNTS_BYTES = constant('ROW_COUNTS_BYTES');
 
 function statsOf({ recorder }: PipelineHarness, name: string): SeriesStats {
   const command = PORT_COMMANDS.find(({ command }) => command === name);
@@ -24,26 +27,31 @@ const timedOf = (node: PipelineHarness, name: string): number =>
 
 /** Each run of this command takes `ms` of the node's time. */
 function slowDown(node: PipelineHarness, command: string, ms: number): void {
-  const { beginCommand } = BufferedKeyspace.prototype;
-  const spy = vi.spyOn(BufferedKeyspace.prototype, 'beginCommand');
-  onTestFinished(() => spy.mockRestore());
-  spy.mockImplementation(function (this: BufferedKeyspace, name, args) {
-    if (name === command) node.timers.advance(ms);
-    beginCommand.call(this, name, args);
-  });
+  const engine = engineOf(node);
+  const [run, serve] = [engine.run.bind(engine), engine.serve.bind(engine)];
+  const countsAt = W.COUNTS + (findKeyspaceCommand(command)?.index ?? 0) * ROW_COUNTS_BYTES;
+  engine.run = (...args) => {
+    const outcome = run(...args);
+    if (engine.row.name === command) node.timers.advance(ms);
+    return outcome;
+  };
+  engine.serve = (...args) => {
+    const outcome = serve(...args);
+    node.timers.advance(engine.current.word(countsAt) * ms);
+    return outcome;
+  };
 }
 
 it.each([
   ['mget a b c', 1, 2],
   ['sunion a2 b c', 1, 2],
-])('counts the keys of %s once, although its snapshot is repeated', async (line, hits, misses) => {
-  const node = newNode();
+])('counts the keys of %s once, although its call is repeated', async (line, hits, misses) => {
+  const node = withoutDirectAccess(newNode());
   const send = await connect(node, { hasPeers: false });
   await send('set a 1', 'sadd a2 1');
-  const isUnchanged = vi.spyOn(Snapshot.prototype, 'isUnchanged').mockReturnValueOnce(false);
-  onTestFinished(() => isUnchanged.mockRestore());
+  const commit = vi.spyOn(engineOf(node), 'commit').mockReturnValueOnce(OUTCOME.CONFLICT);
   await send(line);
-  expect(isUnchanged).toHaveBeenCalledTimes(2);
+  expect(commit).toHaveBeenCalledTimes(2);
   const counts = countsOf(node, line.split(' ')[0] as string);
   expect(counts).toMatchObject({ hits, misses, outcomes: { ok: 1 } });
 });
@@ -80,7 +88,7 @@ it('counts and times a long pipeline, and commands whose replies are off', async
 });
 
 it('counts the commands that never ran, or got no reply, as canceled', async () => {
-  const node = newNode();
+  const node = withoutDirectAccess(newNode());
   let connection: RespConnection | undefined;
   const send = await connect(node, { onConnection: (it) => (connection = it) });
   await send('multi', 'hlen k', 'discard', 'multi', 'hlen k', 'exec 1', 'multi', 'hlen k', 'reset');
@@ -94,15 +102,18 @@ it('counts the commands that never ran, or got no reply, as canceled', async () 
     expect(countsOf(node, name)?.outcomes, name).toMatchObject({ canceled: 1, ok: 0, hit: 0 });
 });
 
+const PIPELINE = ['get before', 'lpos slow x', 'set after a-longer-value-than-the-other'];
+
 it.each([
-  [['get before', 'append slow x', 'set after a-longer-value-than-the-other'], 'append'],
-  [['multi', 'append slow x', 'exec'], 'exec'],
-  [["eval redis.call('append',KEYS[1],1) 1 slow"], 'eval'],
-])('times and logs a slow command of %j under its own name', async (lines, command) => {
-  const node = newNode();
+  [PIPELINE, 'lpos', true],
+  [PIPELINE, 'lpos', false],
+  [['multi', 'lpos slow x', 'exec'], 'exec', true],
+  [["eval redis.call('lpos',KEYS[1],1) 1 slow"], 'eval', true],
+])('times and logs a slow command of %j as %s, with direct access: %s', async (lines, command, isDirect) => {
+  const node = isDirect ? newNode() : withoutDirectAccess(newNode());
   const send = await connect(node);
-  await send('select 3', ...lines);
-  slowDown(node, 'append', 1000 * SLOW_MS);
+  await send('select 3', `rpush slow${' a'.repeat(100)}`, ...lines);
+  slowDown(node, 'lpos', 1000 * SLOW_MS);
   node.slowLog.thresholdMs = 1000 * SLOW_MS;
   node.slowLog.reset();
   await send(...lines);
@@ -151,8 +162,9 @@ it('samples hot keys, as reads or writes by the command table', async () => {
   ]);
 });
 
-it('audits a refused command under its own name, not that of its native request', async () => {
-  const principal = await principalWith([{ allow: ['read', 'write'], prefixes: ['own:'] }]);
+it('audits a refused command under its own name, not that of its request', async () => {
+  const firewall = { users: { ann: { 'requests-per-second': 1000 } } };
+  const principal = await principalWith([{ allow: ['read', 'write'], prefixes: ['own:'] }], firewall);
   const recordRefusal = vi.spyOn(principal, 'recordRefusal');
   const send = await connect(newNode(), { principal });
   const lines = ['expire k 9', 'hset k a 1', 'hget k a', 'decr k', 'watch k', 'spublish k 1'];
@@ -161,6 +173,6 @@ it('audits a refused command under its own name, not that of its native request'
   expect(actions()).toEqual(lines.map((line) => line.split(' ')[0]));
   await send('unwatch', 'multi', 'strlen own:a');
   vi.spyOn(principal, 'takeRequests').mockReturnValue(0);
-  await send('exec', 'mget own:a own:b', 'strlen own:a');
-  expect(actions()).toEqual(['exec', 'mget', 'mget', 'strlen']);
+  for (const line of ['exec', 'mget own:a own:b', 'strlen own:a']) await send(line);
+  expect(actions()).toEqual(['exec', 'mget', 'strlen']);
 });

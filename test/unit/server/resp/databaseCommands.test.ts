@@ -7,8 +7,8 @@ import { clearTarget } from '../../../../src/base/databases.js';
 import { withResolvers } from '../../../../src/base/promises.js';
 import { DEFAULT_MAX_WORK } from '../../../../src/base/workBudget.js';
 import type { Request } from '../../../../src/protocol/request.js';
-import type { Ranges } from '../../../../src/protocol/resp/reply.js';
-import { expandRanges } from '../../../../src/protocol/resp/replyWriter.js';
+import type { Reply } from '../../../../src/protocol/resp/reply.js';
+import { ReplyWriter } from '../../../../src/protocol/resp/replyWriter.js';
 import { FLAG_TTL, OP_CLEAR, OP_DELETE, OP_SET } from '../../../../src/protocol/wire.js';
 import { CLIENT } from '../../../../src/security/principal.js';
 import { DATABASE_COMMANDS } from '../../../../src/server/resp/admin/databaseCommands.js';
@@ -16,6 +16,7 @@ import type { RespClient } from '../../../../src/server/resp/serverCommand.js';
 import { Sweeper } from '../../../../src/store/sweeper.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { parseFrame, plainValue, type RespFrame } from '../../../support/respClient.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const namesOf = (count: number, length = 0): string[] =>
@@ -66,8 +67,11 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
     let cursor = '0';
     do {
       beforePage();
-      const [next, keys] = (await run(`scan ${cursor} ${options}`)) as [string, Ranges];
-      found.push(...(expandRanges(keys) as Buffer[]).map(String));
+      const writer = new ReplyWriter(2);
+      writer.write((await run(`scan ${cursor} ${options}`)) as Reply);
+      const frame = parseFrame(Buffer.from(writer.frame()).toString('latin1')) as RespFrame;
+      const [next, keys] = plainValue(frame) as [string, string[]];
+      found.push(...keys);
       cursor = next;
     } while (cursor !== '0');
     return found.sort();

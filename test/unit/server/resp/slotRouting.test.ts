@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { SlotRouting } from '../../../../src/server/resp/admin/slotRouting.js';
 import { type ConnectionState, Transaction } from '../../../../src/server/resp/connectionState.js';
+import { routedKey } from '../../../../src/server/resp/keyedCommands.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
@@ -22,7 +23,7 @@ function start() {
     /** Sends one batch, and returns the port that each command is redirected to. */
     const send = (...keys: string[]) => {
       client.batch++;
-      return keys.map((key) => redirect(Buffer.from(key), 0, key.length)?.split(':')[1]);
+      return keys.map((key) => redirect.errorFor(Buffer.from(key), 0, key.length)?.split(':')[1]);
     };
     return { client, send };
   };
@@ -55,7 +56,8 @@ it('redirects one batch of each open connection after a master has failed', () =
 it('does not announce a failure to a connection while it watches keys', () => {
   const { view, settle, connect, key } = start();
   const { client, send } = connect();
-  client.transaction.watched.set(key, { key: Buffer.from(key), version: 0n });
+  const bytes = Buffer.from(key);
+  client.transaction.watched.set(key, { ...routedKey(bytes), key: bytes, version: 0n });
   view.setDown(['b']);
   settle();
   expect(send(key)).toEqual([undefined]);

@@ -50,6 +50,30 @@ it('runs the other slots if one fails, and does not invite a retry', async () =>
   expect(replies.at(-1)).toMatch(/^\*4 :2 -ERR the batch .* CLUSTERDOWN .* -ERR the batch .* :3$/);
 });
 
+it('an error of one slot is the whole reply of a command on several', async () => {
+  const send = await connect(newNode());
+  expect(await send('SET a 1', 'MGET a BUSY', 'DEL {a}1 a BUSY', 'EXISTS a b')).toEqual([
+    '+OK',
+    expect.stringMatching(/^-TRYAGAIN/),
+    expect.stringMatching(/^-ERR not all keys were deleted: TRYAGAIN/),
+    ':0',
+  ]);
+});
+
+// Clients do not expect an error among the replies of reads, and may repeat all of them.
+it.each([
+  ['BUSY', /^-TRYAGAIN/],
+  ['UNAVAILABLE', /^-CLUSTERDOWN/],
+  ['OUTCOME_UNKNOWN', /^-/],
+])('fails a transaction of reads as a whole if one slot is %s', async (key, error) => {
+  const send = await connect(newNode());
+  for (const read of [`MGET a ${key}`, `PTTL ${key}`, `EXISTS ${key} b`]) {
+    const reply = (await send(...transaction('PTTL a', read, 'GET b'))).at(-1);
+    expect(reply).toMatch(error);
+    expect(reply).not.toMatch(PARTIAL);
+  }
+});
+
 it('gives the usual error only if certainly no slot ran', async () => {
   const send = await connect(newNode());
   expect(await send('MSET BUSY 1 TIMEOUT 1', 'MSET BUSY 1 OUTCOME_UNKNOWN 1')).toEqual([

@@ -5,14 +5,15 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import { MIB } from '../../../../../src/base/sizes.js';
 import type { Limits } from '../../../../../src/pipeline/limits.js';
+import { DIRECT } from '../../../../../src/pipeline/stage.js';
 import { RequestReader } from '../../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../../src/protocol/response.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
+import { Engine } from '../../../../../src/redis/engine/engine.js';
 import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/scripting/scriptCache.js';
 import { Refusal } from '../../../../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
 import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
-import { NativeRequest } from '../../../../../src/server/resp/nativeCommands.js';
 import { PORT_COMMANDS } from '../../../../../src/server/resp/portCommands.js';
 import { CommandSeries } from '../../../../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../../../../src/server/resp/respConnection.js';
@@ -27,19 +28,33 @@ export interface Options {
   readonly onConnection?: (connection: RespConnection) => void;
 }
 
-/** A request for a key that is the name of a status gets that status. */
+export function engineOf({ pipeline }: PipelineHarness): Engine {
+  const { lane, store, work } = pipeline.engineOptions;
+  return Engine.of(lane, store.geometry, work);
+}
+
+/** Makes every command on keys a CALL. */
+export function withoutDirectAccess(node: PipelineHarness): PipelineHarness {
+  node.pipeline.use(() => ({ directAccess: () => DIRECT.none }));
+  return node;
+}
+
+const statusNamed = (key: Uint8Array): number | undefined =>
+  (STATUS as Record<string, number>)[Buffer.from(key).toString()];
+
+/** With peers, a request for a key that is the name of a status gets that status. */
 export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHarness {
   const { pipeline, timers } = harness;
   const submit = pipeline.submit.bind(pipeline);
   pipeline.submit = (session, frame) => {
     for (const reader = new RequestReader(frame); reader.next(); ) {
       const { id, opcode, at, end, keyAt, valueAt } = reader;
-      const key = Buffer.from(frame.subarray(keyAt, valueAt)).toString();
-      const status = (STATUS as Record<string, number>)[key];
+      const status = statusNamed(frame.subarray(keyAt, valueAt));
       if (status === undefined) submit(session, frame.subarray(at, end));
       else session.send(responseMessage({ id, opcode, status }));
     }
   };
+  pipeline.directAccessTo = (_, key) => (statusNamed(key) === undefined ? DIRECT.all : DIRECT.none);
   const ticks = setInterval(() => {
     timers.runUntilIdle();
     timers.advance(1);
@@ -63,9 +78,8 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const admin = { handleAdmin, sharedState: { scriptFlushes: 0 } };
   const services = { pipeline, timers, clock: timers, counters, view, limits, fail, ...admin };
   const thread = services as unknown as ProtocolHost;
-  const nativeRequest = new NativeRequest(limits, () => timers.nowMs());
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
-  const host = { thread, hasPeers, nativeRequest, commandSeries };
+  const host = { thread, hasPeers, engine: engineOf(node), commandSeries };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
   let connection: RespConnection | undefined;
