@@ -22,6 +22,9 @@ import {
   present, write,
 } from "./write";
 
+/** Of the delete that `removeKey` has last published. */
+export let removalVersion: u64 = 0;
+
 /**
  * Deletes a key. The delete has its own version, which is kept in the version floor or, with
  * replication, in a tombstone, so that older writes arriving from peers lose.
@@ -55,9 +58,10 @@ export function remove(hash: u64): u32 {
  * writes a tombstone, even for an absent key, since a peer may still have it.
  */
 export function removeKey(hash: u64, keyAt: u32, keyLength: u32): u32 {
-  if (isReplicating()) {
+  removalVersion = isReplicating() ? nextVersion(hash) : 0;
+  if (removalVersion != 0) {
     const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
-    return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, nextVersion(hash), expiryMs);
+    return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, removalVersion, expiryMs);
   }
   if (current != 0 || (present != 0 && isLease(present))) return removePresent(hash);
   return isFeedEnabled() ? publishAbsentDelete(hash, keyAt, keyLength) : WRITTEN;
@@ -74,6 +78,7 @@ function removePresent(hash: u64): u32 {
   }
   markUnlinked(old);
   publishRecord();
+  removalVersion = version;
   return WRITTEN;
 }
 
@@ -97,5 +102,6 @@ function publishAbsentDelete(hash: u64, keyAt: u32, keyLength: u32): u32 {
     return CONFLICT;
   }
   publishRecord();
+  removalVersion = version;
   return WRITTEN;
 }

@@ -34,7 +34,7 @@ import { cleanOnDemand } from "../eviction/cleaner";
 import { isQuotaSweepPaused } from "../eviction/sweep";
 import { change, edited, mayChangeTree } from "../commands/change";
 import { REFUSED } from "../commands/collectionAccess";
-import { removeKey } from "../commands/delete";
+import { removalVersion, removeKey } from "../commands/delete";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, rewrite,
   setQuotaChecked, write, written,
@@ -240,7 +240,9 @@ function storeEntry(entry: Entry): u32 {
     readEdits(entry);
     result = storeEdit(hash, keyAt, keyLength, itemKind(item), entry.expiryMs);
   }
-  if (result == WRITTEN) entry.version = stored == 0 ? 0 : itemVersion(stored);
+  if (result != WRITTEN) return result;
+  entry.version = stored == 0 ? 0 : itemVersion(stored);
+  entry.witness = stored == 0 ? removalVersion : entry.version;
   return result;
 }
 

@@ -52,11 +52,11 @@ import {
 } from "./outcome";
 import { argumentAt, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { fail, failWithNumber, openReplies, replyBulk, reserveBulk } from "./reply";
-import { LOOKS_UP, rowFlags } from "./table";
+import { IS_INTERNAL, LOOKS_UP, WRITES, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, adoptCurrent,
-  checkResult, editEntry, entryOf, failTooLarge, isCurrent, lookUpKey, newStagedItem, openStored,
-  readEntry, resume, setItem, stageValue,
+  checkResult, editEntry, entryOf, failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem,
+  openStored, readEntry, resume, setItem, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
@@ -82,6 +82,8 @@ export const AGAIN: u32 = 0;
 /** With READ: an absent key is no miss. */
 export const NO_MISS: u32 = 4;
 const IS_LOOKUP: u32 = 8;
+/** A client may cache what it learns. As in Redis, that is not so for a command that writes. */
+const REVEALS: u32 = 16;
 
 /** The operations of W_FOREIGN. */
 const OPEN: u32 = 0;
@@ -181,6 +183,7 @@ export function selectKey(n: u32, access: u32): void {
 export function open(n: u32, access: u32): bool {
   selectKey(n, access);
   if ((access & READ) != 0 && (rowFlags & LOOKS_UP) != 0 && n != lastLookup) access |= IS_LOOKUP;
+  if ((rowFlags & (WRITES | IS_INTERNAL)) == 0) access |= REVEALS;
   if (foreignArena < 0) find(access);
   else ask(OPEN, access, 0, 0, 0);
   if ((access & IS_LOOKUP) == 0) return exists;
@@ -193,7 +196,7 @@ export function open(n: u32, access: u32): bool {
 function find(access: u32): void {
   if (isStaging) {
     readEntry(stagedEntry());
-    if (access & READ) entry.state |= IS_REVEALED;
+    if (access & REVEALS) entry.state |= IS_REVEALED;
     item = entry.item;
     expiryMs = entry.expiryMs;
   } else {
@@ -360,7 +363,7 @@ function setExpiry(expiry: u64): void {
   }
   residentItem();
   if (isStaging) {
-    entry.state |= IS_WRITTEN;
+    markChanged(entry);
     entry.expiryMs = expiry;
   } else {
     checkResult(storeExpiry(hash, keyAt, keyLength, expiry));

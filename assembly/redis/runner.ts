@@ -27,7 +27,8 @@ import {
   selectRow,
 } from "./table";
 import {
-  IS_REVEALED, IS_WRITTEN, beginTransaction, firstEntry, isEntry, nextEntry, resume,
+  Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, nextEntry,
+  resume,
 } from "./transaction";
 import {
   ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_WRITES, NO_KEY, SEVERAL_SLOTS,
@@ -43,6 +44,7 @@ export const ARGUMENTS_CAPACITY: u32 = ARGUMENTS_BYTES / ARGUMENT_BYTES;
 const CHANGE_SET: u8 = 1;
 const CHANGE_DELETE: u8 = 2;
 const CHANGE_READ: u8 = 5;
+const OUTDATED: u64 = 1;
 
 /** Set by `checkCommand`: the first key that is not empty, or 0, and where the keys are. */
 export let routingKey: u32 = 0;
@@ -191,19 +193,27 @@ export function report(outcome: u32): u32 {
 /**
  * Writes, like a reply, the keys that the transaction has written, and with `withReads` those that
  * it has read, as in `src/protocol/changes.ts`. The versions of writes are known after the commit.
+ * Without `withReads`, a delete has the version 0.
  */
 export function listUsedKeys(withReads: bool): void {
   openReplies(true);
   startBudget(i32.MAX_VALUE);
-  const header = workspace + W_TEXT;
   for (let entry = firstEntry(); isEntry(entry); entry = nextEntry(entry)) {
-    const isWritten = (entry.state & IS_WRITTEN) != 0;
-    if (!isWritten && !(withReads && (entry.state & IS_REVEALED) != 0)) continue;
-    store<u8>(header, !isWritten ? CHANGE_READ : entry.item == 0 ? CHANGE_DELETE : CHANGE_SET);
-    store<u16>(header, entry.keyLength, 1);
-    store<u64>(header, entry.version, 3);
-    appendBytes(header, 11);
-    appendBytes(entry.keyAt, entry.keyLength);
+    if (withReads && (entry.state & WAS_REVEALED) != 0) listKey(entry, CHANGE_READ, OUTDATED);
+    if (entry.state & IS_WRITTEN) {
+      const kind = entry.item == 0 ? CHANGE_DELETE : CHANGE_SET;
+      listKey(entry, kind, withReads ? entry.witness : entry.version);
+    }
+    if (withReads && (entry.state & IS_REVEALED) != 0) listKey(entry, CHANGE_READ, entry.version);
   }
   reportReplies();
+}
+
+function listKey(entry: Entry, kind: u8, version: u64): void {
+  const header = workspace + W_TEXT;
+  store<u8>(header, kind);
+  store<u16>(header, entry.keyLength, 1);
+  store<u64>(header, version, 3);
+  appendBytes(header, 11);
+  appendBytes(entry.keyAt, entry.keyLength);
 }

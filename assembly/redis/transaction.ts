@@ -65,15 +65,19 @@ export const IS_READ: u32 = 1;
 export const IS_WRITTEN: u32 = 2;
 /** Its item, or its absence, does not refer to the store. */
 export const IS_WHOLE: u32 = 4;
-/** A command has used it with the permission to read. */
+/** A command that only reads has used it since its last change, or before that change. */
 export const IS_REVEALED: u32 = 8;
+export const WAS_REVEALED: u32 = 16;
 
 /** The fields of a record of `dictionary.ts`, whose string is the stored key. */
 @unmanaged
 export class Entry {
   /** Of the live item that was read, or 0; after the commit, of the item that was written. */
   version: u64;
-  /** Changes with every write of the key, even one that leaves it absent again. */
+  /**
+   * Changes with every write of the key, even one that leaves it absent again. After the commit of
+   * a write, its version, which a removal has too.
+   */
   witness: u64;
   expiryMs: u64;
   item: u32;
@@ -302,9 +306,16 @@ export function stageValue(kind: u32, at: u32, length: u32): u32 {
   return item;
 }
 
+@inline
+export function markChanged(entry: Entry): void {
+  if (entry.state & IS_REVEALED) entry.state = (entry.state & ~IS_REVEALED) | WAS_REVEALED;
+  entry.state |= IS_WRITTEN;
+}
+
 /** Replaces an entry's item, and adds `state` to its state. An item of 0 removes the key. */
 export function setItem(entry: Entry, item: u32, state: u32): void {
   if (isInStage(entry.item)) freeBlock(entry.item, itemBytes(entry.item));
+  if ((state & IS_WRITTEN) != 0 && (entry.item | item) != 0) markChanged(entry);
   entry.item = item;
   entry.state |= state;
   if (item == 0) entry.expiryMs = 0;

@@ -17,6 +17,8 @@ export const CHANGE_DELETE = 2;
 export const CHANGE_CLEAR = 3;
 /** Changes may have been missed. It has neither key nor version. */
 export const CHANGE_RESET = 4;
+/** Only in the response to a CALL: a key that it has read, and the version that it saw. */
+export const CHANGE_READ = 5;
 
 export const CHANGE_KEY_LENGTH_AT = 1;
 export const CHANGE_VERSION_AT = 3;

@@ -139,8 +139,8 @@ export class Attempt implements ScriptHost, TransactionHost {
     return this.#budget.used;
   }
 
-  /** Appends the replies to `output`, and the keys of a call that lists them to `keys`. */
-  run(output: ReplyWriter, keys?: FrameWriter): Result {
+  /** Appends the replies to `output`, and lists the keys that the call asks for or has to await. */
+  run(output: ReplyWriter, used?: FrameWriter, written?: FrameWriter): Result {
     const { engine } = this.#deps;
     const call = this.#call;
     const start = output.at;
@@ -156,7 +156,8 @@ export class Attempt implements ScriptHost, TransactionHost {
       const outcome = engine.commit(!this.#grows);
       if (outcome !== DONE) return this.#resultOf(outcome);
       isStored = true;
-      if (keys && (call.listsKeys || call.awaitsReplicas)) engine.listKeys(keys, false);
+      if (used && call.listsKeys) engine.listKeys(used, true);
+      if (written && call.awaitsReplicas) engine.listKeys(written, false);
       return STATUS.OK;
     } catch (thrown) {
       // A call that has been stored must be neither repeated nor reported as failed.

@@ -90,7 +90,8 @@ export class CallRunner {
   readonly #fetcher: TierFetcher;
   readonly #output = new ReplyWriter(2);
   /** The keys that the latest attempt has listed. */
-  readonly #keys = new FrameWriter();
+  readonly #used = new FrameWriter();
+  readonly #written = new FrameWriter();
   /** Undefined if the call has ended without one. */
   #attempt: Attempt | undefined;
   /** Counts the attempts to enter the section. */
@@ -192,8 +193,10 @@ export class CallRunner {
     const flags = wire.RESPONSE_CURSOR;
     encodeResponse(output, { id, opcode, status: STATUS.OK, flags });
     const bodyAt = output.at;
-    const keys = this.#keys;
-    keys.clear(KEEP_BYTES);
+    const used = this.#used;
+    const written = this.#written;
+    used.clear(KEEP_BYTES);
+    written.clear(KEEP_BYTES);
     const status = this.#advance(queue, prepared);
     const attempt = this.#attempt;
     this.#attempt = undefined;
@@ -201,15 +204,15 @@ export class CallRunner {
     if (status === undefined) return false;
     if (status === STATUS.OK) {
       if (prepared.listsKeys) {
-        output.data(keys.frame());
-        output.u64(keys.at);
+        output.data(used.frame());
+        output.u64(used.at);
       }
       output.view.setUint32(start + wire.SIZE_AT, output.at - start, true);
       if (attempt?.isReadOnly)
         output.bytes[start + wire.RESPONSE_FLAGS_AT] = flags | wire.RESPONSE_READ_ONLY;
       writeLookups(output.view, bodyAt, prepared);
     } else encodeResponse(output, { id, opcode, status });
-    if (prepared.awaitsReplicas) this.#deps.onCalled(queue.session, id, keys.frame().slice());
+    if (prepared.awaitsReplicas) this.#deps.onCalled(queue.session, id, written.frame().slice());
     if (attempt !== undefined && attempt.refusals.length > 0) this.#report(prepared, attempt);
     return true;
   }
@@ -306,7 +309,7 @@ export class CallRunner {
   #try({ fetched }: CallQueue, prepared: PreparedCall): Result {
     const nowMs = this.#deps.clock.nowMs();
     this.#attempt = new Attempt(this.#attemptDeps, prepared, nowMs, fetched?.values);
-    return this.#attempt.run(this.#output, this.#keys);
+    return this.#attempt.run(this.#output, this.#used, this.#written);
   }
 
   /** Reads all that the call is known to need at once, and what the next calls may need. */

@@ -41,8 +41,8 @@ export interface Tracking {
   readonly memoryBytes: number;
   /** Called when a command arrives, with the name of its parent if it is a subcommand. */
   onCommand(name: string): void;
-  /** Called before the requests of a command or a transaction are added to the session. */
-  beforeKeys(commands: readonly QueuedCommand[]): void;
+  /** Called before the CALLs of a transaction are added to the session. */
+  onExec(commands: readonly QueuedCommand[]): void;
   /** Sends the pending invalidations now. The replies to started commands must be reserved. */
   send(): void;
   /** Tells the client to drop its whole cache. */

@@ -12,7 +12,7 @@ import {
   QUOTED_BYTES,
   unknownCommandError,
 } from '../../redis/engine/commandTable.js';
-import { type Arguments, arityError, fitsArity, keysOf } from '../../redis/engine/redisCommand.js';
+import { type Arguments, arityError, fitsArity } from '../../redis/engine/redisCommand.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
@@ -135,7 +135,6 @@ function send(client: ConnectionState, parsed: KeyedCommand): void {
     client.replies.putWritten(directReplies, lookups);
     return;
   }
-  client.tracking?.beforeKeys(commands);
   if (!isSplit(client, name, commands)) {
     sendCall(client, commands, NOT_WATCHING);
     return;
@@ -173,8 +172,8 @@ function nameOf(parsed: ParsedCommand): string {
 }
 
 /** Whether starting the command makes an object for each of too many arguments. */
-export function isLong(client: ConnectionState, parsed: ParsedCommand): boolean {
-  return parsed.count > MAX_UNCHARGED_ARGUMENTS && (!isKeyed(parsed) || !!client.tracking);
+export function isLong(parsed: ParsedCommand): boolean {
+  return parsed.count > MAX_UNCHARGED_ARGUMENTS && !isKeyed(parsed);
 }
 
 /** Starts a command that is not long. `name` is in lower case. */
@@ -201,11 +200,10 @@ export async function dispatchLong(client: ConnectionState, parsed: ParsedComman
   const task = (): void => {
     if (client.isClosed) return;
     const { args } = parsed;
-    if (!isKeyed(parsed)) findCommand(name, args);
+    findCommand(name, args);
     // Each key, channel or other operand of a server command may become a request of its own.
-    const requests = isKeyed(parsed) ? keysOf(parsed.command.keys, args).length : args.length;
-    chargeWork(requests * COST.key);
-    chargeObjects(2 * requests);
+    chargeWork(args.length * COST.key);
+    chargeObjects(2 * args.length);
     // It may run the requests of other clients.
     withoutCharge(() => dispatch(client, parsed, name));
   };

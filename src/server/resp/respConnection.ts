@@ -386,7 +386,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     else this.#recorder.offerKey(command, parsed, this.database);
     const { addedRequests } = this.session;
     if (isPublish) this.session.addPublish(parsed);
-    else if (isLong(this, parsed)) this.holdUntil(this.#startLong(parsed.copy()));
+    else if (isLong(parsed)) this.holdUntil(this.#startLong(parsed.copy()));
     else dispatch(this, parsed, own?.firstWord);
     if (outcome !== OTHER_NODE && this.session.addedRequests !== addedRequests)
       this.access.suspend();

@@ -52,9 +52,10 @@ export interface SessionOwner {
   destroy(): void;
 }
 
-/** Sees a session's CALLs, which then ask for the list of their writes. */
+/** Sees a session's CALLs, which then ask for the list of the keys that they use. */
 export interface CallObserver {
-  onCall(id: number): void;
+  /** The reply of its command has been reserved, and no later one. */
+  onCall(id: number, isReadOnly: boolean): void;
   /** Gets every response first, and removes the list from its body. */
   onResponse(response: ResponseReader): void;
 }
@@ -148,7 +149,7 @@ export class RespSession extends Session {
     const size = REQUEST_HEADER_BYTES + keyBytes + valueSizeOf(head);
     this.#makeRoom(size);
     const id = callback ? this.#register(callback) : this.#replies.reserve() << 1;
-    callObserver?.onCall(id);
+    callObserver?.onCall(id, isReadOnly);
     const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
     frame.reserve(size);
     const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
@@ -230,7 +231,7 @@ export class RespSession extends Session {
     return this.isBackpressured;
   }
 
-  /** Closes the connection and returns false if a peer has sent a malformed list of writes. */
+  /** Closes the connection and returns false if a peer has sent a malformed list of keys. */
   #observe(response: ResponseReader): boolean {
     try {
       this.callObserver?.onResponse(response);

@@ -211,7 +211,7 @@ async function execInCall(
   transaction: Transaction,
   queued: QueuedCommand[],
 ): Promise<Outcome> {
-  client.tracking?.beforeKeys(queued);
+  client.tracking?.onExec(queued);
   let scriptBytes = 0;
   for (let at = 0; at < queued.length; at++) {
     const entry = queued[at] as QueuedCommand;

@@ -25,14 +25,17 @@ type Callback = (isFound: boolean | undefined) => void;
 
 const TIMEOUT_MS = 5000;
 
+export function pushesOf({ version }: RespClient, messages: Invalidations): Reply[] {
+  const head = version === 2 ? ['message', INVALIDATION_CHANNEL] : ['invalidate'];
+  return messages.map((names) =>
+    push([...head, names?.map((name) => Buffer.from(name, 'latin1')) ?? null]),
+  );
+}
+
 /** A RESP2 connection can take messages only while it is subscribed. */
 export function sendInvalidations(client: RespClient, messages: Invalidations): void {
   if (client.version === 2 && client.subscriptionCount === 0) return;
-  const head = client.version === 2 ? ['message', INVALIDATION_CHANNEL] : ['invalidate'];
-  for (const names of messages) {
-    const keys: Reply = names?.map((name) => Buffer.from(name, 'latin1')) ?? null;
-    client.push(push([...head, keys]));
-  }
+  for (const message of pushesOf(client, messages)) client.push(message);
 }
 
 export class Redirects {

@@ -13,7 +13,7 @@ import type {
 } from '../../../services/watch/clusterChanges.js';
 import type { ProtocolHost } from '../../ports/protocolServer.js';
 import type { ConnectionState } from '../connectionState.js';
-import { changeOf } from './ownWrites.js';
+import { changeOf } from './ownCalls.js';
 import { Redirects } from './redirects.js';
 import { type Change, TrackedKeys } from './trackedKeys.js';
 import { Tracker, type TrackingOptions } from './tracker.js';
@@ -126,13 +126,11 @@ export class ThreadTracking implements ClusterChangesListener {
     this.#changes = undefined;
   }
 
-  /** If the first owner is not the master, the result is at worst a needless invalidation. */
   readonly #peek = (name: string, callback: ResponseCallback): void => {
     const { view, pipeline, forwarder, clock } = this.#thread;
     const key = Buffer.from(name, 'latin1');
     const request = requestFrame({ id: 0, opcode: OP_GET, flags: peekFlags(false), key });
-    const role = view.topology?.strategy === 'primary-replica' ? 'write' : 'read';
-    const [owner] = view.candidatesFor(role, key);
+    const owner = view.masterOf(key);
     if (forwarder === undefined || owner === undefined || owner.id === view.self)
       pipeline.callLocal(request, callback);
     else forwarder.request(owner, request, clock.monotonicMs() + PEEK_TIMEOUT_MS, callback);

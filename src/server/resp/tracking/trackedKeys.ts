@@ -1,14 +1,16 @@
 /**
  * The keys that a thread's clients may have cached. They are stored keys, as Latin-1.
  *
- * The change stream reports neither expiry nor eviction. So the first read of a key is preceded by
- * a *probe* for its version and TTL, and the keys that exist are *peeked* at in turn.
+ * A key is tracked after its read, so a change may have passed in between. And the change stream
+ * reports neither expiry nor eviction. So the first read of a version is followed by a *peek* at the
+ * key's version and TTL, and the keys that exist are peeked at in turn.
  */
+import { coalesce } from '../../../base/coalesce.js';
 import { SharedPool } from '../../../base/sharedPool.js';
 import { MIB } from '../../../base/sizes.js';
 import type { Timer, Timers } from '../../../base/timers.js';
 import type { ResponseCallback } from '../../../pipeline/localClient.js';
-import { CHANGE_SET } from '../../../protocol/changes.js';
+import { CHANGE_DELETE, CHANGE_SET } from '../../../protocol/changes.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';
 
@@ -16,16 +18,20 @@ export interface Change {
   readonly kind: number;
   readonly key: string;
   readonly version: bigint;
+  /** It was inferred from a peek. A delete then has the last version that was known before. */
+  readonly isInferred?: boolean;
 }
 
 export interface Reader {
   /** The user of a `SharedPool`. */
   readonly user: string | null;
-  /** The table maintains these two. The oldest key comes first. */
-  readonly keys: Set<string>;
+  /** The table maintains these two. Each key has the version of the copy, and the oldest is first. */
+  readonly keys: Map<string, bigint>;
   keyBytes: number;
-  /** The key is no longer tracked. Without a `change`, it is gone or there was no room for it. */
-  onInvalid(key: string, change?: Change): void;
+  /** For any change of a tracked key, also one that the reader has seen. */
+  onChange(change: Change): void;
+  /** The key is no longer tracked: there was no room for it, or it could not be checked. */
+  onDropped(key: string): void;
 }
 
 export interface TrackedKeysDeps {
@@ -40,8 +46,10 @@ export interface TrackedKeysDeps {
 interface Entry {
   readonly key: string;
   readonly readers: Set<Reader>;
-  /** The result of the probe: `ABSENT`, or a version that no reader's copy is older than. */
-  version: bigint | undefined;
+  /** The highest version that is known to have been stored. */
+  newest: bigint;
+  /** A version that needs no further peek when it is read, because no change has followed it. */
+  checked: bigint | undefined;
   expiry: Timer | undefined;
 }
 
@@ -49,23 +57,31 @@ const MAX_THREAD_BYTES = 64 * MIB;
 const CONNECTION_SHARE = 1 / 2;
 /** The approximate memory of an entry with its timer, besides the key. */
 export const ENTRY_BYTES = 640;
-const ABSENT = 0n;
+export const ABSENT = 0n;
+/** Lower than any real version, so that every change invalidates the copy. */
+const OUTDATED = 1n;
 /** Timers cannot wait much longer. An early invalidation costs only a miss. */
 const MAX_EXPIRY_MS = 2 ** 30;
-/** A peek can see a write before the stream reports it, and it may be a NOLOOP reader's own. */
-export const STREAM_LAG_MS = 500;
 /** One `sweep` peeks at this many new keys, and at as many others. */
 const PEEKS_PER_SWEEP = 500;
+
+/** Whether a copy with this version already reflects the change. The stream lags behind reads. */
+export function hasSeen(copy: bigint, { kind, version }: Change): boolean {
+  return kind === CHANGE_SET ? version <= copy : copy === ABSENT || version < copy;
+}
 
 export class TrackedKeys {
   readonly #deps: TrackedKeysDeps;
   readonly #pool: SharedPool;
   readonly #maxReaderBytes: number;
   readonly #entries = new Map<string, Entry>();
+  /** The keys that were just read, and may have changed since. */
+  readonly #read = new Set<Entry>();
   /** The keys that were just written, and whose TTL is unknown. */
   readonly #written = new Set<Entry>();
   /** The keys that exist, in the order of their next peeks. */
   readonly #present = new Set<Entry>();
+  readonly #peekSoon: () => void;
   #peeks = 0;
   #items = 0;
 
@@ -74,30 +90,38 @@ export class TrackedKeys {
     this.#deps = deps;
     this.#pool = new SharedPool(maxBytes);
     this.#maxReaderBytes = CONNECTION_SHARE * maxBytes;
+    this.#peekSoon = coalesce(deps.timers, () =>
+      this.#peekAt(this.#read, PEEKS_PER_SWEEP - this.#peeks),
+    );
   }
 
-  /** Must precede the read. If it returns a callback, that must get the response to a probe. */
-  read(reader: Reader, key: string): ResponseCallback | undefined {
-    for (const oldest of reader.keys) {
+  /** Tracks a key whose read has found `version`. */
+  read(reader: Reader, key: string, version: bigint): void {
+    for (const oldest of reader.keys.keys()) {
       if (this.#hasRoom(reader, key)) break;
       this.remove(reader, oldest);
-      reader.onInvalid(oldest);
+      reader.onDropped(oldest);
     }
     if (!this.#hasRoom(reader, key)) {
-      reader.onInvalid(key);
-      return undefined;
+      reader.onDropped(key);
+      return;
     }
-    const entry = this.#add(reader, key);
-    if (entry.version !== undefined) return undefined;
-    return (response) => this.#onProbe(entry, response);
+    // The client may keep the results of both reads, such as two fields of a hash.
+    const earlier = reader.keys.get(key) ?? version;
+    const oldest = earlier < version ? earlier : version;
+    const entry = this.#add(reader, key, earlier === version ? version : oldest || OUTDATED);
+    if (entry.checked === version) return;
+    this.#recheck(entry, version, this.#read);
+    entry.checked = version;
+    this.#peekSoon();
   }
 
-  /** Tracks a key from a change on. Returns false if there is no room. */
-  follow(reader: Reader, { kind, key }: Change): boolean {
-    if (!this.#hasRoom(reader, key)) return false;
-    const entry = this.#add(reader, key);
-    if (kind === CHANGE_SET && entry.version === undefined) this.#written.add(entry);
-    return true;
+  /** Keeps a key tracked through a change, or starts to, if there is room. */
+  follow(reader: Reader, change: Change): void {
+    const { kind, key } = change;
+    if (!this.#hasRoom(reader, key)) return;
+    const copy = kind === CHANGE_SET ? reader.keys.get(key) || OUTDATED : ABSENT;
+    this.#note(this.#add(reader, key, copy), change);
   }
 
   #hasRoom({ user, keys, keyBytes }: Reader, key: string): boolean {
@@ -106,14 +130,14 @@ export class TrackedKeys {
     return keyBytes + bytes <= this.#maxReaderBytes && this.#pool.hasRoom(user, bytes);
   }
 
-  #add(reader: Reader, key: string): Entry {
+  #add(reader: Reader, key: string, copy: bigint): Entry {
     let entry = this.#entries.get(key);
     if (entry === undefined) {
-      entry = { key, readers: new Set(), version: undefined, expiry: undefined };
+      entry = { key, readers: new Set(), newest: ABSENT, checked: undefined, expiry: undefined };
       this.#entries.set(key, entry);
     }
     if (!reader.keys.has(key)) this.#charge(reader, key, 1);
-    reader.keys.add(entry.key);
+    reader.keys.set(entry.key, copy);
     entry.readers.add(reader);
     return entry;
   }
@@ -126,81 +150,84 @@ export class TrackedKeys {
     this.#deps.onResize?.(this.#entries.size, this.#items);
   }
 
-  /** Returns false if the reader did not have the key. */
-  remove(reader: Reader, key: string): boolean {
-    if (!reader.keys.delete(key)) return false;
+  remove(reader: Reader, key: string): void {
+    if (!reader.keys.delete(key)) return;
     const entry = this.#entries.get(key) as Entry;
     entry.readers.delete(reader);
     if (entry.readers.size === 0) {
       entry.expiry?.cancel();
       this.#entries.delete(key);
-      this.#written.delete(entry);
-      this.#present.delete(entry);
+      for (const queue of [this.#read, this.#written, this.#present]) queue.delete(entry);
     }
     this.#charge(reader, key, -1);
-    return true;
   }
 
   removeAll(reader: Reader): void {
-    for (const key of reader.keys) this.remove(reader, key);
+    for (const key of reader.keys.keys()) this.remove(reader, key);
   }
 
   onChange(change: Change): void {
     const entry = this.#entries.get(change.key);
     if (entry === undefined) return;
-    // The stream lags, and each owner reports the write that the readers have already seen.
-    const isKnown = change.kind === CHANGE_SET && change.version <= (entry.version ?? ABSENT);
-    if (!isKnown) this.#invalidate(entry, change);
+    this.#note(entry, change);
+    for (const reader of entry.readers) reader.onChange(change);
   }
 
-  #invalidate({ key, readers }: Entry, change?: Change): void {
-    const all = [...readers];
-    for (const reader of all) this.remove(reader, key);
-    for (const reader of all) reader.onInvalid(key, change);
+  #note(entry: Entry, change: Change): void {
+    if (entry.checked !== undefined && hasSeen(entry.checked, change)) return;
+    entry.checked = undefined;
+    if (change.kind === CHANGE_SET) this.#recheck(entry, change.version, this.#written);
   }
 
-  #onProbe(entry: Entry, response: ResponseReader | undefined): void {
-    if (entry.readers.size === 0) return;
-    const version = response?.status === STATUS.NOT_FOUND ? ABSENT : versionIn(response);
-    entry.version ??= version;
-    // Concurrent probes can differ, and the change between them may have been taken as known.
-    if (version === undefined || version !== entry.version) this.#invalidate(entry);
-    else if (version !== ABSENT) this.#onPresent(entry, response?.ttlMs());
-  }
-
-  #onPresent(entry: Entry, ttlMs: number | undefined): void {
-    this.#present.add(entry);
-    if (ttlMs === undefined || entry.expiry !== undefined) return;
-    const delayMs = Math.min(ttlMs + 1, MAX_EXPIRY_MS);
-    entry.expiry = this.#deps.timers.after(delayMs, () => this.#invalidate(entry)).unref();
+  #recheck(entry: Entry, version: bigint, queue: Set<Entry>): void {
+    if (version > entry.newest) entry.newest = version;
+    entry.expiry?.cancel();
+    queue.add(entry);
   }
 
   /** Peeks at some keys, unless a slow node still owes many responses. */
   sweep(): void {
     if (this.#peeks > 2 * PEEKS_PER_SWEEP) return;
-    for (const queue of [this.#written, this.#present]) {
-      let count = Math.min(queue.size, PEEKS_PER_SWEEP);
-      for (const entry of queue) {
-        if (count-- === 0) break;
-        queue.delete(entry);
-        this.#peek(entry);
-      }
+    for (const queue of [this.#written, this.#present]) this.#peekAt(queue, PEEKS_PER_SWEEP);
+  }
+
+  #peekAt(queue: Set<Entry>, limit: number): void {
+    let count = Math.min(queue.size, limit);
+    for (const entry of queue) {
+      if (count-- <= 0) break;
+      const { newest } = entry;
+      queue.delete(entry);
+      this.#peeks++;
+      this.#deps.peek(entry.key, (response) => {
+        this.#peeks--;
+        if (this.#read.size > 0) this.#peekSoon();
+        if (entry.readers.size > 0) this.#onPeek(entry, newest, response);
+      });
     }
   }
 
-  #peek(entry: Entry): void {
-    this.#peeks++;
-    this.#deps.peek(entry.key, (response) => {
-      this.#peeks--;
+  #onPeek(entry: Entry, newest: bigint, response: ResponseReader | undefined): void {
+    const { key } = entry;
+    const infer = (kind: number, version: bigint): void =>
+      this.onChange({ kind, key, version, isInferred: true });
+    if (response?.status === STATUS.NOT_FOUND) infer(CHANGE_DELETE, newest);
+    else if (response?.status === STATUS.OK) {
+      const [version, ttlMs] = [response.version() as bigint, response.ttlMs()];
+      if (version !== entry.checked) infer(CHANGE_SET, version);
       if (entry.readers.size === 0) return;
-      const version = versionIn(response);
-      if (version !== undefined && version === (entry.version ?? version))
-        this.#onPresent(entry, response?.ttlMs());
-      else this.#deps.timers.after(STREAM_LAG_MS, () => this.#invalidate(entry)).unref();
-    });
+      // The peek has been overtaken by a write, whose TTL may differ.
+      if (version < entry.newest) return void this.#written.add(entry);
+      this.#written.delete(entry);
+      this.#present.add(entry);
+      entry.expiry?.cancel();
+      if (ttlMs === undefined) return;
+      const delayMs = Math.min(ttlMs + 1, MAX_EXPIRY_MS);
+      entry.expiry = this.#deps.timers.after(delayMs, () => infer(CHANGE_DELETE, version)).unref();
+    } else {
+      for (const reader of entry.readers) {
+        this.remove(reader, key);
+        reader.onDropped(key);
+      }
+    }
   }
-}
-
-function versionIn(response: ResponseReader | undefined): bigint | undefined {
-  return response?.status === STATUS.OK ? response.version() : undefined;
 }

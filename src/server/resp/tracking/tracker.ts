@@ -1,17 +1,15 @@
 /**
- * The tracking of one connection. A key is tracked before its read starts, and a push follows the
- * replies to all commands that have started. So the invalidation of a value never precedes it.
+ * The tracking of one connection. The invalidations for an own write have a place right behind its
+ * reply. Any other push follows the replies to all commands that have started. So the invalidation
+ * of a value never precedes it.
  */
 
 import { coalesce, microtasks } from '../../../base/coalesce.js';
-import { DATABASES, PREFIX_BYTES, PREFIX_MARK, storedKey } from '../../../base/databases.js';
+import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../../base/databases.js';
 import { MIB } from '../../../base/sizes.js';
 import { viewOf } from '../../../protocol/bytes.js';
-import { binaryName, CHANGE_SET } from '../../../protocol/changes.js';
-import { maxNameBytes } from '../../../protocol/request.js';
+import { CHANGE_READ, CHANGE_SET } from '../../../protocol/changes.js';
 import { push } from '../../../protocol/resp/reply.js';
-import { FLAG_NO_VALUE, OP_GET } from '../../../protocol/wire.js';
-import { keysOf } from '../../../redis/engine/redisCommand.js';
 import {
   ClientPrincipal,
   poolUserOf,
@@ -21,9 +19,10 @@ import {
 import type { Principal } from '../../../security/principal.js';
 import { KeyScope } from '../../../security/roles.js';
 import type { ConnectionState, QueuedCommand, Tracking } from '../connectionState.js';
-import { OwnWrites } from './ownWrites.js';
-import { type Invalidations, type Redirects, sendInvalidations } from './redirects.js';
-import type { Change, Reader, TrackedKeys } from './trackedKeys.js';
+import { SeveralReplies } from '../serverCommand.js';
+import { OwnCalls } from './ownCalls.js';
+import { type Invalidations, pushesOf, type Redirects, sendInvalidations } from './redirects.js';
+import { ABSENT, type Change, hasSeen, type Reader, type TrackedKeys } from './trackedKeys.js';
 
 export interface TrackingOptions {
   readonly mode: 'default' | 'bcast' | 'optin' | 'optout';
@@ -50,7 +49,7 @@ export function mayBroadcast(principal: Principal): boolean {
 }
 
 export class Tracker implements Reader, Tracking {
-  readonly keys = new Set<string>();
+  readonly keys = new Map<string, bigint>();
   keyBytes = 0;
   user: string | null = null;
   isRedirectBroken = false;
@@ -59,8 +58,11 @@ export class Tracker implements Reader, Tracking {
   readonly #client: ConnectionState;
   readonly #table: TrackedKeys;
   readonly #redirects: Redirects;
+  readonly #calls = new OwnCalls({
+    onCall: (isReadOnly) => this.#onCall(isReadOnly),
+    onChange: (change) => this.#apply(change),
+  });
   #options: TrackingOptions;
-  #ownWrites: OwnWrites | undefined;
   #principal: Principal | undefined;
   #scope = NO_KEYS;
   #isMarked = false;
@@ -84,6 +86,7 @@ export class Tracker implements Reader, Tracking {
     this.#table = table;
     this.#redirects = redirects;
     this.#sendSoon = coalesce(microtasks, () => client.host.thread.guard(() => this.send()));
+    client.session.callObserver = this.#calls;
     this.configure(options);
     this.checkAccess();
   }
@@ -98,16 +101,13 @@ export class Tracker implements Reader, Tracking {
 
   get memoryBytes(): number {
     const prefixBytes = this.#options.prefixes.reduce((sum, { length }) => sum + length, 0);
-    return this.#pendingBytes + prefixBytes + (this.#ownWrites?.memoryBytes ?? 0);
+    return this.#pendingBytes + prefixBytes + this.#calls.memoryBytes;
   }
 
   /** No command of the connection may be in progress. */
   configure(options: TrackingOptions): void {
     this.#options = options;
     this.isRedirectBroken = false;
-    if (!options.isNoLoop) this.#ownWrites = undefined;
-    else this.#ownWrites ??= new OwnWrites((key) => this.#onOtherWrite(key));
-    this.#client.session.callObserver = this.#ownWrites;
     this.#client.session.memory?.onBuffered(this.memoryBytes);
   }
 
@@ -143,40 +143,51 @@ export class Tracker implements Reader, Tracking {
     this.isNextMarked = false;
   }
 
-  /** For CLIENT CACHING. In a transaction, `beforeKeys` has already applied it. */
+  /** For CLIENT CACHING. In a transaction, `onExec` has already applied it. */
   mark(): void {
     if (!this.#isInTransaction) this.isNextMarked = true;
   }
 
-  beforeKeys(commands: readonly QueuedCommand[]): void {
-    const { database, redirect } = this.#client;
-    const { mode, isNoLoop } = this.#options;
-    this.checkAccess();
-    let isMarked = this.#isMarked;
-    for (const { command, args } of commands) {
-      isMarked ||= command.name === 'client|caching';
-      if (!('keys' in command)) continue;
-      const isWrite = command.category === 'write';
-      const isWanted = mode === 'optin' ? isMarked : mode !== 'optout' || !isMarked;
-      const isTracked = isWanted && (!isWrite || command.group === 'scripting');
-      for (const name of keysOf(command.keys, args)) {
-        if (name.length === 0 || name.length > maxNameBytes(database, name)) continue;
-        const key = binaryName(storedKey(database, name));
-        // The stream would report it only after the client's next read from its cache.
-        if (isWrite && !isNoLoop && mode !== 'bcast') this.#invalidateIfTracked(key);
-        if (isTracked && redirect?.errorFor(name, 0, name.length) === undefined)
-          this.#track(key, name);
-      }
-    }
-    this.#client.submit();
+  /** The list of a CALL does not say which command has read a key, so in doubt it is tracked. */
+  onExec(commands: readonly QueuedCommand[]): void {
+    if (this.#options.mode === 'optin')
+      this.#isMarked ||= commands.some(({ command }) => command.name === 'client|caching');
   }
 
-  #track(key: string, name: Buffer): void {
-    if (!this.#mayRead(key) || (this.#options.mode === 'bcast' && !this.matches(key))) return;
-    this.#ownWrites?.onRead(key);
-    const onProbe = this.#table.read(this, key);
-    const probe = { opcode: OP_GET, flags: FLAG_NO_VALUE, key: name };
-    if (onProbe !== undefined) this.#client.session.addRequest(probe, onProbe);
+  #onCall(isReadOnly: boolean): (used: readonly Change[]) => void {
+    const client = this.#client;
+    const { mode, isNoLoop, redirect } = this.#options;
+    const isWanted = mode === 'optin' ? this.#isMarked : mode !== 'optout' || !this.#isMarked;
+    const mayPush = !isReadOnly && !isNoLoop && redirect === 0 && client.version === 3;
+    const sequence = mayPush ? client.replies.reserveForPush() : undefined;
+    return (used) => {
+      const names: string[] = [];
+      this.checkAccess();
+      for (const change of used) {
+        const { kind, key, version } = change;
+        if (!this.#mayRead(key) || (mode === 'bcast' && !this.matches(key))) continue;
+        if (kind === CHANGE_READ) {
+          if (isWanted) this.#table.read(this, key, version);
+        } else if (this.#onOwnWrite(change)) {
+          if (mayPush) names.push(key.slice(nameAt(key)));
+          else this.#invalidate(key);
+        }
+      }
+      if (sequence === undefined) return;
+      client.complete(sequence, new SeveralReplies(pushesOf(client, this.#messagesOf(names))));
+    };
+  }
+
+  /** Returns whether the client has to be told. */
+  #onOwnWrite(change: Change): boolean {
+    const { mode, isNoLoop } = this.#options;
+    const copy = this.keys.get(change.key);
+    if (mode === 'bcast') this.#followBroadcast(change);
+    else if (copy === undefined || (copy === ABSENT && change.kind !== CHANGE_SET)) return false;
+    // The client keeps the value that it wrote, so the key stays tracked.
+    else if (isNoLoop) this.#table.follow(this, change);
+    else this.#table.remove(this, change.key);
+    return !isNoLoop;
   }
 
   matches(key: string): boolean {
@@ -184,29 +195,44 @@ export class Tracker implements Reader, Tracking {
     return this.#options.prefixes.some((prefix) => key.startsWith(prefix, at));
   }
 
-  onInvalid(key: string, change?: Change): void {
-    if (change !== undefined && this.#options.mode === 'bcast') return;
-    // With NOLOOP the client keeps the value that it wrote, so the key stays tracked.
-    if (change && this.#ownWrites && this.#table.follow(this, change))
-      this.#ownWrites.onChange(change);
-    else this.#invalidate(key);
-  }
-
-  /** For a change that `matches`. Other connections may read the key, so it is followed. */
-  onBroadcast(change: Change): void {
-    if (!this.#mayRead(change.key)) return;
-    if (change.kind === CHANGE_SET) this.#table.follow(this, change);
-    if (this.#ownWrites === undefined) this.#invalidate(change.key);
-    else this.#ownWrites.onChange(change);
-  }
-
-  #onOtherWrite(key: string): void {
-    if (this.#options.mode !== 'bcast') this.#table.remove(this, key);
+  onDropped(key: string): void {
     this.#invalidate(key);
   }
 
-  #invalidateIfTracked(key: string): void {
-    if (this.#table.remove(this, key)) this.#invalidate(key);
+  onChange(change: Change): void {
+    // The stream reports every write to `onBroadcast`, so only expiry and eviction are news.
+    if (this.#options.mode !== 'bcast' || (change.isInferred && change.kind !== CHANGE_SET))
+      this.#calls.onChange(change);
+  }
+
+  /** For a change that `matches`. */
+  onBroadcast(change: Change): void {
+    if (!this.#mayRead(change.key)) return;
+    this.#followBroadcast(change);
+    this.#calls.onChange(change);
+  }
+
+  /** Other connections may read the key, so its expiry or eviction has to be reported too. */
+  #followBroadcast(change: Change): void {
+    if (change.kind === CHANGE_SET) this.#table.follow(this, change);
+    else this.#table.remove(this, change.key);
+  }
+
+  /** The calls that started before the change was reported have been applied. */
+  #apply(change: Change): void {
+    const { mode, isNoLoop } = this.#options;
+    const { key } = change;
+    const isOwn = this.#calls.hasWritten(change);
+    if (mode === 'bcast' && !change.isInferred) {
+      if (!isOwn) this.#invalidate(key);
+      return;
+    }
+    const copy = this.keys.get(key);
+    if (copy === undefined || hasSeen(copy, change)) return;
+    // An absent key has no version that would show the write to be older.
+    if (isOwn && (isNoLoop || (copy === ABSENT && this.#calls.hasDeleted(key)))) return;
+    this.#table.remove(this, key);
+    this.#invalidate(key);
   }
 
   #invalidate(key: string): void {
@@ -228,12 +254,10 @@ export class Tracker implements Reader, Tracking {
   /** Changes may have been missed. */
   onReset(): void {
     if (this.keys.size > 0 || this.#options.mode === 'bcast') this.flush();
-    else this.#ownWrites?.clear();
   }
 
   flush(): void {
     this.#table.removeAll(this);
-    this.#ownWrites?.clear();
     this.#flushClient();
   }
 
@@ -244,14 +268,17 @@ export class Tracker implements Reader, Tracking {
     this.#sendSoon();
   }
 
+  #messagesOf(names: readonly string[]): Invalidations {
+    const isOne = this.#options.mode === 'bcast' && names.length > 0;
+    return isOne ? [names] : names.map((name) => [name]);
+  }
+
   send(): void {
     if (this.#isStopped || this.#isSending || (this.#pending.size === 0 && !this.#mustFlush))
       return;
     const client = this.#client;
-    const { mode, redirect: clientId } = this.#options;
-    const names = [...this.#pending];
-    let messages: Invalidations = mode === 'bcast' ? [names] : names.map((name) => [name]);
-    if (this.#mustFlush) messages = [null];
+    const clientId = this.#options.redirect;
+    const messages = this.#mustFlush ? [null] : this.#messagesOf([...this.#pending]);
     this.#mustFlush = false;
     this.#pending.clear();
     this.#pendingBytes = 0;
