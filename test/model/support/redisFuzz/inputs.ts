@@ -1,11 +1,11 @@
 /** Hostile commands and stored values. Commands are mutations of the examples of the core's table. */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Random } from '../../../../src/base/random.js';
-import type { Element } from '../../../../src/protocol/elements.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { ROWS } from '../../../../src/redis/engine/commandTable.js';
 import { fitsArity, type KeyspaceCommand } from '../../../../src/redis/engine/redisCommand.js';
 import { compareElements, pack } from '../../../support/collections.js';
+import type { Element } from '../../../support/elements.js';
 
 /** Each character stands for one byte. */
 export type Command = string[];

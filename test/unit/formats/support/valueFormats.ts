@@ -1,6 +1,5 @@
 /** Stored keys and values, and the tokens and cursors that clients keep. */
-import type { Element } from '../../../../src/protocol/elements.js';
-import { pack } from '../../../support/collections.js';
+
 import {
   decodeCursor,
   encodeCursor,
@@ -29,6 +28,8 @@ import {
 } from '../../../../src/protocol/typedValue.js';
 import { decodeValue, encodeValue } from '../../../../src/protocol/value.js';
 import * as wire from '../../../../src/protocol/wire.js';
+import { pack } from '../../../support/collections.js';
+import type { Element } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
 import { START_MS } from '../../persistence/support/files.js';
 import { BOOT_A, BOOT_B, bytesOf, KEY } from './fixtures.js';

@@ -1,5 +1,5 @@
 /** Reads of several keys, while a second lane writes between a read and its check. */
-import { CallFixture, call } from '../../../support/callFixture.js';
+
 import { describe, expect, test, vi } from 'vitest';
 import type { Request } from '../../../../src/protocol/request.js';
 import { OP_CLEAR, OP_DELETE } from '../../../../src/protocol/wire.js';
@@ -7,6 +7,7 @@ import { CLIENT } from '../../../../src/security/principal.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { DONE, type Lane } from '../../../../src/store/lane.js';
 import { frameOf, set } from '../../../e2e/support/rawSocket.js';
+import { CallFixture, call } from '../../../support/callFixture.js';
 
 const remove = (key: string): Request => ({ id: 0, opcode: OP_DELETE, key });
 

@@ -1,5 +1,5 @@
 /** What the stage promises: cheap edits, all arenas, any size, pauses, and values on disk. */
-import { SLOW } from '../../../support/tier.js';
+
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import * as wire from '../../../../src/protocol/wire.js';
@@ -12,6 +12,7 @@ import { CallFixture, call } from '../../../support/callFixture.js';
 import { argumentListsOf, fillCommand } from '../../../support/commandExamples.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
+import { SLOW } from '../../../support/tier.js';
 import { encodeStub } from '../../../support/wire.js';
 
 /** Each command in `ARGV` is words. It returns the last reply. */
@@ -86,7 +87,13 @@ describe.each([
     f.pauseAfter(3, () => {
       for (let n = 0; n < 1500; n++) churn.reply(`setrange {k}${n} 100000 x`);
     });
-    const edits = ['srem k element:1', 'sadd k new', 'strlen {k}s', 'sadd k newer', 'append {k}s !'];
+    const edits = [
+      'srem k element:1',
+      'sadd k new',
+      'strlen {k}s',
+      'sadd k newer',
+      'append {k}s !',
+    ];
     expect(f.run(requestOf(edits))[0]).toMatch(/:5$/);
     expect(f.store.stats().evicted.policy).toBeGreaterThan(500);
     const check = call('smismember k element:1 element:2 new newer', 'scard k', 'get {k}s');
@@ -98,45 +105,71 @@ describe.each([
 const linesOf = (row: (typeof KEYSPACE_COMMANDS)[number]): string[][] =>
   argumentListsOf(row.name, 'k').filter((words) => fitsArity(row, words.length));
 
-test.each(['noeviction', 'volatile'] as const)('a full %s quota refuses only what grows', (mode) => {
-  const rig = new Rig({ quotas: [{ database: 0, bytes: 20_000, mode }] });
-  const keyspace = new TestKeyspace(rig);
-  const longer = 'other'.repeat(20);
-  const refused: string[] = [];
-  for (const row of KEYSPACE_COMMANDS.filter(({ category, grows }) => category === 'write' && !grows)) {
-    const fill = fillCommand(row.group, 'k', 3);
-    const lines = [...linesOf(row), ...(row.name === 'smove' ? [['smove', 'k', 'other', 'element:1']] : [])];
-    for (const line of lines) {
-      const words = line.map((word) => (word === 'other' ? longer : word));
-      for (const isAlone of [true, false]) {
-        keyspace.reply(['del', ...words], fill, 'set filler x');
-        for (let bytes = 16_384; bytes >= 1; bytes /= 2) keyspace.reply(['append', 'filler', 'x'.repeat(bytes)]);
-        expect(keyspace.reply('append filler xxxx')).toBe('-NO_SPACE\r\n');
-        const reply = isAlone ? keyspace.reply(words) : keyspace.call(words, 'exists none');
-        if (reply.includes('NO_SPACE')) refused.push(line.join(' '));
+test.each(['noeviction', 'volatile'] as const)(
+  'a full %s quota refuses only what grows',
+  (mode) => {
+    const rig = new Rig({ quotas: [{ database: 0, bytes: 20_000, mode }] });
+    const keyspace = new TestKeyspace(rig);
+    const longer = 'other'.repeat(20);
+    const refused: string[] = [];
+    for (const row of KEYSPACE_COMMANDS.filter(
+      ({ category, grows }) => category === 'write' && !grows,
+    )) {
+      const fill = fillCommand(row.group, 'k', 3);
+      const lines = [
+        ...linesOf(row),
+        ...(row.name === 'smove' ? [['smove', 'k', 'other', 'element:1']] : []),
+      ];
+      for (const line of lines) {
+        const words = line.map((word) => (word === 'other' ? longer : word));
+        for (const isAlone of [true, false]) {
+          keyspace.reply(['del', ...words], fill, 'set filler x');
+          for (let bytes = 16_384; bytes >= 1; bytes /= 2)
+            keyspace.reply(['append', 'filler', 'x'.repeat(bytes)]);
+          expect(keyspace.reply('append filler xxxx')).toBe('-NO_SPACE\r\n');
+          const reply = isAlone ? keyspace.reply(words) : keyspace.call(words, 'exists none');
+          if (reply.includes('NO_SPACE')) refused.push(line.join(' '));
+        }
       }
     }
-  }
-  expect(refused).toEqual([]);
-});
+    expect(refused).toEqual([]);
+  },
+);
 
 /** Runs every command that has several keys, on collections of `count` elements. */
 function compareWithOneArena(count: number): void {
-  const [one, several] = [1, 2].map((arenas) => new TestKeyspace(new Rig({ arenas, memoryBytes: 64 * MIB }))) as [TestKeyspace, TestKeyspace];
+  const [one, several] = [1, 2].map(
+    (arenas) => new TestKeyspace(new Rig({ arenas, memoryBytes: 64 * MIB })),
+  ) as [TestKeyspace, TestKeyspace];
   const arenaOf = (key: string): number => several.rig.store.arenaOf(Buffer.from(key));
   const other = times(9, (n) => `other${n}`).find((key) => arenaOf(key) !== arenaOf('k')) as string;
   const contents = (key: string): string[] =>
-    ['get K', 'lrange K 0 -1', 'smembers K', 'zrange K 0 -1 withscores', 'pttl K'].map((line) => line.replace('K', key));
+    ['get K', 'lrange K 0 -1', 'smembers K', 'zrange K 0 -1 withscores', 'pttl K'].map((line) =>
+      line.replace('K', key),
+    );
   // The order of a set is not defined.
   const sorted = (reply: string): string => reply.split('\r\n').sort().join();
-  const more = ['K 1 O 2', '2 K O', '2 O K', 'O 2 K O', 'K 2 O K', 'K O element:1', '2 K 1 O 2', '2 O K LEFT', '2 O K MIN'];
+  const more = [
+    'K 1 O 2',
+    '2 K O',
+    '2 O K',
+    'O 2 K O',
+    'K 2 O K',
+    'K O element:1',
+    '2 K 1 O 2',
+    '2 O K LEFT',
+    '2 O K MIN',
+  ];
   let compared = 0;
   for (const row of KEYSPACE_COMMANDS) {
     const lines = [...linesOf(row), ...more.map((line) => [row.name, ...line.split(' ')])]
       .map((words) => words.map((word) => ({ K: 'k', O: other, other })[word] ?? word))
       .filter((words) => fitsArity(row, words.length))
       .filter((words) => {
-        const keys = keysOf(row.keys, words.map((word) => Buffer.from(word))).map(String);
+        const keys = keysOf(
+          row.keys,
+          words.map((word) => Buffer.from(word)),
+        ).map(String);
         return keys.includes('k') && keys.includes(other);
       });
     for (const words of lines) {
@@ -162,9 +195,14 @@ test('commands on keys of two arenas reply as in one', () => compareWithOneArena
 test('commands on trees of two arenas reply as in one', SLOW, () => compareWithOneArena(600));
 
 test('a transaction that one arena refuses stores nothing in the other', async () => {
-  const f = await CallFixture.start(undefined, [{ database: 0, bytes: 20_000, mode: 'noeviction' }]);
+  const f = await CallFixture.start(undefined, [
+    { database: 0, bytes: 20_000, mode: 'noeviction' },
+  ]);
   const [a, b] = [f.keyIn(0), f.keyIn(1)];
-  for (const [small, large] of [[a, b], [b, a]])
+  for (const [small, large] of [
+    [a, b],
+    [b, a],
+  ])
     expect(f.run(call(`set ${small} 1`, `setrange ${large} 15000 x`))).toEqual(['NO_SPACE']);
   expect(f.run(call(`exists ${a} ${b}`))).toEqual([':0']);
 });
@@ -192,7 +230,9 @@ describe('with a value on disk', () => {
     f.other.permissions = LOCAL_WRITER.permissions;
     const item = { key: Buffer.from(key), version, expiryMs: 0, kind: wire.ENCODING_UTF8 };
     f.other.send(encodeStub(item, { file: 4, offset: 128 }, VALUE.length));
-    const outcomes = f.run(call(...lines.map((line) => line.replace('K', key).replace('O', other))));
+    const outcomes = f.run(
+      call(...lines.map((line) => line.replace('K', key).replace('O', other))),
+    );
     await expect.poll(() => outcomes.push(...f.runFor(1)), { interval: 1 }).toBe(1);
     expect([outcomes, read.mock.calls.length]).toEqual([[outcome], reads]);
   });

@@ -1,15 +1,16 @@
 /** The promises of a call, for collections that the store holds as trees. */
-import { packStrings } from '../../../support/packedElements.js';
-import type { Lane } from '../../../../src/store/lane.js';
+
 import { afterEach, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { LOCAL_WRITER } from '../../../../src/security/principal.js';
+import type { Lane } from '../../../../src/store/lane.js';
 import { frameOf, set } from '../../../e2e/support/rawSocket.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { callRequest } from '../../../support/calls.js';
 import { fillCommand } from '../../../support/commandExamples.js';
+import { packStrings } from '../../../support/packedElements.js';
 import { encodeStub } from '../../../support/wire.js';
 
 const CORRUPT = 'ERR the stored collection is corrupt';
@@ -162,7 +163,12 @@ test.each([1, 2])('a call fetches a tree that moves to disk after command %i', a
   const read = vi.fn(() => Promise.resolve(packed));
   const f = await CallFixture.start(undefined, undefined, { read: (_, use) => read().then(use) });
   f.run(call(fillCommand('set', 'k', ELEMENTS)));
-  const item = { key: Buffer.from('k'), version: f.versionOf('k'), expiryMs: 0, kind: wire.TYPE_SET };
+  const item = {
+    key: Buffer.from('k'),
+    version: f.versionOf('k'),
+    expiryMs: 0,
+    kind: wire.TYPE_SET,
+  };
   f.pauseAfter(count, () => {
     f.other.delete('k');
     f.other.permissions = LOCAL_WRITER.permissions;

@@ -2,8 +2,7 @@
  * Runs random commands on collections around the size at which they become trees. The model is a
  * store of one arena that keeps every collection packed, and so has no trees or edit records.
  */
-import { TestKeyspace } from '../../../support/testKeyspace.js';
-import { MIB, Rig } from '../../../support/rig.js';
+
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { encodeCall } from '../../../../src/protocol/resp/call.js';
@@ -16,7 +15,9 @@ import { drawCommand } from '../../../compat/differential/workload.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { CallFixture } from '../../../support/callFixture.js';
 import { parseFrame, type RespCommand, type RespFrame } from '../../../support/respClient.js';
+import { MIB, Rig } from '../../../support/rig.js';
 import { effort, replayLine, seed } from '../../../support/seed.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { byTier, SLOW } from '../../../support/tier.js';
 
 const FILE = 'test/unit/pipeline/calls/treesModel.test.ts';

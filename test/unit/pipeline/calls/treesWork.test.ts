@@ -99,7 +99,10 @@ it('only the documented commands read or record a whole collection', SLOW, async
   for (const group in READS) f.run(call(fillCommand(group, group, ELEMENTS)));
   const linear: string[] = [];
   for (const { group, name, line } of ROWS) {
-    f.run(call(`copy ${group} k replace`, 'del other', 'expire k 100'), call(`${READS[group]} k 0`));
+    f.run(
+      call(`copy ${group} k replace`, 'del other', 'expire k 100'),
+      call(`${READS[group]} k 0`),
+    );
     takeRecordBytes();
     const { built } = f.store.stats().trees;
     let reply: string | undefined;

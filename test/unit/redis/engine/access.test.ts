@@ -1,8 +1,9 @@
 /** A command that asks only for `write` must not reveal what is stored, however it is spelled. */
-import { fitsArity } from '../../../../src/redis/engine/redisCommand.js';
-import { TestKeyspace } from '../../../support/testKeyspace.js';
+
 import { expect, it } from 'vitest';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
+import { fitsArity } from '../../../../src/redis/engine/redisCommand.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 const OPTIONS = 'NX XX GT LT CH INCR GET IFEQ IFNE KEEPTTL PERSIST BEFORE'.split(' ');
 /** By group, a command that stores a secret under the key `k`. */
@@ -49,5 +50,7 @@ it('no write replies differently for different values, scores or expiry times', 
     }
   }
   expect(leaks).toEqual([]);
-  expect(['set k 1', 'getset k 1'].map((line) => withSecret('string', 7)(line.split(' ')))).toEqual(['+OK\r\n', '-FORBIDDEN\r\n']);
+  expect(['set k 1', 'getset k 1'].map((line) => withSecret('string', 7)(line.split(' ')))).toEqual(
+    ['+OK\r\n', '-FORBIDDEN\r\n'],
+  );
 });

@@ -1,6 +1,5 @@
 /** The behaviour that the comparison with Redis (test/compat/differential) cannot check. */
-import { TestKeyspace } from '../../../support/testKeyspace.js';
-import { decodeElements, packStrings as pack } from '../../../support/packedElements.js';
+
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { WRONG_TYPE } from '../../../../src/protocol/resp/reply.js';
@@ -12,7 +11,9 @@ import {
   TYPE_SIBLINGS,
   TYPE_SORTED_SET,
 } from '../../../../src/protocol/wire.js';
+import { decodeElements, packStrings as pack } from '../../../support/packedElements.js';
 import { checkProperty } from '../../../support/seed.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 const FILE = 'test/unit/redis/engine/commands.test.ts';
 const CORRUPT = 'ERR the stored collection is corrupt';

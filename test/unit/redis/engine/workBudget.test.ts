@@ -26,8 +26,7 @@ const STEPS_PER_UNIT = 100;
 /** An element that is too long for a tree, so that its collection stays packed. */
 const LONG = 'x'.repeat(20_000);
 
-const addSteps = (count: string): string =>
-  `${count} global.get $steps i32.add global.set $steps`;
+const addSteps = (count: string): string => `${count} global.get $steps i32.add global.set $steps`;
 /** Copying 64 bytes takes about as long as an iteration. */
 const COUNTED_COPY = `(func $countedCopy (param $to i32) (param $from i32) (param $bytes i32)
   ${addSteps('local.get $bytes i32.const 6 i32.shr_u')}
@@ -98,7 +97,9 @@ describe('on a core that counts its steps', SLOW, () => {
     const lists = argumentListsOf(command.name, 'k').filter((w) => fitsArity(command, w.length));
     return ['tree', 'packed'].flatMap((form) => {
       copy(`${form} ${command.group}`);
-      return lists.flatMap((words) => BUDGETS.map((budget) => `${outcomeOf(words, budget)} (${form})`));
+      return lists.flatMap((words) =>
+        BUDGETS.map((budget) => `${outcomeOf(words, budget)} (${form})`),
+      );
     });
   }
 

@@ -1,7 +1,7 @@
-import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_WORK_LIMITS, WorkBudget } from '../../../../src/base/workBudget.js';
 import { type RunScript, scriptRunner } from '../../../support/scripts.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 let run: RunScript;
 
