@@ -44,8 +44,8 @@ function countingCore(): WasmModule {
     .replace(/\)\s*$/, () => `${additions})`);
   const module = binaryen.parseText(text);
   try {
-    const { Atomics, BulkMemory, BulkMemoryOpt, MutableGlobals, SIMD128 } = binaryen.Features;
-    module.setFeatures(Atomics | BulkMemory | BulkMemoryOpt | MutableGlobals | SIMD128);
+    const names = ['Atomics', 'BulkMemory', 'BulkMemoryOpt', 'MutableGlobals', 'SIMD128'] as const;
+    module.setFeatures(names.reduce((all, name) => all | binaryen.Features[name], 0));
     return new WebAssembly.Module(Uint8Array.from(module.emitBinary())) as WasmModule;
   } finally {
     module.dispose();
