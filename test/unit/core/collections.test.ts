@@ -107,7 +107,7 @@ describeBuilds('a collection', (open) => {
     ['a score that is NaN', OP.EDIT, TYPE_SORTED_SET, [1, 8, ...Array(8).fill(255)]],
     ['an increment without RETURN_OLD', OP.EDIT, TYPE_SORTED_SET, [3, 8, ...Array(8).fill(0)]],
     ['a put with RETURN_OLD', OP.EDIT, TYPE_SET, [1, 0], FLAG.RETURN_OLD],
-    ['257 operations', OP.EDIT, TYPE_SET, Array(257).fill([1, 0]).flat()],
+    ['4097 operations', OP.EDIT, TYPE_SET, Array(4097).fill([1, 0]).flat()],
   ])('refuses a request with %s', (_, op, encoding, bytes, flags = 0) => {
     const request = { op, encoding, flags, key: 'k', value: Uint8Array.from(bytes) };
     expect(open().call(request).status).toBe(STATUS.BAD_REQUEST);
