@@ -17,7 +17,7 @@ import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { LinkFactory } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
-import { CallRunner } from '../../src/pipeline/calls/callRunner.js';
+import { type CallQueue, CallRunner } from '../../src/pipeline/calls/callRunner.js';
 import { SharedState } from '../../src/pipeline/counters.js';
 import { limitsOf } from '../../src/pipeline/limits.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
@@ -67,12 +67,28 @@ export interface FullNodeDeps {
   readonly raft?: RaftDisk | 'memory' | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
   readonly replicationDelayMs?: (address: string) => number;
-  /** Sees each frame that the pipeline gives to the core. */
+  /** Sees each frame that the pipeline gives to the core, and the calls that it has run. */
   readonly onExecute?: (frame: Uint8Array) => void;
 }
 
 function fail(error: unknown): never {
   throw error;
+}
+
+function observedRunner({ onExecute }: FullNodeDeps): typeof CallRunner {
+  return class extends CallRunner {
+    override run(queue: CallQueue): Uint8Array {
+      const { calls } = queue;
+      const { skip } = calls;
+      calls.skip = (length) => {
+        onExecute?.(calls.peek()?.bytes.subarray(0, length) ?? new Uint8Array());
+        skip.call(calls, length);
+      };
+      const responses = super.run(queue);
+      calls.skip = skip;
+      return responses;
+    }
+  };
 }
 
 export class FullNode implements Process {
@@ -107,7 +123,7 @@ export class FullNode implements Process {
       lane,
       sharedState: this.#sharedState,
       limits: limitsOf(config, 0, OPEN_FILES),
-      callRunner: CallRunner,
+      callRunner: observedRunner(deps),
       security: undefined,
       writeAudit: () => {},
       clusterState,
