@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { slotOf } from '../../src/base/slot.js';
 import { encodeCommand, RespClient } from '../support/respClient.js';
+import { waitFor } from '../support/waitFor.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
 import { TestCluster } from './support/testCluster.js';
 
@@ -135,6 +136,21 @@ it('invalidates a tracked key on every node and both ports, whichever nodes own 
     // A flush is right too, and follows if a node is suspected.
     expect((await client.read()).raw).toMatch(/^>2\r\n.*invalidate\r\n(_|.*tracked)\r\n$/s);
   }
+});
+
+it('puts the invalidations of a split batch behind its reply, and before later ones', async () => {
+  const keys = KEYS.slice(0, 8).map((key) => `own:${key}`);
+  const client = await RespClient.connect(cluster.at(0).respPort, 3);
+  onTestFinished(() => client.close());
+  await client.call('CLIENT', 'TRACKING', 'ON');
+  const read = `MGET ${keys.join(' ')}\r\n`;
+  // A flush follows if a node is suspected, and spoils the round.
+  await waitFor(async () => {
+    client.socket.write(`${read}MSET ${keys.join(' 1 ')} 1\r\n${read}PING\r\n`);
+    const frames = [];
+    while (frames.at(-1)?.text !== 'PONG') frames.push(await client.read());
+    expect(frames.map(({ type }) => type).join('')).toBe(`*+${'>'.repeat(keys.length)}*+`);
+  });
 });
 
 describe('in order', () => {

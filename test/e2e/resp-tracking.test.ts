@@ -74,6 +74,8 @@ class Client {
 async function afterWrites(client: Client, ...writes: string[]): Promise<RespValue[]> {
   const barrier = `shop:barrier${barriers++}`;
   await client.send('CLIENT CACHING YES', `GET ${barrier}`);
+  // The peek that follows the read could otherwise report the barrier ahead of the stream.
+  for (let n = 0; n < 2; n++) await client.send(`EXISTS ${barrier}`);
   await Client.open('root', ...writes, `SET ${barrier} 1`);
   return client.until(barrier);
 }
@@ -87,10 +89,11 @@ async function openSettled(user: string, ...commands: string[]): Promise<Client>
 
 it('invalidates the keys of every kind of read once, and no others', async () => {
   await Client.open('root', 'MSET a 1 b 1 c 1', 'HSET h f 1');
-  const reads = ['GET a', 'MGET b absent', 'MULTI', 'HGET h f', 'EXEC', 'EVAL_RO return(1) 1 e'];
+  const script = "EVAL_RO redis.call('get','e') 1 c";
+  const reads = ['GET a', 'MGET b absent', 'MULTI', 'HGET h f', 'EXEC', script];
   const client = await Client.open('root', 'CLIENT TRACKING ON', ...reads);
   const writes = ['EXPIRE a 99', 'DEL b', 'SET c 2', 'SET absent 1', 'HDEL h f', 'INCR e'];
-  expect(await afterWrites(client, ...writes)).toEqual(['a', 'b', 'absent', 'h', 'e']);
+  expect((await afterWrites(client, ...writes)).sort()).toEqual(['a', 'absent', 'b', 'e', 'h']);
   expect(await afterWrites(client, 'SET a 3')).toEqual([]);
 });
 
@@ -99,6 +102,25 @@ it('sends the invalidation for an own write right behind its reply', async () =>
   resp.socket.write('SET own 1\r\nPING\r\n');
   const frames = [await resp.read(), await resp.read(), await resp.read()];
   expect(frames.map(plainValue)).toEqual(['OK', ['invalidate', ['own']], 'PONG']);
+});
+
+it('invalidates nothing for a command that changes nothing', async () => {
+  await Client.open('root', 'SET held 1', 'HSET fields f 1');
+  const client = await Client.open('root', 'CLIENT TRACKING ON', 'MGET held fields none');
+  const script = "EVAL redis.call('get',KEYS[1]) 1 held";
+  const commands = ['SET held 2 NX', 'HDEL fields other', 'DEL none', 'EXPIRE none 9', script];
+  await client.send(...commands);
+  expect(await afterWrites(client, ...commands)).toEqual([]);
+  expect(await afterWrites(client, 'DEL held')).toEqual(['held']);
+});
+
+it.each(['', ' BCAST'])('does not repeat an own write after a later read:%s', async (mode) => {
+  const client = await openSettled('root', `CLIENT TRACKING ON${mode}`);
+  const writes = ['SET again 1', 'DEL again', 'INCR again', 'EXPIRE again 99', 'DEL again'];
+  await client.send('GET again', ...writes.flatMap((write) => [write, 'GET again']));
+  expect(client.invalidated.splice(0)).toEqual(writes.map(() => 'again'));
+  expect(await afterWrites(client)).toEqual([]);
+  expect(await afterWrites(client, 'SET again other')).toEqual(['again']);
 });
 
 it('leaves no stale value in a cache that is filled during writes', async () => {
@@ -138,9 +160,7 @@ it.each(['NOLOOP', 'NOLOOP BCAST'])('%s omits only own writes', async (options) 
   await client.send('MGET n1 n2 n3');
   const replies = await client.send('MSET n1 1 n2 1', 'INCR n1', 'DEL n2', 'SET n3 1', 'GET n1');
   expect(replies).toEqual(['OK', 2, 1, 'OK', '2']);
-  // The pipelined GET makes the node forget the delete.
-  for (let n = 0; n < 2; n++)
-    expect((await afterWrites(client)).filter((key) => key !== 'n2')).toEqual([]);
+  for (let n = 0; n < 2; n++) expect(await afterWrites(client)).toEqual([]);
   await client.send('DEL n3');
   expect(await afterWrites(client, 'SET n1 other')).toEqual(['n1']);
   expect(await afterWrites(client, 'SET n3 other')).toEqual(['n3']);

@@ -5,8 +5,10 @@ import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_GET, RESPONSE_VERSION } from '../../../../src/protocol/wire.js';
 import {
+  ABSENT,
   ENTRY_BYTES,
-  STREAM_LAG_MS,
+  hasSeen,
+  type Reader,
   TrackedKeys,
 } from '../../../../src/server/resp/tracking/trackedKeys.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
@@ -24,19 +26,33 @@ function metadata(version: bigint | undefined): ResponseReader {
 function setUp() {
   const stored = new Map<string, bigint>();
   const timers = new ManualTimers();
+  const peeked: string[] = [];
   const table = new TrackedKeys({
     timers,
-    peek: (key, callback) => callback(metadata(stored.get(key))),
+    peek(key, callback) {
+      peeked.push(key);
+      callback(key === 'unreachable' ? undefined : metadata(stored.get(key)));
+    },
     maxBytes: 100 * ENTRY_BYTES,
   });
   const open = (user = 'ann') => {
     const invalid: string[] = [];
-    const onInvalid = (key: string): void => void invalid.push(key);
-    const reader = { user, keys: new Set<string>(), keyBytes: 0, onInvalid };
-    const read = (key: string): void => table.read(reader, key)?.(metadata(stored.get(key)));
+    const reader: Reader = {
+      user,
+      keys: new Map(),
+      keyBytes: 0,
+      onDropped: (key) => invalid.push(key),
+      onChange(change) {
+        if (hasSeen(reader.keys.get(change.key) as bigint, change)) return;
+        table.remove(reader, change.key);
+        invalid.push(change.key);
+      },
+    };
+    const read = (key: string, version = stored.get(key) ?? ABSENT): void =>
+      table.read(reader, key, version);
     return { reader, invalid, read };
   };
-  return { stored, table, timers, open };
+  return { stored, table, timers, peeked, open };
 }
 
 it('reports an evicted key, but not one that was absent or is still there', () => {
@@ -44,33 +60,58 @@ it('reports an evicted key, but not one that was absent or is still there', () =
   const { invalid, read } = open();
   stored.set('evicted', 1n).set('kept', 2n);
   for (const key of ['evicted', 'kept', 'absent']) read(key);
-  table.sweep();
+  timers.runUntilIdle();
   stored.delete('evicted');
   table.sweep();
-  timers.advance(STREAM_LAG_MS);
   expect(invalid).toEqual(['evicted']);
 });
 
 it('ignores only the writes that the read has seen', () => {
-  const { stored, table, open } = setUp();
+  const { table, open } = setUp();
   const { invalid, read } = open();
-  stored.set('a', 5n).set('b', 5n).set('c', 5n);
-  for (const key of stored.keys()) read(key);
-  table.onChange({ kind: CHANGE_SET, key: 'a', version: 5n });
-  table.onChange({ kind: CHANGE_SET, key: 'b', version: 6n });
-  table.onChange({ kind: CHANGE_DELETE, key: 'c', version: 5n });
-  expect(invalid).toEqual(['b', 'c']);
+  for (const kind of [CHANGE_SET, CHANGE_DELETE]) {
+    for (const copy of [ABSENT, 4n, 6n]) {
+      read(`${kind} after ${copy}`, copy);
+      table.onChange({ kind, key: `${kind} after ${copy}`, version: 5n });
+    }
+  }
+  const [set, deleted] = [`${CHANGE_SET} after`, `${CHANGE_DELETE} after`];
+  expect(invalid).toEqual([`${set} 0`, `${set} 4`, `${deleted} 4`]);
 });
 
-it('invalidates a key whose probe fails, or whose concurrent probes differ', () => {
-  const { table, open } = setUp();
+it('finds the changes that passed between a read and its response', () => {
+  const { stored, timers, open } = setUp();
   const [slow, fast] = [open(), open()];
-  const late = table.read(slow.reader, 'a');
-  table.read(fast.reader, 'a')?.(metadata(6n));
-  table.onChange({ kind: CHANGE_SET, key: 'a', version: 6n });
-  late?.(metadata(5n));
-  table.read(slow.reader, 'b')?.(undefined);
-  expect(slow.invalid).toEqual(['a', 'b']);
+  stored.set('written', 6n).set('created', 6n);
+  for (const key of ['written', 'created', 'deleted']) fast.read(key);
+  timers.runUntilIdle();
+  for (const key of ['written', 'deleted', 'unreachable']) slow.read(key, 5n);
+  slow.read('created', ABSENT);
+  timers.runUntilIdle();
+  expect(slow.invalid).toEqual(['written', 'deleted', 'unreachable', 'created']);
+  expect(fast.invalid).toEqual([]);
+});
+
+it('invalidates the older of two results that a client may keep', () => {
+  const { stored, timers, open } = setUp();
+  const { invalid, read } = open();
+  stored.set('written', 6n).set('created', 6n);
+  read('written', 5n);
+  read('created', ABSENT);
+  read('deleted', 5n);
+  for (const key of ['written', 'created', 'deleted']) read(key);
+  timers.runUntilIdle();
+  expect(invalid).toEqual(['written', 'created', 'deleted']);
+});
+
+it('peeks once for all reads of a version', () => {
+  const { stored, timers, peeked, open } = setUp();
+  stored.set('a', 5n);
+  for (const { read } of [open(), open()]) {
+    read('a');
+    timers.runUntilIdle();
+  }
+  expect(peeked).toEqual(['a']);
 });
 
 it("invalidates a user's own oldest keys at the limit, and leaves room for others", () => {
@@ -79,7 +120,7 @@ it("invalidates a user's own oldest keys at the limit, and leaves room for other
   const greedy = [open(), open(), open()];
   for (const { read, reader, invalid } of greedy) {
     for (const key of keys) read(key);
-    expect([...invalid, ...reader.keys]).toEqual(keys);
+    expect([...invalid, ...reader.keys.keys()]).toEqual(keys);
   }
   expect(greedy.flatMap(({ reader }) => [...reader.keys]).length).toBeLessThan(100);
   const other = open('bob');
