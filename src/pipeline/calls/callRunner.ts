@@ -133,7 +133,7 @@ export class CallRunner {
     const frame = new CallFrame(request);
     frame.request.next();
     const call = new PreparedCall(frame, this.#deps.view);
-    const names = this.#describe(call)?.keys;
+    const names = call.hasOneKey ? undefined : this.#describe(call)?.keys;
     if (names === undefined) return [frame.request.key()];
     const keys = new Map<string, Uint8Array>();
     for (const key of names)

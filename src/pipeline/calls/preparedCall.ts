@@ -5,10 +5,10 @@ import { slotOfName } from '../../base/slot.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { CallReader, decodeLimits, type Lookups } from '../../protocol/resp/call.js';
-import { decodeCommand } from '../../protocol/resp/command.js';
+import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
-import { keyspaceCommandOf } from '../../redis/engine/commandTable.js';
+import { commandNamed, keyspaceCommandOf } from '../../redis/engine/commandTable.js';
 import { hasValidArity, type KeyspaceCommand, keysOf } from '../../redis/engine/redisCommand.js';
 import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
@@ -137,6 +137,24 @@ export class PreparedCall extends Call {
     return new CallReader(this.frame.bytes, this.#valueAt, this.#end);
   }
 
+  /** Whether it is one command on the request's key alone, which costs less than `describe`. */
+  get hasOneKey(): boolean {
+    const reader = this.read();
+    if (reader.watched.length > 0 || !reader.next() || !reader.isAtEnd) return false;
+    const args = new ArgumentReader().reset(reader.bytes, reader.commandAt, reader.commandEnd);
+    const keys = args.next() ? commandNamed(args.bytes, args.at, args.end)?.keys : undefined;
+    const isFirstOnly = keys !== undefined && 'last' in keys && keys.last === 1;
+    return isFirstOnly && args.next() && this.#isOwnKey(args.bytes, args.at, args.end);
+  }
+
+  #isOwnKey(bytes: Uint8Array, at: number, end: number): boolean {
+    const own = this.frame.bytes;
+    const shift = this.#nameAt - at;
+    if (this.#valueAt - shift !== end) return false;
+    for (let n = at; n < end; n++) if (bytes[n] !== own[n + shift]) return false;
+    return true;
+  }
+
   /** The valid commands' rows, and the keys that they and the watches name. Charges like `read`. */
   describe(): { readonly isReadOnly: boolean; readonly keys: Buffer[] } {
     const reader = this.read();
@@ -154,12 +172,8 @@ export class PreparedCall extends Call {
 
   /** It must have the same owners as the request's key. */
   isLocal(bytes: Uint8Array, at: number, end: number): boolean {
-    const { frame } = this;
-    const shift = this.#nameAt - at;
-    let same = this.#valueAt - shift === end ? at : end + 1;
-    while (same < end && bytes[same] === frame.bytes[same + shift]) same++;
-    if (same === end) return true;
-    const own = frame.viewOf(this.#nameAt, this.#valueAt);
+    if (this.#isOwnKey(bytes, at, end)) return true;
+    const own = this.frame.viewOf(this.#nameAt, this.#valueAt);
     if (slotOfName(bytes, at, end) !== slotOfName(own)) return false;
     // Under range partitioning, keys of one slot can have different owners.
     const view = this.#view;

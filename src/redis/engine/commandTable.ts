@@ -80,6 +80,11 @@ export function findKeyspaceCommand(name: string): KeyspaceCommand | undefined {
   return BY_NAME.get(name.toLowerCase());
 }
 
+/** The command, but not the subcommand, with the name `bytes[at, end)`. */
+export function commandNamed(bytes: Uint8Array, at: number, end: number) {
+  return BY_BYTES.find(bytes, at, end);
+}
+
 /** The command or subcommand that `args` name. */
 export function keyspaceCommandOf(args: Arguments): KeyspaceCommand | undefined {
   const name = args[0];

@@ -45,7 +45,7 @@ function countingCore(): WasmModule {
   const module = binaryen.parseText(text);
   try {
     const names = ['Atomics', 'BulkMemory', 'BulkMemoryOpt', 'MutableGlobals', 'SIMD128'] as const;
-    module.setFeatures(names.reduce((all, name) => all | binaryen.Features[name], 0));
+    module.setFeatures(names.reduce<number>((all, name) => all | binaryen.Features[name], 0));
     return new WebAssembly.Module(Uint8Array.from(module.emitBinary())) as WasmModule;
   } finally {
     module.dispose();

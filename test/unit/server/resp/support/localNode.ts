@@ -9,7 +9,8 @@ import { DIRECT } from '../../../../../src/pipeline/stage.js';
 import { RequestReader } from '../../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../../src/protocol/response.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
-import { Engine } from '../../../../../src/redis/engine/engine.js';
+import { attemptDepsOf } from '../../../../../src/pipeline/calls/attempt.js';
+import type { Engine } from '../../../../../src/redis/engine/engine.js';
 import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/scripting/scriptCache.js';
 import { Refusal } from '../../../../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
@@ -29,8 +30,7 @@ export interface Options {
 }
 
 export function engineOf({ pipeline }: PipelineHarness): Engine {
-  const { lane, store, work } = pipeline.engineOptions;
-  return Engine.of(lane, store.geometry, work);
+  return attemptDepsOf(pipeline.engineOptions).engine;
 }
 
 /** Makes every command on keys a CALL. */
@@ -79,7 +79,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const services = { pipeline, timers, clock: timers, counters, view, limits, fail, ...admin };
   const thread = services as unknown as ProtocolHost;
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
-  const host = { thread, hasPeers, engine: engineOf(node), commandSeries };
+  const host = { thread, hasPeers, attemptDeps: attemptDepsOf(node.pipeline.engineOptions), commandSeries };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
   let connection: RespConnection | undefined;
