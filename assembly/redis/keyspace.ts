@@ -55,8 +55,8 @@ import { fail, failWithNumber, openReplies, replyBulk, reserveBulk } from "./rep
 import { IS_INTERNAL, LOOKS_UP, WRITES, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, adoptCurrent,
-  checkResult, editEntry, entryOf, failTooLarge, isCurrent, lookUpKey, markChanged, newStagedItem,
-  openStored, readEntry, resume, setItem, stageValue,
+  checkResult, currentWitness, editEntry, entryOf, failTooLarge, isCurrent, lookUpKey, markChanged,
+  newStagedItem, openStored, readEntry, resume, setItem, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
@@ -217,7 +217,10 @@ function find(access: u32): void {
 /** The entry of the selected key. A command that has not used the stage so far does from now on. */
 function stagedEntry(): Entry {
   if (changetype<u32>(entry) == 0) entry = entryOf(hash, keyAt, keyLength);
-  if (!isStaging) adoptCurrent(entry);
+  if (!isStaging) {
+    adoptCurrent(entry);
+    entry.witness = currentWitness(hash);
+  }
   isStaging = true;
   return entry;
 }
