@@ -83,6 +83,8 @@ export class Privileges {
   readonly maxWork: number;
   /** The rule that refuses all CALLs, if any. */
   readonly callRule: Rule | undefined;
+  /** Neither kind of call is refused whatever its commands. */
+  readonly permitsCalls: boolean;
   readonly #scopes: Readonly<Record<Category, KeyScope>>;
   readonly #readableAndWritable: KeyScope;
   readonly #deniedCommands: readonly string[];
@@ -103,6 +105,7 @@ export class Privileges {
       name: 'call',
       category: read.isEmpty ? 'write' : 'read',
     });
+    this.permitsCalls = this.callRule === undefined && !this.#deniedCommands.includes('read_call');
     const lowest = (limit: 'max-key' | 'max-value' | 'max-work'): number =>
       Math.min(NO_LIMIT, ...names.map((name) => firewall.roles.get(name)?.[limit] ?? NO_LIMIT));
     this.#maxKeyBytes = lowest('max-key');

@@ -90,7 +90,7 @@ export class DirectAccess implements ServeOptions {
     const isQueuing = transaction.queued !== undefined;
     const hasRole = principal instanceof ClientPrincipal;
     const isPermitted = hasRole
-      ? !principal.hasRateLimit && principal.privileges.callRule === undefined
+      ? !principal.hasRateLimit && principal.privileges.permitsCalls
       : (CLIENT.permissions & ~principal.permissions) === 0;
     const isPlain =
       client.subscriptionCount === 0 &&
