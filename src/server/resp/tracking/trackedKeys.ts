@@ -213,7 +213,7 @@ export class TrackedKeys {
     if (response?.status === STATUS.NOT_FOUND) infer(CHANGE_DELETE, newest);
     else if (response?.status === STATUS.OK) {
       const [version, ttlMs] = [response.version() as bigint, response.ttlMs()];
-      if (version !== entry.checked) infer(CHANGE_SET, version);
+      infer(CHANGE_SET, version);
       if (entry.readers.size === 0) return;
       // The peek has been overtaken by a write, whose TTL may differ.
       if (version < entry.newest) return void this.#written.add(entry);
