@@ -49,6 +49,11 @@ const { DONE, MORE, FAILED, INCOMPLETE, INLINE, MALFORMED, NEEDS_LOGIN } = OUTCO
 const { OTHER_ARENA, UNKNOWN, REFUSED } = OUTCOME;
 const RUNS = MODE.READS | MODE.WRITES;
 
+/** Not zeroed, and not part of a pool that it would keep alive. */
+const allocate = (bytes: number): Uint8Array => new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+/** Lent to a connection until its `release`. A new buffer for each large read would be costly. */
+const JOIN_BUFFER = allocate(INPUT_BYTES);
+
 let lastSliceId = 0;
 
 export class CommandInput {
@@ -91,10 +96,17 @@ export class CommandInput {
       this.#isBorrowed = true;
       return;
     }
-    // Room for a whole argument saves moving it several times.
-    const expected = Math.min(this.#knownBytes, 8 * (this.unreadBytes + chunk.length));
-    if (this.#isBorrowed || this.#end + chunk.length > this.#bytes.length)
-      this.#move(Math.max(2 * this.unreadBytes, expected) + chunk.length);
+    const { unreadBytes } = this;
+    const hasRoom = !this.#isBorrowed && this.#end + chunk.length <= this.#bytes.length;
+    const endsCommand = unreadBytes + chunk.length >= this.#knownBytes && this.#knownBytes > 0;
+    if (!hasRoom && endsCommand && unreadBytes + chunk.length <= JOIN_BUFFER.length) {
+      this.#moveTo(JOIN_BUFFER);
+      this.#isBorrowed = true;
+    } else if (!hasRoom) {
+      // Room for a whole argument saves moving it several times.
+      const expected = Math.min(this.#knownBytes, 8 * (unreadBytes + chunk.length));
+      this.#moveTo(allocate(Math.max(2 * unreadBytes, expected) + chunk.length));
+    }
     this.#bytes.set(chunk, this.#end);
     this.#end += chunk.length;
   }
@@ -105,7 +117,7 @@ export class CommandInput {
     const { unreadBytes } = this;
     if (unreadBytes === 0) this.clear();
     else if (this.#isBorrowed || this.#bytes.length > 10 * unreadBytes + MAX_LINE_BYTES)
-      this.#move(unreadBytes);
+      this.#moveTo(allocate(unreadBytes));
   }
 
   /** Discards all input. */
@@ -122,9 +134,7 @@ export class CommandInput {
     this.#sliceId = 0;
   }
 
-  #move(capacity: number): void {
-    // A slow buffer is not zeroed, and not part of a pool that it would keep alive.
-    const bytes = new Uint8Array(Buffer.allocUnsafeSlow(capacity).buffer);
+  #moveTo(bytes: Uint8Array): void {
     bytes.set(this.#bytes.subarray(this.#start, this.#end));
     this.#use(bytes, this.unreadBytes);
   }
@@ -160,7 +170,9 @@ export class CommandInput {
     if (this.#sliceId === 0 || this.#sliceEnd < Math.max(knownEnd, start + 1)) {
       this.#sliceId = ++lastSliceId;
       this.#sliceAt = start;
-      this.#sliceEnd = Math.min(this.#end, Math.max(knownEnd, start + SLICE_BYTES));
+      // A command that a slice cuts is copied again, so large ones get larger slices.
+      const sliceBytes = Math.min(SLICE_BYTES + 8 * this.#knownBytes, INPUT_BYTES);
+      this.#sliceEnd = Math.min(this.#end, start + sliceBytes);
     }
     if (workspace.inputId !== this.#sliceId)
       load(workspace.input, bytes, this.#sliceAt, this.#sliceEnd);

@@ -55,7 +55,7 @@ const MAX_QUEUED_BYTES = 256 * 1024;
 /** The input that is read ahead while no command can start. */
 const READ_AHEAD_BYTES = 64 * 1024;
 /** After so much input, other connections get their turn. */
-const BYTES_PER_TICK = 256 * 1024;
+const BYTES_PER_TICK = 640 * 1024;
 /** Of the commands of one read that have met a conflict. Then they become CALLs. */
 const MAX_RETRIES = 16;
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
