@@ -18,7 +18,14 @@ import { useTempDir } from '../support/tempDir.js';
 import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { Comparison, nameOf } from './differential/comparison.js';
-import { Draw, flatten, KEY_TYPES, type KeyType, LargeDraw, type Nested } from './differential/draw.js';
+import {
+  Draw,
+  flatten,
+  KEY_TYPES,
+  type KeyType,
+  LargeDraw,
+  type Nested,
+} from './differential/draw.js';
 import { drawCommands } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
@@ -186,7 +193,10 @@ describe('a node with a disk tier', () => {
       await expect.poll(logged).toBeGreaterThanOrEqual(fills.length);
       // Keys that are read push out those that are not.
       for (const key of FILLERS)
-        await client.pipeline([['setrange', key, 256 * 1024, 'x'], ['getrange', key, 0, 0]]);
+        await client.pipeline([
+          ['setrange', key, 256 * 1024, 'x'],
+          ['getrange', key, 0, 0],
+        ]);
       await client.call('del', ...FILLERS);
       expect((await stats()).tier.items).toBeGreaterThan(0.9 * fills.length);
       for (const draw of draws)

@@ -1,6 +1,7 @@
 /** Every command of the Redis port, with a low budget of work and data that exceeds it. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { KEYED_COMMANDS, KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
+import { arityError, fitsArity } from '../../src/redis/engine/redisCommand.js';
 import { SERVER_COMMANDS } from '../../src/server/resp/serverCommandTable.js';
 import { argumentListsOf, fillCommand } from '../support/commandExamples.js';
 import { RespClient } from '../support/respClient.js';
@@ -62,9 +63,10 @@ beforeAll(async () => {
   [root, limited] = [await logIn('root'), await logIn('ann')];
   for (const group of GROUPS) {
     // One long element keeps a collection from becoming a tree, so every command reads all of it.
-    const fill = fillCommand(group, group, ELEMENTS);
-    fill.push(`${fill.pop()}${'x'.repeat(20_000)}`);
-    expect((await root.pipeline([fill]))[0]?.raw).toMatch(/^[+:]/);
+    const long = fillCommand(group, group, group === 'string' ? 2 * ELEMENTS : 1);
+    long.push(`${long.pop()}${'x'.repeat(20_000)}`);
+    for (const { raw } of await root.pipeline([fillCommand(group, group, ELEMENTS), long]))
+      expect(raw).toMatch(/^[+:]/);
   }
   const keys = Array.from({ length: 3000 }, (_, n) => `page:${'x'.repeat(900)}:${n}`);
   expect(await root.call('MSET', ...keys.flatMap((key) => [key, 'v']))).toBe('OK');
@@ -76,20 +78,21 @@ afterAll(async () => {
 });
 
 it('refuses every command that reads the data, and changes nothing', async () => {
-  /** They replace the value without reading it, or become a native request. */
-  const unread = /^(get|set|setex|psetex|mset|msetex|del|unlink|exists|incr|decr|incrby|decrby)$/;
+  /** They replace the value without reading it, or need only its length or its expiry. */
+  const unread = `get set setex psetex mset msetex del delex unlink exists incr decr incrby decrby
+    incrbyfloat increx strlen getbit expire pexpire expireat pexpireat hlen llen scard zcard`;
   const sizes = () => root.pipeline(GROUPS.map((key) => ['MEMORY', 'USAGE', key]));
   const before = await sizes();
   for (const { name, group } of KEYSPACE_COMMANDS) {
-    if (unread.test(name) || METADATA_ONLY.includes(name)) continue;
+    if ([...unread.split(/\s+/), ...METADATA_ONLY].includes(name)) continue;
     const key = GROUPS.includes(group) ? group : 'string';
     let reply = '';
-    // Without a condition, DELEX is DEL.
-    const lists = name === 'delex' ? [[name, key, 'IFEQ', 'v']] : argumentListsOf(name, key);
+    // A bit that stays as it is costs nothing.
+    const lists = name === 'setbit' ? [[name, key, 0, 1]] : argumentListsOf(name, key);
     for (const words of lists) {
       // A destination is replaced without being read.
       if (name.endsWith('store') && words[1] === key) continue;
-      // A transaction keeps the command from being translated, and its first write shows an effect.
+      // The first write of the transaction would show an effect.
       const replies = await limited.pipeline([['MULTI'], ['SET', 'mark', 1], words, ['EXEC']]);
       reply = replies.at(-1)?.raw.replace(/^\*2\r\n/, '') ?? '';
       if (OVER_BUDGET.test(reply)) break;
@@ -111,16 +114,26 @@ it('does not charge a command for a value that it does not use', async () => {
 
 it('refuses every command with more arguments than the budget pays for', async () => {
   const operands = Array.from({ length: 4000 }, (_, n) => n);
-  for (const { name } of [...KEYSPACE_COMMANDS, ...SERVER_COMMANDS]) {
-    if (name === 'command') continue;
-    expect(await limited.raw(...name.split('|'), ...operands), name).toMatch(OVER_BUDGET);
+  for (const row of [...KEYED_COMMANDS, ...SERVER_COMMANDS]) {
+    if (row.name === 'command') continue;
+    const words = [...row.name.split('|'), ...operands];
+    if (!('keys' in row) && row.name !== 'ping') {
+      expect(await limited.raw(...words), row.name).toMatch(OVER_BUDGET);
+      continue;
+    }
+    // The core makes no objects of the arguments of its commands, so only keeping them is charged.
+    const [, queued] = await limited.pipeline([['MULTI'], words, ['DISCARD']]);
+    const refusal = fitsArity(row, words.length) ? OVER_BUDGET : `-${arityError(row)}`;
+    expect(queued?.raw, row.name).toMatch(refusal);
   }
+  expect(await limited.raw('RPUSH', 'short', ...operands)).toMatch(OVER_BUDGET);
   expect(await root.call('RPUSH', 'short', ...operands)).toBe(operands.length);
 });
 
 it('charges or bounds every server command', async () => {
   const bounded = Object.values(BOUNDED).flatMap((names) => names.split(/\s+/));
-  const names = SERVER_COMMANDS.map(({ name }) => name);
+  const scripts = KEYED_COMMANDS.filter(({ group }) => group === 'scripting');
+  const names = [...SERVER_COMMANDS, ...scripts].map(({ name }) => name);
   expect([...Object.keys(CHARGED), ...bounded].sort()).toEqual(names.sort());
   for (const [name, args] of Object.entries(CHARGED)) {
     expect(await limited.raw(...name.split('|'), ...args), name).toMatch(OVER_BUDGET);
@@ -155,7 +168,11 @@ it('stops queuing commands when the budget cannot pay for their arguments', asyn
 it('stops copying the scripts of a transaction at the size limit', async () => {
   const sha = String(await root.call('SCRIPT', 'LOAD', `return 1 --${'x'.repeat(100_000)}`));
   const commands = Array.from({ length: 60 }, () => ['EVALSHA', sha, 0]);
-  const replies = await root.pipeline([['MULTI'], ...commands, ['EXEC']]);
+  // With tracking, a transaction becomes a CALL even on a single node.
+  const client = await logIn('root');
+  onTestFinished(() => client.close());
+  await client.call('CLIENT', 'TRACKING', 'ON');
+  const replies = await client.pipeline([['MULTI'], ...commands, ['EXEC']]);
   expect(replies.at(-1)?.raw).toMatch(/^-EXECABORT .* exceeds the size limit/);
 });
 

@@ -1,7 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MIB } from '../../../../src/base/sizes.js';
-import { INPUT_BYTES, MODE, OUTCOME, type Workspace } from '../../../../src/redis/engine/workspace.js';
+import {
+  INPUT_BYTES,
+  MODE,
+  OUTCOME,
+  type Workspace,
+} from '../../../../src/redis/engine/workspace.js';
 import {
   CommandInput,
   MAX_LINE_BYTES,
@@ -59,7 +64,8 @@ class Reader {
       this.#refuse(replies.slice(1, -2));
       return false;
     }
-    if (replies !== '') parsed.push(typeof parsed.at(-1) === 'string' ? parsed.pop() + replies : replies);
+    if (replies !== '')
+      parsed.push(typeof parsed.at(-1) === 'string' ? parsed.pop() + replies : replies);
     if (outcome === OUTCOME.INCOMPLETE) return false;
     if (outcome === OUTCOME.MORE || outcome === OUTCOME.FAILED) return true;
     parsed.push(input.current.args.map(latin1));
@@ -120,15 +126,21 @@ describe('the RESP parser', () => {
 
   it('treats a damaged stream in the same way wherever it is split', () => {
     const problems = new Set<string>();
-    const property = fc.property(messages, fc.nat(), fc.nat(2), piece, (list, n, removed, added) => {
-      const valid = list.map(({ text }) => text).join('');
-      const at = n % valid.length;
-      const input = valid.slice(0, at) + added + valid.slice(at + removed);
-      const expected = parse([input]);
-      const last = expected.at(-1);
-      if (typeof last === 'string') problems.add(last.slice(0, 12));
-      expectAtEverySplit(input, expected);
-    });
+    const property = fc.property(
+      messages,
+      fc.nat(),
+      fc.nat(2),
+      piece,
+      (list, n, removed, added) => {
+        const valid = list.map(({ text }) => text).join('');
+        const at = n % valid.length;
+        const input = valid.slice(0, at) + added + valid.slice(at + removed);
+        const expected = parse([input]);
+        const last = expected.at(-1);
+        if (typeof last === 'string') problems.add(last.slice(0, 12));
+        expectAtEverySplit(input, expected);
+      },
+    );
     checkProperty(FILE, 240, property, () => problems.size >= 3);
   });
 
@@ -201,9 +213,14 @@ describe('commands that the core runs', () => {
       const text = before + encode(command) + after;
       // The core only parses what does not fit in its input.
       const isRun = encode(command).length <= INPUT_BYTES;
-      const expected = isRun ? [`+OK\r\n+OK\r\n:${size - overhead}\r\n`] : ['+OK\r\n', command, ':0\r\n'];
+      const expected = isRun
+        ? [`+OK\r\n+OK\r\n:${size - overhead}\r\n`]
+        : ['+OK\r\n', command, ':0\r\n'];
       for (const chunkBytes of [text.length, 65_536, 9973])
-        expect(JSON.stringify(parse(cut(text, chunkBytes), RUNS)) === JSON.stringify(expected), `${size} in chunks of ${chunkBytes}`).toBe(true);
+        expect(
+          JSON.stringify(parse(cut(text, chunkBytes), RUNS)) === JSON.stringify(expected),
+          `${size} in chunks of ${chunkBytes}`,
+        ).toBe(true);
     }
   });
 });
@@ -231,6 +248,8 @@ it.each([
   for (const chunk of cut(text, 499)) reader.push(chunk);
   expect(JSON.stringify(reader.parsed) === JSON.stringify([command])).toBe(true);
   expect(parsedBytes).toBeLessThan(3 * text.length);
-  expect(allocate.mock.calls.reduce((sum, [bytes]) => sum + bytes, 0)).toBeLessThan(5 * text.length);
+  expect(allocate.mock.calls.reduce((sum, [bytes]) => sum + bytes, 0)).toBeLessThan(
+    5 * text.length,
+  );
   expect(reader.input.memoryBytes).toBe(0);
 });

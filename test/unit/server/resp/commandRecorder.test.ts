@@ -109,19 +109,22 @@ it.each([
   [PIPELINE, 'lpos', false],
   [['multi', 'lpos slow x', 'exec'], 'exec', true],
   [["eval redis.call('lpos',KEYS[1],1) 1 slow"], 'eval', true],
-])('times and logs a slow command of %j as %s, with direct access: %s', async (lines, command, isDirect) => {
-  const node = isDirect ? newNode() : withoutDirectAccess(newNode());
-  const send = await connect(node);
-  await send('select 3', `rpush slow${' a'.repeat(100)}`, ...lines);
-  slowDown(node, 'lpos', 1000 * SLOW_MS);
-  node.slowLog.thresholdMs = 1000 * SLOW_MS;
-  node.slowLog.reset();
-  await send(...lines);
-  expect(statsOf(node, command).latency.sumUs).toBeGreaterThanOrEqual(1e6 * SLOW_MS);
-  const [entry] = node.slowLog.entries;
-  expect(entry).toMatchObject({ protocol: 'resp', command });
-  expect(jsonKeyOfSample({ key: entry?.key ?? '' })).toEqual({ key: 'slow', database: 3 });
-});
+])(
+  'times and logs a slow command of %j as %s, with direct access: %s',
+  async (lines, command, isDirect) => {
+    const node = isDirect ? newNode() : withoutDirectAccess(newNode());
+    const send = await connect(node);
+    await send('select 3', `rpush slow${' a'.repeat(100)}`, ...lines);
+    slowDown(node, 'lpos', 1000 * SLOW_MS);
+    node.slowLog.thresholdMs = 1000 * SLOW_MS;
+    node.slowLog.reset();
+    await send(...lines);
+    expect(statsOf(node, command).latency.sumUs).toBeGreaterThanOrEqual(1e6 * SLOW_MS);
+    const [entry] = node.slowLog.entries;
+    expect(entry).toMatchObject({ protocol: 'resp', command });
+    expect(jsonKeyOfSample({ key: entry?.key ?? '' })).toEqual({ key: 'slow', database: 3 });
+  },
+);
 
 it('logs no argument but a key', async () => {
   const node = newNode();
@@ -164,7 +167,10 @@ it('samples hot keys, as reads or writes by the command table', async () => {
 
 it('audits a refused command under its own name, not that of its request', async () => {
   const firewall = { users: { ann: { 'requests-per-second': 1000 } } };
-  const principal = await principalWith([{ allow: ['read', 'write'], prefixes: ['own:'] }], firewall);
+  const principal = await principalWith(
+    [{ allow: ['read', 'write'], prefixes: ['own:'] }],
+    firewall,
+  );
   const recordRefusal = vi.spyOn(principal, 'recordRefusal');
   const send = await connect(newNode(), { principal });
   const lines = ['expire k 9', 'hset k a 1', 'hget k a', 'decr k', 'watch k', 'spublish k 1'];

@@ -1,6 +1,11 @@
 /** Commands that the core runs straight from the input, against the same commands in CALLs. */
 import { describe, expect, it, vi } from 'vitest';
-import { createFixtures, expand, fixturesOf, parseExample } from '../../../../bench/commands/examples.js';
+import {
+  createFixtures,
+  expand,
+  fixturesOf,
+  parseExample,
+} from '../../../../bench/commands/examples.js';
 import { storedKey } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
@@ -80,7 +85,9 @@ const COLLECTIONS: readonly State[] = [
   stub(wire.TYPE_LIST, LATER_MS, LIST_ON_DISK),
 ];
 
-const CASES = FORMS.flatMap((form) => [...STATES, ...COLLECTIONS].map((state) => ({ state, form })));
+const CASES = FORMS.flatMap((form) =>
+  [...STATES, ...COLLECTIONS].map((state) => ({ state, form })),
+);
 
 const CHECKS = ['PEXPIRETIME K', 'MEMORY USAGE K', 'GET K', 'GET L'];
 
@@ -133,7 +140,10 @@ async function outcomes(setup: Setup): Promise<string[]> {
   };
   await sendAll(cases.flatMap(({ before }) => before));
   // A command that becomes a CALL would make CALLs of those that follow it in a pipeline.
-  const replies = await sendAll(cases.map(({ line }) => line), setup.isDirect === false ? 500 : 1);
+  const replies = await sendAll(
+    cases.map(({ line }) => line),
+    setup.isDirect === false ? 500 : 1,
+  );
   const checks = await sendAll(cases.flatMap(({ checks }) => checks));
   return cases.map(({ title }, n) => {
     const own = checks.slice(n * CHECKS.length, (n + 1) * CHECKS.length);
@@ -155,16 +165,22 @@ it.each<Setup>([{ arenas: 2, database: 3, version: 3 }, { hasPeers: true }])(
 const countsOf = ({ recorder }: PipelineHarness) =>
   PORT_COMMANDS.map((it) => [it.command, recorder.series(it).read().databases]);
 
-it.each([false, true])('every example replies and counts as in a CALL, with peers: %s', async (hasPeers) => {
-  const lines = examplesOf((row) => `{${row}}`).flatMap(({ fixtures, commands }) => [
-    ...commands,
-    ...fixtures,
-    ...commands,
-  ]);
-  const [direct, called] = [await start({ hasPeers }), await start({ hasPeers, isDirect: false })];
-  expect(await direct.send(...lines)).toEqual(await called.send(...lines));
-  expect(countsOf(direct.node)).toEqual(countsOf(called.node));
-});
+it.each([false, true])(
+  'every example replies and counts as in a CALL, with peers: %s',
+  async (hasPeers) => {
+    const lines = examplesOf((row) => `{${row}}`).flatMap(({ fixtures, commands }) => [
+      ...commands,
+      ...fixtures,
+      ...commands,
+    ]);
+    const [direct, called] = [
+      await start({ hasPeers }),
+      await start({ hasPeers, isDirect: false }),
+    ];
+    expect(await direct.send(...lines)).toEqual(await called.send(...lines));
+    expect(countsOf(direct.node)).toEqual(countsOf(called.node));
+  },
+);
 
 it.each([false, true])('no example needs a CALL, with peers: %s', async (hasPeers) => {
   const { node, send } = await start({ hasPeers });
@@ -180,9 +196,10 @@ it.each([false, true])('no example needs a CALL, with peers: %s', async (hasPeer
 it('costly commands share the work of one read, also if they fail', async () => {
   const { node, send } = await start();
   const serve = vi.spyOn(engineOf(node), 'serve');
-  // Only its last score is invalid.
-  const command = `ZADD K ${'1 a '.repeat(90)}x a`;
-  expect(await send(command, command)).toEqual(new Array(2).fill('-ERR value is not a valid float'));
+  const command = `RPUSH K${` ${LONG}`.repeat(10)}`;
+  expect(await send(command, command)).toEqual(
+    new Array(2).fill(expect.stringMatching(/^-ERR .*size/)),
+  );
   const [first = 0, second = 0] = serve.mock.calls.map(([, , , work]) => work);
   expect(second).toBeLessThan(first);
 });
@@ -235,7 +252,7 @@ describe('a role', () => {
     [ALL, { 'denied-commands': ['get'] }],
     [ALL, { 'denied-commands': ['touch', 'delete'] }],
     [ALL, { 'denied-commands': ['set'] }],
-    [ALL, { 'denied-commands': ['elements', 'edit'] }],
+    [ALL, { 'denied-commands': ['edit'] }],
     [ALL, { roles: { own: { 'max-key': '1b' } } }],
   ])('with %j and %j is refused, and audited, as in a CALL', async (grants, firewall) => {
     const forms = FORMS.map((form) => form.replace(' K', ' Key'));
@@ -259,6 +276,12 @@ describe('a role', () => {
     );
   });
 
+  it('reads nothing with a single command if `read_call` is denied', async () => {
+    const principal = await principalWith(ALL, { 'denied-commands': ['read_call'] });
+    const { send } = await start({ principal });
+    expect(await send('GET K', 'SET K 1')).toEqual([expect.stringMatching(/^-NOPERM/), '+OK']);
+  });
+
   it('runs no command on keys if `call` is denied', async () => {
     const principal = await principalWith(ALL, { 'denied-commands': ['call'] });
     const { send } = await start({ principal });
@@ -268,6 +291,8 @@ describe('a role', () => {
   it.each([
     [{ 'max-value': '1kb' }, `RPUSH K ${LONG}`, /^-ERR .*size/],
     [{ 'max-work': 1000 }, `RPUSH K${' a'.repeat(20_000)}`, /^-ERR .*max-work 1000/],
+    // The budget ends in the middle of the edit.
+    [{ 'max-work': 1000 }, `RPUSH K${' a'.repeat(1500)}`, /^-ERR .*max-work 1000/],
   ])('has its limits %j outside a CALL too', async (own, line, refusal) => {
     const { send } = await start({ principal: await principalWith(ALL, { roles: { own } }) });
     const replies = await send('RPUSH K a', line, 'LLEN K');
