@@ -50,7 +50,8 @@ const { OTHER_ARENA, UNKNOWN, REFUSED } = OUTCOME;
 const RUNS = MODE.READS | MODE.WRITES;
 
 /** Not zeroed, and not part of a pool that it would keep alive. */
-const allocate = (bytes: number): Uint8Array => new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+const allocate = (bytes: number): Uint8Array =>
+  new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
 /** Lent to a connection until its `release`. A new buffer for each large read would be costly. */
 const JOIN_BUFFER = allocate(INPUT_BYTES);
 
@@ -99,7 +100,9 @@ export class CommandInput {
     const { unreadBytes } = this;
     const hasRoom = !this.#isBorrowed && this.#end + chunk.length <= this.#bytes.length;
     const endsCommand = unreadBytes + chunk.length >= this.#knownBytes && this.#knownBytes > 0;
-    if (!hasRoom && endsCommand && unreadBytes + chunk.length <= JOIN_BUFFER.length) {
+    // What is left may be copied there and back, which only a chunk of a like size pays for.
+    const isLarge = unreadBytes <= 4 * chunk.length;
+    if (!hasRoom && endsCommand && isLarge && unreadBytes + chunk.length <= JOIN_BUFFER.length) {
       this.#moveTo(JOIN_BUFFER);
       this.#isBorrowed = true;
     } else if (!hasRoom) {
