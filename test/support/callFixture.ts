@@ -1,16 +1,16 @@
-import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
-import { Engine } from '../../src/redis/engine/engine.js';
-import { CORE_UNITS, OUTCOME, W, type Workspace } from '../../src/redis/engine/workspace.js';
-import { Rig } from './rig.js';
 import { expect, onTestFinished, vi } from 'vitest';
 import type { Quota } from '../../src/base/databases.js';
+import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Request } from '../../src/protocol/request.js';
 import * as wire from '../../src/protocol/wire.js';
+import { Engine } from '../../src/redis/engine/engine.js';
+import { CORE_UNITS, OUTCOME, W, type Workspace } from '../../src/redis/engine/workspace.js';
 import { ExclusiveSection } from '../../src/store/exclusiveSection.js';
 import { frameOf, get } from '../e2e/support/rawSocket.js';
 import { callRequest, outcomeOf } from './calls.js';
 import { PipelineHarness } from './pipelineHarness.js';
+import { Rig } from './rig.js';
 
 export const call = (...commands: (string | string[])[]): Request => callRequest(0, commands);
 

@@ -1,11 +1,12 @@
 /** Builds CALL requests from commands that are written as text. */
-import type { CallLimitsData } from '../../src/security/callLimits.js';
-import { DEFAULT_MAX_WORK } from '../../src/base/workBudget.js';
+
 import { MIB } from '../../src/base/sizes.js';
+import { DEFAULT_MAX_WORK } from '../../src/base/workBudget.js';
 import type { Request } from '../../src/protocol/request.js';
 import { encodeCall, encodeLimits, type WatchedKey } from '../../src/protocol/resp/call.js';
 import { statusName } from '../../src/protocol/status.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
+import type { CallLimitsData } from '../../src/security/callLimits.js';
 import type { RawSocket } from '../e2e/support/rawSocket.js';
 
 /** A command is words, or a list of arguments. The request's key is the first command's first. */

@@ -103,11 +103,14 @@ export class TestKeyspace {
   }
 
   prepare(commands: readonly (string | RespCommand)[]): PreparedCall {
-    const bytesOf = (word: RespArgument) => Buffer.from(word instanceof Uint8Array ? word : `${word}`);
+    const bytesOf = (word: RespArgument) =>
+      Buffer.from(word instanceof Uint8Array ? word : `${word}`);
     const encoded = commands.map((command) => wordsOf(command).map(bytesOf));
     const value = encodeCall({ version: 2, commands: encoded, watched: [] });
     const request = { id: 0, opcode: OP_CALL, database: this.database, key: 'k', value };
-    const frame = new CallFrame(requestFrame(this.limits ? withLimits(request, this.limits) : request));
+    const frame = new CallFrame(
+      requestFrame(this.limits ? withLimits(request, this.limits) : request),
+    );
     frame.request.next();
     return new PreparedCall(frame, {} as CallView);
   }

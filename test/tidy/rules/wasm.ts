@@ -71,7 +71,9 @@ function dataProblems(body: Uint8Array): string[] {
     if (offset.value < STATIC_AT || offset.value + length.value > STATIC_END)
       problems.push(`static data at ${offset.value}, outside its region`);
     else if (!isConstant(data))
-      problems.push(`mutable static data at ${offset.value}: no arrays or memory.data in assembly/`);
+      problems.push(
+        `mutable static data at ${offset.value}: no arrays or memory.data in assembly/`,
+      );
   }
   return problems;
 }

@@ -1,4 +1,3 @@
-import { TestKeyspace } from '../../support/testKeyspace.js';
 import { describe, expect, test } from 'vitest';
 import {
   clearTarget,
@@ -18,6 +17,7 @@ import { Store } from '../../../src/store/store.js';
 import { describeStores } from '../../support/builds.js';
 import { MIB, Rig } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
+import { TestKeyspace } from '../../support/testKeyspace.js';
 import { SLOW } from '../../support/tier.js';
 import { decodeKeys, encodeFrame, FLAG, OP, STATUS } from '../../support/wire.js';
 

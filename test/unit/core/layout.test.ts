@@ -1,17 +1,17 @@
-import { KEYSPACE_COMMANDS } from '../../../src/redis/engine/commandTable.js';
-import { argumentListsOf, fillCommand } from '../../support/commandExamples.js';
-import { TestKeyspace } from '../../support/testKeyspace.js';
-import { STATIC_AT } from '../../tidy/rules/wasm.js';
 import { describe, expect, test } from 'vitest';
 import { VERSION_COUNTER_BITS } from '../../../src/base/versionTime.js';
 import { STATUSES } from '../../../src/protocol/status.js';
 import * as protocol from '../../../src/protocol/wire.js';
+import { KEYSPACE_COMMANDS } from '../../../src/redis/engine/commandTable.js';
 import { instantiateCore } from '../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { describeBuilds } from '../../support/builds.js';
+import { argumentListsOf, fillCommand } from '../../support/commandExamples.js';
 import { MIB } from '../../support/rig.js';
+import { TestKeyspace } from '../../support/testKeyspace.js';
 import { SLOW } from '../../support/tier.js';
 import { ENCODING, FLAG, OP, RESPONSE, STATUS } from '../../support/wire.js';
+import { STATIC_AT } from '../../tidy/rules/wasm.js';
 
 /** The constants that the core exports, read without creating an arena. */
 const constants = (build: 'debug' | 'release') => {

@@ -1,6 +1,6 @@
-import { instantiateCore } from '../../../src/store/core.js';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { instantiateCore } from '../../../src/store/core.js';
 import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { sipHash } from '../../support/sipHash.js';
 

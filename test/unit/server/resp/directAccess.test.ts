@@ -189,7 +189,7 @@ it.each([false, true])('no example needs a CALL, with peers: %s', async (hasPeer
     await send(...fixtures, ...commands);
     expect(submit, commands[0]).not.toHaveBeenCalled();
   }
-  await send('MULTI', 'STRLEN K', 'EXEC');
+  await send('WATCH K');
   expect(submit).toHaveBeenCalledOnce();
 });
 

@@ -5,7 +5,7 @@ import { systemRuntime } from '../../../../src/base/runtime.js';
 import { loadThreadPorts } from '../../../../src/node/threadPorts.js';
 import { SharedState } from '../../../../src/pipeline/counters.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
-import { OP_CALL, OP_PUBLISH } from '../../../../src/protocol/wire.js';
+import { OP_PUBLISH, OP_READ_CALL } from '../../../../src/protocol/wire.js';
 import { listenOn } from '../../../../src/server/listeners/listenOn.js';
 import { ServerThread } from '../../../../src/server/serverThread.js';
 import { Store } from '../../../../src/store/store.js';
@@ -57,7 +57,7 @@ it('a run of messages is one frame, between the replies of the commands around i
   const replies = await client.pipeline(lines.map((line) => line.split(' ')));
   expect(replies.map(plainValue)).toEqual(['OK', 0, 0, 0, 'v', 0]);
   // Even the first command of a connection is no CALL. One that has waited for messages is.
-  expect(frames).toEqual([[OP_PUBLISH, OP_PUBLISH, OP_PUBLISH], [OP_CALL], [OP_PUBLISH]]);
+  expect(frames).toEqual([[OP_PUBLISH, OP_PUBLISH, OP_PUBLISH], [OP_READ_CALL], [OP_PUBLISH]]);
 });
 
 it('replies as a transaction does, which takes the other path', async () => {

@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import { MIB } from '../../../../../src/base/sizes.js';
+import { attemptDepsOf } from '../../../../../src/pipeline/calls/attempt.js';
 import type { Limits } from '../../../../../src/pipeline/limits.js';
 import { DIRECT } from '../../../../../src/pipeline/stage.js';
 import { RequestReader } from '../../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../../src/protocol/response.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
-import { attemptDepsOf } from '../../../../../src/pipeline/calls/attempt.js';
 import type { Engine } from '../../../../../src/redis/engine/engine.js';
 import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/scripting/scriptCache.js';
 import { Refusal } from '../../../../../src/security/accessControl.js';
@@ -69,17 +69,32 @@ export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHa
 /** Resolves to a function that pipelines commands, and resolves to their replies as text. */
 export async function connect(node: PipelineHarness, options: Options = {}) {
   const { principal = CLIENT, hasPeers = true } = options;
-  const { pipeline, timers, counters, view } = node;
+  const { pipeline, timers, counters, view, lane } = node;
   const sizes = { maxFrameBytes: MIB, maxPipelinedBytes: MIB, maxBackpressureBytes: MIB };
   const limits = { ...sizes, maxValueBytes: 1024, ...options.limits } as Limits;
   const fail = (thrown: unknown) => node.failures.push(thrown);
   const scripts = new NodeScripts();
   const handleAdmin = async (_: string, request: ScriptRequest) => scripts.handle(request);
   const admin = { handleAdmin, sharedState: { scriptFlushes: 0 } };
-  const services = { pipeline, timers, clock: timers, counters, view, limits, fail, ...admin };
+  const services = {
+    pipeline,
+    timers,
+    clock: timers,
+    counters,
+    view,
+    lane,
+    limits,
+    fail,
+    ...admin,
+  };
   const thread = services as unknown as ProtocolHost;
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
-  const host = { thread, hasPeers, attemptDeps: attemptDepsOf(node.pipeline.engineOptions), commandSeries };
+  const host = {
+    thread,
+    hasPeers,
+    attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
+    commandSeries,
+  };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
   let connection: RespConnection | undefined;
