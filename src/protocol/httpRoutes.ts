@@ -36,7 +36,7 @@ const ROWS = {
   touchKey: ['PATCH', '/v1/keys/{key}', 'touch', 'write', 'keys'],
   getKeyMeta: ['GET', '/v1/meta/{key}', 'get', 'read', 'keys'],
   getCollection: ['GET', '/v1/collections/{key}', 'get', 'read', 'keys'],
-  editCollection: ['POST', '/v1/collections/{key}', 'edit', 'write', 'keys'],
+  editCollection: ['POST', '/v1/collections/{key}', 'call', 'write', 'keys'],
   scanKeys: ['GET', '/v1/keys', 'scan', 'read', 'route'],
   countKeys: ['GET', '/v1/prefixes', 'scan', 'read', 'route'],
   increment: ['POST', '/v1/counters/{key}', 'incr', 'write', 'keys'],

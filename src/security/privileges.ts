@@ -59,7 +59,6 @@ const DENIED_WITH: Readonly<Record<string, readonly string[]>> = {
   lease: ['get', 'set'],
   fill: ['set'],
   read_call: ['call'],
-  edit: ['set', 'call'],
   lock: ['get', 'set'],
   unlock: ['delete'],
 };

@@ -48,6 +48,28 @@ it('calls read and change collections that are only on disk', async () => {
   expect(stats.tier.hits).toBeGreaterThanOrEqual(4);
 });
 
+it('what a command found evicted does not return with more memory', async () => {
+  const [server, socket] = await startDurable('--memory', '16mb', '--max-value', '64kb');
+  const cases = [
+    ['set a 1', 'getdel a'],
+    ['set b 1', 'expire b 1'],
+    ['hset c f v', 'hdel c f'],
+    ['sadd d m', 'srem d m'],
+    ['zadd e 1 m', 'zrem e m'],
+    ['rpush f x', 'lrem f 0 x'],
+  ] as const;
+  for (const [write] of [...cases, ['set untouched 1']]) await sendCall(socket, write);
+  const padding = 'x'.repeat(8000);
+  for (let from = 0; from < 4000; from += 250) {
+    socket.send(...Array.from({ length: 250 }, (_, n) => set(n, `filler ${from + n}`, padding)));
+    await socket.take(250);
+  }
+  for (const [, removal] of cases) expect(await sendCall(socket, removal)).toMatch(/^(:0|\$-1)$/);
+  await server.stop('SIGKILL');
+  const [, after] = await startDurable('--memory', '128mb', '--max-value', '64kb');
+  expect(await sendCall(after, 'exists a b c d e f', 'exists untouched')).toBe(':0 :1');
+});
+
 it.each(byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica', 'chain'] }))(
   'with %s, calls through all nodes lose no update, and are replicated',
   async (strategy) => {
