@@ -2,7 +2,9 @@
 import {
   COUNTER_DELETE_ERROR, COUNTER_DELETE_MISS, COUNTER_DELETE_OK, count,
 } from "../base/counters";
-import { FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
+import {
+  FLAG_IF_PRESENT, FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK,
+} from "../base/wire";
 import { ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, markUnlinked } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
@@ -36,7 +38,9 @@ export function remove(hash: u64): u32 {
     const old = current;
     if (returnsWrongType(old)) return rejectWrongType(COUNTER_DELETE_ERROR);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
-    const status = checkConditions(old);
+    // Without peers, a delete that names a version also ends a lease, and a logged value.
+    const isAbsent = old == 0 && !isReplicating() && !has(FLAG_IF_PRESENT);
+    const status = isAbsent ? STATUS_OK : checkConditions(old);
     if (status != STATUS_OK) {
       count(COUNTER_DELETE_MISS);
       if (old == 0) respondStatus(status);

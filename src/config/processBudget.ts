@@ -7,7 +7,12 @@
  * Items, runtime and lanes have fixed sizes. The queues share the rest, and each kind has its own
  * response to being full. docs/guides/scaling.md lists them.
  */
-import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes } from '../base/frameLimit.js';
+import {
+  DEFAULT_MAX_VALUE_BYTES,
+  largeStageBytes,
+  maxFrameBytes,
+  WORKSPACE_BYTES,
+} from '../base/frameLimit.js';
 import { formatSize, GIB, MIB } from '../base/sizes.js';
 import { feedBytes, laneBytes, type ProcessBudget } from './config.js';
 import type { Machine } from './machine.js';
@@ -80,10 +85,10 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);
   const mainBytes = MAIN_THREAD_BYTES + (hasHitRatioCurve ? CURVE_BYTES : 0);
   const baseBytes = memoryBytes + mainBytes + lane + dataLogBytes;
-  const threadBytes = IO_THREAD_BYTES + lane;
+  const threadBytes = IO_THREAD_BYTES + lane + WORKSPACE_BYTES;
   const fitting = Math.min(
     (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,
-    MAX_LANES_BYTES / lane - 2,
+    (MAX_LANES_BYTES - largeStageBytes(maxValueBytes)) / (lane + WORKSPACE_BYTES) - 2,
   );
   const threads =
     settings.threads ?? clamp(Math.floor(Math.min(machine.cores - 1, fitting)), 1, 63);
@@ -114,7 +119,8 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   };
 }
 
-/** The heap for the objects of one request. A thread runs one costly request at a time. */
+/** The heap for the objects of one request, and the part of the large stage that it may use.
+ * A thread runs one costly request at a time. */
 export function requestHeapBytes({ limitBytes }: ProcessBudget): number {
   return clamp(floorToMib(limitBytes / 16), 8 * MIB, 256 * MIB);
 }

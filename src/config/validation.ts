@@ -1,6 +1,7 @@
 /** Validation across settings. Each check throws an `InputError` that says how to fix it. */
+
 import { InputError } from '../base/errors.js';
-import { maxFrameBytes } from '../base/frameLimit.js';
+import { largeStageBytes, maxFrameBytes, WORKSPACE_BYTES } from '../base/frameLimit.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize, MIB } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
@@ -13,8 +14,8 @@ const PAGE_BYTES = 65_536;
  * The largest WebAssembly memory minus its last page, which stays unused so pointers never wrap.
  */
 const ARENA_BYTES = 65_535 * PAGE_BYTES;
-/** The core's control area and the eviction watermarks. */
-const ARENA_OVERHEAD_BYTES = 3 * PAGE_BYTES;
+/** The core's static data and control area, the eviction watermarks, and the keys of each slot. */
+const ARENA_OVERHEAD_BYTES = 5 * PAGE_BYTES + MIB;
 
 /** The most item memory in one arena, rounded down to whole MiB. */
 function arenaCapacity(values: Values): number {
@@ -22,7 +23,8 @@ function arenaCapacity(values: Values): number {
   // One lane each for the main thread, the I/O threads, the data log's jobs and the tier.
   const lanes = 1 + values.threads + (hasDataLog ? 1 : 0) + (values.tier === undefined ? 0 : 1);
   const lane = laneBytes(values['max-value'], !hasDataLog && !mayGossip(values));
-  const bytes = ARENA_BYTES - ARENA_OVERHEAD_BYTES - lanes * lane;
+  const engineBytes = lanes * WORKSPACE_BYTES + largeStageBytes(values['max-value']);
+  const bytes = ARENA_BYTES - ARENA_OVERHEAD_BYTES - lanes * lane - engineBytes;
   return Math.max(0, Math.floor(bytes / MIB) * MIB);
 }
 

@@ -4,7 +4,12 @@
  */
 import { DATABASES } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
-import { DEFAULT_MAX_VALUE_BYTES, maxFrameBytes as maxFrameBytesFor } from '../base/frameLimit.js';
+import {
+  DEFAULT_MAX_VALUE_BYTES,
+  largeStageBytes as largeStageBytesFor,
+  maxFrameBytes as maxFrameBytesFor,
+  WORKSPACE_BYTES,
+} from '../base/frameLimit.js';
 import { formatSize, KIB, MIB } from '../base/sizes.js';
 import { SLOTS } from '../base/slot.js';
 import { PAGE_BYTES, PAGES_MAX } from './wasm.js';
@@ -34,10 +39,6 @@ const OUTBOX_SLACK_BYTES = 256 * KIB;
 
 /** The header and the static data, apart from the header's share of the store. */
 const STATIC_BYTES = 128 * KIB;
-/** The memory in which a lane runs Redis commands. Its pages are touched as they are needed. */
-const WORKSPACE_BYTES = 6 * MIB;
-/** The stage of the transactions that exceed a workspace: this, or a few values, up to the most. */
-const LARGE_STAGE_BYTES = { least: 64 * MIB, values: 4, most: 512 * MIB };
 /** Spare space after the buffers. The ring of sampled requests is at its end. */
 const CONTROL_BYTES = 64 * KIB;
 
@@ -138,8 +139,7 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
   const peerBytes = feedBytes > 0 ? EVICTION_WATERMARK_BYTES + lanes * NOTICE_BUFFER_BYTES : 0;
-  const { least, values, most } = LARGE_STAGE_BYTES;
-  const largeStageBytes = alignUp(Math.min(Math.max(least, values * maxValueBytes), most));
+  const largeStageBytes = largeStageBytesFor(maxValueBytes);
   const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStageBytes;
   const slotBytes = options.countsSlots ? SLOT_KEYS_BYTES : 0;
   const overheadBytes = bufferBytes + peerBytes + slotBytes + engineBytes + CONTROL_BYTES;

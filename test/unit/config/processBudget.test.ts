@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { WORKSPACE_BYTES } from '../../../src/base/frameLimit.js';
 import type { Flags } from '../../../src/config/layers.js';
 import { loadConfig } from '../../../src/config/load.js';
 import { budgetWarning, isMemoryShort } from '../../../src/config/processBudget.js';
@@ -17,7 +18,9 @@ test.each([256, 300, 512, 1024, 2048, 16_384, 262_144])('the defaults fit in %i 
     const { limitBytes, requiredBytes, ...queues } = config.budget;
     const queueBytes = Object.values(queues).reduce((sum, bytes) => sum + bytes);
     const arena = { ...config, lanes: config.threads + 1, feedBytes: 4 * config.maxValueBytes };
-    const arenaBytes = computeGeometry(arena).pages * 65_536;
+    const { pages, largeStageBytes } = computeGeometry(arena);
+    // The stage takes the place of a request's heap, and the main thread runs no Redis commands.
+    const arenaBytes = pages * 65_536 - largeStageBytes - WORKSPACE_BYTES;
     const heapBytes = (config.threads + 1) * 24 * MIB;
     expect(arenaBytes + heapBytes + 2 * queueBytes).toBeLessThan(limit * MIB);
   }

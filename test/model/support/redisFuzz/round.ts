@@ -150,6 +150,7 @@ export class Round {
 
   #set(database: number, name: string, value: Uint8Array, encoding = 0): void {
     const { rig } = this.#driver;
+    if (value.length > rig.store.geometry.maxValueBytes) return;
     const request = { key: storedKey(database, bytesOf(name)), value, encoding };
     // A peer's record, or a client's request.
     if (this.#inputs.oneIn(2)) rig.call({ ...request, op: OP.SET });

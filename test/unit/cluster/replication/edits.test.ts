@@ -206,7 +206,10 @@ describe('a replica that is behind', () => {
     append(pair.node);
     pair.settle();
     pair.peer.arena.publish(true, 'peers');
+    const { permissions } = pair.peer;
+    pair.peer.permissions = pair.node.permissions;
     write(pair.peer, 1);
+    pair.peer.permissions = permissions;
     write(pair.node, 2);
     expect(peek(pair.peer).version).toBe(peek(pair.node).version);
     pair.settle();

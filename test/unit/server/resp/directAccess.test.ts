@@ -234,10 +234,12 @@ it('GETDEL leaves a lease in place', async () => {
   const session = node.session();
   const lease = native({ opcode: wire.OP_LEASE, ...EXPIRING })(Buffer.from('K'));
   node.pipeline.submit(session, lease);
+  node.pipeline.flush();
   expect(await send('GETDEL K')).toEqual(['$-1']);
   const version = session.responses.pop()?.version ?? 0n;
   const fill = { opcode: wire.OP_FILL, flags: wire.FLAG_VERSION, version, value: 'v' };
   node.pipeline.submit(session, native(fill)(Buffer.from('K')));
+  node.pipeline.flush();
   expect(await send('GET K')).toEqual(['$1 v']);
 });
 

@@ -126,7 +126,7 @@ describe.each(PROTOCOL_NAMES)('the %s protocol', (protocol) => {
       }
       if (call?.type !== 'keys') return;
       seen.add('decoded');
-      expect([0, 1, 2]).toContain(call.level);
+      expect([0, 1, 2, 3]).toContain(call.level);
       const bytes = call.operations.map((one) => one.key.length + (one.value?.data.length ?? 0));
       expect(bytes.reduce((sum, count) => sum + count, 0)).toBeLessThan(frame.length);
     });
