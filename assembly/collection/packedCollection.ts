@@ -112,7 +112,9 @@ export function seekPacked(key: u64, at: u32, length: u32): u32 {
 
 /** The element that is `count` after `element`, or the end. */
 export function skipElements(element: u32, count: u32): u32 {
-  for (count = stringsOf(type, count); count != 0; count--) element = skipString(element, packedEnd);
+  for (count = stringsOf(type, count); count != 0; count--) {
+    element = skipString(element, packedEnd);
+  }
   return element;
 }
 

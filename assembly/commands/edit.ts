@@ -132,7 +132,9 @@ export function mergeEdit(hash: u64): u32 {
     const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
       && itemKind(current) == kind() && !isStub(current);
     result = isPrevious ? openCurrent(hash) : REFUSED | STATUS_BEHIND;
-    if (result == OPENED) result = hasPreviousDigest() ? changeAsRequested(hash) : REFUSED | STATUS_BEHIND;
+    if (result == OPENED) {
+      result = hasPreviousDigest() ? changeAsRequested(hash) : REFUSED | STATUS_BEHIND;
+    }
   }
   if (result == WRITTEN) return rejectWith(COUNTER_MERGE_OK, STATUS_OK);
   const status = result - REFUSED;

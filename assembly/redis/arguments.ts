@@ -84,7 +84,9 @@ export function integerAtLeast(n: u32, least: i64, message: string = NOT_POSITIV
 export function negatableInteger(n: u32): i64 {
   const value = integerArgument(n);
   if (value != i64.MIN_VALUE) return value;
-  fail("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
+  fail(
+    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+  );
   return 0;
 }
 

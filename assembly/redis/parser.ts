@@ -84,7 +84,9 @@ function readLength(at: u32, end: u32): i32 {
   if (second != CR) {
     length = i32(10 * first + second - 0x30);
     lineEnd++;
-    if (first == 0 || second - 0x30 > 9 || u32(load<u8>(at, 3)) != CR) return readAnyLength(at, end);
+    if (first == 0 || second - 0x30 > 9 || u32(load<u8>(at, 3)) != CR) {
+      return readAnyLength(at, end);
+    }
   }
   return first <= 9 && lineEnd <= end ? length : readAnyLength(at, end);
 }

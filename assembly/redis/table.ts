@@ -173,7 +173,8 @@ export function selectRow(at: u32): bool {
 
 /** An invalid `numkeys` names no keys; the command reports it when it runs. */
 function findCountedKeys(countAt: u32): void {
-  const isNumber = countAt < storedCount && parseNumber(argumentAt(countAt), argumentLength(countAt));
+  const isNumber = countAt < storedCount
+    && parseNumber(argumentAt(countAt), argumentLength(countAt));
   const count = isNumber && u64(parsed) < u64(argumentCount) ? u32(parsed) : 0;
   keysTo = countAt + count * keyStep;
   keysFrom = count != 0 && keysTo < argumentCount ? countAt + 1 : 0;

@@ -19,7 +19,7 @@ import type { Machine } from './machine.js';
 
 /** Node itself and the main thread's heap, with the buffers of gossip, repair and migration. */
 const MAIN_THREAD_BYTES = 64 * MIB;
-/** An I/O thread's heap and compiled code. */
+/** An I/O thread's heap and compiled code, and the part of its workspace that it has used. */
 const IO_THREAD_BYTES = 24 * MIB;
 /** The threads that write and compact the data log, with their heaps and file buffers. */
 const DATA_LOG_BYTES = 32 * MIB;
@@ -85,7 +85,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}): Mem
   const minQueueBytes = Math.min(limitBytes / 8, GIB / 2);
   const mainBytes = MAIN_THREAD_BYTES + (hasHitRatioCurve ? CURVE_BYTES : 0);
   const baseBytes = memoryBytes + mainBytes + lane + dataLogBytes;
-  const threadBytes = IO_THREAD_BYTES + lane + WORKSPACE_BYTES;
+  const threadBytes = IO_THREAD_BYTES + lane;
   const fitting = Math.min(
     (limitBytes - baseBytes - 1.5 * minQueueBytes) / threadBytes,
     (MAX_LANES_BYTES - largeStageBytes(maxValueBytes)) / (lane + WORKSPACE_BYTES) - 2,

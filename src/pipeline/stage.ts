@@ -11,7 +11,9 @@ export type Deliver = (session: Session, responses: Uint8Array, closeCode: numbe
 export const DIRECT = { none: 0, reads: 1, writes: 2, all: 3, relayed: 4 } as const;
 
 export interface Stage {
-  /** `DIRECT` bits: those that it would now pass on unchanged, with their responses. Default: all. */
+  /**
+   * `DIRECT` bits: those that it would now pass on unchanged, with their responses. Default: all.
+   */
   directAccess?(session: Session): number;
   /** Like `directAccess`, for the slot of a key. `relayed` if one peer runs all its requests. */
   directAccessTo?(session: Session, key: Uint8Array): number;

@@ -1,4 +1,6 @@
-/** Compares the invalidations for a client's own commands, and their places, with those of Redis. */
+/**
+ * Compares the invalidations for a client's own commands, and their places, with those of Redis.
+ */
 import { expect, it, onTestFinished } from 'vitest';
 import { startServer } from '../e2e/support/server.js';
 import { startRedis } from '../support/redisServer.js';

@@ -312,11 +312,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'rejected-write-applied': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/dispatcher.js',
-    find: 'if (!this.#conditions.isWritable(owners, level))',
+    find: 'if (!isRead && !this.#conditions.isWritable(owners, level))',
     replace:
-      'if (!this.#conditions.isWritable(owners, level))' +
+      'if (!isRead && !this.#conditions.isWritable(owners, level))' +
       'this.#deps.submit(request.session, request.bytes);' +
-      'if (!this.#conditions.isWritable(owners, level))',
+      'if (!isRead && !this.#conditions.isWritable(owners, level))',
     description: 'a write is reported as rejected but still applied',
   },
   'future-write-accepted': {

@@ -30,7 +30,9 @@ import {
 const UNION: u32 = 0;
 const INTER: u32 = 1;
 const DIFF: u32 = 2;
-/** In the order of their words. COUNT is the sum of the weights of the inputs that have a member. */
+/**
+ * In the order of their words. COUNT is the sum of the weights of the inputs that have a member.
+ */
 const AGGREGATES = "SUM MIN MAX COUNT";
 const MIN: u32 = 1;
 const MAX: u32 = 2;
@@ -226,7 +228,9 @@ function parseLimit(from: u32): i64 {
 
 function sintercard(): void {
   const count = integerAtLeast(1, 1, "ERR numkeys should be greater than 0");
-  if (count > i64(argumentCount - 2)) fail("ERR Number of keys can't be greater than number of args");
+  if (count > i64(argumentCount - 2)) {
+    fail("ERR Number of keys can't be greater than number of args");
+  }
   const limit = parseLimit(2 + u32(count));
   findInputs(2, u32(count), false);
   combine(INTER);

@@ -63,7 +63,9 @@ export function addFloats(a: LongDouble, b: LongDouble): u32 {
 
 /** As in the native INCR, a serialized value is no number: MessagePack's 49 is the byte of "1". */
 function openNumber(message: string): bool {
-  if (openString(1, READ) && (kind > ENCODING_UTF8 || length() > LONG_DOUBLE_TEXT_MAX)) fail(message);
+  if (openString(1, READ) && (kind > ENCODING_UTF8 || length() > LONG_DOUBLE_TEXT_MAX)) {
+    fail(message);
+  }
   return exists;
 }
 
@@ -182,7 +184,8 @@ function incrExFloat(): void {
   const sum = add(previous, floatDelta());
   const isOutside = isLess(sum, lower) || isLess(upper, sum) || isInfinite(sum);
   const isApplied = !isOutside || (options & SATURATE) != 0;
-  const result = !isApplied ? previous : isLess(sum, lower) ? lower : isLess(upper, sum) ? upper : sum;
+  const result = !isApplied ? previous
+    : isLess(sum, lower) ? lower : isLess(upper, sum) ? upper : sum;
   const applied = add(result, negate(previous));
   if (isInfinite(applied)) fail("ERR applied increment would be Infinity");
   replyArray(2);

@@ -81,7 +81,8 @@ function hgetDel(): void {
   if (!isWord(2, "FIELDS")) {
     fail("ERR Mandatory argument FIELDS is missing or not at the right position");
   }
-  if (integerAtLeast(3, 1, "ERR Number of fields must be a positive integer") != argumentCount - 4) {
+  const fields = integerAtLeast(3, 1, "ERR Number of fields must be a positive integer");
+  if (fields != argumentCount - 4) {
     fail("ERR The `numfields` parameter must match the number of arguments");
   }
   const named = newDictionary(0, true);

@@ -45,7 +45,9 @@ function isSorted(): bool {
   let score: f64 = -Infinity;
   for (let rank: u32 = 0, at: u32 = 0, bytes: u32 = 0; rank < elementCount(); rank++) {
     readRank(rank);
-    if (parsedScore() < score || (parsedScore() == score && compareMember(at, bytes) < 0)) return false;
+    if (parsedScore() < score || (parsedScore() == score && compareMember(at, bytes) < 0)) {
+      return false;
+    }
     score = parsedScore();
     at = memberAt;
     bytes = memberLength;

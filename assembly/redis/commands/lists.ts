@@ -61,7 +61,9 @@ function push(end: u32, creates: bool): void {
   replyInteger(editedCount);
 }
 
-/** Replies with `count` elements of the open list in the order of their removal, and removes them. */
+/**
+ * Replies with `count` elements of the open list in the order of their removal, and removes them.
+ */
 function popElements(end: u32, count: u32): void {
   replyMembers(end == LEFT ? 0 : elementCount() - count, count, end == RIGHT);
   drop(end, count);
@@ -202,7 +204,8 @@ function lrem(): void {
   let removed: u32 = 0;
   for (let rank: u32 = 0; rank < size; rank++) {
     const element = readRank(rank);
-    const isCandidate = (count <= 0 || i64(removed) < count) && equalsArgument(3, memberAt, memberLength);
+    const isCandidate = (count <= 0 || i64(removed) < count)
+      && equalsArgument(3, memberAt, memberLength);
     if (isCandidate && kept-- <= 0) removed++;
     else addElement(element);
   }

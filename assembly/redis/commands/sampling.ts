@@ -92,7 +92,9 @@ export function replyRandom(type: u32, option: string): void {
   }
 }
 
-/** Like `strtoull`. A cursor that is higher than any of the store's lies beyond the last element. */
+/**
+ * Like `strtoull`. A cursor that is higher than any of the store's lies beyond the last element.
+ */
 function parseCursor(): u64 {
   const end = argumentAt(2) + argumentLength(2);
   let at = skipSpaces(argumentAt(2), end);

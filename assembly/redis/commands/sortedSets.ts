@@ -37,7 +37,9 @@ const FIELD_BYTES: u32 = 16;
 
 function checkAddOptions(options: u32, operands: u32): void {
   if (operands == 0 || (operands & 1) != 0) fail(SYNTAX_ERROR);
-  if ((~options & (NX | XX)) == 0) fail("ERR XX and NX options at the same time are not compatible");
+  if ((~options & (NX | XX)) == 0) {
+    fail("ERR XX and NX options at the same time are not compatible");
+  }
   if (popcnt(options & (GT | LT | NX)) > 1) {
     fail("ERR GT, LT, and/or NX options at the same time are not compatible");
   }
@@ -86,7 +88,8 @@ function addConditionally(options: u32, from: u32): void {
   let counted: u32 = 0;
   let score: f64 = NaN;
   for (let n = from; n < argumentCount; n += 2) {
-    const known = named == 0 ? temporary(FIELD_BYTES) : recordOfArgument(named, n + 1) - FIELD_BYTES;
+    const known = named == 0 ? temporary(FIELD_BYTES)
+      : recordOfArgument(named, n + 1) - FIELD_BYTES;
     if (named == 0 || isAdded) store<f64>(known, findArgument(n + 1) != 0 ? parsedScore() : NaN);
     const old = load<f64>(known);
     score = nextScore(options, old, doubleArgument(n));

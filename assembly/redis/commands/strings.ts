@@ -52,7 +52,9 @@ export function openString(n: u32, access: u32): bool {
 
 /** Fails unless a string may have this length. */
 export function checkLength(bytes: u64): u32 {
-  if (bytes > valueBytesLimit()) fail("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+  if (bytes > valueBytesLimit()) {
+    fail("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+  }
   return u32(bytes);
 }
 
@@ -81,7 +83,9 @@ function parseOptions(from: u32, allowed: u32): void {
     else if (option == GET) excluded = 0;
     if (option & TIME_OPTIONS) timeArgument = ++n;
     else if (option & COMPARISONS) operand = ++n;
-    if (option == 0 || n == argumentCount || (options & excluded & ~option) != 0) fail(SYNTAX_ERROR);
+    if (option == 0 || n == argumentCount || (options & excluded & ~option) != 0) {
+      fail(SYNTAX_ERROR);
+    }
     options |= option;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * One attempt at a CALL: a transaction of the engine, which runs the commands and then commits their
- * writes. An attempt that would have to wait, or that exceeds its budget of work, stores nothing.
+ * One attempt at a CALL: a transaction of the engine, which runs the commands and then commits
+ * their writes. An attempt that would have to wait, or that exceeds its budget of work, stores
+ * nothing.
  */
 import { asBuffer } from '../../base/asBuffer.js';
 import { messageOf } from '../../base/errors.js';

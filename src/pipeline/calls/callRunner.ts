@@ -1,9 +1,9 @@
 /**
  * Runs CALL requests on this thread's lane. The first one loads it.
  *
- * An attempt (`attempt.ts`) is synchronous, and stores all of a call's writes or none. One that meets
- * a conflict, or would have to wait, is repeated from the start. After several conflicts it runs in
- * the exclusive section.
+ * An attempt (`attempt.ts`) is synchronous, and stores all of a call's writes or none. One that
+ * meets a conflict, or would have to wait, is repeated from the start. After several conflicts it
+ * runs in the exclusive section.
  */
 import type { Clock } from '../../base/clock.js';
 import { databaseOf, nameOf, storedKey } from '../../base/databases.js';

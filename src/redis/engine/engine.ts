@@ -1,6 +1,6 @@
 /**
- * Runs Redis commands in the core, on one thread's lane of every arena. `serve` runs the commands of
- * a socket. A transaction is `begin`, any number of `run`, `commit` and always `end`, all in one
+ * Runs Redis commands in the core, on one thread's lane of every arena. `serve` runs the commands
+ * of a socket. A transaction is `begin`, any number of `run`, `commit` and always `end`, all in one
  * task and with empty inboxes. See docs/adr/0073-redis-commands-run-in-the-core.md.
  */
 import { createRequire } from 'node:module';
@@ -196,7 +196,9 @@ export class Engine {
     this.replyBytes = isWhole ? bytes : spilled.at;
   }
 
-  /** Lets other lanes free memory. Returns the operations that the next `run` may have to repeat. */
+  /**
+   * Lets other lanes free memory. Returns the operations that the next `run` may have to repeat.
+   */
   pause(): number {
     let operations = 0;
     for (const { core } of this.#used) operations += core.pause();

@@ -19,7 +19,9 @@ export interface ScanFilter {
   readonly types?: readonly number[] | undefined;
 }
 
-/** The reply of TYPE for a `TYPE_…` value. A type that Redis lacks, such as siblings, is `orlop`. */
+/**
+ * The reply of TYPE for a `TYPE_…` value. A type that Redis lacks, such as siblings, is `orlop`.
+ */
 export function typeName(type: number): string {
   return type === 0 ? 'string' : (collectionTypeOf(type) ?? 'orlop');
 }

@@ -13,8 +13,9 @@ export interface KeyPage {
 }
 
 /**
- * Writes are visible to later commands, and stored when the whole call has run. A call may run again
- * after a conflict, so a script must have no other effects. Any method may throw `ReplyError`.
+ * Writes are visible to later commands, and stored when the whole call has run. A call may run
+ * again after a conflict, so a script must have no other effects. Any method may throw
+ * `ReplyError`.
  */
 export interface ScriptHost {
   /** Each user's scripts run in a Lua state of their own. */
@@ -24,8 +25,9 @@ export interface ScriptHost {
   /** Unix milliseconds; constant during a call. */
   readonly nowMs: number;
   /**
-   * Runs the RESP command `bytes[0, end)` in the core. Its reply starts at the first of the returned
-   * bytes, which are valid until the next call. Returns undefined if the core cannot run it.
+   * Runs the RESP command `bytes[0, end)` in the core. Its reply starts at the first of the
+   * returned bytes, which are valid until the next call. Returns undefined if the core cannot run
+   * it.
    */
   call(
     bytes: Uint8Array,

@@ -1,7 +1,7 @@
 /**
- * The input of one connection, which it hands to the core's `serve` in slices. Only what is left over
- * of a chunk is kept. An incomplete command is checked from its last whole argument on, so the time
- * is linear however the input is split.
+ * The input of one connection, which it hands to the core's `serve` in slices. Only what is left
+ * over of a chunk is kept. An incomplete command is checked from its last whole argument on, so the
+ * time is linear however the input is split.
  */
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { ARRAY, writeCommand } from '../../protocol/resp/command.js';
@@ -149,8 +149,8 @@ export class CommandInput {
   }
 
   /**
-   * Lets the core run the next commands of the unread input, and returns an `OUTCOME`. It is MORE in
-   * place of those that only need another call. Throws `RespProtocolError`.
+   * Lets the core run the next commands of the unread input, and returns an `OUTCOME`. It is MORE
+   * in place of those that only need another call. Throws `RespProtocolError`.
    */
   serve(options: ServeOptions): number {
     const engine = this.#engine;

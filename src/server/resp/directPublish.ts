@@ -1,6 +1,7 @@
 /**
  * The fast path of PUBLISH and SPUBLISH: from the input's bytes to a native request, without
- * an object for each argument. A command that the pipeline would not refuse in the same words is left to `dispatch`.
+ * an object for each argument. A command that the pipeline would not refuse in the same words is
+ * left to `dispatch`.
  */
 
 import type { Session } from '../../pipeline/session.js';

@@ -1,9 +1,9 @@
 /**
  * One RESP connection: its input loop, login and flow control.
  *
- *   socket ─▶ input ─▶ the core's `serve` ─┬─ has run them ──────────────────▶ reply queue ─▶ socket
- *                                          └▶ dispatch ─┬▶ CALL ─▶ pipeline ───▶    ▲
- *                                                       └▶ server command ──────────┘
+ *   socket ─▶ the core's `serve` ─┬─ has run them ───────────────────┬▶ reply queue ─▶ socket
+ *                                 └▶ dispatch ─┬▶ CALL ─▶ pipeline ──┤
+ *                                              └▶ server command ────┘
  *
  * No command starts while too many are unanswered or the client does not read its replies. Input
  * then collects up to a limit, beyond which the socket is no longer read.
@@ -331,7 +331,9 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     return input.unreadBytes === 0;
   }
 
-  /** Runs the commands that the core can, and starts the next. Returns false if it is incomplete. */
+  /**
+   * Runs the commands that the core can, and starts the next. Returns false if it is incomplete.
+   */
   #serve(): boolean {
     const input = this.#input;
     const access = this.access;

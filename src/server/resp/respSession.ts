@@ -133,9 +133,9 @@ export class RespSession extends Session {
   }
 
   /**
-   * Like `addPublish`, for a call that fits and has a valid key. The caller must append the commands
-   * to the returned frame. Without a callback, the result is the next reply. `isReadOnly` is for one
-   * data command that only reads.
+   * Like `addPublish`, for a call that fits and has a valid key. The caller must append the
+   * commands to the returned frame. Without a callback, the result is the next reply. `isReadOnly`
+   * is for one data command that only reads.
    */
   beginCall(
     { bytes, keyAt: at, keyEnd: end }: Pick<Routed, 'bytes' | 'keyAt' | 'keyEnd'>,

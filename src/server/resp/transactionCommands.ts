@@ -81,7 +81,9 @@ function charge(client: ConnectionState, count: number, argumentBytes: number): 
   session.memory?.onBuffered(bytes);
 }
 
-/** Adds a command, whose `count` arguments take `bytes`, to the transaction. Throws `ReplyError`. */
+/**
+ * Adds a command, whose `count` arguments take `bytes`, to the transaction. Throws `ReplyError`.
+ */
 export function queueCommand(
   client: ConnectionState,
   entry: QueuedCommand,
@@ -105,7 +107,9 @@ export function queueCommand(
   return QUEUED;
 }
 
-/** Resolves to the reply of EXEC for these commands, or to undefined if a watched key has changed. */
+/**
+ * Resolves to the reply of EXEC for these commands, or to undefined if a watched key has changed.
+ */
 function call(
   client: ConnectionState,
   keyed: readonly KeyedCommand[],

@@ -200,7 +200,7 @@ describe('validation errors', () => {
     const access = { host, 'auth-token': 'open-sesame', 'allow-plaintext': true };
     const flags = { ...access, threads, 'max-value': maxValue, arenas: '1' };
     const message = loadError({ flags: { ...flags, memory: '8gb' } });
-    const max = /each holds at most (\S+)\. Set arenas to \d or more/.exec(message)?.[1] ?? '';
+    const max = /each holds at most (\S+)\. Set arenas to \d+ or more/.exec(message)?.[1] ?? '';
     const { config } = loadConfig({ machine, flags: { ...flags, memory: max } });
     expect(config.memoryBytes).toBeGreaterThan(512 * MIB);
     const rings = feedBytes(config.maxValueBytes, !config.cluster.gossipEnabled);

@@ -19,8 +19,8 @@ test.each([256, 300, 512, 1024, 2048, 16_384, 262_144])('the defaults fit in %i 
     const queueBytes = Object.values(queues).reduce((sum, bytes) => sum + bytes);
     const arena = { ...config, lanes: config.threads + 1, feedBytes: 4 * config.maxValueBytes };
     const { pages, largeStageBytes } = computeGeometry(arena);
-    // The stage takes the place of a request's heap, and the main thread runs no Redis commands.
-    const arenaBytes = pages * 65_536 - largeStageBytes - WORKSPACE_BYTES;
+    // The budget counts these with the heaps, whose place they take.
+    const arenaBytes = pages * 65_536 - largeStageBytes - arena.lanes * WORKSPACE_BYTES;
     const heapBytes = (config.threads + 1) * 24 * MIB;
     expect(arenaBytes + heapBytes + 2 * queueBytes).toBeLessThan(limit * MIB);
   }

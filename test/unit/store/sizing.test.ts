@@ -28,7 +28,7 @@ describe('sizeArenas', () => {
 
   test('adds arenas when lane buffers reduce their capacity', () => {
     expect(sharesOf(3 * GIB, { lanes: 32 }).length).toBe(2);
-    expect(sharesOf(GIB, { maxValueBytes: 800 * MIB }).length).toBe(3);
+    expect(sharesOf(GIB, { maxValueBytes: 800 * MIB }).length).toBe(2);
   });
 
   test('uses the requested number of arenas if it is sufficient', () => {

@@ -2,8 +2,8 @@
  * The keys that a thread's clients may have cached. They are stored keys, as Latin-1.
  *
  * A key is tracked after its read, so a change may have passed in between. And the change stream
- * reports neither expiry nor eviction. So the first read of a version is followed by a *peek* at the
- * key's version and TTL, and the keys that exist are peeked at in turn.
+ * reports neither expiry nor eviction. So the first read of a version is followed by a *peek* at
+ * the key's version and TTL, and the keys that exist are peeked at in turn.
  */
 import { coalesce } from '../../../base/coalesce.js';
 import { SharedPool } from '../../../base/sharedPool.js';
@@ -25,7 +25,9 @@ export interface Change {
 export interface Reader {
   /** The user of a `SharedPool`. */
   readonly user: string | null;
-  /** The table maintains these two. Each key has the version of the copy, and the oldest is first. */
+  /**
+   * The table maintains these two. Each key has the version of the copy, and the oldest is first.
+   */
   readonly keys: Map<string, bigint>;
   keyBytes: number;
   /** For any change of a tracked key, also one that the reader has seen. */

@@ -1,4 +1,6 @@
-/** Hostile commands and stored values. Commands are mutations of the examples of the core's table. */
+/**
+ * Hostile commands and stored values. Commands are mutations of the examples of the core's table.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Random } from '../../../../src/base/random.js';
 import * as wire from '../../../../src/protocol/wire.js';
@@ -50,7 +52,8 @@ const FLOATS = [
 ];
 // biome-ignore format: a table
 const TEXTS = [
-  '', '-', '+', '(', '[', '(1', '(m5', '[m', '\r\n', '\xff\x01set', '\0', '{set}2', '*', 'm*', '*a*?',
+  '', '-', '+', '(', '[', '(1', '(m5', '[m', '\r\n', '\xff\x01set', '\0', '{set}2', '*', 'm*',
+  '*a*?',
   '[^a-', '\\', `*${'?'.repeat(1000)}x`, '0123456789abcdef', 'value', 'm1', 'm5', 'f1', 'e5', 'n',
 ];
 

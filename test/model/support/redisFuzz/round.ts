@@ -318,7 +318,9 @@ export class Round {
     this.#totals.cuts += positions.length + 1;
   }
 
-  /** The replies, and the commands that were passed on, if the input arrives up to each of `ends`. */
+  /**
+   * The replies, and the commands that were passed on, if the input arrives up to each of `ends`.
+   */
   #receive(input: Buffer, ends: number[], mode: number): string {
     const driver = this.#driver;
     let [events, at, parsed, left] = ['', 0, 0, 0];

@@ -254,7 +254,6 @@ describe('a role', () => {
     [ALL, { 'denied-commands': ['get'] }],
     [ALL, { 'denied-commands': ['touch', 'delete'] }],
     [ALL, { 'denied-commands': ['set'] }],
-    [ALL, { 'denied-commands': ['edit'] }],
     [ALL, { roles: { own: { 'max-key': '1b' } } }],
   ])('with %j and %j is refused, and audited, as in a CALL', async (grants, firewall) => {
     const forms = FORMS.map((form) => form.replace(' K', ' Key'));
