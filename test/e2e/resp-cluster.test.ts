@@ -113,6 +113,14 @@ it('a pipeline gets replies from all nodes far beyond the limit on unread output
   for (const _ of commands) expect((await client.read()).text?.length).toBe(value.length);
 });
 
+it('runs a key on its master if its name starts like the prefix of a database', async () => {
+  for (const name of KEYS.slice(0, 30)) {
+    const key = Buffer.concat([Buffer.of(0xff, 1), Buffer.from(name)]);
+    const counts = await Promise.all(plain.map((client) => client.call('INCR', key)));
+    expect(counts.sort(), name).toEqual([1, 2, 3]);
+  }
+});
+
 it('WATCH loses no update among the clients of all nodes', async () => {
   const add = async (client: RespClient): Promise<void> => {
     for (let done = 0; done < 20; ) {

@@ -2,6 +2,7 @@
  * Decides which commands of a connection the core may run straight from its input. All others are
  * only parsed, and become CALLs, which pass every stage of the pipeline.
  */
+import { storedKey } from '../../base/databases.js';
 import { SLOTS } from '../../base/slot.js';
 import { DIRECT } from '../../pipeline/stage.js';
 import type { Engine } from '../../redis/engine/engine.js';
@@ -133,8 +134,9 @@ export class DirectAccess implements ServeOptions {
 
   /** Tells the core what may run here in the slot of a command. */
   learnSlot({ bytes, keyAt, keyEnd, slot }: Routed): void {
-    const { session, host } = this.#client;
-    const access = host.thread.pipeline.directAccessTo(session, bytes.subarray(keyAt, keyEnd));
+    const { session, host, database } = this.#client;
+    const key = storedKey(database, bytes.subarray(keyAt, keyEnd));
+    const access = host.thread.pipeline.directAccessTo(session, key);
     const byte = access === DIRECT.relayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
     this.#engine.current.bytes[W.SLOTS + slot] = byte;
   }
