@@ -8,6 +8,7 @@ import { STATUSES, type StatusName, statusName, statusOf } from '../../protocol/
 import { NOT_AN_INTEGER } from '../../redis/engine/arguments.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
+import { LaneTrap } from '../../store/lane.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
 export const NO_CHANNEL_PERMISSION = 'NOPERM No permissions to access a channel';
@@ -57,8 +58,10 @@ export function isRefusal(text: string): boolean {
 
 /**
  * The reply for an error that a command threw. A defect in one command must not fail the thread.
+ * Throws a `LaneTrap` again: the lane may hold locks, which only its recovery releases.
  */
 export function errorReplyOf(thrown: unknown): Reply {
+  if (thrown instanceof LaneTrap) throw thrown;
   if (thrown instanceof ReplyError) return error(thrown.message);
   if (thrown instanceof StatusError) return error(statusErrorText(thrown.status, thrown.message));
   return error(`ERR internal error: ${messageOf(thrown)}`);

@@ -7,6 +7,7 @@ import {
   parseExample,
 } from '../../../../bench/commands/examples.js';
 import { storedKey } from '../../../../src/base/databases.js';
+import { ignore } from '../../../../src/base/ignore.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
@@ -15,11 +16,13 @@ import * as wire from '../../../../src/protocol/wire.js';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { BACKUP, CLIENT, type Principal } from '../../../../src/security/principal.js';
 import { PORT_COMMANDS } from '../../../../src/server/resp/portCommands.js';
+import { LaneTrap } from '../../../../src/store/lane.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { pack } from '../../../support/collections.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { SLOW } from '../../../support/tier.js';
+import { waitFor } from '../../../support/waitFor.js';
 import { encodeStub } from '../../../support/wire.js';
 import { connect, engineOf, newNode, withoutDirectAccess } from './support/localNode.js';
 
@@ -227,6 +230,24 @@ it('a full database refuses an element as in a transaction, and lets one go', as
   const [direct, , , queued, removed] = await send(add, 'MULTI', add, 'EXEC', 'SREM K a');
   expect([direct, removed]).toEqual([expect.stringMatching(/^-OOM/), ':1']);
   expect(queued).toContain(direct);
+});
+
+const IN_ONE_ATTEMPT = [
+  ['MULTI', 'INCR K', 'INCR L', 'EXEC'],
+  ["EVAL return(redis.call('incr',KEYS[1])) 1 K"],
+];
+
+it.each(IN_ONE_ATTEMPT)('a trap of the core in %s fails the thread', async (...commands) => {
+  const { node, send } = await start();
+  // The first script waits for Lua, in a CALL.
+  await send(...commands);
+  const trap = new LaneTrap('trapped');
+  vi.spyOn(engineOf(node), 'commit').mockImplementation(() => {
+    throw trap;
+  });
+  send(...commands).catch(ignore);
+  await waitFor(() => expect(node.failures).toEqual([trap]));
+  node.failures.length = 0;
 });
 
 it('GETDEL leaves a lease in place', async () => {
