@@ -10,7 +10,7 @@ import { beginCommand, hits, misses } from "./keyspace";
 import {
   OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_INCOMPLETE, OUTCOME_INLINE,
   OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
-  OUTCOME_OTHER_NODE, OUTCOME_UNKNOWN, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
+  OUTCOME_OTHER_NODE, OUTCOME_STATUS, OUTCOME_UNKNOWN, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, argumentsLeft, parseArguments,
@@ -210,10 +210,12 @@ function describeCommand(outcome: u32): void {
   if (isPassedOn && hasMode(MODE_SAMPLE)) sampleKeys();
 }
 
-/** Stops before a command that has run without any effect. */
+/** Stops before a command that has run without any effect, unless its status is OUTCOME_UNKNOWN. */
 function stopAtCurrent(outcome: u32): u32 {
+  const status = word(W_DETAIL);
   dropReply();
   admit(position, 0);
+  if (outcome == OUTCOME_STATUS) setWord(W_DETAIL, status);
   return stopBefore(outcome);
 }
 

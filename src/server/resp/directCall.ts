@@ -6,6 +6,7 @@
 import { slotOfName } from '../../base/slot.js';
 import { Attempt } from '../../pipeline/calls/attempt.js';
 import { Call, type Commands, type Script } from '../../pipeline/calls/preparedCall.js';
+import { StatusError } from '../../protocol/errors.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -47,7 +48,10 @@ export class DirectCall extends Call implements Commands {
     this.#commands = commands;
   }
 
-  /** Returns the call if it has succeeded. Its replies then end `directReplies`. */
+  /**
+   * Returns the call if it has succeeded. Its replies then end `directReplies`. Throws
+   * `StatusError` if only some of its writes were stored, so that it must not be repeated.
+   */
   static run(
     client: ConnectionState,
     commands: readonly KeyedCommand[],
@@ -62,6 +66,7 @@ export class DirectCall extends Call implements Commands {
     const attempt = new Attempt(host.attemptDeps, call, access.nowMs);
     const result = attempt.run(directReplies);
     access.onCalled(attempt.usedWork);
+    if (result === STATUS.OUTCOME_UNKNOWN) throw new StatusError(result);
     if (result !== STATUS.OK) return undefined;
     const { principal } = session;
     for (const { rule, name } of attempt.refusals) {

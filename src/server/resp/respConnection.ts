@@ -21,6 +21,7 @@ import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STATUS } from '../../protocol/status.js';
 import { MODE, OUTCOME, W, type Workspace } from '../../redis/engine/workspace.js';
 import { Refusal } from '../../security/accessControl.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
@@ -35,6 +36,7 @@ import { type ConnectionState, type Tracking, Transaction } from './connectionSt
 import { DirectAccess } from './directAccess.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
+import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
 import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
@@ -352,6 +354,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);
     else if ((outcome === CONFLICT || outcome === CLEANED) && ++this.#retries < MAX_RETRIES)
       return true;
+    else if (outcome === OUTCOME.STATUS && workspace.word(W.DETAIL) === STATUS.OUTCOME_UNKNOWN)
+      this.#failPartlyStored(workspace);
     else this.#start(input.current, outcome);
     access.update();
     return true;
@@ -365,6 +369,14 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
       this.replies.put(this.replies.reserve(), new EncodedReplies(bytes, lookups));
     } else if (outcome === MALFORMED || !this.isAuthenticated())
       this.#closeMalformed(new EncodedReplies(bytes));
+  }
+
+  /** The command must not be repeated as a CALL. */
+  #failPartlyStored(workspace: Workspace): void {
+    this.access.hasWritten = true;
+    this.#input.skip();
+    this.#begin(this.host.commandSeries.ofRow[workspace.word(W.ROW)] as RecordedCommand);
+    this.replies.put(this.replies.reserve(), error(statusErrorText(STATUS.OUTCOME_UNKNOWN)));
   }
 
   #closeMalformed(reply: Outcome): void {

@@ -12,8 +12,10 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
+import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
+import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { BACKUP, CLIENT, type Principal } from '../../../../src/security/principal.js';
 import { PORT_COMMANDS } from '../../../../src/server/resp/portCommands.js';
 import { LaneTrap } from '../../../../src/store/lane.js';
@@ -248,6 +250,35 @@ it.each(IN_ONE_ATTEMPT)('a trap of the core in %s fails the thread', async (...c
   send(...commands).catch(ignore);
   await waitFor(() => expect(node.failures).toEqual([trap]));
   node.failures.length = 0;
+});
+
+it.each([
+  { step: 'serve', commands: ['INCR K'] },
+  ...IN_ONE_ATTEMPT.map((commands) => ({ step: 'commit', commands }) as const),
+] as const)('a commit that is cut short is not repeated: $commands', async ({ step, commands }) => {
+  const { node, send } = await start();
+  await send(...commands);
+  const engine = engineOf(node);
+  const endCutShort = (): number => {
+    engine.current.setWord(W.DETAIL, STATUS.OUTCOME_UNKNOWN);
+    return OUTCOME.STATUS;
+  };
+  const [serve, commit] = [engine.serve.bind(engine), engine.commit.bind(engine)];
+  if (step === 'commit') {
+    vi.spyOn(engine, step).mockImplementationOnce((hasSlack) => {
+      commit(hasSlack);
+      return endCutShort();
+    });
+  } else {
+    // The core stores the write, and then stops before the command.
+    vi.spyOn(engine, step).mockImplementationOnce((at, end, mode, work, nowMs) => {
+      serve(at, end, mode, work, nowMs);
+      serve(at, end, mode & ~MODE.WRITES, work, nowMs);
+      return endCutShort();
+    });
+  }
+  expect((await send(...commands)).at(-1)).toMatch(/^-ERR .*may or may not/);
+  expect(await send('GET K')).toEqual(['$1 2']);
 });
 
 it('GETDEL leaves a lease in place', async () => {
