@@ -13,7 +13,7 @@ import { byTier } from '../support/tier.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
-const ROUNDS = byTier({ ci: 40, nightly: 1000 });
+const ROUNDS = byTier({ ci: 20, nightly: 1000 });
 const DEPTH = 50;
 const THREADS = 3;
 

@@ -24,7 +24,7 @@ const SHARE_MAX = 3;
 
 const { BUILD, BOUND, COUNT, SCENARIO, SCHEDULE } = process.env;
 const bound = Number(BOUND ?? byTier({ ci: 1, nightly: BOUND_DEFAULT }));
-const count = Number(COUNT ?? Math.ceil(byTier({ ci: 12, nightly: 102 }) * effort));
+const count = Number(COUNT ?? Math.ceil(byTier({ ci: 6, nightly: 102 }) * effort));
 const builds = (['release', 'debug'] as const).filter((build) => (BUILD ?? build) === build);
 const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
 

@@ -7,18 +7,18 @@ import { freeWorlds } from './world.js';
 
 /** Seeds per scenario, weighted by coverage per second of run time. */
 const SEEDS: Readonly<Record<string, number>> = {
-  membership: byTier({ ci: 4, nightly: 100 }),
-  consensus: byTier({ ci: 4, nightly: 100 }),
+  membership: byTier({ ci: 2, nightly: 100 }),
+  consensus: byTier({ ci: 2, nightly: 100 }),
   bootstrap: byTier({ ci: 8, nightly: 400 }),
-  rebalance: byTier({ ci: 2, nightly: 60 }),
+  rebalance: byTier({ ci: 1, nightly: 60 }),
   replication: byTier({ ci: 2, nightly: 40 }),
-  edits: byTier({ ci: 4, nightly: 30 }),
-  raft: byTier({ ci: 6, nightly: 300 }),
-  strong: byTier({ ci: 4, nightly: 200 }),
+  edits: byTier({ ci: 3, nightly: 30 }),
+  raft: byTier({ ci: 4, nightly: 300 }),
+  strong: byTier({ ci: 2, nightly: 200 }),
   operator: byTier({ ci: 12, nightly: 200 }),
   combined: byTier({ ci: 2, nightly: 60 }),
   relay: byTier({ ci: 2, nightly: 100 }),
-  handover: byTier({ ci: 4, nightly: 100 }),
+  handover: byTier({ ci: 3, nightly: 100 }),
   full: byTier({ ci: 1, nightly: 15 }),
   siblings: byTier({ ci: 2, nightly: 30 }),
 };

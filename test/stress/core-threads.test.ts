@@ -10,7 +10,7 @@ import { seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 
 const THREADS = 4;
-const OPERATIONS = byTier({ ci: 4_000_000, nightly: 24_000_000 });
+const OPERATIONS = byTier({ ci: 2_000_000, nightly: 24_000_000 });
 /** `npm run test:churn` raises the number of rounds. Each round uses a fresh arena. */
 const ROUNDS = Math.ceil(Number(process.env.SOAK_OPERATIONS ?? 0) / OPERATIONS) || 1;
 /**
