@@ -61,6 +61,9 @@ export class DirectCall extends Call implements Commands {
     const parts = watched.length === 0 ? commands : [...commands, ...watched];
     const key = parts.find(({ slot }) => slot !== NO_SLOT);
     if (!access.mayCall(key) || spansSlots(client, parts)) return undefined;
+    // The same limit as for a CALL, so that a transaction does not depend on the way that it takes.
+    const commandBytes = commands.reduce((sum, { size }) => sum + size, 0);
+    session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, { watched, commandBytes });
     const call = new DirectCall(client, commands, watched);
     call.#slot = key?.slot ?? NO_SLOT;
     const attempt = new Attempt(host.attemptDeps, call, access.nowMs);
