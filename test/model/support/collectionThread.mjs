@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { parentPort, workerData } from 'node:worker_threads';
+import { storedKey } from '../../../dist/src/base/databases.js';
 import { seededRandom } from '../../../dist/src/base/random.js';
 import { requestFrame } from '../../../dist/src/protocol/request.js';
 import { ResponseReader } from '../../../dist/src/protocol/responseReader.js';
@@ -18,9 +19,10 @@ const reader = new ResponseReader();
 const pause = new Int32Array(new SharedArrayBuffer(4));
 
 /** Returns the body, or undefined if the key is absent. */
-function call(request) {
+function call({ database = 1, ...request }) {
+  const key = storedKey(database, Buffer.from(request.key));
   for (;;) {
-    lane.push(1, 0x1ff, Date.now(), requestFrame({ id: 0, database: 1, ...request }));
+    lane.push(1, 0x1ff, Date.now(), requestFrame({ id: 0, ...request, key }));
     let body;
     for (let result = -1; result !== 0; ) {
       result = lane.execute(Date.now());
