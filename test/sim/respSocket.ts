@@ -45,6 +45,7 @@ export class RespSocket {
     const scripts = new NodeScripts();
     const thread = {
       ...cluster.node(id).thread,
+      lane: cluster.node(id).thread.pipeline.engineOptions.lane,
       limits: LIMITS,
       counters: SharedState.create(1).counters(0),
       sharedState: { scriptFlushes: 0 },
