@@ -2,7 +2,9 @@
  * The arena of a scenario, with one instance of the instrumented core per lane. Restoring a
  * snapshot copies only dirty blocks, which makes thousands of schedules cheap.
  */
+
 import { Arena, type ArenaOptions } from '../../src/store/arena.js';
+import { workspacesAt } from '../../src/store/geometry.js';
 import { HASH_KEY } from '../support/rig.js';
 import { Fiber, STACK_BYTES } from './fiber.js';
 
@@ -43,7 +45,9 @@ export class World {
       build: 'release',
       ...options,
     });
-    const { pages, lanes, feedBytes } = arena.geometry;
+    const { lanes, feedBytes } = arena.geometry;
+    // No scenario runs Redis commands, and the explorer has tables as large as the memory.
+    const pages = Math.ceil(workspacesAt(arena.geometry) / WASM_PAGE_BYTES);
     const arenaBytes = pages * WASM_PAGE_BYTES;
     const all = pages + Math.ceil((lanes * STACK_BYTES) / WASM_PAGE_BYTES);
     const memory = new WebAssembly.Memory({ initial: all, maximum: all, shared: true });
