@@ -17,6 +17,6 @@ export const PINNED_SEEDS: Readonly<Record<string, number>> = {
   'stale-reads': 1,
   'relayed-write-resent': 4,
   'master-without-handover': 1,
-  'dead-master-resumes': 1,
+  'dead-master-resumes': 5,
   'accepted-before-sync': 1,
 };

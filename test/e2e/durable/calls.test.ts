@@ -60,9 +60,9 @@ it('what a command found evicted does not return with more memory', async () => 
   ] as const;
   for (const [write] of [...cases, ['set untouched 1']]) await sendCall(socket, write);
   const padding = 'x'.repeat(8000);
-  for (let from = 0; from < 4000; from += 250) {
-    socket.send(...Array.from({ length: 250 }, (_, n) => set(n, `filler ${from + n}`, padding)));
-    await socket.take(250);
+  for (let from = 0; from < 4000; from += 100) {
+    socket.send(...Array.from({ length: 100 }, (_, n) => set(n, `filler ${from + n}`, padding)));
+    await socket.take(100);
   }
   for (const [, removal] of cases) expect(await sendCall(socket, removal)).toMatch(/^(:0|\$-1)$/);
   await server.stop('SIGKILL');
