@@ -49,7 +49,7 @@ export const REFUSAL_DENIED_COMMAND: u32 = 2;
 export const REFUSAL_KEY: u32 = 3;
 export const REFUSAL_KEY_SIZE: u32 = 4;
 
-/** What a transaction has in an arena. */
+/** The state of a transaction in one arena. */
 export const HAS_KEYS: u32 = 1;
 export const HAS_SEVERAL_KEYS: u32 = 2;
 export const HAS_WRITES: u32 = 4;

@@ -47,7 +47,7 @@ const COMMAND_WORK_MAX: u32 = 4000;
 let position: u32 = 0;
 let commandEnd: u32 = 0;
 let inputEnd: u32 = 0;
-let allowance: u32 = 0;
+let workLeft: u32 = 0;
 
 /**
  * Runs commands from `at` on, and returns why it has stopped. The replies start at the outbox.
@@ -58,7 +58,7 @@ export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
   openReplies(false);
   position = at;
   inputEnd = end;
-  allowance = work;
+  workLeft = work;
   while (position != end) {
     if (replyBytes() >= REPLY_BYTES_ENOUGH) return stop(OUTCOME_MORE);
     let outcome = admit(position, 0);
@@ -120,8 +120,8 @@ function runBatch(end: u32): u32 {
     selectCommand(load<u32>(queued), load<u32>(queued, 4));
     selectRow(load<u32>(queued, 8));
     commandEnd = load<u32>(queued, 12);
-    allowance += WORK_PER_COMMAND;
-    startBudget(min<u32>(allowance, COMMAND_WORK_MAX));
+    workLeft += WORK_PER_COMMAND;
+    startBudget(min<u32>(workLeft, COMMAND_WORK_MAX));
     beginTransaction();
     beginCommand(hasSeveralKeys());
     runRow();
@@ -139,7 +139,7 @@ function runBatch(end: u32): u32 {
 function endCommand(): void {
   noteKeys();
   keepReply();
-  allowance -= min<u32>(allowance, spent);
+  workLeft -= min<u32>(workLeft, spent);
   position = commandEnd;
 }
 
@@ -187,7 +187,7 @@ function stop(outcome: u32): u32 {
   pause();
   report(outcome);
   setWord(W_AT, position);
-  setWord(W_WORK, allowance);
+  setWord(W_WORK, workLeft);
   return outcome;
 }
 

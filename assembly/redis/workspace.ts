@@ -33,7 +33,7 @@ export const NO_KEY: i32 = -1;
 /** Its keys are in several slots, or too many to tell. */
 export const SEVERAL_SLOTS: i32 = -2;
 
-/** What `serve` has done since the host last cleared these words. */
+/** The results of `serve` since the host last cleared these words. */
 export const W_COUNTED_ROWS: u32 = 68;
 export const W_COSTLIEST_WORK: u32 = 72;
 export const W_COSTLIEST_ROW: u32 = 76;

@@ -61,7 +61,7 @@ export interface CallQueue {
   readonly calls: FrameQueue;
   /** The state of the first call while it waits. */
   first: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
-  /** What the latest call that had to wait for the disk tier has read, also for those after it. */
+  /** The disk tier reads of the latest call that waited for them. Later calls reuse them. */
   fetched?: { readonly call: PreparedCall; readonly values: FetchedValues } | undefined;
   /** Set until the runner calls `wake`. */
   isWaiting: boolean;

@@ -19,7 +19,7 @@ import { INTERRUPTED, load, MODE, OUTCOME, W, Workspace } from './workspace.js';
 
 type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStageBytes'>;
 
-/** What a transaction asks its caller. The keys are views that are valid during the call. */
+/** The callbacks of a transaction. The keys are views that are valid during the call. */
 export interface TransactionHost {
   readonly limits: CallLimits | undefined;
   /** In `MODE.CLUSTER`: whether it may use the key with the name `bytes[at, end)`. */

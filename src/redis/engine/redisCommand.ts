@@ -57,7 +57,7 @@ export interface KeyspaceCommand extends CommandInfo {
   readonly category: 'read' | 'write';
   readonly countsAs: readonly string[];
   readonly keys: KeySpec;
-  /** What `bench/commands/` measures. */
+  /** The case that `bench/commands/` measures. */
   readonly example: string;
   /** Its reads of keys are hits and misses, as in Redis' `keyspace_hits`. */
   readonly looksUp: boolean;

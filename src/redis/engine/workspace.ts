@@ -46,7 +46,7 @@ const MAX_PREFIX_BYTES = 0xffff;
 const SHORT_BYTES = 512;
 const SHORT_REPLY_BYTES = 128;
 
-/** What `unwind` throws through the core. One object serves, because a stack trace is costly. */
+/** The error that `unwind` throws through the core. Reused, because a stack trace is costly. */
 export const INTERRUPTED = new Error('the command was interrupted');
 
 const compiledLimits = new WeakMap<CallLimits, Uint8Array>();
@@ -112,7 +112,7 @@ export class Workspace {
   readonly inputAt: number;
   readonly inboxAt: number;
   readonly outboxAt: number;
-  /** Whatever identifies the bytes in `input`, for those who put them there. */
+  /** A tag by which the writer of `input` recognizes its own bytes. */
   inputId = 0;
   readonly #words: Int32Array;
   #limits: CallLimits | undefined;

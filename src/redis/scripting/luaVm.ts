@@ -67,7 +67,7 @@ export class LuaVm {
   readonly c: LuaExports;
   /** The `lua_State` of the running coroutine. */
   state: number;
-  /** Whatever allocates in Lua may replace it. */
+  /** Any allocation in Lua may replace it. */
   heap: Buffer;
   #view: DataView;
   readonly #scratch: number;

@@ -1,4 +1,4 @@
-/** What a script runs on. */
+/** The interface between a script and the node that runs it. */
 import type { RespVersion } from '../../protocol/resp/reply.js';
 
 /** Ends the whole call, so that none of its writes is stored. The message is the error reply. */
