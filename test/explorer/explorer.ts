@@ -25,8 +25,8 @@ import { formatSchedule, type Schedule } from './schedule.js';
 import { type Chooser, Pruned, type Run, Scheduler } from './scheduler.js';
 import { World } from './world.js';
 
-/** Multiplier for the number of random schedules while a coverage goal is unmet. */
-const COVERAGE_RETRY_FACTOR = 10;
+/** Random schedules continue so long while a coverage goal is unmet; some are met by one in 30. */
+const COVERAGE_SCHEDULES_MAX = 2000;
 
 /** A schedule under which a scenario fails. */
 export class Failure extends Error {
@@ -169,8 +169,9 @@ export class Explorer {
   /** Runs `count` random schedules, or more while a coverage goal is unmet. */
   runRandom(random: Random, count: number): void {
     let points = 100;
-    const limit = (): number => (this.#unmetGoals.size > 0 ? count * COVERAGE_RETRY_FACTOR : count);
-    for (let done = 0; done < limit(); done++) {
+    const isUncovered = (done: number) =>
+      this.#unmetGoals.size > 0 && done < COVERAGE_SCHEDULES_MAX;
+    for (let done = 0; done < count || isUncovered(done); done++) {
       const { lanes } = this.#fixture.world;
       const chooser = new PctChooser(
         random,

@@ -125,7 +125,8 @@ describe('with other settings', { ...SLOW, ...LONG }, () => {
       hottest.filter((key) => !inMemory.has(key)),
       REPLAY,
     ).toEqual([]);
-    expect(node.hitRatio(rig), REPLAY).toBeGreaterThanOrEqual(node.hitRatio(withoutSet.rig));
+    // Equal ratios are sums in different orders, which may differ by rounding.
+    expect(node.hitRatio(withoutSet.rig) - node.hitRatio(rig), REPLAY).toBeLessThan(1e-9);
     expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(3);
   });
 });
