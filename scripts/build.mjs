@@ -53,14 +53,16 @@ async function runNode(args) {
 }
 
 /** `name` is a target of `asconfig.json`. */
-function coreTarget(name) {
+function coreTarget(name, transforms = []) {
   const args = ['assembly/index.ts', '--config', 'asconfig.json', '--target', name];
+  for (const path of transforms) args.push('--transform', `./${path}`);
   const { outFile, textFile } = readJson('asconfig.json').targets[name];
   const compiler = 'node_modules/assemblyscript';
+  const tools = ['asconfig.json', `${compiler}/package.json`, ...transforms];
   return {
     name,
     args,
-    inputs: ['asconfig.json', `${compiler}/package.json`, ...sourcesUnder(['assembly'])],
+    inputs: [...tools, ...sourcesUnder(['assembly'])],
     outputs: () => [outFile, textFile],
     build: () => runNode([`${compiler}/bin/asc.js`, ...args]),
   };
@@ -138,7 +140,7 @@ async function buildIfChanged(target) {
 }
 
 mkdirSync(STAMPS, { recursive: true });
-const cores = [coreTarget('release'), coreTarget('debug')];
+const cores = [coreTarget('release', ['scripts/inlineCore.mjs']), coreTarget('debug')];
 const targets = [typescriptTarget(), bundleTarget(), consoleTarget(), ...cores];
 const results = await Promise.allSettled(targets.map(buildIfChanged));
 for (const { reason } of results.filter(({ status }) => status === 'rejected')) {

@@ -29,23 +29,37 @@ export function copyBytes(to: u32, from: u32, length: u32): void {
   } else if (length - 16 <= 16) {
     v128.store(to, v128.load(from));
     v128.store(to + length - 16, v128.load(from + length - 16));
+  } else if (length < 16) {
+    copyWords(to, from, length);
   } else {
     memory.copy(to, from, length);
   }
 }
 
-/** Like `copyBytes`, and faster than `memory.copy` up to a few kilobytes. */
-export function copyVectors(to: u32, from: u32, length: u32): void {
-  if (length >= 64) {
-    for (let at: u32 = 0; at < length - 64; at += 64) copy64(to + at, from + at);
-    copy64(to + length - 64, from + length - 64);
-  } else if (length >= 16) {
-    copyBytes(to, from, length);
-  } else if (length >= 8) {
+@inline
+function copyWords(to: u32, from: u32, length: u32): void {
+  if (length >= 8) {
     store<u64>(to, load<u64>(from));
     store<u64>(to + length - 8, load<u64>(from + length - 8));
+  } else if (length >= 4) {
+    store<u32>(to, load<u32>(from));
+    store<u32>(to + length - 4, load<u32>(from + length - 4));
+  } else if (length != 0) {
+    store<u8>(to, load<u8>(from));
+    store<u8>(to + (length >> 1), load<u8>(from + (length >> 1)));
+    store<u8>(to + length - 1, load<u8>(from + length - 1));
+  }
+}
+
+/** Like `copyBytes`, and faster than `memory.copy` up to a few kilobytes. */
+export function copyVectors(to: u32, from: u32, length: u32): void {
+  if (length < 16) {
+    copyWords(to, from, length);
+  } else if (length > 128) {
+    for (let at: u32 = 0; at < length - 64; at += 64) copy64(to + at, from + at);
+    copy64(to + length - 64, from + length - 64);
   } else {
-    for (let at: u32 = 0; at < length; at++) store<u8>(to + at, load<u8>(from + at));
+    copyBytes(to, from, length);
   }
 }
 

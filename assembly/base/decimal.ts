@@ -17,10 +17,11 @@ export function parseNumber(at: u32, length: u32): bool {
   const limit: u64 = negative ? 1 << 63 : u64(i64.MAX_VALUE);
   for (; i < length; i++) {
     const digit = u64(load<u8>(at + i)) - 0x30;
-    if (digit > 9) return false;
-    if (magnitude > (limit - digit) / 10) return false;
+    // A magnitude that passes cannot wrap around in this step.
+    if (digit > 9 || magnitude > u64(i64.MAX_VALUE / 10)) return false;
     magnitude = magnitude * 10 + digit;
   }
+  if (magnitude > limit) return false;
   parsed = negative ? -i64(magnitude) : i64(magnitude);
   return true;
 }
@@ -29,12 +30,14 @@ export function parseNumber(at: u32, length: u32): bool {
 export function writeNumber(at: u32, n: i64): u32 {
   let magnitude: u64 = n < 0 ? u64(-n) : u64(n);
   let digits: u32 = 1;
-  for (let rest = magnitude / 10; rest != 0; rest /= 10) digits++;
+  for (let power: u64 = 10; power <= magnitude; power *= 10) digits++;
   const sign: u32 = n < 0 ? 1 : 0;
   if (sign) store<u8>(at, 0x2d);
   for (let i = sign + digits; i > sign; i--) {
-    store<u8>(at + i - 1, u8(0x30 + magnitude % 10));
-    magnitude /= 10;
+    // V8 divides 64-bit numbers with the slow instruction, even by a constant.
+    const rest = magnitude >> 32 == 0 ? u64(u32(magnitude) / 10) : magnitude / 10;
+    store<u8>(at + i - 1, u8(0x30 + magnitude - 10 * rest));
+    magnitude = rest;
   }
   return sign + digits;
 }

@@ -33,7 +33,14 @@ function skipString(at: u32, end: u32): u32 {
   return length < end - at ? at + 1 + length : 0;
 }
 
-/** The start of the bytes of the string that `skipString` has just passed. */
+/** `skipString` within the open collection, whose lengths have been checked. */
+@inline
+function skipChecked(at: u32): u32 {
+  const length = u32(load<u8>(at));
+  return length < 0x80 ? at + 1 + length : parseString(at, packedEnd);
+}
+
+/** The start of the bytes of the string that one of these two has just passed. */
 @inline
 function contentOf(at: u32): u32 {
   return load<u8>(at) < 0x80 ? at + 1 : stringAt;
@@ -77,25 +84,21 @@ export function movePacked(to: u32): void {
 
 /** Returns the element of a member, or 0. */
 export function findInPacked(at: u32, length: u32): u32 {
-  const skipped = type == TYPE_SORTED_SET ? SCORE_BYTES : 0;
+  const wanted = length + (type == TYPE_SORTED_SET ? SCORE_BYTES : 0);
+  const hasValues = type == TYPE_HASH;
   const end = packedEnd;
   let element = packedAt + PACKED_HEADER_BYTES;
   for (let rank: u32 = 0; element != end; rank++) {
-    const next = skipString(element, end);
+    const next = skipChecked(element);
     // Members often share a prefix, so their last bytes tell most of them apart.
-    if (next - contentOf(element) == skipped + length && endsWith(next, at, length)) {
+    const mayMatch = length == 0 || load<u8>(next - 1) == load<u8>(at + length - 1);
+    if (mayMatch && next - contentOf(element) == wanted && sameBytes(next - length, at, length)) {
       packedRank = rank;
       return element;
     }
-    element = type == TYPE_HASH ? skipString(next, end) : next;
+    element = hasValues ? skipChecked(next) : next;
   }
   return 0;
-}
-
-@inline
-function endsWith(end: u32, at: u32, length: u32): bool {
-  if (length != 0 && load<u8>(end - 1) != load<u8>(at + length - 1)) return false;
-  return sameBytes(end - length, at, length);
 }
 
 /** In a sorted set: the first element that is not before this sort key and member, or the end. */
@@ -112,9 +115,7 @@ export function seekPacked(key: u64, at: u32, length: u32): u32 {
 
 /** The element that is `count` after `element`, or the end. */
 export function skipElements(element: u32, count: u32): u32 {
-  for (count = stringsOf(type, count); count != 0; count--) {
-    element = skipString(element, packedEnd);
-  }
+  for (count = stringsOf(type, count); count != 0; count--) element = skipChecked(element);
   return element;
 }
 

@@ -19,6 +19,8 @@ export function wordIndex(n: u32, words: string): i32 {
   if (n >= argumentCount) return -1;
   const at = argumentAt(n);
   const length = argumentLength(n);
+  // A number may stand where an option could, as in ZADD.
+  if (u32(load<u8>(at)) < 0x41) return -1;
   const end = u32(words.length);
   let index = 0;
   let matched: u32 = 0;

@@ -20,6 +20,9 @@ const LINE_BYTES_MAX: u32 = 64 << 10;
 const ANONYMOUS_ARGUMENTS_MAX: i32 = 10;
 const ANONYMOUS_BULK_BYTES_MAX: i32 = 16 << 10;
 
+/** `readLength` adds no digit to a larger number, so it loads at most 7 bytes beyond the input. */
+const PLAIN_LENGTH_MAX: u32 = 99_999;
+
 const CR: u32 = 0x0d;
 const ARRAY: u32 = 0x2a;
 const BULK: u32 = 0x24;
@@ -78,17 +81,14 @@ export function setArgumentHash(n: u32, hash: u64): void {
 @inline
 function readLength(at: u32, end: u32): i32 {
   const first = u32(load<u8>(at, 1)) - 0x30;
-  const second = u32(load<u8>(at, 2));
-  let length = i32(first);
-  lineEnd = at + 4;
-  if (second != CR) {
-    length = i32(10 * first + second - 0x30);
-    lineEnd++;
-    if (first == 0 || second - 0x30 > 9 || u32(load<u8>(at, 3)) != CR) {
-      return readAnyLength(at, end);
-    }
+  let length = first;
+  let cr = at + 2;
+  let byte = u32(load<u8>(cr));
+  for (; byte - 0x30 <= 9 && length - 1 < PLAIN_LENGTH_MAX; byte = u32(load<u8>(++cr))) {
+    length = 10 * length + byte - 0x30;
   }
-  return first <= 9 && lineEnd <= end ? length : readAnyLength(at, end);
+  lineEnd = cr + 2;
+  return first <= 9 && byte == CR && cr + 2 <= end ? i32(length) : readAnyLength(at, end);
 }
 
 function readAnyLength(at: u32, end: u32): i32 {
@@ -133,16 +133,13 @@ export function parseArguments(at: u32, end: u32, count: u32, bytesBefore: u32, 
     const length = readLength(at, end);
     if (length == UNFINISHED) break;
     if (u32(length) > lengthMax || u32(load<u8>(at)) != BULK) return refuseArgument(at, length);
+    const from = lineEnd;
     // Like Redis, skip the two bytes after an argument without looking at them.
-    if (lineEnd - start + u32(length) + 2 > bytesMax) return refuse("too big request");
-    if (n < stored) {
-      store<u64>(table + n * ARGUMENT_BYTES, u64(lineEnd) | (u64(length) << 32));
-      store<u64>(table + n * ARGUMENT_BYTES, 0, 8);
-    }
-    const isCut = u32(length) + 2 > end - lineEnd;
-    at = lineEnd + u32(length) + 2;
+    at = from + u32(length) + 2;
+    if (at - start > bytesMax) return refuse("too big request");
+    if (n < stored) v128.store(table + n * ARGUMENT_BYTES, i32x4(from, length, 0, 0));
     // The offset may have wrapped around.
-    if (isCut) return stopAt(at, count - n - 1, OUTCOME_INCOMPLETE);
+    if (at - from > end - from) return stopAt(at, count - n - 1, OUTCOME_INCOMPLETE);
   }
   return stopAt(at, count - n, n == count ? OUTCOME_DONE : OUTCOME_INCOMPLETE);
 }

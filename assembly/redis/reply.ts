@@ -100,9 +100,11 @@ function replyLine(type: string, n: i64): void {
 /** Appends text that is already encoded, or is part of an error. */
 export function appendText(text: string): void {
   const length = u32(text.length);
-  reserve(length);
-  for (let n: u32 = 0; n < length; n++) {
-    store<u8>(next + n, load<u8>(changetype<usize>(text) + (n << 1)));
+  // Eight UTF-16 units at a time. What follows the text is overwritten, or is not sent.
+  reserve(length + 8);
+  for (let n: u32 = 0; n < length; n += 8) {
+    const units = v128.load(changetype<usize>(text) + (n << 1));
+    store<u64>(next + n, i64x2.extract_lane(i8x16.narrow_i16x8_u(units, units), 0));
   }
   next += length;
 }

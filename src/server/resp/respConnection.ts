@@ -260,21 +260,21 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#isProcessing = false;
     if (this.#isClosing) this.#input.clear();
     else this.#input.release();
-    if (this.#awaitsPeers) this.replies.flushLater(this.#thread.timers);
+    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
     else this.replies.flush();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
-    this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput);
+    this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
     if (this.#isClosing && this.replies.length === 0 && this.#holds === 0) this.socket.end();
   }
 
   /** Commands that arrived together get their replies in one write, not in one for each node. */
-  get #awaitsPeers(): boolean {
+  #awaitsPeers(): boolean {
     if (this.session.forwardedBytes === 0 || this.replies.length === 0) return false;
     return this.#isOneRead && !this.#isStalled;
   }
 
   /** Some clients send a whole pipeline before they read, so unread replies allow more input. */
-  get #hasEnoughInput(): boolean {
+  #hasEnoughInput(): boolean {
     const isWriting = this.#token !== undefined && this.socket.writableLength > 0;
     const { maxPipelinedBytes } = this.#thread.limits;
     return this.#input.unreadBytes >= (isWriting ? maxPipelinedBytes : READ_AHEAD_BYTES);
@@ -315,7 +315,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if (access.awaitsRequests) return false;
     if (this.#recorder.sampleBatch()) access.sample();
     access.update();
-    const maxUnanswered = this.#isForwarding
+    const maxUnanswered = this.#isForwarding()
       ? MAX_UNANSWERED_WHEN_FORWARDING
       : MAX_UNANSWERED_COMMANDS;
     const restBytes = Math.max(input.unreadBytes - BYTES_PER_TICK, 0);
@@ -437,7 +437,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.session.memory?.onBuffered(this.#argumentBytes);
   }
 
-  get #isForwarding(): boolean {
+  #isForwarding(): boolean {
     return this.redirect === undefined && this.host.hasPeers;
   }
 
@@ -530,7 +530,7 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   complete(sequence: number, outcome: Outcome): void {
     this.replies.put(sequence, outcome);
     if (this.#isProcessing) return;
-    if (this.#awaitsPeers) this.replies.flushLater(this.#thread.timers);
+    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
     else this.replies.flushSoon();
     if (this.#isStalled || this.#isClosing) this.#processSoon();
   }
@@ -545,14 +545,14 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const { replies } = this;
     if (replies.length === 0) replies.flush();
     else if (replies.earlyBytes > 2 * maxUnreadBytes(this.#thread.limits)) this.#dropSlowReader();
-    else if (this.#awaitsPeers) replies.flushLater(this.#thread.timers);
+    else if (this.#awaitsPeers()) replies.flushLater(this.#thread.timers);
     else replies.flushSoon();
     if (this.#isStalled || this.#isClosing || this.session.paused) this.#processSoon();
   }
 
   #continue(): void {
     // Replies overtake each other all the time then, so this cannot wait for `check`.
-    if (this.#isForwarding) this.#resumeIfAllSent();
+    if (this.#isForwarding()) this.#resumeIfAllSent();
     this.session.resumeIfWritable();
     this.#process();
   }
