@@ -8,7 +8,23 @@ import { Transform } from 'assemblyscript/transform';
 /** In Binaryen's expressions: the largest function, one without calls, and one with one caller. */
 const MAX_SIZE = { any: 100, leaf: 250, singleCaller: 2000 };
 /** These seldom run. Inlined, they would make their callers too large to be inlined in turn. */
-const COLD = ['fail*', 'refuse*', '*Error', 'interrupt', 'makeRoom', 'command', 'ask', 'record'];
+const COLD = [
+  'fail*',
+  'refuse*',
+  '*Error',
+  'interrupt',
+  'makeRoom',
+  'command',
+  'ask',
+  'record',
+  'parseLongString',
+  'readAnyLength',
+  'differenceOfWords',
+  'hasLongKey',
+  'resolveTentative',
+  'grow',
+  'isMember',
+];
 
 export default class extends Transform {
   afterCompile(module) {

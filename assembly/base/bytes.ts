@@ -83,12 +83,19 @@ function difference8(a: u32, b: u32, at: u32): u64 {
   return load<u64>(a + at) ^ load<u64>(b + at);
 }
 
-function differenceOfWords(a: u32, b: u32, length: u32): u64 {
-  let diff: u64 = 0;
-  if (length < 8) {
-    for (let i: u32 = 0; i < length; i++) diff |= load<u8>(a + i) ^ load<u8>(b + i);
-    return diff;
+@inline
+function differenceOfBytes(a: u32, b: u32, length: u32): u64 {
+  if (length >= 4) {
+    return (load<u32>(a) ^ load<u32>(b)) | (load<u32>(a + length - 4) ^ load<u32>(b + length - 4));
   }
+  let diff: u32 = 0;
+  for (let i: u32 = 0; i < length; i++) diff |= load<u8>(a + i) ^ load<u8>(b + i);
+  return diff;
+}
+
+function differenceOfWords(a: u32, b: u32, length: u32): u64 {
+  if (length < 8) return differenceOfBytes(a, b, length);
+  let diff: u64 = 0;
   for (let i: u32 = 0; diff == 0 && i < length - 8; i += 8) diff = difference8(a, b, i);
   return diff | difference8(a, b, length - 8);
 }

@@ -6,8 +6,8 @@ import { copyVectors, sameBytes } from "../base/bytes";
 import { TYPE_HASH, TYPE_SORTED_SET } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
-  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, memberAt, memberLength, parseString, parsedScore,
-  readElement, scoreKey, stringAt, stringsOf,
+  PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, memberAt, memberLength, parseLongString,
+  parsedScore, readElement, scoreKey, stringAt, stringsOf,
 } from "../memory/packed";
 
 export let packedAt: u32 = 0;
@@ -25,30 +25,20 @@ export function passCost(): u32 {
   return (packedCount >> 5) + ((packedEnd - packedAt) >> 10);
 }
 
-/** `parseString` without its stores, for the loops over all elements. */
+/**
+ * `parseString` without its stores and its check, for the loops over all elements. If the value is
+ * damaged, the result is 0 or beyond `end`.
+ */
 @inline
 function skipString(at: u32, end: u32): u32 {
   const length = u32(load<u8>(at));
-  if (length >= 0x80) return parseString(at, end);
-  return length < end - at ? at + 1 + length : 0;
+  return length < 0x80 ? at + 1 + length : parseLongString(at, end);
 }
 
-/** `skipString` within the open collection, whose lengths have been checked. */
-@inline
-function skipChecked(at: u32): u32 {
-  const length = u32(load<u8>(at));
-  return length < 0x80 ? at + 1 + length : parseString(at, packedEnd);
-}
-
-/** The start of the bytes of the string that one of these two has just passed. */
+/** The start of the bytes of the string that `skipString` has just passed. */
 @inline
 function contentOf(at: u32): u32 {
   return load<u8>(at) < 0x80 ? at + 1 : stringAt;
-}
-
-@inline
-function hasScore(element: u32, next: u32): bool {
-  return next - contentOf(element) >= SCORE_BYTES && !isNaN<f64>(load<f64>(contentOf(element)));
 }
 
 /** Returns false if the value is damaged. */
@@ -60,8 +50,15 @@ export function openPacked(kind: u32, at: u32, length: u32): bool {
   let element = at + PACKED_HEADER_BYTES;
   for (; element != end; count++) {
     let next = skipString(element, end);
-    if (kind == TYPE_HASH && next != 0) next = skipString(next, end);
-    if (next == 0 || (kind == TYPE_SORTED_SET && !hasScore(element, next))) break;
+    if (kind == TYPE_HASH) {
+      if (next - 1 >= end - 1) break;
+      next = skipString(next, end);
+    }
+    if (next - 1 >= end) break;
+    if (kind == TYPE_SORTED_SET) {
+      if (next - contentOf(element) < SCORE_BYTES) break;
+      if (isNaN<f64>(load<f64>(contentOf(element)))) break;
+    }
     largest = max<u32>(largest, next - element);
     element = next;
   }
@@ -85,20 +82,26 @@ export function movePacked(to: u32): void {
 /** Returns the element of a member, or 0. */
 export function findInPacked(at: u32, length: u32): u32 {
   const wanted = length + (type == TYPE_SORTED_SET ? SCORE_BYTES : 0);
-  const hasValues = type == TYPE_HASH;
+  const hasValues = u32(type == TYPE_HASH);
   const end = packedEnd;
-  let element = packedAt + PACKED_HEADER_BYTES;
-  for (let rank: u32 = 0; element != end; rank++) {
-    const next = skipChecked(element);
-    // Members often share a prefix, so their last bytes tell most of them apart.
-    const mayMatch = length == 0 || load<u8>(next - 1) == load<u8>(at + length - 1);
-    if (mayMatch && next - contentOf(element) == wanted && sameBytes(next - length, at, length)) {
-      packedRank = rank;
-      return element;
+  // Members often share a prefix, so their last bytes tell most of them apart.
+  const mask: u32 = length == 0 ? 0 : 0xff;
+  const last = u32(load<u8>(at + length - 1)) & mask;
+  for (let from = packedAt + PACKED_HEADER_BYTES, strings: u32 = 0; from != end; strings++) {
+    const next = skipString(from, end);
+    if ((u32(load<u8>(next - 1)) & mask) == last) {
+      if ((strings & hasValues) == 0 && isMember(from, next, wanted, at, length)) {
+        packedRank = strings >> hasValues;
+        return from;
+      }
     }
-    element = hasValues ? skipChecked(next) : next;
+    from = next;
   }
   return 0;
+}
+
+function isMember(from: u32, next: u32, wanted: u32, at: u32, length: u32): bool {
+  return next - contentOf(from) == wanted && sameBytes(next - length, at, length);
 }
 
 /** In a sorted set: the first element that is not before this sort key and member, or the end. */
@@ -115,7 +118,9 @@ export function seekPacked(key: u64, at: u32, length: u32): u32 {
 
 /** The element that is `count` after `element`, or the end. */
 export function skipElements(element: u32, count: u32): u32 {
-  for (count = stringsOf(type, count); count != 0; count--) element = skipChecked(element);
+  for (count = stringsOf(type, count); count != 0; count--) {
+    element = skipString(element, packedEnd);
+  }
   return element;
 }
 

@@ -65,7 +65,8 @@ export function parseString(at: u32, end: u32): u32 {
   return length < end - at ? at + 1 + length : 0;
 }
 
-function parseLongString(at: u32, end: u32): u32 {
+/** `parseString` for a length of more than one byte. */
+export function parseLongString(at: u32, end: u32): u32 {
   let length: u64 = 0;
   for (let shift: u32 = 0; shift < VARINT_BITS_MAX && at < end; shift += 7) {
     const byte = u32(load<u8>(at++));

@@ -7,7 +7,7 @@ import {
   COUNTER_DELETED_REMOVED, COUNTER_EXPIRED, COUNTER_ITEMS_ADDED, COUNTER_ITEMS_REMOVED,
   COUNTER_TOMBSTONES_ADDED, COUNTER_TOMBSTONES_REMOVED, count, countBy,
 } from "../base/counters";
-import { L_REMOVING, alignUp, laneAt, laneBlock } from "../base/layout";
+import { L_REMOVING, alignUp, laneAt, laneBlock, packedBytesMax } from "../base/layout";
 import { hasRegions } from "../base/policyKind";
 import { hashOfItem } from "../memory/hash";
 import {
@@ -130,6 +130,13 @@ function accountSpecialRemove(item: u32, keepPages: bool): void {
   else retirePages(itemInlineAt(item), poolOfItem(item));
 }
 
+/** Whether `accountSimpleReplace` is enough for an item. */
+@inline
+function isSimple(item: u32): bool {
+  if ((itemFlags(item) & ITEM_SPECIAL_FLAGS) != 0 || shortKeyLength(item) == 0) return false;
+  return shortValueLength(item) <= packedBytesMax;
+}
+
 /** Replaces `entry` with `item`. Pass `samePages` if the items share their pages or nodes. */
 export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePages: bool): bool {
   const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
@@ -142,6 +149,10 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
     return false;
   }
   countExpiredOrCleared(old);
+  if (isSimple(old) && isSimple(item)) {
+    accountSimpleReplace(old, item, itemLength(item), policyState);
+    return true;
+  }
   accountInsert(item, policyState, samePages);
   accountRemove(old, samePages);
   countInSlot(old, item);

@@ -118,7 +118,7 @@ export interface CoreHost {
   fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
   askArena(arena: number): void;
   isLocal(at: number, length: number): boolean;
-  digest(at: number, length: number, to: number): void;
+  digest(at: number, length: number): bigint;
 }
 
 export interface Core {
@@ -144,7 +144,7 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
       host().fetch(keyAt, keyLength, version, to, length),
     askArena: (arena) => host().askArena(arena),
     isLocal: (at, length) => host().isLocal(at, length),
-    digest: (at, length, to) => host().digest(at, length, to),
+    digest: (at, length) => host().digest(at, length),
   } satisfies CoreHost);
   const core: Core = {
     functions: exported,

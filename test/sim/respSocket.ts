@@ -13,6 +13,7 @@ import { NodeScripts, type ScriptRequest } from '../../src/redis/scripting/scrip
 import { CLIENT } from '../../src/security/principal.js';
 import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
 import { PORT_COMMANDS } from '../../src/server/resp/portCommands.js';
+import { ReadBatch } from '../../src/server/resp/readBatch.js';
 import { CommandSeries } from '../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../src/server/resp/respConnection.js';
 import { encodeCommand } from '../support/respClient.js';
@@ -59,7 +60,8 @@ export class RespSocket {
     const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
     const recording = { table: new RequestTable(), clock: thread.clock, random: seededRandom(0) };
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
-    const host = { thread, hasPeers: cluster.nodes.size > 1, attemptDeps, commandSeries };
+    const reads = new ReadBatch(thread.timers);
+    const host = { thread, hasPeers: cluster.nodes.size > 1, attemptDeps, commandSeries, reads };
     new RespConnection(host, connection, 1);
   }
 

@@ -20,9 +20,8 @@ import {
 import { W_TEXT } from "../workspace";
 import { EX, PX, TIME_OPTIONS, parseExpiry } from "./expiry";
 
-/** Writes the XXH3 hash of the bytes to `to`, as 16 hexadecimal digits. */
 @external("env", "digest")
-declare function writeDigest(at: u32, length: u32, to: u32): void;
+declare function xxh3(at: u32, length: u32): u64;
 
 const DIGEST_DIGITS: u32 = 16;
 const INVALID_KEY_COUNT = "ERR invalid numkeys value";
@@ -95,9 +94,14 @@ function givenExpiry(): u64 {
   return options & TIME_OPTIONS ? parseExpiry(timeArgument, options) : 0;
 }
 
+/** Writes the XXH3 hash of the open string in hexadecimal digits, and returns their offset. */
 function digestOfValue(): u32 {
   chargeBytes(length());
-  writeDigest(value(), length(), workspace + W_TEXT);
+  let hash = xxh3(value(), length());
+  for (let n = DIGEST_DIGITS; n != 0; n--, hash >>= 4) {
+    const digit = u32(hash) & 15;
+    store<u8>(workspace + W_TEXT + n - 1, u8(digit + (digit < 10 ? 0x30 : 0x57)));
+  }
   return workspace + W_TEXT;
 }
 

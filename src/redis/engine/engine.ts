@@ -35,7 +35,6 @@ interface Xxh3 {
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { DONE, FAILED, CONFLICT, OTHER_ARENA } = OUTCOME;
 const HAS = constants('HAS_', ['KEYS', 'WRITES', 'REMOVALS']);
-const DIGEST_DIGITS = 16;
 const KEEP_BYTES = 4096;
 
 const engines = new WeakMap<StoreLane, Engine>();
@@ -43,9 +42,9 @@ const engines = new WeakMap<StoreLane, Engine>();
 /** A native module, loaded on first use because few applications need digests. */
 let xxh3: Xxh3 | undefined;
 
-function digestOf(value: Uint8Array): Buffer {
+function digestOf(value: Uint8Array): bigint {
   xxh3 ??= (createRequire(import.meta.url)('@node-rs/xxhash') as { xxh3: Xxh3 }).xxh3;
-  return Buffer.from(xxh3.xxh64(value).toString(16).padStart(DIGEST_DIGITS, '0'));
+  return xxh3.xxh64(value);
 }
 
 export class Engine {
@@ -120,8 +119,7 @@ export class Engine {
         const start = (at - inboxAt) | 0;
         return this.#host?.isLocal(inbox, start, start + length) === true;
       },
-      digest: (at, length, to) =>
-        lane.memory.set(digestOf(workspace.bytesAt(at, length)), to >>> 0),
+      digest: (at, length) => digestOf(workspace.bytesAt(at, length)),
     };
   }
 

@@ -39,6 +39,7 @@ import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
+import type { BatchedConnection, ReadBatch } from './readBatch.js';
 import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespSession, type SessionOwner } from './respSession.js';
@@ -47,6 +48,7 @@ import { EncodedReplies, type Outcome, type Redirect, type RespHost } from './se
 export interface ConnectionHost extends RespHost {
   readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
+  readonly reads: ReadBatch;
 }
 
 const MAX_UNANSWERED_COMMANDS = 4096;
@@ -67,7 +69,9 @@ const RUNS = MODE.READS | MODE.WRITES;
 /** How often `check` must be called within the frame timeout. */
 export const CHECKS_PER_TIMEOUT = 8;
 
-export class RespConnection implements ConnectionState, SessionOwner, ProtocolConnection {
+export class RespConnection
+  implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection
+{
   readonly host: ConnectionHost;
   readonly id: number;
   readonly socket: Socket;
@@ -99,9 +103,12 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
   #isPublishing = false;
   /** The memory of a long command that has not finished. */
   #argumentBytes = 0;
+  /** The size of the latest read. */
+  #readBytes = 0;
   #startedCommands = 0;
   #retries = 0;
   #isProcessing = false;
+  #holdsReplies = false;
   /** The pipeline may be in the middle of a delivery, and must not be entered again from it. */
   readonly #processSoon: () => void;
   /** The last pass stopped for another reason than a lack of input. */
@@ -241,10 +248,24 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
     this.#isOneRead = this.replies.length === 0;
+    // The rest of a command may be joined with it in memory that all connections share.
+    const copy = this.#input.unreadBytes === 0 ? this.host.reads.add(this, bytes) : undefined;
+    this.#input.push(copy ?? bytes);
+    this.#readBytes = bytes.length;
+    if (copy === undefined) this.runInput(false);
+  }
+
+  runInput(holdsReplies: boolean): void {
     this.#recorder.onInput();
-    this.#input.push(bytes);
+    this.#holdsReplies = holdsReplies;
     this.#process();
-    if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * bytes.length);
+    this.#holdsReplies = false;
+    if (this.#input.unreadBytes > 0) this.session.memory?.onBuffered(2 * this.#readBytes);
+  }
+
+  sendReplies(): void {
+    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
+    else this.replies.flush();
   }
 
   #process(): void {
@@ -260,9 +281,10 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     this.#isProcessing = false;
     if (this.#isClosing) this.#input.clear();
     else this.#input.release();
-    if (this.#awaitsPeers()) this.replies.flushLater(this.#thread.timers);
-    else this.replies.flush();
     if (this.#hasInputEnded && !this.#isStalled) this.#isClosing = true;
+    // The time of the other connections in the batch must not make these commands count as slow.
+    if (this.#holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
+    else this.sendReplies();
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
     if (this.#isClosing && this.replies.length === 0 && this.#holds === 0) this.socket.end();
   }
@@ -347,8 +369,8 @@ export class RespConnection implements ConnectionState, SessionOwner, ProtocolCo
     const servedBytes = hasError ? workspace.word(W.ERROR_AT) : input.replyBytes;
     if (this.#recorder.takeServed(workspace, this.database)) access.hasWritten = true;
     if (input.replyBytes > 0) access.work = workspace.word(W.WORK);
-    if (servedBytes > 0)
-      this.replies.putServed(workspace, servedBytes, !hasError && input.unreadBytes === 0);
+    const isLast = !hasError && !this.#holdsReplies && input.unreadBytes === 0;
+    if (servedBytes > 0) this.replies.putServed(workspace, servedBytes, isLast);
     if (outcome === MORE || outcome === INCOMPLETE) return outcome === MORE;
     if (hasError) this.#takeError(outcome, workspace, servedBytes);
     else if (outcome === UNKNOWN_SLOT) access.learnSlot(input.current);

@@ -9,6 +9,7 @@ import type {
 } from '../ports/protocolServer.js';
 import { SlotRouting } from './admin/slotRouting.js';
 import { PORT_COMMANDS } from './portCommands.js';
+import { ReadBatch } from './readBatch.js';
 import { CommandSeries } from './recordedCommand.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
 import { ID_STEP } from './serverCommand.js';
@@ -21,6 +22,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly thread: ProtocolHost;
   readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
+  readonly reads: ReadBatch;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
   #lastId: number;
@@ -33,6 +35,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
+    this.reads = new ReadBatch(thread.timers);
   }
 
   get hasPeers(): boolean {

@@ -16,6 +16,7 @@ import { Refusal } from '../../../../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
 import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
 import { PORT_COMMANDS } from '../../../../../src/server/resp/portCommands.js';
+import { ReadBatch } from '../../../../../src/server/resp/readBatch.js';
 import { CommandSeries } from '../../../../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../../../../src/server/resp/respConnection.js';
 import { PipelineHarness } from '../../../../support/pipelineHarness.js';
@@ -94,6 +95,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
     hasPeers,
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
     commandSeries,
+    reads: new ReadBatch(timers),
   };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
