@@ -7,6 +7,7 @@ import { findKeyspaceCommand } from '../../../../src/redis/engine/commandTable.j
 import { constant } from '../../../../src/redis/engine/tableCore.js';
 import { OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { PORT_COMMANDS } from '../../../../src/server/resp/portCommands.js';
+import { ReadBatch } from '../../../../src/server/resp/readBatch.js';
 import type { RespConnection } from '../../../../src/server/resp/respConnection.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { type PipelineHarness, SLOW_MS } from '../../../support/pipelineHarness.js';
@@ -126,6 +127,23 @@ it.each([
     expect(jsonKeyOfSample({ key: entry?.key ?? '' })).toEqual({ key: 'slow', database: 3 });
   },
 );
+
+it('does not log a command as slow for the time of another connection in its batch', async () => {
+  const node = newNode();
+  const reads = new ReadBatch(node.timers);
+  const connections: RespConnection[] = [];
+  for (let n = 0; n < 3; n++) {
+    const onConnection = (connection: RespConnection) => connections.push(connection);
+    await (await connect(node, { hasPeers: false, reads, onConnection }))('get k');
+  }
+  slowDown(node, 'hlen', 1000 * SLOW_MS);
+  node.slowLog.thresholdMs = 1000 * SLOW_MS;
+  node.slowLog.reset();
+  for (const [n, command] of ['llen a', 'hlen b', 'scard c'].entries())
+    connections[n]?.socket.emit('data', Buffer.from(`${command}\r\n`));
+  node.timers.runUntilIdle();
+  expect(node.slowLog.entries.map(({ command }) => command)).toEqual(['hlen']);
+});
 
 it('logs no argument but a key', async () => {
   const node = newNode();

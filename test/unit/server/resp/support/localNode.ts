@@ -27,6 +27,7 @@ export interface Options {
   readonly needsLogin?: boolean;
   readonly hasPeers?: boolean;
   readonly limits?: Partial<Limits>;
+  readonly reads?: ReadBatch;
   readonly onConnection?: (connection: RespConnection) => void;
 }
 
@@ -95,7 +96,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
     hasPeers,
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
     commandSeries,
-    reads: new ReadBatch(timers),
+    reads: options.reads ?? new ReadBatch(timers),
   };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);
