@@ -52,7 +52,7 @@ async function runNode(args) {
   if (code !== 0) throw new Error(`failed: node ${args.join(' ')}`);
 }
 
-/** `name` is a target of `asconfig.json`. */
+/** `name` is a target of `asconfig.json`, in which the compiler would not find a transform. */
 function coreTarget(name, transforms = []) {
   const args = ['assembly/index.ts', '--config', 'asconfig.json', '--target', name];
   for (const path of transforms) args.push('--transform', `./${path}`);
