@@ -22,7 +22,7 @@ import {
 import { LOCATION_BYTES } from "../memory/stub";
 import {
   HEAD_BYTES, LEAF_ENTRY_BYTES, NODE_BY_SCORE, NODE_HEADER_BYTES, estimateTreeBytes, leafElementsAt,
-  leafEndsAt, leafKeyAt,
+  leafKeyAt, setLeafOffset,
 } from "../memory/treeNode";
 import { packedAt, packedCount, packedEnd } from "./packedCollection";
 import { newBranch, newLeaf, setChild } from "./splice";
@@ -232,7 +232,7 @@ function emitLeaf(first: u32, entries: u32, bytes: u32): u32 {
     copyVectors(leafElementsAt(leaf) + offset, load<u32>(entry, ENTRY_ELEMENT), size);
     offset += size;
     store<u64>(leafKeyAt(leaf, index), load<u64>(entry));
-    store<u16>(leafEndsAt(leaf) + (index << 1), u16(offset));
+    setLeafOffset(leaf, index + 1, offset);
   }
   return leaf;
 }

@@ -1,16 +1,20 @@
 /** Makes changed copies of nodes in the update. Each function returns 0 if it gets no memory. */
 import { copyVectors } from "../base/bytes";
 import { childrenMax, leafBytesMax } from "../base/layout";
+import { chargeBudget } from "../base/workBudget";
 import {
-  CHILD_BYTES, CHILD_COUNT, CHILD_NODE, LEAF_ENTRY_BYTES, NODE_HEADER_BYTES, childCount, childSlot,
-  firstKey, leafElementsAt, leafEndsAt, leafKeyAt, leafOffset, nodeBytes, nodeEntries, nodeLevel,
-  nodeOrder,
+  CHILD_BYTES, CHILD_COUNT, CHILD_NODE, LEAF_ENTRY_BYTES, NARROW_BYTES_MAX, NODE_HEADER_BYTES,
+  childCount, childSlot, firstKey, isWide, leafElementsAt, leafEndsAt, leafKeyAt, leafOffset,
+  nodeBytes, nodeEntries, nodeLevel, nodeOrder, setLeafOffset,
 } from "../memory/treeNode";
 import { newNode } from "./treeUpdate";
 
 @inline
 export function newLeaf(order: u32, entries: u32, elementBytes: u32): u32 {
-  return newNode(0, order, entries, NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + elementBytes);
+  const bytes = NODE_HEADER_BYTES + entries * LEAF_ENTRY_BYTES + elementBytes;
+  if (bytes <= NARROW_BYTES_MAX) return newNode(0, order, entries, bytes);
+  chargeBudget(bytes >> 9);
+  return newNode(0, order, entries, bytes + (entries << 1));
 }
 
 @inline
@@ -36,6 +40,11 @@ export function spliceLeaf(
   copyVectors(ends, leafEndsAt(leaf), index << 1);
   const restEnds = leafEndsAt(leaf) + ((index + removed) << 1);
   shiftEnds(ends + ((index + added) << 1), restEnds, rest, from + bytes - to);
+  for (let n: u32 = 1; isWide(copy) && n <= index + added + rest; n++) {
+    const isMoved = n > index;
+    const offset = leafOffset(leaf, isMoved ? n - added + removed : n);
+    setLeafOffset(copy, n, isMoved ? offset + from + bytes - to : offset);
+  }
   const elements = leafElementsAt(copy);
   copyVectors(elements, leafElementsAt(leaf), from);
   copyVectors(elements + from + bytes, leafElementsAt(leaf) + to, restBytes);

@@ -13,6 +13,9 @@
  * Entries are ordered by sort key and then by member. The sort key is the member's hash or, in a
  * list, one of consecutive integers. A sorted set has a second tree, whose sort keys are scores.
  *
+ * Only a leaf in the stage can reach 64 KiB. The high halves of its offsets then run back from its
+ * end.
+ *
  * The base version is that of the key's last whole record in the feed.
  *
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
@@ -45,6 +48,7 @@ export const NODE_BY_SCORE: u32 = 2;
 
 /** A sort key and an end offset. */
 export const LEAF_ENTRY_BYTES: u32 = 10;
+export const NARROW_BYTES_MAX: u32 = (64 << 10) - NODE_ALIGN;
 export const CHILD_BYTES: u32 = 16;
 export const CHILD_NODE: u32 = 8;
 export const CHILD_COUNT: u32 = 12;
@@ -151,10 +155,24 @@ export function leafElementsAt(leaf: u32): u32 {
   return leaf + NODE_HEADER_BYTES + nodeEntries(leaf) * LEAF_ENTRY_BYTES;
 }
 
+@inline
+export function isWide(leaf: u32): bool {
+  return nodeBytes(leaf) > NARROW_BYTES_MAX;
+}
+
 /** The bytes of the elements before `index`, which may be the number of entries. */
 @inline
 export function leafOffset(leaf: u32, index: u32): u32 {
-  return index == 0 ? 0 : u32(load<u16>(leafEndsAt(leaf) + ((index - 1) << 1)));
+  if (index == 0) return 0;
+  const low = u32(load<u16>(leafEndsAt(leaf) + ((index - 1) << 1)));
+  return isWide(leaf) ? low | (u32(load<u16>(leaf + nodeBytes(leaf) - (index << 1))) << 16) : low;
+}
+
+/** `index` must not be 0. */
+@inline
+export function setLeafOffset(leaf: u32, index: u32, offset: u32): void {
+  store<u16>(leafEndsAt(leaf) + ((index - 1) << 1), u16(offset));
+  if (isWide(leaf)) store<u16>(leaf + nodeBytes(leaf) - (index << 1), u16(offset >> 16));
 }
 
 @inline

@@ -46,9 +46,9 @@ import {
   OUTCOME_DONE, OUTCOME_STATUS, OUTCOME_WAIT,
 } from "./outcome";
 import {
-  Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, currentWitness, entries,
-  firstEntry, isCurrent, isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume,
-  setItem, statusOfResult, tryResume,
+  Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, currentWitness, entries, firstEntry, isCurrent,
+  isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem, statusOfResult,
+  tryResume,
 } from "./transaction";
 import { MODE_EXCLUSIVE, W_DETAIL } from "./workspace";
 
@@ -101,7 +101,7 @@ function counted(result: u32, counter: u32, hash: u64, keyAt: u32, keyLength: u3
 
 /** Whether the operations cost less as an edit of the open tree than its whole value would. */
 export function isWorthEditing(type: u32, keyLength: u32): bool {
-  if (!mayChangeTree(type, keyLength)) return operationCount <= PACKED_OPERATIONS_MAX;
+  if (!mayChangeTree(type, keyLength)) return false;
   const affordable = max<u32>(FEW_OPERATIONS, packedLength() / OPERATION_COST_BYTES);
   return operationCount <= min<u32>(affordable, EDIT_OPERATIONS_MAX);
 }

@@ -50,13 +50,14 @@ import { isInScope, valueBytesLimit } from "./limits";
 import {
   OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, OUTCOME_STATUS, REFUSAL_KEY,
 } from "./outcome";
-import { argumentAt, argumentHash, argumentLength, setArgumentHash } from "./parser";
+import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { fail, failWithNumber, openReplies, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, WRITES, rowFlags } from "./table";
 import {
-  CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, adoptCurrent,
-  checkResult, currentWitness, editEntry, entryOf, failTooLarge, isCurrent, lookUpKey, markChanged,
-  newStagedItem, openStored, readEntry, resume, setItem, stageValue,
+  CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
+  adoptCurrent, checkResult, countPasses, currentWitness, editEntry, entryOf, failTooLarge,
+  isCurrent, lookUpKey, markChanged, newStagedItem, openStored, readEntry, resume, setItem,
+  stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
@@ -315,6 +316,10 @@ export function openContents(type: u32, isWhole: bool): void {
   if (!isValid) fail(CORRUPT);
   charge(0);
   isCollectionOpen = true;
+  if (isTreeOpen || packedLength() <= packedBytesMax || isWhole || foreignArena >= 0) return;
+  if (!isStaging && argumentCount < PASSES_MAX) return;
+  countPasses(stagedEntry(), type, argumentCount);
+  item = entry.item;
 }
 
 function beginWriting(): void {
@@ -425,8 +430,8 @@ function editValue(type: u32, at: u32, bytes: u32): void {
   if (!isCollectionOpen) openContents(type, false);
   isCollectionOpen = false;
   if (!readOperations(type, at, at + bytes)) unreachable();
-  const isFew = isTreeOpen ? isWorthEditing(type, keyLength)
-    : operationCount <= PACKED_OPERATIONS_MAX;
+  const isFew = operationCount <= PACKED_OPERATIONS_MAX
+    || (isTreeOpen && isWorthEditing(type, keyLength));
   if (isStaging || !isFew) {
     editEntry(stagedEntry(), type);
   } else {

@@ -26,7 +26,7 @@ import { floorVersion, readClearVersion } from "../memory/version";
 import { readFeedConsumers } from "../table/feed";
 import { setLookupHint } from "../table/table";
 import { beginBatch, endBatch } from "../policy/policy";
-import { buildTree, elementBytesMax, prepareBuild } from "../collection/build";
+import { buildTree, prepareBuild } from "../collection/build";
 import {
   elementCount, isTreeOpen, packInScratch, packedLength, useBuiltTree,
 } from "../collection/collection";
@@ -48,7 +48,7 @@ import { scratchAt } from "../commands/response";
 import {
   CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, current, lookUp, present,
 } from "../commands/write";
-import { allocated, charge, chargeBytes, clearStage, interrupt } from "./context";
+import { allocated, charge, chargeBytes, clearStage, interrupt, word } from "./context";
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
 } from "./dictionary";
@@ -57,6 +57,7 @@ import {
   OUTCOME_CLEANED, OUTCOME_CONFLICT, OUTCOME_STAGE_FULL, OUTCOME_STATUS, OUTCOME_WAIT,
 } from "./outcome";
 import { fail, failWithNumber } from "./reply";
+import { W_STAGE_BYTES_MAX } from "./workspace";
 
 export const CORRUPT = "ERR the stored collection is corrupt";
 
@@ -68,6 +69,8 @@ export const IS_WHOLE: u32 = 4;
 /** A command that only reads has used it since its last change, or before that change. */
 export const IS_REVEALED: u32 = 8;
 export const WAS_REVEALED: u32 = 16;
+/** The higher bits count the passes that commands may have made over its packed value. */
+const PASSES_SHIFT: u32 = 8;
 
 /** The fields of a record of `dictionary.ts`, whose string is the stored key. */
 @unmanaged
@@ -110,6 +113,9 @@ export class Entry {
 export const GATE_SPINS: u32 = 4000;
 /** With more operations on a large packed value, building a tree costs less than their passes. */
 export const PACKED_OPERATIONS_MAX: u32 = 32;
+/** The same for a tree that may never be edited. Opening and copying a value count as many. */
+export const PASSES_MAX: u32 = 256;
+const PASSES_PER_COMMAND: u32 = 32;
 
 /** The dictionary of entries; 0 while no command has used the stage. */
 export let entries: u32 = 0;
@@ -329,14 +335,33 @@ function stageCollection(type: u32): u32 {
   return head;
 }
 
+/** A staged leaf need not fit in a segment, but an edit makes several copies of it. */
+function fitsStagedLeaf(elementBytes: u32): bool {
+  return elementBytes <= word(W_STAGE_BYTES_MAX) >> 4;
+}
+
+/**
+ * Counts the passes that a command may make over the entry's open collection, which is large and
+ * packed. After too many, the transaction continues with a tree of its own.
+ */
+export function countPasses(entry: Entry, type: u32, passes: u32): void {
+  const total = min<u32>((entry.state >> PASSES_SHIFT) + PASSES_PER_COMMAND + passes, PASSES_MAX);
+  entry.state = (entry.state & ((1 << PASSES_SHIFT) - 1)) | (total << PASSES_SHIFT);
+  if (total < PASSES_MAX || !fitsStagedLeaf(largestElement)) return;
+  chargeBytes(packedLength());
+  packInScratch(scratchAt());
+  beginStagedUpdate();
+  if (buildInStage(type)) setItem(entry, stageCollection(type), IS_WHOLE);
+}
+
 /** Applies the operations to the open collection. With `mayBuild`, a large one becomes a tree. */
 function applyInStage(type: u32, mayBuild: bool): void {
-  const fitsLeaves = largestOperand <= elementBytesMax();
+  const fitsLeaves = fitsStagedLeaf(largestOperand);
   if (!isTreeOpen || !fitsLeaves) {
     chargeBytes(packedLength());
     packInScratch(scratchAt());
   }
-  mayBuild = mayBuild && fitsLeaves && largestElement <= elementBytesMax();
+  mayBuild = mayBuild && fitsLeaves && fitsStagedLeaf(largestElement);
   beginStagedUpdate();
   for (rewindOperations(); hasOperation(); freeReplacedNodes(false)) {
     if (mayBuild && !isTreeOpen && packedLength() > packedBytesMax) mayBuild = buildInStage(type);
@@ -363,7 +388,7 @@ function buildInStage(type: u32): bool {
 export function editEntry(entry: Entry, type: u32): void {
   const lengthBefore = packedLength();
   const wasTree = isTreeOpen;
-  applyInStage(type, operationCount > PACKED_OPERATIONS_MAX || (entry.state & IS_WRITTEN) != 0);
+  applyInStage(type, operationCount > PACKED_OPERATIONS_MAX);
   if (!isChanged) return;
   if (packedLength() > max<u32>(valueBytesLimit(), lengthBefore)) failTooLarge();
   const item = stageCollection(type);

@@ -27,7 +27,37 @@ const scriptOf = (commands: string[]): string[] => ['eval', SCRIPT, '1', 'k', ..
 const times = <T>(length: number, make: (n: number) => T): T[] =>
   Array.from({ length }, (_, n) => make(n));
 
+/** Adds an element that is too long for a stored tree, and with 100,000 bytes for 16-bit offsets. */
+const addLong = (group: string, bytes: number): string[] =>
+  fillCommand(group, 'k', 1).map((word) => word.replace('element:', 'x'.repeat(bytes)));
+
 beforeAll(loadScriptEngine);
+
+describe.each([20_000, 100_000])('with an element of %i bytes', (bytes) => {
+  const COUNT = 20_000;
+
+  test.each([
+    ['set', 'smembers k', []],
+    ['hash', 'hkeys k', []],
+    ['list', 'lrange k 0 -1', []],
+    ['sorted-set', 'zrange k 0 -1', []],
+    ['sorted-set', 'zrange k 0 -1', ['nx']],
+  ])('one command adds to a %s with little work for each: %s %j', async (group, list, options) => {
+    const f = await CallFixture.start();
+    const workOf = (words: string[]): number =>
+      f.workOf(() => expect(f.runFor(50, [call(words)])[0]).toMatch(/^:/));
+    const [name = '', key = '', ...elements] = fillCommand(group, 'k', COUNT);
+    const adding = [name, key, ...options, ...elements];
+    // The long element comes with the others, and then it is stored before them.
+    const work = [workOf([...adding, ...addLong(group, bytes).slice(2)])];
+    f.run(call('del k', addLong(group, bytes)));
+    work.push(workOf(adding), workOf(adding));
+    expect(Math.max(...work) / COUNT).toBeLessThan(10);
+    const members = f.runFor(50, [call(list)])[0]?.match(/element:\d+|x+0/g);
+    const expected = [`${'x'.repeat(bytes)}0`, ...times(COUNT, (n) => `element:${n}`)];
+    expect([...new Set(members)].sort()).toEqual(expected.sort());
+  });
+});
 
 describe.each([
   ['a transaction', (commands: string[]) => call(...commands)],
@@ -35,21 +65,29 @@ describe.each([
 ])('%s', (_, requestOf) => {
   const [ELEMENTS, EDITS] = [10_000, 2500];
 
-  test.each([
-    ['set', 'srem k element:N', 'scard', -EDITS],
-    ['set', 'sadd k new:N', 'scard', EDITS],
-    ['hash', 'hincrby k element:N 1', 'hlen', 0],
-    ['list', 'lset k N new', 'llen', 0],
-    ['list', 'rpop k', 'llen', -EDITS],
-    ['sorted-set', 'zadd k N new:N', 'zcard', EDITS],
-  ])('edits a large %s with little work each time: %s', async (group, line, size, change) => {
-    const f = await CallFixture.start();
-    f.run(call(fillCommand(group, 'k', ELEMENTS)));
-    const commands = times(EDITS, (n) => line.replaceAll('N', `${n}`));
-    const work = f.workOf(() => expect(f.runFor(50, [requestOf(commands)])[0]).toMatch(/^[:+$]/));
-    // One copy of the collection costs more than 60.
-    expect(work / EDITS).toBeLessThan(25);
-    expect(f.run(call(`${size} k`))).toEqual([`:${ELEMENTS + change}`]);
+  describe.each([0, 100_000])('with a long element of %i bytes', (longBytes) => {
+    test.each([
+      ['set', 'srem k element:N', 'scard', -EDITS],
+      ['set', 'srem k absent:N', 'scard', 0],
+      ['set', 'sadd k new:N', 'scard', EDITS],
+      ['hash', 'hincrby k element:N 1', 'hlen', 0],
+      ['list', 'lset k N new', 'llen', 0],
+      ['list', 'rpop k', 'llen', -EDITS],
+      ['sorted-set', 'zadd k N new:N', 'zcard', EDITS],
+    ])('edits a large %s with little work each time: %s', async (group, line, size, change) => {
+      const f = await CallFixture.start();
+      f.run(
+        call(
+          ...(longBytes > 0 ? [addLong(group, longBytes)] : []),
+          fillCommand(group, 'k', ELEMENTS),
+        ),
+      );
+      const commands = times(EDITS, (n) => line.replaceAll('N', `${n}`));
+      const work = f.workOf(() => expect(f.runFor(50, [requestOf(commands)])[0]).toMatch(/^[:+$]/));
+      // One copy of the collection costs more than 60.
+      expect(work / EDITS).toBeLessThan(25);
+      expect(f.run(call(`${size} k`))).toEqual([`:${ELEMENTS + Math.sign(longBytes) + change}`]);
+    });
   });
 
   test('that overflows its stage is repeated on the large one, and stored once', async () => {
