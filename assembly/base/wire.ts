@@ -24,8 +24,6 @@ export const OP_SCAN: u32 = 0x16;
 export const OP_CLEAR: u32 = 0x17;
 export const OP_LEASE: u32 = 0x1b;
 export const OP_FILL: u32 = 0x1c;
-export const OP_ELEMENTS: u32 = 0x1d;
-export const OP_EDIT: u32 = 0x1e;
 
 export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;
@@ -42,9 +40,6 @@ export const FLAG_EXPIRY: u32 = 1 << 6;
 export const FLAG_LOCATION: u32 = 1 << 7;
 export const FLAG_IF_ABSENT: u32 = 1 << 8;
 export const FLAG_IF_PRESENT: u32 = 1 << 9;
-/** The same two bits in a TOUCH: only if the item has no expiry, or only if it has one. */
-export const FLAG_IF_PERSISTENT: u32 = FLAG_IF_ABSENT;
-export const FLAG_IF_EXPIRING: u32 = FLAG_IF_PRESENT;
 /** The same bit in a SCAN. */
 export const FLAG_IN_USE: u32 = FLAG_IF_PRESENT;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
@@ -55,9 +50,7 @@ export const FLAG_RETURN_OLD: u32 = 1 << 11;
 export const FLAG_EDIT_RECORD: u32 = FLAG_RETURN_OLD;
 export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
-/** The same bit in a TOUCH. */
-export const FLAG_NO_SIBLINGS: u32 = FLAG_TOMBSTONE;
-/** The same bit in GET and ELEMENTS: a client's read that is no access and is not counted. */
+/** The same bit in a GET: a client's read that is no access and is not counted. */
 export const FLAG_INSPECT: u32 = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
 /** The same bit in a SCAN. */
@@ -87,34 +80,16 @@ export const TYPE_SET: u32 = 0x40;
 export const TYPE_SORTED_SET: u32 = 0x50;
 /** A value with tags, which clients check. A read of this type also accepts a plain value. */
 export const TYPE_TAGGED: u32 = 0x60;
-/** Internal to a node: a GET or ELEMENTS of an item of any type. */
-export const TYPE_ANY: u32 = 0xf0;
-
-/** The first byte of the value of ELEMENTS. */
-export const QUERY_COUNT: u32 = 0;
-export const QUERY_FIND: u32 = 1;
-export const QUERY_RANK: u32 = 2;
-export const QUERY_RANGE: u32 = 3;
-export const QUERY_BELOW: u32 = 4;
-export const QUERY_UP_TO: u32 = 5;
-export const QUERY_SCAN: u32 = 6;
 
 /** The first byte of each operation of an edit. */
 export const EDIT_PUT: u32 = 1;
 export const EDIT_REMOVE: u32 = 2;
-export const EDIT_INCREMENT: u32 = 3;
 export const EDIT_PUSH_LEFT: u32 = 4;
 export const EDIT_PUSH_RIGHT: u32 = 5;
 export const EDIT_DROP_LEFT: u32 = 6;
 export const EDIT_DROP_RIGHT: u32 = 7;
 export const EDIT_SET: u32 = 8;
 export const EDIT_OPERATIONS_MAX: u32 = 4096;
-
-/** The responses to both describe the item, and how the node holds it. */
-export const COLLECTION_HEADER_BYTES: u32 = 20;
-export const FORM_PACKED: u32 = 0;
-export const FORM_TREE: u32 = 1;
-export const FORM_ON_DISK: u32 = 2;
 
 export const STATUS_OK: u32 = 0;
 export const STATUS_NOT_FOUND: u32 = 1;
@@ -125,7 +100,6 @@ export const STATUS_OVERFLOW: u32 = 5;
 export const STATUS_WRONG_TYPE: u32 = 6;
 export const STATUS_TOO_MANY_SIBLINGS: u32 = 7;
 export const STATUS_BEHIND: u32 = 8;
-export const STATUS_OUT_OF_RANGE: u32 = 9;
 export const STATUS_BAD_REQUEST: u32 = 16;
 export const STATUS_UNSUPPORTED: u32 = 17;
 export const STATUS_TOO_LARGE: u32 = 18;

@@ -3,9 +3,8 @@
  * of `wire.ts` and its operands, with elements and members in packed form.
  */
 import {
-  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_INCREMENT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_PUT,
-  EDIT_REMOVE, EDIT_SET, STATUS_OK, STATUS_OUT_OF_RANGE, STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET,
-  TYPE_SORTED_SET,
+  EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_PUT, EDIT_REMOVE, EDIT_SET,
+  STATUS_BEHIND, STATUS_OK, STATUS_TOO_LARGE, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET,
 } from "../base/wire";
 import {
   SCORE_BYTES, memberAt, memberLength, parseElement, parseString, parsedScore, readElement,
@@ -24,7 +23,6 @@ const NUMBER_BYTES: u32 = 4;
 export let operationsAt: u32 = 0;
 export let operationsEnd: u32 = 0;
 export let operationCount: u32 = 0;
-export let hasIncrement: bool = false;
 /** The size of the largest element that they store. */
 export let largestOperand: u32 = 0;
 /** The packed length beyond which they may not make the collection grow. */
@@ -44,7 +42,6 @@ export function readOperations(kind: u32, at: u32, end: u32): bool {
   operationsAt = at;
   operationsEnd = end;
   operationCount = largestOperand = 0;
-  hasIncrement = false;
   while (at != end) {
     at = readOperands(u32(load<u8>(at)), at + 1, end);
     if (at == 0) return false;
@@ -66,9 +63,7 @@ function readOperands(code: u32, at: u32, end: u32): u32 {
     return code == EDIT_DROP_LEFT || code == EDIT_DROP_RIGHT ? at + NUMBER_BYTES : 0;
   }
   if (code == EDIT_REMOVE) return parseString(at, end);
-  if (code == EDIT_INCREMENT && type == TYPE_SORTED_SET) hasIncrement = true;
-  else if (code != EDIT_PUT) return 0;
-  return readOperand(at, end);
+  return code == EDIT_PUT ? readOperand(at, end) : 0;
 }
 
 function readOperand(at: u32, end: u32): u32 {
@@ -81,8 +76,8 @@ function readOperand(at: u32, end: u32): u32 {
 }
 
 /**
- * Applies the operations, among which must be no increment, and returns a status. A packed value
- * has room for `capacity` bytes. In a tree, the update may have failed instead.
+ * Applies the operations, and returns a status. A packed value has room for `capacity` bytes. In a
+ * tree, the update may have failed instead.
  */
 export function applyOperations(capacity: u32): u32 {
   let status = STATUS_OK;
@@ -121,12 +116,6 @@ export function applyOperation(capacity: u32): u32 {
   return STATUS_OK;
 }
 
-/** The rank for an index that counts from the end if it is negative; none if it is too high. */
-@inline
-export function rankOfIndex(index: i32): u32 {
-  return index < 0 ? elementCount() + u32(index) : u32(index);
-}
-
 /** The element must have been parsed last. */
 function put(element: u32, bytes: u32, capacity: u32): u32 {
   const score: f64 = type == TYPE_SORTED_SET ? parsedScore() : 0;
@@ -156,8 +145,9 @@ function putInList(code: u32, operandsAt: u32, element: u32, bytes: u32, capacit
   let rank: u32 = code == EDIT_PUSH_LEFT ? 0 : elementCount();
   let oldBytes: u32 = 0;
   if (code == EDIT_SET) {
-    rank = rankOfIndex(load<i32>(operandsAt));
-    if (rank >= elementCount()) return STATUS_OUT_OF_RANGE;
+    rank = load<u32>(operandsAt);
+    // LSET has checked its index, so this is a record for another value.
+    if (rank >= elementCount()) return STATUS_BEHIND;
     if (!isTreeOpen) oldBytes = readElement(type, packedElement(rank));
   }
   if (packedLength() - oldBytes + bytes > capacity) return STATUS_TOO_LARGE;

@@ -11,14 +11,13 @@ import {
 } from "../base/permissions";
 import { readOnlyStatus } from "../base/readOnly";
 import {
-  FLAG_IF_EXPIRING, FLAG_IF_PERSISTENT, FLAG_INSPECT, FLAG_NO_SIBLINGS, FLAG_RANK, FLAG_WITH_RANK,
-  FLAG_IN_USE, FLAG_USAGE,
   FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_IF_ABSENT, FLAG_IF_PRESENT,
-  FLAG_INITIAL, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_PEEK, FLAG_RETURN_OLD,
-  FLAG_TOMBSTONE, FLAG_TTL, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_CLEAR, OP_DELETE,
-  OP_EDIT, OP_ELEMENTS, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_MERGE, OP_PING, OP_SCAN,
-  OP_SET, OP_TOUCH, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN,
-  STATUS_OK, STATUS_TIMEOUT, STATUS_UNSUPPORTED, TYPE_ANY, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
+  FLAG_INITIAL, FLAG_INSPECT, FLAG_IN_USE, FLAG_KEEP_TTL, FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE,
+  FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE, FLAG_TTL, FLAG_USAGE, FLAG_VERSION,
+  FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE, OP_FILL, OP_GET, OP_HELLO,
+  OP_INCR, OP_LEASE, OP_MERGE, OP_PING, OP_SCAN, OP_SET, OP_TOUCH, SCAN_LIMIT_MAX,
+  STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_OK, STATUS_TIMEOUT,
+  STATUS_UNSUPPORTED, TYPE_MASK, TYPE_SORTED_SET, TYPE_TAGGED,
 } from "../base/wire";
 import { isSampled, sampleWrite } from "../memory/keySample";
 import { isCollection } from "../memory/packed";
@@ -26,8 +25,6 @@ import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
 import { clear } from "./clear";
 import { remove } from "./delete";
-import { edit } from "./edit";
-import { elements } from "./elements";
 import { get, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
@@ -51,15 +48,12 @@ const SET_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_IF_ABSENT | 
   | FLAG_KEEP_TTL | FLAG_RETURN_OLD | FLAG_WITH_META;
 const DELETE_FLAGS: u32 = FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META | FLAG_PEEK
   | FLAG_IF_PRESENT;
-const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META | FLAG_RETURN_OLD
-  | FLAG_IF_PERSISTENT | FLAG_IF_EXPIRING | FLAG_NO_SIBLINGS;
+const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META | FLAG_RETURN_OLD;
 const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
   | FLAG_IF_PRESENT | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK;
 const EDIT_RECORD_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
-const ELEMENTS_FLAGS: u32 = FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_PEEK
-  | FLAG_INSPECT;
 const LEASE_FLAGS: u32 = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
 const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
@@ -73,8 +67,7 @@ export const KIND_MAX: u32 = 5;
 function flagsFor(op: u32): u32 {
   switch (op) {
     case OP_GET: return GET_FLAGS;
-    case OP_SET:
-    case OP_EDIT: return SET_FLAGS;
+    case OP_SET: return SET_FLAGS;
     case OP_DELETE: return DELETE_FLAGS;
     case OP_TOUCH: return TOUCH_FLAGS;
     case OP_INCR: return INCR_FLAGS;
@@ -83,7 +76,6 @@ function flagsFor(op: u32): u32 {
     case OP_CLEAR: return FLAG_VERSION;
     case OP_LEASE: return LEASE_FLAGS;
     case OP_FILL: return FILL_FLAGS;
-    case OP_ELEMENTS: return ELEMENTS_FLAGS;
     default: return 0;
   }
 }
@@ -91,10 +83,8 @@ function flagsFor(op: u32): u32 {
 @inline
 function commandFor(op: u32): u32 {
   switch (op) {
-    case OP_GET:
-    case OP_ELEMENTS: return COMMAND_GET;
+    case OP_GET: return COMMAND_GET;
     case OP_SET:
-    case OP_EDIT:
     case OP_LEASE:
     case OP_FILL: return COMMAND_SET;
     case OP_DELETE: return COMMAND_DELETE;
@@ -110,7 +100,7 @@ function commandFor(op: u32): u32 {
 
 @inline
 export function hasKey(op: u32): bool {
-  return op - OP_GET <= OP_MERGE - OP_GET || op - OP_LEASE <= OP_EDIT - OP_LEASE;
+  return op - OP_GET <= OP_MERGE - OP_GET || isLeaseOrFill(op);
 }
 
 @inline
@@ -134,7 +124,7 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
 function sampleResult(op: u32, hash: u64): void {
   if (!hasKey(op) || !isWrite(op) || op == OP_LEASE) return;
   lookUp(hash, keyAt, keyLength);
-  const mayDelete = op == OP_DELETE || op == OP_MERGE || op == OP_EDIT;
+  const mayDelete = op == OP_DELETE || op == OP_MERGE;
   if (current != 0 || mayDelete) sampleWrite(hash, keyAt, keyLength, current);
 }
 
@@ -151,8 +141,6 @@ function run(op: u32, hash: u64, permissions: u32): u32 {
     case OP_CLEAR: return isReplayedClear(op) ? runRecord(op, hash, permissions) : clear();
     case OP_LEASE: return lease(hash);
     case OP_FILL: return fill(hash);
-    case OP_ELEMENTS: return elements(hash);
-    case OP_EDIT: return edit(hash);
     default: return ping();
   }
 }
@@ -170,7 +158,6 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   const command = commandFor(op);
   if (command == COMMAND_NONE) return op == OP_HELLO ? STATUS_BAD_REQUEST : STATUS_UNSUPPORTED;
   if (level() > LEVEL_MAX) return STATUS_UNSUPPORTED;
-  if ((op == OP_ELEMENTS || op == OP_EDIT) && !isOwn(permissions)) return STATUS_UNSUPPORTED;
   if (namespace_() != 0) return STATUS_BAD_NAMESPACE;
   if ((flags & ~flagsFor(op)) != 0 || reservedByte() != 0 || !isKindValid(op, permissions)) {
     return STATUS_BAD_REQUEST;
@@ -200,8 +187,6 @@ function isOwn(permissions: u32): bool {
  */
 @inline
 function isKindValid(op: u32, permissions: u32): bool {
-  if (kind() == TYPE_ANY) return (op == OP_GET || op == OP_ELEMENTS) && isOwn(permissions);
-  if (op == OP_ELEMENTS || op == OP_EDIT) return isCollection(kind());
   if (kind() <= KIND_MAX) return true;
   if (op == OP_CLEAR) return kind() < CLEAR_TARGETS;
   if (kind() == TYPE_TAGGED) return op == OP_GET || op == OP_MERGE || commandFor(op) == COMMAND_SET;
@@ -226,7 +211,7 @@ export function waitedMs(arrivalMs: u32): i32 {
 function isWrite(op: u32): bool {
   // A merge with a location refers to a record that is already in the data log.
   return (op >= OP_SET && op <= OP_MERGE && !has(FLAG_LOCATION)) || op == OP_CLEAR
-    || isLeaseOrFill(op) || op == OP_EDIT;
+    || isLeaseOrFill(op);
 }
 
 /** Whether the request replays a clear made elsewhere. */
@@ -264,10 +249,9 @@ function isKeyedValid(op: u32): bool {
     if (has(FLAG_USAGE) && flags != (FLAG_USAGE | FLAG_PEEK)) return false;
     return valueLength == 0 && (has(FLAG_PEEK) || !has(FLAG_VERSION | FLAG_CURSOR));
   }
-  if (op == OP_ELEMENTS) return true;
   if (!isExpiryValid()) return false;
   if (op == OP_FILL) return has(FLAG_VERSION) && !(has(FLAG_NO_VALUE) && valueLength != 0);
-  if (op != OP_SET && op != OP_MERGE && op != OP_EDIT && valueLength != 0) return false;
+  if (op != OP_SET && op != OP_MERGE && valueLength != 0) return false;
   if (op == OP_LEASE) return has(FLAG_TTL);
   if (op == OP_DELETE && has(FLAG_PEEK)) return flags == (FLAG_PEEK | FLAG_VERSION);
   if (has(FLAG_KEEP_TTL) && has(FLAG_TTL | FLAG_EXPIRY)) return false;

@@ -5,7 +5,7 @@ import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_PEEK, FLAG_USAGE, FLAG_VERSION,
   FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
-  TYPE_ANY, TYPE_MASK, TYPE_TAGGED,
+  TYPE_MASK, TYPE_TAGGED,
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { isAlive, replicatedVersion } from "../memory/itemStatus";
@@ -70,8 +70,7 @@ function dependsOnRecord(item: u32): bool {
 
 /** Whether the request accepts an item of `type`, which is not the one that it names. */
 function acceptsOther(type: u32): bool {
-  return has(FLAG_PEEK | FLAG_NO_VALUE) || kind() == TYPE_ANY
-    || (kind() == TYPE_TAGGED && type == 0);
+  return has(FLAG_PEEK | FLAG_NO_VALUE) || (kind() == TYPE_TAGGED && type == 0);
 }
 
 /** Refusing a tagged entry is not counted as an error: it tells a client to read the tags too. */

@@ -7,15 +7,14 @@
  */
 import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_ELEMENTS, OP_GET, RESPONSE_CURSOR,
-  RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
-  STATUS_OK, TYPE_TAGGED,
+  FIELD_BYTES, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR, RESPONSE_EXPIRY,
+  RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION, TYPE_TAGGED,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
-import { has, opcode, requestId } from "./request";
 import { clearSummary } from "./messageSummary";
+import { has, opcode, requestId } from "./request";
 
 export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;
@@ -163,8 +162,7 @@ export function respondMalformed(status: u32, id: u32): void {
 @inline
 function metaFlags(item: u32): u32 {
   if (itemExpiryMs(item) == 0) return RESPONSE_VERSION;
-  const isRead = opcode() == OP_GET || opcode() == OP_ELEMENTS;
-  const expiry = has(FLAG_WITH_EXPIRY) && isRead ? RESPONSE_EXPIRY : 0;
+  const expiry = has(FLAG_WITH_EXPIRY) && opcode() == OP_GET ? RESPONSE_EXPIRY : 0;
   return RESPONSE_VERSION | RESPONSE_TTL | expiry;
 }
 
@@ -198,12 +196,6 @@ export function respondValue(status: u32, item: u32, meta: bool): void {
 export function respondMeta(status: u32, item: u32): void {
   const flags = metaFlags(item);
   writeMeta(respond(status, flags, itemKind(item), 0), item, flags);
-}
-
-/** Responds with OK and the metadata of `item` unless it is 0; returns the offset of the body. */
-export function respondBody(item: u32, kind: u32, bodyBytes: u32): u32 {
-  const flags = item == 0 ? 0 : metaFlags(item);
-  return writeMeta(respond(STATUS_OK, flags, kind, bodyBytes), item, flags);
 }
 
 /**

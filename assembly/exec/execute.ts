@@ -19,8 +19,8 @@ import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
-  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_ELEMENTS,
-  OP_GET, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
+  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_GET, OP_SET,
+  STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -36,6 +36,7 @@ import { beginBatch, endBatch } from "../policy/policy";
 import { cleanIncrementally, cleanOnDemand } from "../eviction/cleaner";
 import { clearQuotaSweepPause, isQuotaSweepPaused } from "../eviction/sweep";
 import { KIND_MAX, dispatch, reject, waitedMs } from "../commands/dispatch";
+import { isSummarized, summarize, summarizeMiss } from "../commands/messageSummary";
 import { DONE as COMMAND_DONE, ON_DISK } from "../commands/outcome";
 import { pendingReadsFull, resetPendingReads } from "../commands/pendingReads";
 import {
@@ -45,7 +46,6 @@ import {
   closeMessage, currentMessage, openOutbox, outboxFull, requestClose, respondMalformed,
   setConnection, takeStatus,
 } from "../commands/response";
-import { isSummarized, summarize, summarizeMiss } from "../commands/messageSummary";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
 } from "./batch";
@@ -227,7 +227,7 @@ function runSlot(slot: u32): bool {
     op, load<u64>(slot, SLOT_HASH), load<u32>(frame, FRAME_PERMISSIONS), arrivalMs,
   );
   if (outcome == COMMAND_DONE) {
-    if (op != OP_GET && op != OP_ELEMENTS) stalledSinceMs = 0;
+    if (op != OP_GET) stalledSinceMs = 0;
     if (isSummarized(op)) summarizeSlot(op, requestSize(at));
     return true;
   }

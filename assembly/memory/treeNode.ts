@@ -200,33 +200,23 @@ export function childCount(branch: u32, index: u32): u32 {
   return load<u32>(childSlot(branch, index), CHILD_COUNT);
 }
 
-/**
- * Copies the elements of the ranks `from` up to but excluding `to` below `node` to `target`, unless
- * that is 0. Returns their size.
- */
-export function copyRanks(node: u32, from: u32, to: u32, target: u32): u32 {
+/** Copies the elements below `node` to `target`, and returns their end there. */
+function copyElements(node: u32, target: u32): u32 {
+  const entries = nodeEntries(node);
   if (nodeLevel(node) == 0) {
-    const bytes = leafOffset(node, to) - leafOffset(node, from);
-    if (target != 0) copyVectors(target, leafElement(node, from), bytes);
-    return bytes;
+    copyVectors(target, leafElementsAt(node), leafOffset(node, entries));
+    return target + leafOffset(node, entries);
   }
-  let bytes: u32 = 0;
-  for (let index: u32 = 0, first: u32 = 0; first < to; index++) {
-    const end = first + childCount(node, index);
-    if (end > from) {
-      const start = max<u32>(from, first) - first;
-      const at = target == 0 ? 0 : target + bytes;
-      bytes += copyRanks(childNode(node, index), start, min<u32>(to, end) - first, at);
-    }
-    first = end;
+  for (let index: u32 = 0; index < entries; index++) {
+    target = copyElements(childNode(node, index), target);
   }
-  return bytes;
+  return target;
 }
 
 /** Writes the packed value of a tree of `count` elements to `target`. */
 export function flattenRoot(type: u32, root: u32, count: u32, target: u32): void {
   store<u32>(target, stringsOf(type, count));
-  copyRanks(root, 0, count, target + PACKED_HEADER_BYTES);
+  copyElements(root, target + PACKED_HEADER_BYTES);
 }
 
 export function flatten(head: u32, target: u32): void {

@@ -33,7 +33,7 @@ import { operationCount, readOperations } from "../collection/operations";
 import { cleanOnDemand } from "../eviction/cleaner";
 import { isQuotaSweepPaused } from "../eviction/sweep";
 import { change, edited, mayChangeTree } from "../commands/change";
-import { REFUSED } from "../commands/collectionAccess";
+import { REFUSED, statusOfResult } from "../commands/collectionAccess";
 import { removalVersion, removeKey } from "../commands/delete";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, checkFits, checkQuota, current, nextVersion, rewrite,
@@ -47,8 +47,7 @@ import {
 } from "./outcome";
 import {
   Entry, GATE_SPINS, IS_READ, IS_WHOLE, IS_WRITTEN, currentWitness, entries, firstEntry, isCurrent,
-  isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem, statusOfResult,
-  tryResume,
+  isEntry, newStagedItem, nextEntry, openStored, pause, readEntry, resume, setItem, tryResume,
 } from "./transaction";
 import { MODE_EXCLUSIVE, W_DETAIL } from "./workspace";
 

@@ -8,7 +8,7 @@
 import { copyVectors } from "../base/bytes";
 import { packedBytesMax } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
-import { STATUS_CORRUPT, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
+import { STATUS_CORRUPT, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { resetBudget, spent } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
@@ -41,13 +41,11 @@ import {
 } from "../collection/treeUpdate";
 import { cleanIncrementally } from "../eviction/cleaner";
 import { clearQuotaSweepPause } from "../eviction/sweep";
-import { REFUSED, openCurrent, scratchEnd } from "../commands/collectionAccess";
+import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/collectionAccess";
 import { get } from "../commands/get";
 import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
-import {
-  CONFLICT, NO_MEMORY, OVER_QUOTA, WRITTEN, current, lookUp, present,
-} from "../commands/write";
+import { CONFLICT, NO_MEMORY, WRITTEN, current, lookUp, present } from "../commands/write";
 import { allocated, charge, chargeBytes, clearStage, interrupt, word } from "./context";
 import {
   findOrAdd, firstRecord, newDictionary, nextRecord, recordHash, recordKeyAt, recordKeyLength,
@@ -291,11 +289,6 @@ export function checkResult(result: u32): void {
   if (result == (REFUSED | STATUS_CORRUPT)) fail(CORRUPT);
   if (result == (REFUSED | STATUS_TOO_LARGE)) failTooLarge();
   interrupt(OUTCOME_STATUS, statusOfResult(result));
-}
-
-@inline
-export function statusOfResult(result: u32): u32 {
-  return result == OVER_QUOTA ? STATUS_NO_SPACE : result - REFUSED;
 }
 
 /** An item in the stage, whose value the caller writes. Its entry has the key and the expiry. */

@@ -11,15 +11,12 @@ import {
   FLAG_EXACT,
   FLAG_EXPIRY,
   FLAG_IF_ABSENT,
-  FLAG_IF_EXPIRING,
-  FLAG_IF_PERSISTENT,
   FLAG_IF_PRESENT,
   FLAG_IN_USE,
   FLAG_INITIAL,
   FLAG_INSPECT,
   FLAG_KEEP_TTL,
   FLAG_LIMIT,
-  FLAG_NO_SIBLINGS,
   FLAG_NO_VALUE,
   FLAG_PATTERN,
   FLAG_PEEK,
@@ -36,8 +33,6 @@ import {
   OP_CHANNELS,
   OP_CLEAR,
   OP_DELETE,
-  OP_EDIT,
-  OP_ELEMENTS,
   OP_FILL,
   OP_GET,
   OP_HELLO,
@@ -109,8 +104,6 @@ export interface Command {
 const READ_FLAGS = FLAG_VERSION | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_PEEK | FLAG_INSPECT;
 const EXPIRY_FLAGS = FLAG_TTL | FLAG_EXPIRY;
 const CONDITION_FLAGS = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL;
-const TOUCH_CONDITION_FLAGS =
-  FLAG_VERSION | FLAG_IF_PERSISTENT | FLAG_IF_EXPIRING | FLAG_NO_SIBLINGS;
 
 type Traits = Partial<Omit<Command, 'opcode' | 'name'>>;
 
@@ -168,7 +161,7 @@ export const COMMANDS: readonly Command[] = [
     routed: true,
     category: 'write',
     permission: PERMISSION.touch,
-    flags: EXPIRY_FLAGS | TOUCH_CONDITION_FLAGS | FLAG_RETURN_OLD | FLAG_WITH_META,
+    flags: EXPIRY_FLAGS | FLAG_VERSION | FLAG_RETURN_OLD | FLAG_WITH_META,
   }),
   command(OP_INCR, 'incr', {
     access: 'read-modify-write',
@@ -330,8 +323,7 @@ export function requiredPermissions(opcode: number, flags: number): number {
 /** Whether the core executes it on one key, and so in the arena of that key. */
 export function isKeyed(opcode: number): boolean {
   const found = BY_OPCODE[opcode];
-  if (found === undefined) return opcode === OP_ELEMENTS || opcode === OP_EDIT;
-  return found.handler === 'core' && found.key === 'required';
+  return found?.handler === 'core' && found.key === 'required';
 }
 
 /** Whether its value has Redis commands: see `resp/call.ts`. */

@@ -206,11 +206,6 @@ export class BehindError extends StatusError {
   override readonly name = 'BehindError';
 }
 
-/** `OUT_OF_RANGE`: the list has no element at the index. */
-export class OutOfRangeError extends StatusError {
-  override readonly name = 'OutOfRangeError';
-}
-
 /** `CORRUPT`: the stored collection is malformed. Deleting or replacing the key repairs it. */
 export class CorruptError extends StatusError {
   override readonly name = 'CorruptError';
@@ -347,7 +342,6 @@ const ERROR_CLASSES: Partial<Record<StatusName, StatusErrorClass>> = {
   WRONG_TYPE: WrongTypeError,
   TOO_MANY_SIBLINGS: TooManySiblingsError,
   BEHIND: BehindError,
-  OUT_OF_RANGE: OutOfRangeError,
   CORRUPT: CorruptError,
   BAD_CONTEXT: BadContextError,
   WRONG_STRATEGY: WrongStrategyError,

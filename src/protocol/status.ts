@@ -61,13 +61,6 @@ export const STATUSES = [
     grpc: 'FAILED_PRECONDITION',
   },
   {
-    code: 9,
-    name: 'OUT_OF_RANGE',
-    message: 'the list has no element at this index',
-    http: 409,
-    grpc: 'OUT_OF_RANGE',
-  },
-  {
     code: 16,
     name: 'BAD_REQUEST',
     message: 'the request is malformed',

@@ -99,10 +99,6 @@ export const OP_JOIN_SIBLINGS = 0x1a;
 export const OP_LEASE = 0x1b;
 /** Stores a value in place of a lease, or releases the lease. */
 export const OP_FILL = 0x1c;
-/** Internal to a node, like the next one: reads a part of a collection. */
-export const OP_ELEMENTS = 0x1d;
-/** Applies the operations of an edit record to a collection, whatever its state. */
-export const OP_EDIT = 0x1e;
 /** A CALL that may only read, and so is routed and retried as a read. */
 export const OP_READ_CALL = 0x1f;
 /** The longest lease, in milliseconds. */
@@ -205,17 +201,13 @@ export const FLAG_EXACT = FLAG_IF_ABSENT;
 export const FLAG_LOCKS = FLAG_IF_ABSENT;
 /** The bit of `FLAG_IF_ABSENT` in SESSION: reads do without the writes of a dead node. */
 export const FLAG_BEST_EFFORT = FLAG_IF_ABSENT;
-/** The bit of `FLAG_IF_ABSENT` in TOUCH: only if the item has no expiry. */
-export const FLAG_IF_PERSISTENT = FLAG_IF_ABSENT;
-/** The bit of `FLAG_IF_PRESENT` in TOUCH: only if the item has an expiry. */
-export const FLAG_IF_EXPIRING = FLAG_IF_PRESENT;
 /** The bit of `FLAG_IF_PRESENT` in a peer's SCAN: list the keys in use, with their usage. */
 export const FLAG_IN_USE = FLAG_IF_PRESENT;
 /** The field of `FLAG_LIMIT` in a peer's GET, which it makes a read notice: the key's usage. */
 export const FLAG_USAGE = FLAG_LIMIT;
 /** Modifier: keep the current expiry. */
 export const FLAG_KEEP_TTL = 1 << 10;
-/** The same bit in GET and ELEMENTS: return the absolute expiry along with the remaining TTL. */
+/** The same bit in a GET: return the absolute expiry along with the remaining TTL. */
 export const FLAG_WITH_EXPIRY = FLAG_KEEP_TTL;
 /** Modifier: return the previous value. */
 export const FLAG_RETURN_OLD = 1 << 11;
@@ -225,15 +217,13 @@ export const FLAG_EDIT_RECORD = FLAG_RETURN_OLD;
 export const FLAG_WITH_META = 1 << 12;
 /** Modifier: the merged record is a tombstone. */
 export const FLAG_TOMBSTONE = 1 << 13;
-/** The same bit in a TOUCH: a register of siblings has the wrong type. */
-export const FLAG_NO_SIBLINGS = FLAG_TOMBSTONE;
-/** The same bit in GET and ELEMENTS: neither a hit nor a miss, and no access for eviction. */
+/** The same bit in a GET: neither a hit nor a miss, and no access for eviction. */
 export const FLAG_INSPECT = FLAG_TOMBSTONE;
 /** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
-/** Modifier: do not count as an access for eviction. For the data log and peers only. */
 /** The same bit in a SCAN. */
 export const FLAG_WITH_RANK = FLAG_NO_VALUE;
+/** Modifier: do not count as an access for eviction. For the data log and peers only. */
 export const FLAG_PEEK = 1 << 15;
 
 /** Optional response field: the item's version, u64. */
@@ -267,8 +257,6 @@ export const TYPE_SET = 0x40;
 export const TYPE_SORTED_SET = 0x50;
 /** The whole encoding byte of a tagged entry, and of a read that accepts one or a plain value. */
 export const TYPE_TAGGED = 0x60;
-/** The encoding byte of a GET or ELEMENTS for an item of any type. Rejected from the network. */
-export const TYPE_ANY = 0xf0;
 /** The value is opaque bytes. */
 export const ENCODING_RAW = 0;
 /** The value is UTF-8 text. */
@@ -281,32 +269,6 @@ export const ENCODING_JSON = 3;
 export const ENCODING_PROTOBUF = 4;
 /** The value is the name of an application's serializer and its output. The highest encoding. */
 export const ENCODING_CUSTOM = 5;
-
-/** The first byte of the value of ELEMENTS. */
-export const QUERY_COUNT = 0;
-export const QUERY_FIND = 1;
-export const QUERY_RANK = 2;
-export const QUERY_RANGE = 3;
-export const QUERY_BELOW = 4;
-export const QUERY_UP_TO = 5;
-export const QUERY_SCAN = 6;
-
-/** The first byte of each operation of an edit. */
-export const EDIT_PUT = 1;
-export const EDIT_REMOVE = 2;
-export const EDIT_INCREMENT = 3;
-export const EDIT_PUSH_LEFT = 4;
-export const EDIT_PUSH_RIGHT = 5;
-export const EDIT_DROP_LEFT = 6;
-export const EDIT_DROP_RIGHT = 7;
-export const EDIT_SET = 8;
-
-/** The size of the fields that start the body of a response to ELEMENTS or EDIT. */
-export const COLLECTION_HEADER_BYTES = 20;
-/** One of those fields: how the node holds the value. */
-export const FORM_PACKED = 0;
-export const FORM_TREE = 1;
-export const FORM_ON_DISK = 2;
 
 /** Maximum size of a stored key in bytes. */
 export const MAX_KEY_BYTES = 65_535;

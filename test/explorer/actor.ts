@@ -2,7 +2,11 @@
  * Drives one lane in a scenario. A script is a generator that yields calls into the core. The
  * scheduler can switch lanes inside those calls; the code between them is atomic.
  */
+import { CHANGE_VERSION_AT } from '../../src/protocol/changes.js';
+import { INTERRUPTED, MODE, OUTCOME, W } from '../../src/redis/engine/workspace.js';
 import { DESCRIPTOR_BYTES, DONE, OUTBOX_DESCRIPTOR_BYTES, WAIT } from '../../src/store/lane.js';
+import { descriptionOf } from '../support/collections.js';
+import { encodeCommand, parseFrame, type RespFrame } from '../support/respClient.js';
 import { ALL_PERMISSIONS, START_MS } from '../support/rig.js';
 import {
   decodeKeys,
@@ -11,10 +15,12 @@ import {
   OP,
   type Request,
   type Response,
+  STATUS,
   textOf,
 } from '../support/wire.js';
 import type { Fiber } from './fiber.js';
 import type { History, Operation, Span } from './history.js';
+import type { CallRequest } from './requests.js';
 import type { World } from './world.js';
 
 /** A script step: call the core, yield to other lanes, or wait for a condition. */
@@ -26,6 +32,25 @@ export type Step =
 export type Script<T = void> = Generator<Step, T, void>;
 
 const padded = (bytes: number): number => (bytes + 7) & -8;
+
+const WORK = 2 ** 30;
+const REPEATED = [OUTCOME.CONFLICT, OUTCOME.CLEANED, OUTCOME.WAIT];
+
+/** The response to a read, or to an edit that has written `version`. The cursor is the count. */
+function responseOf(request: CallRequest, replies: RespFrame[], version: bigint): Response {
+  const error = replies.find(({ type }) => type === '-');
+  if (error !== undefined) throw new Error(`a command has failed: ${error.text}`);
+  const none = { cursor: undefined, value: undefined, body: new Uint8Array(0), ttlMs: undefined };
+  const ok = { ...none, id: 0, op: request.op, status: STATUS.OK, flags: 0, encoding: 0, version };
+  if (request.operations !== undefined) {
+    const [count = 0, ttlMs = 0] = replies.slice(-2).map(({ text }) => Number(text));
+    return { ...ok, cursor: BigInt(count), ttlMs: ttlMs < 0 ? undefined : ttlMs };
+  }
+  const found = descriptionOf(replies[0] as RespFrame);
+  if (found === undefined) return { ...ok, status: STATUS.NOT_FOUND };
+  const { type, ttlMs, packed } = found;
+  return { ...ok, encoding: type, version: found.version, ttlMs, body: packed };
+}
 
 export class Actor {
   readonly lane: number;
@@ -49,7 +74,7 @@ export class Actor {
     return this.#world.keys;
   }
 
-  /** Sends requests as one frame and returns the responses in request order. */
+  /** Sends requests as one frame, or one call. Returns the responses in request order. */
   *run(...requests: Request[]): Script<Response[]> {
     const span = this.#history.open(this.lane);
     const operations = requests.map((request): Operation => {
@@ -57,7 +82,11 @@ export class Actor {
       return { lane, request, nowMs, span, response: undefined };
     });
     this.#history.operations.push(...operations);
-    const responses = yield* this.#execute(requests, span);
+    const [first] = requests;
+    const responses =
+      first !== undefined && 'commands' in first
+        ? [yield* this.#transact(first as CallRequest, span)]
+        : yield* this.#execute(requests, span);
     for (const response of responses) {
       const operation = operations[response.id];
       if (operation !== undefined) operation.response = response;
@@ -134,6 +163,57 @@ export class Actor {
       throw new Error(`${requests.length} requests got ${responses.length} responses`);
     }
     return responses.sort((a, b) => a.id - b.id);
+  }
+
+  /** Takes the steps of `src/redis/engine/engine.ts` until the transaction is done. */
+  *#transact(request: CallRequest, span: Span): Script<Response> {
+    const core = this.fiber.exports;
+    const mode = MODE.WRITES | (request.operations === undefined ? MODE.ALONE : 0);
+    const at = core.inboxAt() >>> 0;
+    while (true) {
+      this.span = span;
+      const replies: RespFrame[] = [];
+      let outcome = yield* this.#step(() => core.begin(0, this.nowMs));
+      for (const bytes of request.commands.map(encodeCommand)) {
+        this.#world.bytes.set(bytes, at);
+        outcome = yield* this.#step(() => core.run(at, at + bytes.length, mode, WORK));
+        if (outcome !== OUTCOME.DONE) break;
+        replies.push(parseFrame(this.#reply().toString('latin1')) as RespFrame);
+      }
+      if (outcome === OUTCOME.DONE) outcome = yield* this.#step(() => core.finish(false));
+      yield* this.#step(() => core.listUsedKeys(false));
+      const written = this.#reply();
+      yield* this.#step(() => core.pause());
+      this.span = undefined;
+      if (outcome === OUTCOME.DONE) {
+        const version = written.length === 0 ? 0n : written.readBigUInt64LE(CHANGE_VERSION_AT);
+        return responseOf(request, replies, version);
+      }
+      if (!REPEATED.includes(outcome)) throw new Error(`a command has the outcome ${outcome}`);
+      if (outcome === OUTCOME.WAIT) yield { kind: 'wait' };
+    }
+  }
+
+  /** Returns the outcome of a call of the core that may be interrupted. */
+  *#step(call: () => unknown): Script<number> {
+    let isInterrupted = false;
+    yield* this.#call(() => {
+      try {
+        return Number(call() ?? OUTCOME.DONE);
+      } catch (thrown) {
+        if (thrown !== INTERRUPTED) throw thrown;
+        isInterrupted = true;
+        return OUTCOME.DONE;
+      }
+    });
+    if (isInterrupted) yield* this.#call(() => this.fiber.exports.recover());
+    return this.fiber.result;
+  }
+
+  #reply(): Buffer {
+    const at = this.fiber.exports.outboxAt() >>> 0;
+    const length = this.#world.workspaceWord(this.lane, W.REPLY_BYTES);
+    return Buffer.from(this.#world.bytes.subarray(at, at + length));
   }
 
   /** Writes a frame into the empty inbox and returns its end address. */

@@ -9,7 +9,8 @@ import asc from 'assemblyscript/asc';
 import { beforeAll, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { TYPE_LIST } from '../../src/protocol/wire.js';
-import { edit, pack } from '../support/collections.js';
+import { pack } from '../support/collections.js';
+import { editRecord } from '../support/elements.js';
 import { FLAG, OP, STATUS } from '../support/wire.js';
 import { Explorer, Failure } from './explorer.js';
 import { Fixture } from './fixture.js';
@@ -27,6 +28,7 @@ interface Bug {
   readonly file: string;
   /** Source text, and its replacement, in which `PLANTED` is the condition. */
   readonly patch: readonly [string, string];
+  readonly imports?: string;
   readonly scenario?: Scenario;
 }
 
@@ -51,11 +53,9 @@ const BUGS: readonly Bug[] = [
   },
   {
     name: 'a reader uses nodes after it has unpinned',
-    file: 'commands/elements.ts',
-    patch: [
-      'function runQuery(query: u32, at: u32, length: u32): void {',
-      'import { unpin } from "../memory/epoch";\n$& if (PLANTED) unpin();',
-    ],
+    file: 'redis/commands/internal.ts',
+    patch: ['  const from = isRange', 'if (PLANTED) unpin(); $&'],
+    imports: 'import { unpin } from "../../memory/epoch";',
     scenario: CLEANER_AND_READER,
   },
   {
@@ -80,11 +80,11 @@ function readPatched(name: string, folder: string): string | null {
     // The compiler tries several names for an import.
     return null;
   }
-  for (const [index, { file, patch }] of BUGS.entries()) {
+  for (const [index, { file, patch, imports = '' }] of BUGS.entries()) {
     if (path !== packageFile('assembly', file)) continue;
     expect(text).toContain(patch[0]);
     const condition = `(load<u32>(${SWITCH_AT}) == ${index + 1})`;
-    text = text.replace(patch[0], patch[1].replace('PLANTED', condition));
+    text = imports + text.replace(patch[0], patch[1].replace('PLANTED', condition));
   }
   return text;
 }
@@ -125,12 +125,10 @@ test('only the digest keeps an edit record from applying to another value of its
     // Without a consumer of the feed, a record applies only to a tree.
     const member = Buffer.alloc(30);
     const list = pack(TYPE_LIST, new Array(4).fill({ member }));
-    const header = Buffer.alloc(24);
-    header.writeBigUInt64LE(versionAt(0), 8);
-    const operations = edit(TYPE_LIST, 'k', [{ kind: 'pushLeft', member }]).value as Uint8Array;
     const merge = { op: OP.MERGE, key: 'k', encoding: TYPE_LIST };
     fixture.run(0, { ...merge, version: versionAt(0), value: list });
-    const value = Buffer.concat([header, operations]);
+    // A push of an empty element.
+    const value = editRecord(versionAt(0), [4, 0]);
     const record = { ...merge, version: versionAt(1), flags: FLAG.EDIT_RECORD, value };
     return fixture.run(0, record)[0]?.status;
   };

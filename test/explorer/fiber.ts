@@ -2,6 +2,7 @@
  * One instance of the instrumented core, whose calls can be suspended at any memory access and
  * resumed later. While it is suspended, Asyncify keeps its stack in memory after the arena.
  */
+import { INTERRUPTED } from '../../src/redis/engine/workspace.js';
 import type { CoreFunctions } from '../../src/store/core.js';
 
 /** Maximum size of a suspended stack. */
@@ -24,6 +25,10 @@ function throwUnexpected(): never {
   throw new Error('the core has called an import');
 }
 
+function unwind(): never {
+  throw INTERRUPTED;
+}
+
 export class Fiber {
   readonly exports: FiberExports;
   /** Return value of the last completed call. */
@@ -44,9 +49,9 @@ export class Fiber {
     stackAt: number,
     point: AccessHook,
   ) {
-    // Only Redis commands call the core's own imports, and no scenario has one.
+    // The others are for several arenas, the disk tier and large replies.
     const unused = WebAssembly.Module.imports(module).map(({ name }) => [name, throwUnexpected]);
-    const env = { ...Object.fromEntries(unused), memory, point };
+    const env = { ...Object.fromEntries(unused), memory, point, unwind };
     const instance = new WebAssembly.Instance(module, { env });
     this.exports = instance.exports as unknown as FiberExports;
     this.#words = new Uint32Array(memory.buffer);

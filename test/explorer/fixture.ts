@@ -1,9 +1,9 @@
 /** Test fixture around a `World`: sets up the arena before a race and inspects it afterwards. */
-import { TYPE_ANY } from '../../src/protocol/wire.js';
-import { FLAG, OP, type Request, type Response, textOf } from '../support/wire.js';
+import { FLAG, type Request, type Response, STATUS, textOf } from '../support/wire.js';
 import { Actor, type Script } from './actor.js';
 import { ArenaMap, type Entry } from './arenaMap.js';
 import { History, type Operation } from './history.js';
+import { get } from './requests.js';
 import type { World } from './world.js';
 
 /** Counters that scenarios inspect. */
@@ -69,7 +69,11 @@ export class Fixture {
     const actor = this.actor(lane, history);
     actor.nowMs = nowMs;
     for (const key of keys) {
-      this.play(actor, actor.run({ op: OP.GET, key, encoding: TYPE_ANY, flags: FLAG.WITH_META }));
+      const [response] = this.play(actor, actor.run(get(key)));
+      if (response?.status !== STATUS.WRONG_TYPE) continue;
+      // A peek accepts a collection.
+      history.operations.pop();
+      this.play(actor, actor.run({ ...get(key), flags: FLAG.WITH_META | FLAG.PEEK }));
     }
     return history.operations;
   }

@@ -1,11 +1,12 @@
 /** Sequential specification of a single key, for the linearizability check. */
 
 import { collectionTypeOf } from '../../src/protocol/collections.js';
-import { applyEdit, canonical, type EditRequest, pack } from '../support/collections.js';
-import { decodeEditResult } from '../support/elements.js';
+import { OP_CALL } from '../../src/protocol/wire.js';
+import { applyEdit, canonical, pack } from '../support/collections.js';
 import { decodeElements } from '../support/packedElements.js';
 import { bytesOf, FLAG, OP, type Request, type Response, STATUS, textOf } from '../support/wire.js';
 import type { Operation } from './history.js';
+import type { CallRequest } from './requests.js';
 
 const VERSION_COUNTER_BITS = 22n;
 
@@ -48,10 +49,10 @@ export function stateId({ item, last, cleared }: KeyState): string {
 const same = (a: Uint8Array, b: Uint8Array | undefined): boolean =>
   b !== undefined && a.length === b.length && Buffer.compare(a, b) === 0;
 
-/** The value in a response to GET, or to ELEMENTS for all ranks. A collection's is canonical. */
-function valueShownBy({ op, status, encoding, value, body }: Response): Uint8Array | undefined {
+/** The value in a response to GET, or to a read of all elements. A collection's is canonical. */
+function valueShownBy({ status, encoding, value, body }: Response): Uint8Array | undefined {
   if (status !== STATUS.OK || collectionTypeOf(encoding) === undefined) return value;
-  return canonical(encoding, op === OP.ELEMENTS ? decodeEditResult(body).packed : body);
+  return canonical(encoding, body);
 }
 
 const has = (request: Request, flag: number): boolean => ((request.flags ?? 0) & flag) !== 0;
@@ -177,11 +178,10 @@ class Transition {
   /** An edit that changes the collection, and leaves an element. */
   edit(): KeyState[] {
     const item = this.#alive;
-    const { encoding: type = 0, operations } = this.#request as EditRequest;
+    const { encoding: type = 0, operations = [] } = this.#request as CallRequest;
     const { elements } = applyEdit(item ? decodeElements(type, item.value) : [], operations);
     const response = this.#response;
-    if (response?.status === STATUS.OK && decodeEditResult(response.body).count !== elements.length)
-      return [];
+    if (response !== undefined && response.cursor !== BigInt(elements.length)) return [];
     return this.#written(pack(type, elements), item?.expiryMs ?? 0);
   }
 
@@ -207,13 +207,13 @@ class Transition {
   }
 }
 
-function judge(judge: Transition, op: number): KeyState[] {
+function judge(judge: Transition, request: Request): KeyState[] {
+  const { op } = request;
   switch (op) {
     case OP.GET:
-    case OP.ELEMENTS:
       return judge.get();
-    case OP.EDIT:
-      return judge.edit();
+    case OP_CALL:
+      return 'operations' in request ? judge.edit() : judge.get();
     case OP.SET:
       return judge.set();
     case OP.DELETE:
@@ -247,6 +247,6 @@ export function statesAfter(
   if (status === STATUS.BUSY || status === STATUS.NO_SPACE) return [state];
   const before = mayDisappear(state, context) ? [state, { ...state, item: undefined }] : [state];
   return before.flatMap((each) =>
-    judge(new Transition(operation, each, context), operation.request.op),
+    judge(new Transition(operation, each, context), operation.request),
   );
 }

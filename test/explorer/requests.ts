@@ -1,6 +1,10 @@
 /**
  * Request builders for scenarios. Reads and writes ask for the version, which the checker needs.
  */
+import { OP_CALL, TYPE_LIST } from '../../src/protocol/wire.js';
+import { commandsOf } from '../support/collections.js';
+import type { Operation } from '../support/elements.js';
+import type { RespCommand } from '../support/respClient.js';
 import { START_MS } from '../support/rig.js';
 import { FLAG, OP, type Request } from '../support/wire.js';
 
@@ -62,6 +66,28 @@ export const mergeTombstone = (key: string, version: bigint): Request => ({
   key,
   version,
   flags: FLAG.TOMBSTONE,
+});
+
+/** A transaction of Redis commands on one collection. */
+export interface CallRequest extends Request {
+  readonly commands: readonly RespCommand[];
+  /** The operations of an edit, whose last two commands read the count and the TTL. */
+  readonly operations?: readonly Operation[];
+}
+
+const CALL = { op: OP_CALL, flags: FLAG.WITH_META };
+
+export function edit(type: number, key: string, operations: readonly Operation[]): CallRequest {
+  const count = [type === TYPE_LIST ? 'LLEN' : 'ZCARD', key];
+  const commands = [...commandsOf(type, key, operations), count, ['PTTL', key]];
+  return { ...CALL, key, encoding: type, operations, commands };
+}
+
+/** Reads all elements, and so makes a large collection a tree. */
+export const readElements = (key: string): CallRequest => ({
+  ...CALL,
+  key,
+  commands: [['orlop.elements', key, 0, 100]],
 });
 
 export const clear = (): Request => ({ op: OP.CLEAR });

@@ -3,6 +3,8 @@
  * snapshot copies only dirty blocks, which makes thousands of schedules cheap.
  */
 
+import { WORKSPACE_BYTES } from '../../src/base/frameLimit.js';
+import { W } from '../../src/redis/engine/workspace.js';
 import { Arena, type ArenaOptions } from '../../src/store/arena.js';
 import { workspacesAt } from '../../src/store/geometry.js';
 import { HASH_KEY } from '../support/rig.js';
@@ -46,14 +48,16 @@ export class World {
       ...options,
     });
     const { lanes, feedBytes } = arena.geometry;
-    // No scenario runs Redis commands, and the explorer has tables as large as the memory.
     const pages = Math.ceil(workspacesAt(arena.geometry) / WASM_PAGE_BYTES);
     const arenaBytes = pages * WASM_PAGE_BYTES;
     const all = pages + Math.ceil((lanes * STACK_BYTES) / WASM_PAGE_BYTES);
-    const memory = new WebAssembly.Memory({ initial: all, maximum: all, shared: true });
+    // The workspaces come last and are not watched: they are private, and the explorer has tables
+    // as large as `bytes`.
+    const initial = all + (lanes * WORKSPACE_BYTES) / WASM_PAGE_BYTES;
+    const memory = new WebAssembly.Memory({ initial, maximum: initial, shared: true });
     this.lanes = lanes;
     this.feedBytes = feedBytes;
-    this.bytes = new Uint8Array(memory.buffer);
+    this.bytes = new Uint8Array(memory.buffer, 0, all * WASM_PAGE_BYTES);
     this.words = new Uint32Array(memory.buffer);
     this.longs = new BigUint64Array(memory.buffer);
     this.fibers = Array.from(
@@ -67,8 +71,12 @@ export class World {
     this.sharedEnd = new Uint32Array(arena.handle.memory.buffer)[buffersWord] ?? 0;
     this.bytes.set(new Uint8Array(arena.handle.memory.buffer, 0, this.sharedEnd));
     this.#dirty = new Uint8Array((this.sharedEnd >> DIRTY_SHIFT) + 1);
+    this.words[arena.constant('H_WORKSPACES_AT') >> 2] = this.bytes.length;
     this.fibers.forEach((fiber, lane) => {
       fiber.exports.attach(lane);
+      const workspace = fiber.exports.attachWorkspace();
+      for (const limit of [W.COMMAND_BYTES_MAX, W.STAGE_BYTES_MAX])
+        this.words[(workspace + limit) >> 2] = arena.geometry.maxFrameBytes;
     });
   }
 
@@ -81,6 +89,11 @@ export class World {
     return this.fibers[0] as Fiber;
   }
 
+  /** The word at the offset `W.…` of a lane's workspace. */
+  workspaceWord(lane: number, offset: number): number {
+    return this.words[(this.bytes.length + lane * WORKSPACE_BYTES + offset) >> 2] ?? 0;
+  }
+
   /** The lane's feed ring. */
   feedRing(lane: number): Uint8Array {
     const at = this.first.exports.feedAt(lane) >>> 0;
@@ -89,6 +102,7 @@ export class World {
 
   #point(lane: number, address: number, bytes: number, writes: boolean): void {
     const from = address >>> 0;
+    if (from >= this.bytes.length) return;
     if (writes && from < this.sharedEnd) {
       const last = (from + bytes - 1) >> DIRTY_SHIFT;
       for (let block = from >> DIRTY_SHIFT; block <= last; block++) this.#dirty[block] = 1;

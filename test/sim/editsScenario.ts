@@ -10,11 +10,10 @@ import { dropRequest } from '../../src/cluster/replication/replicaRequests.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { elementsRequest } from '../../src/protocol/storedItems.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM, TYPE_LIST } from '../../src/protocol/wire.js';
-import type { StoreLane } from '../../src/store/lane.js';
 import type { Strategy } from '../../src/topology/topology.js';
-import { edit } from '../support/collections.js';
+import { edit } from '../support/edits.js';
 import type { Operation } from '../support/elements.js';
-import { encodeRequest } from '../support/wire.js';
+import { Rig } from '../support/rig.js';
 import { DataNode } from './dataNode.js';
 import { contentOf, editRequest, editResult } from './editWorkload.js';
 import type { Host } from './host.js';
@@ -38,7 +37,7 @@ const SLOW_DELAY_MS = 30;
 interface Member {
   readonly host: Host;
   readonly node: DataNode;
-  readonly lanes: readonly StoreLane[];
+  readonly lanes: readonly Rig[];
 }
 
 class EditsScenario {
@@ -63,7 +62,7 @@ class EditsScenario {
         const store = createStore(host, 2 + WRITER_LANES.length);
         const node = new DataNode(host, topology, undefined, true, store);
         node.view.confirm(topology.version);
-        members.push({ host, node, lanes: WRITER_LANES.map((lane) => store.openLane(lane)) });
+        members.push({ host, node, lanes: WRITER_LANES.map((lane) => new Rig({}, lane, store)) });
         return node;
       });
     }
@@ -76,19 +75,18 @@ class EditsScenario {
     return { kind: 'pushRight', member: Buffer.from(`${this.#edits++}`.padEnd(paddingBytes)) };
   }
 
-  /** Executes a frame on a random lane, as one of the node's threads would. */
-  #execute({ host, node, lanes }: Member, frame: Uint8Array): void {
-    const lane = lanes[this.#world.random.below(lanes.length)] as StoreLane;
-    lane.push(1, node.store.constant('PERMISSIONS_ALL'), host.clock.nowMs(), frame);
-    lane.execute(host.clock.nowMs());
-    while (lane.next());
+  /** A random lane, which stands for one of the node's threads. */
+  #anyLane({ host, lanes }: Member): Rig {
+    const rig = lanes[this.#world.random.below(lanes.length)] as Rig;
+    rig.nowMs = host.clock.nowMs();
+    return rig;
   }
 
   #editOnLanes(): void {
     const { random } = this.#world;
     const [leader] = this.#members;
     const push = (key: string, operations: Operation[]): void =>
-      this.#execute(leader, encodeRequest(edit(TYPE_LIST, key, operations)));
+      edit(this.#anyLane(leader), TYPE_LIST, key, operations);
     for (const key of KEYS) {
       const operations = Array.from({ length: ELEMENTS }, () => this.#push(PADDING_BYTES));
       push(key, operations);
@@ -144,7 +142,7 @@ class EditsScenario {
     const nodes = this.#members.map(({ node }) => node);
     this.#world.network.conditions.delayMs = SLOW_DELAY_MS;
     for (const replica of replicas) {
-      this.#execute(replica, dropRequest(Buffer.from(key), replica.node.peek(key).version));
+      this.#anyLane(replica).send(dropRequest(Buffer.from(key), replica.node.peek(key).version));
       this.#edit(leader.node, key, LEVEL_ALL, nodes);
     }
     if (leader.node.lags().some(({ sentWholeValues }) => sentWholeValues !== 1))

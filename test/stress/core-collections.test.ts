@@ -3,11 +3,10 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';
 import { storedKey } from '../../src/base/databases.js';
-import { TYPE_LIST, TYPE_SORTED_SET } from '../../src/protocol/wire.js';
 import { memoryOf } from '../explorer/arenaMap.js';
 import { auditArena } from '../explorer/audit.js';
-import { query, TINY_TREES } from '../support/collections.js';
-import { decodeElementsResult } from '../support/elements.js';
+import { TINY_TREES } from '../support/collections.js';
+import { describeKey } from '../support/edits.js';
 import { MIB, Rig } from '../support/rig.js';
 import { effort, replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
@@ -32,14 +31,11 @@ test.each([
   ).catch((cause) => {
     throw new Error(replayLine('test/stress/core-collections'), { cause });
   });
-  const countOf = (type: number, name: string): number => {
-    const key = storedKey(1, Buffer.from(name));
-    return decodeElementsResult(rig.call(query(type, key, { kind: 'count' })).body).count;
-  };
+  const countOf = (name: string) => describeKey(rig, storedKey(1, Buffer.from(name)))?.count;
   const total = (name: 'scored' | 'listed'): number =>
     reports.reduce((sum, report) => sum + report[name], 0);
-  expect(countOf(TYPE_SORTED_SET, 'z')).toBe(total('scored'));
-  expect(countOf(TYPE_LIST, 'l')).toBe(total('listed'));
+  expect(countOf('z')).toBe(total('scored'));
+  expect(countOf('l')).toBe(total('listed'));
   expect(auditArena(memoryOf(rig.arena), [])).toEqual([]);
   const { trees, evicted } = rig.arena.stats();
   expect(Math.min(trees.nodesMoved, evicted.policy)).toBeGreaterThan(0);

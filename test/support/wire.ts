@@ -16,8 +16,6 @@ export const OP = {
   CLEAR: 0x17,
   LEASE: 0x1b,
   FILL: 0x1c,
-  ELEMENTS: 0x1d,
-  EDIT: 0x1e,
 } as const;
 
 export const STATUS = {
@@ -30,7 +28,6 @@ export const STATUS = {
   WRONG_TYPE: 6,
   TOO_MANY_SIBLINGS: 7,
   BEHIND: 8,
-  OUT_OF_RANGE: 9,
   BAD_REQUEST: 16,
   UNSUPPORTED: 17,
   TOO_LARGE: 18,
@@ -70,8 +67,6 @@ export const FLAG = {
   LOCATION: 1 << 7,
   IF_ABSENT: 1 << 8,
   IF_PRESENT: 1 << 9,
-  IF_PERSISTENT: 1 << 8,
-  IF_EXPIRING: 1 << 9,
   IN_USE: 1 << 9,
   KEEP_TTL: 1 << 10,
   WITH_EXPIRY: 1 << 10,
@@ -79,7 +74,6 @@ export const FLAG = {
   EDIT_RECORD: 1 << 11,
   WITH_META: 1 << 12,
   TOMBSTONE: 1 << 13,
-  NO_SIBLINGS: 1 << 13,
   INSPECT: 1 << 13,
   NO_VALUE: 1 << 14,
   WITH_RANK: 1 << 14,

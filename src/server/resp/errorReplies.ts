@@ -19,7 +19,6 @@ const REDIS_ERRORS: Readonly<Partial<Record<string, string>>> = {
   NOT_A_NUMBER: NOT_AN_INTEGER,
   OVERFLOW: 'ERR increment or decrement would overflow',
   WRONG_TYPE,
-  OUT_OF_RANGE: 'ERR index out of range',
   UNAUTHENTICATED: NO_AUTH,
   FORBIDDEN: 'NOPERM No permissions to access a key',
   CROSS_SLOT,

@@ -1,15 +1,23 @@
 /** Races on large collections, between writers, readers, the node cleaner and a dying thread. */
 
 import { TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
-import { edit, pack, query } from '../../support/collections.js';
+import { pack } from '../../support/collections.js';
 import type { Operation } from '../../support/elements.js';
 import { START_MS } from '../../support/rig.js';
 import { OP, type Request } from '../../support/wire.js';
 import { ArenaMap } from '../arenaMap.js';
 import { checkEditRecords } from '../feed.js';
 import type { Fixture } from '../fixture.js';
-import { racingFiller, remove, set, taggedValue, touch } from '../requests.js';
-import { type CoverageGoal, type Scenario, sends, sendsAtOnce } from '../scenario.js';
+import {
+  edit,
+  racingFiller,
+  readElements as read,
+  remove,
+  set,
+  taggedValue,
+  touch,
+} from '../requests.js';
+import { type CoverageGoal, type Scenario, sends } from '../scenario.js';
 import { deaths, survives } from './laneRecovery.js';
 
 export const TREE_ARENA = {
@@ -22,8 +30,6 @@ const memberOf = (name: string, bytes = 30): Buffer => Buffer.from(taggedValue(n
 const MEMBERS = [...'abcd'].map((name) => ({ member: memberOf(name), score: 0 }));
 const ELEMENTS = MEMBERS.map(({ member }) => ({ member }));
 
-const read = (key: string, type = TYPE_LIST): Request =>
-  query(type, key, { kind: 'range', start: 0, limit: 100 });
 /** The model tells states apart by their length, so each writer pushes another. */
 const pushed = (bytes: number): Operation => ({ kind: 'pushRight', member: memberOf('p', bytes) });
 const push = (key: string, bytes: number): Request => edit(TYPE_LIST, key, [pushed(bytes)]);
@@ -48,7 +54,7 @@ function nearlyFill(fixture: Fixture): void {
   const leaves =
     map.constant('L_CURSORS') + map.constant('CURSOR_LEAF') * map.constant('CURSOR_BYTES');
   const field = (name: string): number => map.word(map.laneBlock(0) + leaves + map.constant(name));
-  fixture.run(0, setList('k'), read('k'));
+  for (const request of [setList('k'), read('k')]) fixture.run(0, request);
   const list = pack(TYPE_LIST, ELEMENTS);
   fixture.fillUntil(
     0,
@@ -58,7 +64,7 @@ function nearlyFill(fixture: Fixture): void {
         : edit(TYPE_LIST, 'f', [REPLACE_FIRST]),
     () => field('CURSOR_END') - field('CURSOR_NEXT') < 128,
   );
-  fixture.run(1, setList('c'), read('c'));
+  for (const request of [setList('c'), read('c')]) fixture.run(1, request);
 }
 
 const checkRecords = (key: string) => (fixture: Fixture) =>
@@ -84,7 +90,10 @@ export const CLEANER_AND_WRITER: Scenario = {
   actors: [
     sends(SPANNING_EDIT),
     sends(),
-    sendsAtOnce(push('k', 21), racingFiller(1), racingFiller(2)),
+    function* (actor) {
+      yield* actor.run(push('k', 21));
+      yield* actor.run(racingFiller(1), racingFiller(2));
+    },
   ],
   coverage: { 'nodes were moved': moved },
 };
@@ -114,7 +123,7 @@ export const TREE_SCENARIOS: readonly Scenario[] = [
       const value = pack(TYPE_SORTED_SET, MEMBERS);
       fixture.run(0, set('z', '', { encoding: TYPE_SORTED_SET, value }));
     },
-    actors: [sends(put('b', 1)), sends(read('z', TYPE_SORTED_SET), remove('z'))],
+    actors: [sends(put('b', 1)), sends(read('z'), remove('z'))],
     coverage: { 'a tree was built': (fixture) => fixture.countedSince('TREES_BUILT') > 0 },
   },
   ...deaths([

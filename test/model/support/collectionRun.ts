@@ -3,7 +3,7 @@
  * store, the replica, applies the feed, and must never be behind.
  */
 import assert from 'node:assert/strict';
-import { storedKey } from '../../../src/base/databases.js';
+import { nameOf, storedKey } from '../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import * as wire from '../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../src/store/feedReader.js';
@@ -13,21 +13,17 @@ import { auditArena } from '../../explorer/audit.js';
 import {
   applyEdit,
   canonical,
+  commandOf,
   compareElements,
-  edit,
+  descriptionOf,
   indexOfMember,
   mergeOf,
   pack,
-  query,
+  scoreText,
 } from '../../support/collections.js';
-import {
-  decodeEditResult,
-  decodeElementsResult,
-  type Element,
-  type Operation,
-  type Query,
-} from '../../support/elements.js';
-import { decodeElements } from '../../support/packedElements.js';
+import { transact } from '../../support/edits.js';
+import type { Element, Operation } from '../../support/elements.js';
+import { plainValue, type RespCommand, type RespFrame } from '../../support/respClient.js';
 import { Rig } from '../../support/rig.js';
 import { FLAG, OP, type Request, type Response, STATUS } from '../../support/wire.js';
 
@@ -49,6 +45,9 @@ export interface RunOptions {
   readonly faultOneIn?: number;
 }
 
+/** A command without its key, and its reply. */
+type RankCheck = [RespCommand, number | null];
+
 interface Collection {
   readonly type: number;
   readonly key: Uint8Array;
@@ -57,6 +56,30 @@ interface Collection {
 }
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+
+const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
+
+/** The texts of a reply's scalars, with `error` for an error. */
+function textsOf({ type, text, items }: RespFrame): string[] {
+  return items?.flatMap(textsOf) ?? (type === '-' ? ['error'] : text === null ? [] : [text]);
+}
+
+/** The same for the reply to an operation, and the elements after it. */
+function expectedOf(before: readonly Element[], operation: Operation) {
+  const { hasFailed, elements, added, removed, returned } = applyEdit(before, [operation]);
+  const members = returned.map(({ member }) => textOf(member));
+  const replies: Record<Operation['kind'], (string | number)[]> = {
+    put: [added],
+    remove: [removed],
+    increment: [scoreText(returned[0]?.score ?? 0)],
+    pushLeft: [elements.length],
+    pushRight: [elements.length],
+    dropLeft: members,
+    dropRight: members.toReversed(),
+    set: ['OK'],
+  };
+  return { elements, texts: hasFailed ? ['error'] : replies[operation.kind].map(String) };
+}
 
 export class CollectionRun {
   readonly rig: Rig;
@@ -129,14 +152,17 @@ export class CollectionRun {
   /** Runs a request that finds nothing if the key is absent, and notices an eviction. */
   #call(collection: Collection, request: Request): Response {
     const response = this.rig.call(request);
-    if (response.status === STATUS.NOT_FOUND && collection.elements.length > 0) {
-      assert.ok(this.#options.mayEvict, 'a collection has disappeared');
-      this.seen.evictions++;
-      collection.elements = [];
-      this.rig.delete(collection.key);
-      this.#replicate();
-    }
+    if (response.status === STATUS.NOT_FOUND) this.#noticeAbsence(collection);
     return response;
+  }
+
+  #noticeAbsence(collection: Collection): void {
+    if (collection.elements.length === 0) return;
+    assert.ok(this.#options.mayEvict, 'a collection has disappeared');
+    this.seen.evictions++;
+    collection.elements = [];
+    this.rig.delete(collection.key);
+    this.#replicate();
   }
 
   #element({ type, hasEqualScores }: Collection): Element {
@@ -173,81 +199,97 @@ export class CollectionRun {
     const [first] = operations;
     if (length === 1 && first?.kind === 'put' && type === TYPE_SORTED_SET)
       operations[0] = { ...first, kind: this.#pick(['put', 'increment']) };
-    const returns = length === 1 && /drop|increment/.test(operations[0]?.kind ?? '');
-    const existed = collection.elements.length > 0;
-    const flags = (returns ? FLAG.RETURN_OLD : 0) | (existed ? FLAG.IF_PRESENT : 0);
-    const response = this.#call(collection, edit(type, key, operations, { flags }));
-    if (existed && response.status === STATUS.NOT_FOUND) return;
-    const { status, elements, added, removed, returned } = applyEdit(
-      collection.elements,
-      operations,
-    );
-    const staysAbsent = !existed && elements.length === 0;
-    assert.equal(response.status, status || (staysAbsent ? STATUS.NOT_FOUND : STATUS.OK));
-    if (response.status !== STATUS.OK) return;
-    collection.elements = elements;
-    const result = decodeEditResult(response.body);
-    const bytes = elements.length === 0 ? 0 : pack(type, elements).length;
-    assert.deepEqual(
-      [result.count, result.length, result.added, result.removed, hex(result.packed)],
-      [elements.length, bytes, added, removed, hex(pack(type, returns ? returned : []))],
-    );
+    const commands = operations.map((operation) => commandOf(type, nameOf(key), operation));
+    // Only a command of the same transaction can tell whether the edit has found the key.
+    const probes = this.#options.mayEvict && collection.elements.length > 0;
+    const replies = transact(this.rig, key, (name) => [
+      ...(probes ? [['EXISTS', name]] : []),
+      ...commands,
+    ]);
+    if (probes && replies.shift()?.text === '0') {
+      this.#noticeAbsence(collection);
+      return;
+    }
+    const expected = operations.map((operation) => {
+      const { elements, texts } = expectedOf(collection.elements, operation);
+      collection.elements = elements;
+      return texts;
+    });
+    assert.deepEqual(replies.map(textsOf), expected);
   }
 
-  /** Returns undefined if the key is absent. */
-  #query(collection: Collection, asked: Query) {
-    const response = this.#call(collection, query(collection.type, collection.key, asked));
-    const count = collection.elements.length;
-    assert.equal(response.status, count === 0 ? STATUS.NOT_FOUND : STATUS.OK);
-    if (count === 0) return undefined;
-    const result = decodeElementsResult(response.body);
-    assert.equal(result.count, count);
-    return result;
+  /** Selects elements, and runs more commands. Returns undefined if the key is absent. */
+  #query(collection: Collection, selector: RespCommand, ...more: RespCommand[]) {
+    const { type, key } = collection;
+    const [first, ...replies] = transact(this.rig, key, (name) =>
+      [['orlop.elements', ...selector], ...more].map(([command = '', ...rest]) => [
+        command,
+        name,
+        ...rest,
+      ]),
+    );
+    assert.notEqual(first?.type, '-');
+    const found = descriptionOf(first as RespFrame);
+    if (found === undefined) return void this.#noticeAbsence(collection);
+    const { elements } = collection;
+    assert.deepEqual([found.count, found.length], [elements.length, pack(type, elements).length]);
+    return { packed: found.packed, replies };
   }
 
   #checkQuery(collection: Collection): void {
     const { type, elements } = collection;
     const element = this.#element(collection);
     const { member, score = 0 } = element;
-    const check = (asked: Query, expected: readonly Element[], result?: number): void => {
-      const got = this.#query(collection, asked);
+    const check = (selector: RespCommand, expected: Element[], ...more: RankCheck[]): void => {
+      const got = this.#query(collection, selector, ...more.map(([command]) => command));
       if (got === undefined) return;
       assert.equal(hex(got.packed), hex(pack(type, expected)));
-      if (result !== undefined) assert.equal(got.result, result);
+      assert.deepEqual(
+        got.replies.map(plainValue),
+        more.map(([, rank]) => rank),
+      );
     };
     if (type === TYPE_LIST || type === TYPE_SORTED_SET) {
-      const [start, limit] = [this.#index(elements), this.#pick([0, 1, 7, 2 ** 32 - 1])];
-      const from = start < -elements.length ? [] : elements.slice(start);
-      check({ kind: 'range', start, limit }, from.slice(0, limit));
+      const start = this.#random.below(elements.length + 2);
+      const limit = this.#pick([0, 1, 7, 2 ** 32 - 1]);
+      check([start, limit], elements.slice(start, start + limit));
     }
     if (type === TYPE_LIST) return;
     const rank = indexOfMember(elements, member);
+    const countOf = (isBefore: (it: Element) => boolean) => elements.filter(isBefore).length;
+    const ranks: RankCheck[] = [
+      [['ZRANK', member], rank < 0 ? null : rank],
+      [['ZCOUNT', '-inf', scoreText(score)], countOf((it) => (it.score ?? 0) <= score)],
+      collection.hasEqualScores
+        ? [['ZLEXCOUNT', '-', `(${member}`], countOf((it) => compareElements(it, element) < 0)]
+        : [['ZCOUNT', '-inf', `(${scoreText(score)}`], countOf((it) => (it.score ?? 0) < score)],
+    ];
     const found = rank < 0 ? [] : elements.slice(rank, rank + 1);
-    check({ kind: 'find', member }, found);
-    if (type !== TYPE_SORTED_SET) return;
-    check({ kind: 'rank', member }, found, Math.max(rank, 0));
-    const below = elements.filter((other) => compareElements(other, element) < 0);
-    check({ kind: 'below', score, member }, [], below.length);
-    check({ kind: 'upTo', score }, [], elements.filter((it) => (it.score ?? 0) <= score).length);
+    check([member], found, ...(type === TYPE_SORTED_SET ? ranks : []));
   }
 
   #checkScan(collection: Collection): void {
-    const { type } = collection;
+    const { type, elements } = collection;
     if (type === TYPE_LIST) return;
-    const found: Element[] = [];
-    let cursor = 0;
+    const scan = { [TYPE_HASH]: 'HSCAN', [TYPE_SET]: 'SSCAN' }[type] ?? 'ZSCAN';
+    const step = type === TYPE_SET ? 1 : 2;
+    const found: string[] = [];
+    let cursor = '0';
     do {
-      const page = this.#query(collection, { kind: 'scan', cursor, limit: 7 });
+      const [page] = this.#query(collection, [0, 0], [scan, cursor, 'COUNT', 7])?.replies ?? [];
       if (page === undefined) return;
-      const elements = decodeElements(type, page.packed);
-      if (page.form === wire.FORM_TREE) assert.ok(elements.length <= 7);
-      found.push(...elements);
-      cursor = page.result;
-    } while (cursor !== 0);
-    assert.equal(
-      hex(pack(type, found.sort(compareElements))),
-      hex(pack(type, collection.elements)),
+      const [next = '', ...texts] = textsOf(page);
+      // Only a tree has pages.
+      if (cursor !== '0' || next !== '0') assert.ok(texts.length <= 7 * step);
+      while (texts.length > 0) found.push(texts.splice(0, step).join());
+      cursor = next;
+    } while (cursor !== '0');
+    const expected = elements.map(({ member, value, score }) =>
+      [textOf(member), value && textOf(value), score === undefined ? score : scoreText(score)]
+        .filter((text) => text !== undefined)
+        .join(),
     );
+    assert.deepEqual(found.sort(), expected.sort());
   }
 
   #checkWhole(collection: Collection): void {

@@ -7,7 +7,8 @@
  */
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import { TYPE_LIST, TYPE_SORTED_SET } from '../../../src/protocol/wire.js';
-import { edit, query } from '../../support/collections.js';
+import { pack } from '../../support/collections.js';
+import { editRecord } from '../../support/elements.js';
 import { ALL_PERMISSIONS, type Message, MIB, Rig, START_MS } from '../../support/rig.js';
 import {
   CLOSE_MALFORMED,
@@ -25,6 +26,9 @@ import {
 
 const FRAME_BYTES_MAX = 100_000;
 const KNOWN_STATUSES = new Set<number>(Object.values(STATUS));
+
+const LIST = { op: OP.MERGE, key: 'list', encoding: TYPE_LIST, version: 1n };
+const RECORD = { ...LIST, version: 2n, flags: FLAG.EDIT_RECORD };
 
 /** Initial corpus: every command, with every optional field. */
 const SEEDS: readonly Request[] = [
@@ -44,11 +48,14 @@ const SEEDS: readonly Request[] = [
   { op: OP.INCR, key: 'key', flags: FLAG.IF_PRESENT },
   { op: OP.MERGE, key: 'm', value: 'merged', version: (BigInt(START_MS) << 22n) + 9n },
   { op: OP.MERGE, key: 'm', version: BigInt(START_MS) << 22n, flags: FLAG.TOMBSTONE },
-  edit(TYPE_LIST, 'list', [{ kind: 'pushLeft', member: new Uint8Array(900) }]),
-  edit(TYPE_LIST, 'list', [{ kind: 'dropRight', count: 1 }], { flags: FLAG.RETURN_OLD }),
-  edit(TYPE_SORTED_SET, 'z', [{ kind: 'put', member: new Uint8Array(500), score: 1 }]),
-  query(TYPE_LIST, 'list', { kind: 'range', start: -2, limit: 2 }),
-  query(TYPE_SORTED_SET, 'z', { kind: 'scan', cursor: 0, limit: 2 }),
+  { ...LIST, value: pack(TYPE_LIST, new Array(6).fill({ member: new Uint8Array(900) })) },
+  // A push, a drop and a replacement.
+  { ...RECORD, value: editRecord(1n, [4, 1, 65, 7, 1, 0, 0, 0, 8, 0, 0, 0, 0, 1, 66]) },
+  {
+    ...RECORD,
+    encoding: TYPE_SORTED_SET,
+    value: editRecord(1n, [1, 8, ...Array(8).fill(0), 2, 0]),
+  },
   { op: OP.MERGE, key: 'z', encoding: TYPE_SORTED_SET, value: '\0\0\0\0', version: 2n ** 63n },
   { op: OP.SCAN },
   { op: OP.SCAN, key: 'k', cursor: 70_000n, limit: 7 },

@@ -5,36 +5,46 @@ import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import * as wire from '../../../src/protocol/wire.js';
 import type { FeedReader } from '../../../src/store/feedReader.js';
-import { memoryOf } from '../../explorer/arenaMap.js';
+import { ArenaMap, memoryOf } from '../../explorer/arenaMap.js';
 import { auditArena } from '../../explorer/audit.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds } from '../../support/builds.js';
-import { canonical, edit, mergeOf, pack, query, TINY_TREES } from '../../support/collections.js';
-import { decodeElementsResult, type Element, type Operation } from '../../support/elements.js';
+import { canonical, mergeOf, pack, TINY_TREES } from '../../support/collections.js';
+import { describeKey, edit, type Key, transact } from '../../support/edits.js';
+import { type Element, editRecord, type Operation } from '../../support/elements.js';
 import { decodeElements } from '../../support/packedElements.js';
-import { CLIENT_PERMISSIONS, MIB, type Rig, START_MS } from '../../support/rig.js';
+import { MIB, type Rig, START_MS } from '../../support/rig.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
-const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, FORM_PACKED, FORM_TREE } = wire;
+const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
 const VERSION = BigInt(START_MS) << 22n;
-type Key = string | Uint8Array;
+const CORRUPT = 'ERR the stored collection is corrupt';
 
 const memberOf = (n: number, bytes = 20): Uint8Array => bytesOf(String(n).padStart(bytes, '0'));
 const members = (length: number, bytes = 20, from = 0): Element[] =>
   Array.from({ length }, (_, n) => ({ member: memberOf(from + n, bytes) }));
 const put = (n: number, bytes = 20): Operation => ({ kind: 'put', member: memberOf(n, bytes) });
-const add = (n: number, key: Key = 'k'): Request => edit(TYPE_SET, key, [put(n)]);
+const add = (rig: Rig, n: number, key: Key = 'k'): void => edit(rig, TYPE_SET, key, [put(n)]);
 
 function store(rig: Rig, elements: readonly Element[], key: Key = 'k', type = TYPE_SET): void {
   const value = pack(type, elements);
   expect(rig.call({ op: OP.SET, key, encoding: type, value }).status).toBe(STATUS.OK);
 }
 
-function describeKey(rig: Rig, key: Key = 'k', type = TYPE_SET) {
-  const { status, body, version } = rig.call(query(type, key, { kind: 'count' }));
-  return { status, version, ...(status === STATUS.OK && decodeElementsResult(body)) };
+function isTree(rig: Rig, key = 'k'): boolean {
+  const { entries } = new ArenaMap(memoryOf(rig.arena)).entries();
+  return entries.some(({ item }) => item.key === key && item.headAt !== 0);
 }
+
+/** Reads the key, and returns whether it is a tree then. */
+function becomesTree(rig: Rig, key = 'k'): boolean {
+  describeKey(rig, key);
+  return isTree(rig, key);
+}
+
+const versionOf = (rig: Rig): bigint =>
+  rig.call({ op: OP.GET, key: 'k', flags: FLAG.NO_VALUE }).version ?? 0n;
 
 function openFeed(rig: Rig, consumer: 'log' | 'watch' = 'log'): FeedReader {
   rig.store.publish(true, consumer);
@@ -53,64 +63,30 @@ describeBuilds('a collection', (open) => {
     const rig = open({ feedBytes: MIB });
     store(rig, members(195));
     const feed = openFeed(rig);
-    const before = describeKey(rig, 'k', wire.TYPE_ANY);
-    expect(before).toMatchObject({ count: 195, length: 4099, form: FORM_PACKED });
-    expect(describeKey(rig)).toMatchObject({ version: before.version, form: FORM_TREE });
-    expect(feed.next()).toBe(false);
-    rig.call(edit(TYPE_SET, 'k', [{ kind: 'remove', member: memberOf(0) }]));
-    expect(describeKey(rig)).toMatchObject({ count: 194, form: FORM_PACKED });
+    const version = versionOf(rig);
+    expect(isTree(rig)).toBe(false);
+    expect(describeKey(rig, 'k')).toMatchObject({ count: 195, length: 4099, version });
+    expect([isTree(rig), feed.next()]).toEqual([true, false]);
+    edit(rig, TYPE_SET, 'k', [{ kind: 'remove', member: memberOf(0) }]);
+    expect([describeKey(rig, 'k')?.count, isTree(rig)]).toEqual([194, false]);
     expect([feed.next(), feed.kind]).toEqual([true, 'put']);
     expect(problemsOf(rig)).toEqual([]);
   });
 
-  test('or any other item is described to the node itself, with a small value', () => {
-    const rig = open();
-    rig.set('k', 'text');
-    expect(describeKey(rig, 'k', wire.TYPE_ANY)).toMatchObject({ packed: bytesOf('text') });
-    expect(describeKey(rig).status).toBe(STATUS.WRONG_TYPE);
-    expect(rig.call(add(1)).status).toBe(STATUS.WRONG_TYPE);
-    rig.permissions = CLIENT_PERMISSIONS;
-    expect([describeKey(rig).status, rig.call(add(1)).status]).toEqual(
-      Array(2).fill(STATUS.UNSUPPORTED),
-    );
-  });
-
-  test.each([10, 300])('of %i elements obeys conditions, limits and expiry', (count) => {
+  test.each([10, 300])('of %i elements obeys limits and expiry', (count) => {
     const rig = open({ maxValueBytes: 4 + 21 * (count + 2) });
     store(rig, members(count));
-    const { version = 0n } = describeKey(rig);
-    const statusOf = (operations: Operation[], more: Partial<Request> = {}): number =>
-      rig.call(edit(TYPE_SET, 'k', operations, more)).status;
-    expect(statusOf([put(-1)], { version: version + 1n })).toBe(STATUS.VERSION_MISMATCH);
-    expect(rig.call(query(TYPE_SET, 'k', { kind: 'count' }, { version: 1n })).status).toBe(3);
-    expect(statusOf([put(-1), put(-2), put(-3)])).toBe(STATUS.TOO_LARGE);
-    expect(statusOf([put(0), { kind: 'remove', member: memberOf(-1) }])).toBe(STATUS.OK);
-    expect(describeKey(rig)).toMatchObject({ count, version });
-    expect(statusOf([], { version, ttlMs: 50 })).toBe(STATUS.OK);
-    expect(rig.call(add(-1)).ttlMs).toBe(50);
+    const version = versionOf(rig);
+    expect(() => edit(rig, TYPE_SET, 'k', [put(-1), put(-2), put(-3)])).toThrow('size limit');
+    edit(rig, TYPE_SET, 'k', [put(0), { kind: 'remove', member: memberOf(-1) }]);
+    expect(describeKey(rig, 'k')).toMatchObject({ count, version });
+    edit(rig, TYPE_SET, 'k', [], 50);
+    add(rig, -1);
+    expect(describeKey(rig, 'k')?.ttlMs).toBe(50);
     rig.nowMs += 50;
-    expect(describeKey(rig).status).toBe(STATUS.NOT_FOUND);
+    expect(describeKey(rig, 'k')).toBeUndefined();
     rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
     expect(problemsOf(rig)).toEqual([]);
-  });
-
-  test.each<[string, number, number, number[], number?]>([
-    ['no query', OP.ELEMENTS, TYPE_SET, []],
-    ['a plain type', OP.ELEMENTS, 0, [0]],
-    ['a member of a list', OP.ELEMENTS, TYPE_LIST, [1, 65]],
-    ['a short range', OP.ELEMENTS, TYPE_LIST, [3, 0, 0, 0, 0]],
-    ['a scan of nothing', OP.ELEMENTS, TYPE_SET, [6, ...Array(12).fill(0)]],
-    ['a bound that is NaN', OP.ELEMENTS, TYPE_SORTED_SET, [4, ...Array(8).fill(255)]],
-    ['a push onto a set', OP.EDIT, TYPE_SET, [4, 0]],
-    ['a field without a value', OP.EDIT, TYPE_HASH, [1, 1, 65]],
-    ['a member beyond the end', OP.EDIT, TYPE_SET, [1, 2, 65]],
-    ['a score that is NaN', OP.EDIT, TYPE_SORTED_SET, [1, 8, ...Array(8).fill(255)]],
-    ['an increment without RETURN_OLD', OP.EDIT, TYPE_SORTED_SET, [3, 8, ...Array(8).fill(0)]],
-    ['a put with RETURN_OLD', OP.EDIT, TYPE_SET, [1, 0], FLAG.RETURN_OLD],
-    ['4097 operations', OP.EDIT, TYPE_SET, Array(4097).fill([1, 0]).flat()],
-  ])('refuses a request with %s', (_, op, encoding, bytes, flags = 0) => {
-    const request = { op, encoding, flags, key: 'k', value: Uint8Array.from(bytes) };
-    expect(open().call(request).status).toBe(STATUS.BAD_REQUEST);
   });
 
   test('that is damaged is refused and left alone, or else is well-formed', () => {
@@ -128,15 +104,17 @@ describeBuilds('a collection', (open) => {
       whole[random.below(whole.length)] = random.below(256);
       const value = whole.slice(0, random.below(4) === 0 ? random.below(whole.length) : undefined);
       rig.call({ op: OP.SET, key: 'k', encoding: type, value });
-      const range = rig.call(query(type, 'k', { kind: 'range', start: 0, limit: 99 }));
-      if (range.status === STATUS.OK) {
-        const count = decodeElements(type, value).length;
-        expect(decodeElements(type, decodeElementsResult(range.body).packed)).toHaveLength(count);
+      const [range] = transact(rig, 'k', (key) => [['orlop.elements', key, 0, 99]]);
+      if (range?.type !== '-') {
+        const packed = describeKey(rig, 'k', 99)?.packed as Uint8Array;
+        expect(decodeElements(type, packed)).toHaveLength(decodeElements(type, value).length);
         continue;
       }
       refused++;
-      const statuses = [range.status, rig.call(edit(type, 'k', [], { ttlMs: 9 })).status];
-      expect(statuses, replayLine('collections')).toEqual([STATUS.CORRUPT, STATUS.CORRUPT]);
+      const kind = type === TYPE_LIST ? 'pushLeft' : 'put';
+      const editing = () => edit(rig, type, 'k', [{ kind, ...(elements[0] as Element) }]);
+      expect(range.text, replayLine('collections')).toBe(CORRUPT);
+      expect(editing, replayLine('collections')).toThrow(CORRUPT);
       expect(rig.call({ op: OP.GET, key: 'k', encoding: type }).value).toEqual(value);
     }
     expect(refused).toBeGreaterThan(50);
@@ -148,8 +126,7 @@ describeBuilds('a collection', (open) => {
     store(rig, [...members(300), ...members(1)]);
     const unordered = members(300).map((element, n) => ({ ...element, score: n % 299 }));
     store(rig, unordered, 'z', TYPE_SORTED_SET);
-    expect(describeKey(rig).status).toBe(STATUS.CORRUPT);
-    expect(describeKey(rig, 'z', TYPE_SORTED_SET).status).toBe(STATUS.CORRUPT);
+    for (const key of ['k', 'z']) expect(() => describeKey(rig, key)).toThrow(CORRUPT);
     expect(problemsOf(rig)).toEqual([]);
   });
 
@@ -158,17 +135,8 @@ describeBuilds('a collection', (open) => {
     const fill = Array.from({ length: 200 }, (_, n) => n);
     for (const n of fill) rig.set(`other ${n}`, new Uint8Array(100_000));
     store(rig, members(100_000, 6));
-    // The response to the first request takes scratch space from the second.
-    const ping = { op: OP.PING, value: new Uint8Array(800_000) };
-    const [, found] = rig.run([
-      ping,
-      query(TYPE_SET, 'k', { kind: 'find', member: memberOf(7, 6) }),
-    ]);
-    expect(decodeElementsResult(found?.body as Uint8Array)).toMatchObject({
-      count: 100_000,
-      form: FORM_TREE,
-      packed: pack(TYPE_SET, members(1, 6, 7)),
-    });
+    const [found] = transact(rig, 'k', (key) => [['SISMEMBER', key, memberOf(7, 6)]]);
+    expect([found?.text, isTree(rig), describeKey(rig, 'k')?.count]).toEqual(['1', true, 100_000]);
   });
 
   test('with a huge element stays packed', () => {
@@ -178,21 +146,21 @@ describeBuilds('a collection', (open) => {
     rig.call({ op: OP.SET, key: 'k', encoding: TYPE_LIST, value });
     const drops = (length: number): Operation[] =>
       Array(length).fill({ kind: 'dropRight', count: 1 });
-    expect(rig.call(edit(TYPE_LIST, 'k', drops(2))).status).toBe(STATUS.OK);
-    expect(describeKey(rig, 'k', TYPE_LIST)).toMatchObject({ count: 199_999, form: FORM_PACKED });
+    edit(rig, TYPE_LIST, 'k', drops(2));
+    expect([describeKey(rig, 'k')?.count, isTree(rig)]).toEqual([199_999, false]);
   });
 
   test('is charged twice for its nodes, and can shrink in a full database', () => {
     const rig = open({ quotas: [{ database: 1, bytes: 50_000, mode: 'noeviction' }] });
     const key = storedKey(1, bytesOf('k'));
     let count = 0;
-    while (rig.call(add(count, key)).status === STATUS.OK) count++;
-    expect(rig.call(add(count, key)).status).toBe(STATUS.NO_SPACE);
+    expect(() => {
+      for (;;) add(rig, count++, key);
+    }).toThrow('NO_SPACE');
     const { databases, itemBytes } = rig.arena.stats();
     expect(databases[1]?.bytes).toBeGreaterThan(Math.max(49_000, 2 * itemBytes - 100));
     expect(databases[1]?.bytes).toBeLessThanOrEqual(50_000);
-    for (const { member } of members(count))
-      expect(rig.call(edit(TYPE_SET, key, [{ kind: 'remove', member }])).status).toBe(STATUS.OK);
+    for (const { member } of members(count)) edit(rig, TYPE_SET, key, [{ kind: 'remove', member }]);
     expect(rig.arena.stats().databases[1]).toMatchObject({ bytes: 0, keys: 0 });
   });
 
@@ -212,7 +180,7 @@ describeBuilds('a collection', (open) => {
         }));
         for (let n = 0; n < 2; n++) store(rig, elements, 'k', type);
         const before = charged();
-        expect(describeKey(rig, 'k', type).form).toBe(FORM_TREE);
+        expect(becomesTree(rig)).toBe(true);
         expect(charged(), replayLine('test/unit/core/collections.test.ts')).toBe(before);
         store(rig, elements, 'k', type);
         // The fast path of SET must not count the old value by its length.
@@ -229,7 +197,7 @@ describeBuilds('a collection', (open) => {
     const keys = Array.from({ length: 50 }, (_, n) => `k${n}`).filter(
       (key) => rig.call({ op: OP.SET, key, encoding: TYPE_SET, value }).status === STATUS.OK,
     );
-    expect(keys.map((key) => describeKey(rig, key).form)).toEqual(Array(6).fill(FORM_TREE));
+    expect(keys.map((key) => becomesTree(rig, key))).toEqual(Array(6).fill(true));
     expect(rig.arena.stats().databases[0]?.bytes).toBeLessThanOrEqual(200_000);
   });
 
@@ -241,9 +209,9 @@ describeBuilds('a collection', (open) => {
       store(rig, members(300, 300), key);
       describeKey(rig, key);
     }
-    for (const key of keys) idle.call(add(-1, key));
+    for (const key of keys) add(idle, -1, key);
     expect(rig.set('large', new Uint8Array(MIB)).status).toBe(STATUS.OK);
-    const left = keys.filter((key) => describeKey(rig, key).count === 301);
+    const left = keys.filter((key) => describeKey(rig, key)?.count === 301);
     expect(left.length).toBeGreaterThan(8);
     expect(left.length).toBeLessThan(keys.length);
     expect(problemsOf(rig)).toEqual([]);
@@ -255,7 +223,8 @@ describeBuilds('an edit record', (open) => {
     const [rig, replica] = [open({ feedBytes: MIB }), open({ feedBytes: MIB })];
     const [feed, log] = [openFeed(rig), openFeed(replica)];
     store(rig, members(300));
-    rig.run([add(-1), { op: OP.TOUCH, key: 'k', ttlMs: 5000 }]);
+    add(rig, -1);
+    rig.call({ op: OP.TOUCH, key: 'k', ttlMs: 5000 });
     const [whole, first] = [nextMerge(feed), nextMerge(feed)];
     expect([feed.kind, feed.ticket(), feed.previousVersion()]).toEqual(['edit', 0, whole.version]);
     expect(feed.valueLength).toBe(24 + 22);
@@ -274,20 +243,49 @@ describeBuilds('an edit record', (open) => {
     expect([1, 2, 3, 4].map(() => nextMerge(log))).toEqual([other, whole, first, touch]);
   });
 
+  test.each<[string, number, number[]]>([
+    ['a push onto a set', TYPE_SET, [4, 0]],
+    ['a field without a value', TYPE_HASH, [1, 1, 65]],
+    ['a member beyond the end', TYPE_SET, [1, 2, 65]],
+    ['a score that is NaN', TYPE_SORTED_SET, [1, 8, ...Array(8).fill(255)]],
+    ['an unknown operation', TYPE_SORTED_SET, [3, 8, ...Array(8).fill(0)]],
+    ['a plain type', 0, []],
+  ])('is refused with %s', (_, encoding, operations) => {
+    const record = { op: OP.MERGE, key: 'k', flags: FLAG.EDIT_RECORD, version: VERSION, encoding };
+    const { status } = open().call({ ...record, value: editRecord(1n, operations) });
+    expect(status).toBe(STATUS.BAD_REQUEST);
+  });
+
+  test.each([
+    ['4096 operations', Array(4096).fill([7, 0, 0, 0, 0]).flat(), STATUS.OK],
+    ['4097 operations', Array(4097).fill([7, 0, 0, 0, 0]).flat(), STATUS.BAD_REQUEST],
+    ['an index beyond the end', [8, 44, 1, 0, 0, 1, 65], STATUS.BEHIND],
+  ])('for the right state with %s gets its status', (_, operations, status) => {
+    const [rig, replica] = [open({ feedBytes: MIB }), open()];
+    const feed = openFeed(rig);
+    store(rig, members(300), 'k', TYPE_LIST);
+    edit(rig, TYPE_LIST, 'k', [{ kind: 'dropRight', count: 1 }]);
+    const [whole, record] = [nextMerge(feed), nextMerge(feed)];
+    const header = (record.value as Uint8Array).subarray(0, 24);
+    const value = Buffer.concat([header, Uint8Array.from(operations)]);
+    expect(replica.run([whole, { ...record, value }])[1]?.status).toBe(status);
+  });
+
   test('has no operations in a feed that omits values', () => {
     const rig = open({ feedBytes: 4096, keysOnlyFeeds: true });
     store(rig, members(300));
     const feed = openFeed(rig, 'watch');
-    rig.call(add(-1));
+    add(rig, -1);
     expect([feed.next(), feed.kind, feed.valueLength]).toEqual([true, 'edit', 24]);
   });
 
   test('makes compaction write the current value in place of the put that it depends on', () => {
     const rig = open();
     store(rig, members(300));
-    const [base = 0n, middle = 0n, last = 0n] = [[], [put(-1)], [put(-2)]].map(
-      (operations) => rig.call(edit(TYPE_SET, 'k', operations)).version,
-    );
+    const [base = 0n, middle = 0n, last = 0n] = [0, -1, -2].map((n) => {
+      add(rig, n);
+      return versionOf(rig);
+    });
     const flags = FLAG.PEEK | FLAG.NO_VALUE;
     const responses = rig.run(
       [base - 1n, base, middle, last].map((cursor) => ({ op: OP.GET, key: 'k', flags, cursor })),
@@ -313,7 +311,8 @@ describeBuilds('an edit record', (open) => {
     });
     const feed = openFeed(rig);
     store(rig, members(300));
-    const { version } = rig.call(add(-1));
+    add(rig, -1);
+    const version = versionOf(rig);
     feed.skip();
     const sweep = (): number => rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
     sweep();
@@ -325,8 +324,11 @@ describeBuilds('an edit record', (open) => {
     expect([feed.kind, feed.isCheckpoint, feed.next()]).toEqual(['put', true, false]);
     rig.disk = new Disk(256);
     for (let n = 0; n < 600; n++) rig.set(`other ${n}`, new Uint8Array(4000));
-    expect(describeKey(rig, 'k', wire.TYPE_ANY).form).toBe(wire.FORM_ON_DISK);
-    expect(describeKey(rig)).toMatchObject({ count: 301, version, form: FORM_TREE });
+    expect(transact(rig, 'k', (key) => [['orlop.isondisk', key]])[0]?.text).toBe('1');
+    // This read promotes the value.
+    rig.call({ op: OP.GET, key: 'k', encoding: TYPE_SET });
+    expect(describeKey(rig, 'k')).toMatchObject({ count: 301, version });
+    expect([isTree(rig), rig.disk.found]).toEqual([true, 1]);
   });
 });
 
@@ -344,7 +346,7 @@ describeBuilds('two large collections of the same version', (open) => {
         for (const elements of values) {
           const value = pack(type, elements);
           rig.call({ op: OP.MERGE, key: 'k', encoding: type, value, version: VERSION });
-          if (builds) expect(describeKey(rig, 'k', type).form).toBe(FORM_TREE);
+          if (builds) expect(becomesTree(rig)).toBe(true);
         }
         const { body } = rig.call({ op: OP.GET, key: 'k', encoding: type });
         const fingerprints = rig.call({ op: OP.SCAN, flags: FLAG.PEEK }).body;

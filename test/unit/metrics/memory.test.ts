@@ -7,7 +7,8 @@ import { takeSnapshot } from '../../../src/metrics/snapshot.js';
 import { statsDocument } from '../../../src/metrics/stats.js';
 import { TYPE_SET } from '../../../src/protocol/wire.js';
 import { Disk } from '../../model/support/disk.js';
-import { edit, pack } from '../../support/collections.js';
+import { pack } from '../../support/collections.js';
+import { edit } from '../../support/edits.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { metricSourcesOf } from '../../support/metricSources.js';
 import { MIB, Rig } from '../../support/rig.js';
@@ -42,7 +43,7 @@ function rewriteTree(rig: Rig, writes: number): void {
   const random = seededRandom(1);
   for (let write = 0; write < writes; write++) {
     const member = memberOf(random.below(MEMBERS));
-    rig.run((['remove', 'put'] as const).map((kind) => edit(TYPE_SET, 'tree', [{ kind, member }])));
+    for (const kind of ['remove', 'put'] as const) edit(rig, TYPE_SET, 'tree', [{ kind, member }]);
   }
 }
 

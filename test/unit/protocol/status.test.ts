@@ -43,7 +43,7 @@ describe('the status table', () => {
       expect(error.name).toBe(error.constructor.name);
       classes.add(error.constructor);
     }
-    expect(classes.size).toBe(29);
+    expect(classes.size).toBe(28);
     expect(errors.errorOfStatus(99)).toMatchObject({ code: 'STATUS_99', outcome: 'unknown' });
   });
 });
@@ -81,9 +81,6 @@ describe('docs/internals/protocol.md matches the wire constants', () => {
         ...['RANK', 'WITH_RANK'],
         ...(command.name === 'get' ? ['LIMIT'] : ['USAGE']),
         command.name === 'scan' ? 'IF_PRESENT' : 'IN_USE',
-        ...(command.name === 'touch'
-          ? ['IF_ABSENT', 'IF_PRESENT', 'TOMBSTONE']
-          : ['IF_PERSISTENT', 'IF_EXPIRING', 'NO_SIBLINGS']),
       ];
       const known = flags
         .filter(([name, mask]) => command.flags & mask && !otherNames.includes(name))

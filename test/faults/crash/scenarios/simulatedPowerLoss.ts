@@ -8,7 +8,8 @@ import { seededRandom } from '../../../../src/base/random.js';
 import type { FsyncPolicy } from '../../../../src/config/config.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
-import { edit, TINY_TREES } from '../../../support/collections.js';
+import { TINY_TREES } from '../../../support/collections.js';
+import { edit } from '../../../support/edits.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { OP, STATUS } from '../../../support/wire.js';
 import { recoverUnlocked } from '../../../unit/persistence/support/recoveryRig.js';
@@ -149,9 +150,8 @@ function write(rig: Rig, key: KeyOracle, value: string, remove: boolean): Pendin
 
 function editList(rig: Rig, list: KeyOracle, name: string): PendingWrite {
   const { operations, state } = nextListEdit(list.state, name, ELEMENT_BYTES);
-  const { status } = rig.call(edit(TYPE_LIST, list.key, operations));
-  if (status === STATUS.OK) return list.send(state);
-  throw new Error(`an edit returned status ${status}`);
+  edit(rig, TYPE_LIST, list.key, operations);
+  return list.send(state);
 }
 
 function read(rig: Rig, key: string): State {

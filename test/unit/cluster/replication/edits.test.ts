@@ -5,18 +5,17 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { dropRequest } from '../../../../src/cluster/replication/replicaRequests.js';
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
-import { edit } from '../../../support/collections.js';
+import { edit } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { MIB, type Rig } from '../../../support/rig.js';
-import { encodeFrame, FLAG, OP, STATUS } from '../../../support/wire.js';
+import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { LIMITS, Pair } from '../support/pair.js';
 
 const KEY = 'list';
 const VALUE_BYTES = 100 * 100;
 
 const push = (member: string): Operation => ({ kind: 'pushRight', member: Buffer.from(member) });
-const append = (rig: Rig, member = 'x', key = KEY) =>
-  rig.call(edit(TYPE_LIST, key, [push(member)]));
+const append = (rig: Rig, member = 'x', key = KEY) => edit(rig, TYPE_LIST, key, [push(member)]);
 const peek = (rig: Rig, key = KEY) =>
   rig.call({ op: OP.GET, key, flags: FLAG.PEEK | FLAG.WITH_META });
 const drop = (rig: Rig, key = KEY) =>
@@ -29,7 +28,7 @@ class Replicas extends Pair {
   start(keys = [KEY]): this {
     this.connect();
     const operations = Array.from({ length: 100 }, () => push('v'.repeat(VALUE_BYTES / 100)));
-    for (const key of keys) this.node.call(edit(TYPE_LIST, key, operations));
+    for (const key of keys) edit(this.node, TYPE_LIST, key, operations);
     this.settle();
     return this;
   }
@@ -66,7 +65,7 @@ describe('an edit', () => {
   test('costs at most 128 bytes beyond its element and key, in a frame of its own', () => {
     const pair = new Replicas().start();
     const member = 'm'.repeat(32);
-    pair.node.call(edit(TYPE_LIST, KEY, [push(member)], { ttlMs: 60_000 }));
+    edit(pair.node, TYPE_LIST, KEY, [push(member)], 60_000);
     const fence = encodeFence(0, 'orlop-0.orlop.default', 1);
     expect(pair.step() + fence.length - member.length - KEY.length).toBeLessThanOrEqual(128);
     expect([pair.sender.sentEdits, pair.sender.sentWholeValues]).toEqual([1, 0]);
@@ -104,7 +103,7 @@ describe('an edit', () => {
     const pair = new Replicas(LIMITS, 2, ['a', 'b'], MIB, { lanes: 6, arenas: 2 }).start(keys);
     const shared = {
       store: pair.node.store.handle,
-      frames: keys.map((key) => encodeFrame([{ ...edit(TYPE_LIST, key, [push('x')]), id: 0 }])),
+      keys,
       count,
       nowMs: pair.node.nowMs,
       waiting: new Int32Array(new SharedArrayBuffer(4)).fill(lanes.length),
@@ -188,7 +187,8 @@ describe('a replica that is behind', () => {
     append(pair.node);
     pair.fanOut.pump();
     pair.sender.discard();
-    const { version = 0n } = append(pair.node);
+    append(pair.node);
+    const { version = 0n } = peek(pair.node);
     pair.connect();
     pair.fanOut.pump();
     pair.node.arena.publish(false, 'peers');
@@ -218,7 +218,7 @@ describe('a replica that is behind', () => {
 
   test('gets no value for an edit that it has applied before', () => {
     const pair = new Replicas().start();
-    pair.node.call(edit(TYPE_LIST, KEY, [push('x')], { ttlMs: 30 * 86_400_000 + 1 }));
+    edit(pair.node, TYPE_LIST, KEY, [push('x')], 30 * 86_400_000 + 1);
     pair.fanOut.pump();
     pair.peer.send(pair.sent[0] as Uint8Array);
     pair.settle();

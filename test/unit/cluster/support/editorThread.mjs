@@ -1,20 +1,14 @@
-/** Worker thread that executes the given frames in turn, as an I/O thread would. */
+/** Worker thread that appends to the given lists in turn, as an I/O thread would. */
 import { workerData } from 'node:worker_threads';
-import { LOCAL_WRITER } from '../../../../dist/src/security/principal.js';
-import { DONE } from '../../../../dist/src/store/lane.js';
 import { Store } from '../../../../dist/src/store/store.js';
+import { commandRunner } from '../../../support/threadCommands.mjs';
 
-const { store, laneIndex, frames, count, nowMs, waiting } = workerData;
-const lane = Store.attach(store).openLane(laneIndex);
+const { laneIndex, keys, count, nowMs, waiting } = workerData;
+const store = Store.attach(workerData.store);
+const run = commandRunner(store, store.openLane(laneIndex), 0, () => nowMs);
 
 // All threads start together.
 Atomics.sub(waiting, 0, 1);
 while (Atomics.load(waiting, 0) > 0) Atomics.wait(waiting, 0, Atomics.load(waiting, 0), 1);
 
-for (let n = 0; n < count; n++) {
-  lane.push(0, LOCAL_WRITER.permissions, nowMs, frames[n % frames.length]);
-  for (let result; result !== DONE; ) {
-    result = lane.execute(nowMs);
-    while (lane.next());
-  }
-}
+for (let n = 0; n < count; n++) run('RPUSH', keys[n % keys.length], 'x');

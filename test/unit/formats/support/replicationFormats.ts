@@ -8,16 +8,18 @@ import {
 import { encodeReplicatedWrite } from '../../../../src/cluster/replication/replicatedWrite.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
-import { STATUS } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { pack, TINY_TREES } from '../../../support/collections.js';
-import { decodeElementsResult, encodeOperations, encodeQuery } from '../../../support/elements.js';
+import { describeKey, edit } from '../../../support/edits.js';
+import type { Operation } from '../../../support/elements.js';
+import { decodeElements } from '../../../support/packedElements.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';
 import { bytesOf, KEY, responseIn, VERSION } from './fixtures.js';
-import type { Format, Sample } from './golden.js';
+import type { Format, Sample, Samples } from './golden.js';
 
 const EXPIRY_MS = START_MS + 60_000;
 const SET = { key: 'set', encoding: wire.TYPE_SET };
+const LIST = { key: 'list', encoding: wire.TYPE_LIST };
 const MEMBERS = Array.from({ length: 20 }, (_, n) => ({ member: bytesOf(`member ${n}`) }));
 
 const frameOf = (opcode: number, fields: Partial<Request> = {}): Uint8Array =>
@@ -27,7 +29,7 @@ function respond(rig: Rig, frame: Uint8Array): Uint8Array {
   return Buffer.concat(rig.send(frame).map(({ bytes }) => bytes));
 }
 
-/** A replica with a string, and a set that is large enough for edit records. */
+/** A replica with a string, and a set and a list that are large enough for edit records. */
 function replica(): Rig {
   const rig = new Rig({ feedBytes: 4 * MIB, treeShape: TINY_TREES });
   rig.nowMs = START_MS + 10;
@@ -35,17 +37,13 @@ function replica(): Rig {
   const item = { flags, version: VERSION, expiryMs: EXPIRY_MS };
   rig.send(frameOf(wire.OP_MERGE, { ...item, key: KEY, value: 'old', encoding: 1 }));
   rig.send(frameOf(wire.OP_MERGE, { ...item, ...SET, value: pack(wire.TYPE_SET, MEMBERS) }));
+  rig.send(frameOf(wire.OP_MERGE, { ...item, ...LIST, value: pack(wire.TYPE_LIST, MEMBERS) }));
   return rig;
 }
 
 /** The value of the string, and the size of the set. */
 function contentsOf(rig: Rig): unknown {
-  const value = encodeQuery({ kind: 'count' });
-  const response = responseIn(respond(rig, frameOf(wire.OP_ELEMENTS, { ...SET, value })));
-  return [
-    rig.get(KEY),
-    response.status === STATUS.OK ? decodeElementsResult(response.body()).count : 0,
-  ];
+  return [rig.get(KEY), describeKey(rig, SET.key)?.count ?? 0];
 }
 
 function applyToReplica(bytes: Uint8Array): unknown {
@@ -55,12 +53,13 @@ function applyToReplica(bytes: Uint8Array): unknown {
 }
 
 /** The bytes that replicate a client's write. Their meaning is the other replica's contents. */
-function writeSample(request: Uint8Array, meaning: unknown): Sample {
+function writeSample(request: Uint8Array | ((rig: Rig) => void), meaning: unknown): Sample {
   const write = (): Uint8Array => {
     const [rig, writer] = [replica(), new FrameWriter()];
     rig.store.publish(true, 'log');
     const feed = rig.arena.openFeed(0);
-    rig.send(request);
+    if (request instanceof Uint8Array) rig.send(request);
+    else request(rig);
     while (feed.next()) encodeReplicatedWrite(writer, 1, feed, START_MS);
     return writer.frame();
   };
@@ -91,7 +90,36 @@ function fingerprintSample(key: string): Sample {
   };
 }
 
-const ADD_MEMBER = encodeOperations([{ kind: 'put', member: bytesOf('new') }]);
+const member = bytesOf('new');
+
+function editSample(operation: Operation, meaning: unknown): Sample {
+  return writeSample((rig) => edit(rig, wire.TYPE_SET, SET.key, [operation]), meaning);
+}
+
+/** The meaning is the length of the list, and its first and last element. */
+function listSample(operation: Operation, meaning: unknown): Sample {
+  const read = (bytes: Uint8Array): unknown => {
+    const rig = replica();
+    rig.send(bytes);
+    const packed = describeKey(rig, LIST.key, 99)?.packed as Uint8Array;
+    const names = decodeElements(wire.TYPE_LIST, packed).map((it) => `${Buffer.from(it.member)}`);
+    return [names.length, names[0], names.at(-1)];
+  };
+  return {
+    ...writeSample((rig) => edit(rig, wire.TYPE_LIST, LIST.key, [operation]), meaning),
+    read,
+  };
+}
+
+const EDITS: Samples = {
+  edit: editSample({ kind: 'put', member }, ['old', 21]),
+  'edit: remove': editSample({ kind: 'remove', member: bytesOf('member 1') }, ['old', 19]),
+  'edit: push left': listSample({ kind: 'pushLeft', member }, [21, 'new', 'member 19']),
+  'edit: push right': listSample({ kind: 'pushRight', member }, [21, 'member 0', 'new']),
+  'edit: drop left': listSample({ kind: 'dropLeft', count: 2 }, [18, 'member 2', 'member 19']),
+  'edit: drop right': listSample({ kind: 'dropRight', count: 2 }, [18, 'member 0', 'member 17']),
+  'edit: set': listSample({ kind: 'set', index: -1, member }, [20, 'member 0', 'new']),
+};
 
 export const REPLICATION_FORMATS: readonly Format[] = [
   {
@@ -103,10 +131,7 @@ export const REPLICATION_FORMATS: readonly Format[] = [
       ),
       remove: writeSample(frameOf(wire.OP_DELETE, { key: KEY }), [undefined, 20]),
       clear: writeSample(frameOf(wire.OP_CLEAR), [undefined, 0]),
-      edit: writeSample(
-        frameOf(wire.OP_EDIT, { ...SET, flags: wire.FLAG_KEEP_TTL, value: ADD_MEMBER }),
-        ['old', 21],
-      ),
+      ...EDITS,
       'read repair': {
         write: () =>
           mergeRequest(KEY, { ...ITEM, version: VERSION + 1n, value: bytesOf('new') }, START_MS),

@@ -37,7 +37,6 @@ import {
   setBit,
 } from '../../../../src/services/pubsub/channelFilter.js';
 import * as channels from '../../../../src/services/pubsub/requests.js';
-import { encodeOperations, type Operation } from '../../../support/elements.js';
 import { START_MS } from '../../persistence/support/files.js';
 import {
   BOOT_A,
@@ -83,7 +82,7 @@ function requestSample(opcode: number, fields: Partial<Request>): Sample {
   };
 }
 
-const [key, value, member] = [KEY, bytesOf('value'), bytesOf('m')];
+const [key, value] = [KEY, bytesOf('value')];
 const WITH_VERSION = { flags: wire.FLAG_VERSION, version: VERSION };
 const CALL = {
   version: 3,
@@ -128,24 +127,6 @@ const REQUESTS: Record<string, Partial<Request>> = {
 };
 
 const OPCODES = numbersOf(wire, /^OP_/);
-
-const OPERATIONS: Record<Operation['kind'], Operation> = {
-  put: { kind: 'put', member, value },
-  remove: { kind: 'remove', member },
-  increment: { kind: 'increment', member, score: 1.5 },
-  pushLeft: { kind: 'pushLeft', member },
-  pushRight: { kind: 'pushRight', member },
-  dropLeft: { kind: 'dropLeft', count: 2 },
-  dropRight: { kind: 'dropRight', count: 2 },
-  set: { kind: 'set', index: -1, member },
-};
-
-function variants(name: string, of: Samples): Samples {
-  return Object.fromEntries(Object.entries(of).map(([kind, it]) => [`${name}: ${kind}`, it]));
-}
-
-const collectionRequest = (opcode: number, bytes: Uint8Array): Sample =>
-  requestSample(opcode, { key, encoding: wire.TYPE_SORTED_SET, value: bytes });
 
 const LIMITS: CallLimitsData = {
   user: 'app',
@@ -262,7 +243,7 @@ export const REQUEST_FORMATS: readonly Format[] = [
   {
     name: 'protocol-numbers',
     samples: numberSamples({
-      ...numbersOf(wire, /^(FLAG|TYPE|ENCODING|LEVEL|NAMESPACE|FORM|CLOSE)_/),
+      ...numbersOf(wire, /^(FLAG|TYPE|ENCODING|LEVEL|NAMESPACE|CLOSE)_/),
       ...numbersOf(wire, /^RESPONSE_(?!.*_(AT|BYTES)$)/),
       ...numbersOf(channels, /^FLAG_/),
     }),
@@ -271,14 +252,10 @@ export const REQUEST_FORMATS: readonly Format[] = [
   { name: 'rpc-topics', samples: numberSamples(RPC_TOPICS) },
   {
     name: 'requests',
-    // `raft-batches` has the requests of Raft. EDIT stands for the operations of edit records.
-    kinds: Object.keys(OPCODES).filter((name) => name !== 'OP_RAFT' && name !== 'OP_ELEMENTS'),
+    // `raft-batches` has the requests of Raft.
+    kinds: Object.keys(OPCODES).filter((name) => name !== 'OP_RAFT'),
     samples: {
       ...mapValues(REQUESTS, (fields, name) => requestSample(OPCODES[name] ?? 0, fields)),
-      ...variants(
-        'OP_EDIT',
-        mapValues(OPERATIONS, (it) => collectionRequest(wire.OP_EDIT, encodeOperations([it]))),
-      ),
       ...PEER_REQUESTS,
     },
   },

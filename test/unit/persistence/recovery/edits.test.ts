@@ -22,7 +22,8 @@ import {
 } from '../../../../src/protocol/wire.js';
 import type { StoreOptions } from '../../../../src/store/store.js';
 import { pendingReadsOf } from '../../../model/support/disk.js';
-import { canonical, edit, pack, TINY_TREES } from '../../../support/collections.js';
+import { canonical, pack, TINY_TREES } from '../../../support/collections.js';
+import { edit } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
@@ -50,8 +51,8 @@ function adding(type: number, name: string, score = 1): Operation {
   return type === TYPE_SET ? { kind: 'put', member } : { kind: 'put', member, score };
 }
 
-function add(rig: Rig, key: Key, name: string, more: Partial<Request> = {}): void {
-  expect(rig.call(edit(TYPE_SET, key, [adding(TYPE_SET, name)], more)).status).toBe(STATUS.OK);
+function add(rig: Rig, key: Key, name: string, ttlMs?: number): void {
+  edit(rig, TYPE_SET, key, [adding(TYPE_SET, name)], ttlMs);
 }
 
 /** Stores a collection of 20-byte members that becomes a tree at its first edit. */
@@ -94,23 +95,23 @@ test.each(TYPES)('one element of the type %d costs at most 128 more bytes', (typ
   writer.commit();
   const before = walState.counter('logBytes');
   // Alone in its commit, the record also pays for a block header.
-  expect(rig.call(edit(type, 'key', [adding(type, 'member')])).status).toBe(STATUS.OK);
+  edit(rig, type, 'key', [adding(type, 'member')]);
   writer.commit();
   const overhead = walState.counter('logBytes') - before - 'key'.length - 'member'.length;
   expect(overhead).toBeGreaterThan(0);
   expect(overhead).toBeLessThanOrEqual(128);
 });
 
-function randomWrite(random: Random, type: number, key: Uint8Array): Request {
+function writeAtRandom(rig: Rig, random: Random, type: number, key: Uint8Array): void {
   const draw = random.below(200);
-  if (draw === 0) return { op: OP.DELETE, key };
-  if (draw < 6) return { op: OP.TOUCH, key, ttlMs: 1 + random.below(3000) };
   const name = `member ${random.below(40)}`;
   const member = Buffer.from(name);
   const removal: Operation =
     type === TYPE_LIST ? { kind: 'dropLeft', count: 1 } : { kind: 'remove', member };
   const operation = draw < 60 ? removal : adding(type, name, random.below(9));
-  return edit(type, key, [operation], random.below(10) === 0 ? { flags: 0, ttlMs: 5000 } : {});
+  if (draw === 0) rig.delete(key);
+  else if (draw < 6) rig.call({ op: OP.TOUCH, key, ttlMs: 1 + random.below(3000) });
+  else edit(rig, type, key, [operation], random.below(10) === 0 ? 5000 : undefined);
 }
 
 /** Edits on three lanes, with compactions and restarts. Returns the keys that a restart changed. */
@@ -129,7 +130,7 @@ async function runRandomEdits(
   const changed: string[] = [];
   for (let step = 1; step <= steps; step++) {
     const { key, type } = keys[random.below(keys.length)] as (typeof keys)[number];
-    (log.rigs[random.below(3)] as Rig).call(randomWrite(random, type, key));
+    writeAtRandom(log.rigs[random.below(3)] as Rig, random, type, key);
     for (const rig of log.rigs) rig.nowMs++;
     if (random.below(2000) === 0) log.rig.call({ op: OP.CLEAR, encoding: clearTarget(1) });
     if (random.below(30) === 0) log.writer.commit();
@@ -241,10 +242,10 @@ describe('recovery', () => {
     create(rig, 'longest');
     for (let n = 0; n < 5; n++) {
       rig.nowMs += 9000;
-      add(rig, 'sliding', `member ${n}`, { ttlMs: 10_000 });
-      add(rig, 'ended', `member ${n}`, n === 4 ? { ttlMs: 1 } : {});
+      add(rig, 'sliding', `member ${n}`, 10_000);
+      add(rig, 'ended', `member ${n}`, n === 4 ? 1 : undefined);
     }
-    add(rig, 'longest', 'member', { ttlMs: MAX_TTL_MS });
+    add(rig, 'longest', 'member', MAX_TTL_MS);
     const keys = ['sliding', 'ended', 'longest'];
     for (const [laterMs, counts] of [
       [1, [305, undefined, 301]],
@@ -270,7 +271,8 @@ describe('recovery', () => {
   test('leaves out the edits of a purged key', async () => {
     const log = openLog();
     create(log.rig, 'key');
-    const { version = 0n } = log.rig.call(edit(TYPE_SET, 'key', [adding(TYPE_SET, 'member')]));
+    add(log.rig, 'key', 'member');
+    const { version = 0n } = log.rig.call({ op: OP.GET, key: 'key', flags: FLAG.NO_VALUE });
     log.rig.delete('key', { version, flags: FLAG.PEEK });
     expect(countOf((await restart(log)).rig, 'key')).toBeUndefined();
   });
@@ -278,17 +280,14 @@ describe('recovery', () => {
   test('orders more early edits than it keeps at a time', SLOW, async () => {
     const log = openLog({ feedBytes: 4 * MIB });
     create(log.rig, 'key');
-    for (let n = 0; n < 25_000; n++) {
-      const operations = [adding(TYPE_SET, `${n}`)];
-      (log.rigs[n % 2] as Rig).call(edit(TYPE_SET, 'key', operations));
-    }
+    for (let n = 0; n < 25_000; n++) add(log.rigs[n % 2] as Rig, 'key', `${n}`);
     expect(countOf((await restart(log)).rig, 'key')).toBe(25_300);
   });
 
   test('shadows an edited collection whose tree no longer fits in memory', SLOW, async () => {
     const log = openLog({ memoryBytes: 32 * MIB, maxValueBytes: MIB, feedBytes: 4 * MIB });
     create(log.rig, 'key', 35_000, {}, TYPE_SORTED_SET);
-    log.rig.call(edit(TYPE_SORTED_SET, 'key', [adding(TYPE_SORTED_SET, 'member')]));
+    edit(log.rig, TYPE_SORTED_SET, 'key', [adding(TYPE_SORTED_SET, 'member')]);
     const sizes = { memoryBytes: 8 * MIB, maxValueBytes: MIB, feedBytes: 4 * MIB };
     const { rig, recovered } = await restart(log, sizes);
     expect([stateOf(rig, 'key', TYPE_SORTED_SET), recovered.rejected]).toEqual([undefined, 1]);
@@ -303,7 +302,7 @@ describe('recovery', () => {
       const names = Array.from({ length: count }, () => `${log.rig.nowMs++}`.padEnd(1000));
       for (let at = 0; at < count; at += 200) {
         const operations = names.slice(at, at + 200).map((name) => adding(TYPE_SORTED_SET, name));
-        expect(log.rig.call(edit(TYPE_SORTED_SET, 'key', operations)).status).toBe(STATUS.OK);
+        edit(log.rig, TYPE_SORTED_SET, 'key', operations);
       }
       const { rig, recovered } = await restart(log, { ...sizes, memoryBytes: 8 * MIB });
       recoveries.push([stateOf(rig, 'key', TYPE_SORTED_SET) !== undefined, recovered.rejected]);

@@ -9,7 +9,8 @@ import { encryptedDevice, systemDevice } from '../../../../src/persistence/disk/
 import { RESIDENT_SET } from '../../../../src/persistence/disk/fileNames.js';
 import { readResidents } from '../../../../src/persistence/recovery/residentFile.js';
 import { FLAG_WITH_RANK, TYPE_SET } from '../../../../src/protocol/wire.js';
-import { edit, pack } from '../../../support/collections.js';
+import { pack } from '../../../support/collections.js';
+import { edit } from '../../../support/edits.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { SLOW } from '../../../support/tier.js';
@@ -142,7 +143,9 @@ test.each(POLICIES.slice(0, 2))(
     const value = pack(TYPE_SET, members);
     const create = (key: string): void => {
       node.run(1, () => ({ op: OP.SET, key, value, encoding: TYPE_SET }));
-      node.run(2, (n) => edit(TYPE_SET, key, [{ kind: 'put', member: Buffer.from(`new ${n}`) }]));
+      for (const n of [0, 1])
+        edit(node.rig, TYPE_SET, key, [{ kind: 'put', member: Buffer.from(`new ${n}`) }]);
+      node.log.writer.commit();
     };
     const read = (rig: Rig, key: string): number | undefined =>
       rig.call({ op: OP.GET, key, encoding: TYPE_SET }).value?.length;

@@ -4,7 +4,7 @@ import { type Device, systemDevice } from '../../../../src/persistence/disk/devi
 import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import { replaceManifest } from '../../../../src/persistence/format/manifest.js';
 import type { LogRecord } from '../../../../src/persistence/format/record.js';
-import { EDIT_PUT, TYPE_SET } from '../../../../src/protocol/wire.js';
+import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import { editValue, fileOf, headerOf, putRecord, START_MS, versionAt } from './files.js';
 
 const clearAt = (timeMs: number): LogRecord => ({
@@ -24,6 +24,8 @@ const SPECIAL: readonly LogRecord[] = [
   putRecord(6001, 0),
   putRecord(6002, 20_000),
 ];
+
+const EDIT_PUT = 1;
 
 /** Adds the member `m` to a set. */
 const EDIT: LogRecord = {

@@ -61,8 +61,8 @@ test('native requests touch, replace and delete a collection, but nothing else',
   const key = 'h';
   f.run(call('hset h a 1'));
   const forged = { ...set(0, key, 'x'), encoding: wire.TYPE_HASH };
-  const anyType = { ...get(0, key), encoding: wire.TYPE_ANY };
-  expect(f.run(get(0, key), { id: 0, opcode: wire.OP_INCR, key }, forged, anyType)).toEqual([
+  const noType = { ...get(0, key), encoding: wire.TYPE_MASK };
+  expect(f.run(get(0, key), { id: 0, opcode: wire.OP_INCR, key }, forged, noType)).toEqual([
     'WRONG_TYPE',
     'WRONG_TYPE',
     'BAD_REQUEST',

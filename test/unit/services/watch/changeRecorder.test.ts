@@ -5,7 +5,7 @@ import { CHANGE_DELETE, CHANGE_SET, ChangeReader } from '../../../../src/protoco
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { ChangeRecorder, LINGER_MS } from '../../../../src/services/watch/changeRecorder.js';
 import { ChangeRing } from '../../../../src/services/watch/changeRing.js';
-import { edit } from '../../../support/collections.js';
+import { edit } from '../../../support/edits.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { Rig } from '../../../support/rig.js';
 import { upTo } from '../../../support/stores.js';
@@ -80,7 +80,7 @@ test('records values larger than a feed that omits them, which only it may consu
 test('records an edit of a large collection as a set', async () => {
   const { rig, timers, start, changes } = setUp(true);
   const member = new Uint8Array(5000);
-  const push = () => rig.call(edit(TYPE_LIST, 'list', [{ kind: 'pushRight', member }]));
+  const push = () => edit(rig, TYPE_LIST, 'list', [{ kind: 'pushRight', member }]);
   push();
   await start();
   push();

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { storedKey } from '../../../../src/base/databases.js';
-import { TYPE_ANY, TYPE_SET } from '../../../../src/protocol/wire.js';
+import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import {
   SAMPLE_EVENT,
   type SampledRequest,
   SampleReader,
 } from '../../../../src/store/curve/sampleReader.js';
 import { describeBuilds } from '../../../support/builds.js';
-import { edit } from '../../../support/collections.js';
+import { edit, transact } from '../../../support/edits.js';
 import type { Rig } from '../../../support/rig.js';
 import { bytesOf, FLAG, OP, type Request } from '../../../support/wire.js';
 
@@ -42,14 +42,7 @@ describeBuilds('the sample of keys', (open) => {
     ['a GET off the fast path', { op: OP.GET, level: 1 }, HIT, MISS],
     ['a quorum read', { op: OP.GET, flags: FLAG.PEEK, version: 1n }, HIT, MISS],
     ['a peek of repair', { op: OP.GET, flags: FLAG.PEEK }, undefined, undefined],
-    ['a read of elements', { op: OP.ELEMENTS, encoding: TYPE_ANY, value: '\0' }, HIT, MISS],
     ['an inspection', { op: OP.GET, flags: FLAG.INSPECT }, undefined, undefined],
-    [
-      'an inspection of elements',
-      { op: OP.ELEMENTS, flags: FLAG.INSPECT, encoding: TYPE_ANY, value: '\0' },
-      undefined,
-      undefined,
-    ],
     ['a SET', { op: OP.SET, value: 'w' }, WRITE, WRITE],
     ['a SET off the fast path', { op: OP.SET, value: 'w', level: 1 }, WRITE, WRITE],
     ['a merge', { op: OP.MERGE, value: 'w', version: newer }, WRITE, WRITE],
@@ -65,6 +58,19 @@ describeBuilds('the sample of keys', (open) => {
     rig.run(['k', 'absent'].map((key) => ({ ...request, key })));
     expect(take().map(({ event }) => event)).toEqual(events.filter((event) => event !== undefined));
     const reads = Number(events[0] === HIT);
+    expect([reader.takeCount('hits'), reader.takeCount('misses')]).toEqual([reads, reads]);
+  });
+
+  it.each([
+    ['orlop.elements', [HIT, MISS]],
+    ['orlop.inspect', []],
+  ])('records %s of a present and of an absent key', (command, events) => {
+    const rig = open();
+    edit(rig, TYPE_SET, 'k', [{ kind: 'put', member: bytesOf('m') }]);
+    const { reader, take } = sample(rig);
+    for (const key of ['k', 'absent']) transact(rig, key, (name) => [[command, name, 0, 0]]);
+    expect(take().map(({ event }) => event)).toEqual(events);
+    const reads = events.length / 2;
     expect([reader.takeCount('hits'), reader.takeCount('misses')]).toEqual([reads, reads]);
   });
 
@@ -91,7 +97,7 @@ describeBuilds('the sample of keys', (open) => {
     const { take } = sample(rig);
     rig.set('k', new Uint8Array(300_000));
     const members = Array.from({ length: 500 }, (_, n) => bytesOf(String(n).padStart(100)));
-    rig.run(members.map((member) => edit(TYPE_SET, 's', [{ kind: 'put', member }])));
+    for (const member of members) edit(rig, TYPE_SET, 's', [{ kind: 'put', member }]);
     const sizes = take().map(({ bytes }) => bytes);
     expect(sizes[0]).toBeGreaterThan(300_000);
     expect(sizes.at(-1)).toBeGreaterThan(50_000);
