@@ -1,5 +1,9 @@
 /** Byte helpers that work in both Node.js and browsers. */
 
+/** Reads a little-endian u16 without a `DataView`. Bytes beyond the end count as 0. */
+export const u16At = (bytes: Uint8Array, at: number): number =>
+  (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+
 /** Reads a little-endian u32 without a `DataView`. The caller checks the bounds. */
 export function u32At(bytes: Uint8Array, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);

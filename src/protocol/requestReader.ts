@@ -3,6 +3,7 @@
  * core does before it looks up the key. Used by tests, and by the server for requests that it
  * handles outside the core, such as the handshake.
  */
+
 import { CLEAR_TARGETS } from '../base/databases.js';
 import { copyBytes, u32At } from './bytes.js';
 import { collectionTypeOf } from './collections.js';
@@ -30,6 +31,7 @@ import {
   FLAG_VERSION,
   FLAG_WITH_EXPIRY,
   FLAG_WITH_META,
+  fieldsIn,
   ID_AT,
   LEVEL_ALL,
   MAX_CLEAR_VERSION,
@@ -74,15 +76,10 @@ const EDIT_RECORD_HEADER_BYTES = 24;
 const FIELD_BITS = 8;
 const MAX_U64 = 2n ** 64n - 1n;
 
-function countBits(flags: number): number {
-  let count = 0;
-  for (let rest = flags; rest !== 0; rest &= rest - 1) count++;
-  return count;
-}
-
 /** Whether more than one bit of `mask` is set in `flags`. */
 function hasMultipleBits(flags: number, mask: number): boolean {
-  return countBits(flags & mask) > 1;
+  const bits = flags & mask;
+  return (bits & (bits - 1)) !== 0;
 }
 
 /** Whether a field is absent or within `[min, max]`. */
@@ -93,7 +90,7 @@ function isInRange(field: bigint | undefined, min: bigint, max: bigint): boolean
 /** The offset of the value of the request at `at`, whose header must be in `frame`. */
 export function valueOffsetOf(frame: Uint8Array, at: number): number {
   const flagsAndKeyLength = u32At(frame, at + REQUEST_FLAGS_AT);
-  const fieldBytes = FIELD_BYTES * countBits(flagsAndKeyLength & FIELD_FLAGS);
+  const fieldBytes = FIELD_BYTES * fieldsIn(flagsAndKeyLength);
   return at + REQUEST_HEADER_BYTES + fieldBytes + (flagsAndKeyLength >>> 16);
 }
 
@@ -177,7 +174,7 @@ export class RequestReader {
     this.encoding = view.getUint8(at + REQUEST_ENCODING_AT);
     this.reserved = view.getUint8(at + REQUEST_RESERVED_AT);
     this.#fieldsAt = at + REQUEST_HEADER_BYTES;
-    this.keyAt = this.#fieldsAt + FIELD_BYTES * countBits(this.flags & FIELD_FLAGS);
+    this.keyAt = this.#fieldsAt + FIELD_BYTES * fieldsIn(this.flags);
     this.valueAt = this.keyAt + view.getUint16(at + REQUEST_KEY_LENGTH_AT, true);
     this.end = at + size;
     this.malformed = this.valueAt > this.end;

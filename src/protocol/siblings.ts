@@ -7,9 +7,10 @@
  *
  * A register is both the stored value and the body of a read, so the core serves reads alone.
  */
+
 import { tryDecode } from '../base/fields.js';
 import { fromBase64Url } from './base64Url.js';
-import { u32At } from './bytes.js';
+import { u16At, u32At } from './bytes.js';
 import { errorOfStatus } from './errors.js';
 import { STATUS } from './status.js';
 import { textBytes } from './text.js';
@@ -30,9 +31,6 @@ export interface SiblingParts {
   readonly encoding: number;
   readonly value: Uint8Array;
 }
-
-const u16At = (bytes: Uint8Array, at: number): number =>
-  (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
 
 /** Decodes the text form of a context. Throws `BadContextError`. The node checks its contents. */
 export function parseContext(text: string): Uint8Array {

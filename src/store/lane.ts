@@ -13,10 +13,11 @@
  * inbox then restarts at the beginning. Nothing is allocated per message: `next` advances the
  * `message…` fields to describe the current one.
  */
+
 import { Futex } from '../base/futex.js';
 import { SLOTS } from '../base/slot.js';
+import { u32At } from '../protocol/bytes.js';
 import type { Core, CoreFunctions } from './core.js';
-import { readU32 } from './multi/placement.js';
 import { copyShared } from './sharedMemoryCopy.js';
 import type { WasmMemory } from './wasm.js';
 
@@ -330,9 +331,9 @@ export class Lane implements StoreLane {
     if (!this.#guard(() => this.#core.listKeys(at, length, typeMask, cursor, wanted, nowMs)))
       return undefined;
     const bodyAt = at + length + this.#listHeaderBytes;
-    const body = Buffer.allocUnsafe(readU32(this.memory, at + length + 4));
+    const body = Buffer.allocUnsafe(u32At(this.memory, at + length + 4));
     copyShared(body, 0, new Uint8Array(this.buffer, bodyAt, body.length));
-    return { body, cursor: readU32(this.memory, at + length) };
+    return { body, cursor: u32At(this.memory, at + length) };
   }
 
   /**

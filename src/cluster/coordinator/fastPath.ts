@@ -6,7 +6,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { Session } from '../../pipeline/session.js';
-import { u32At } from '../../protocol/bytes.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
 import { isRead, isReadModifyWrite, isRouted, isRoutedWrite } from '../../protocol/commands.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import {
@@ -35,9 +35,6 @@ export interface FastPathDeps {
   readonly progress: ReplicationProgress;
   readonly clock: Clock;
 }
-
-const u16At = (bytes: Uint8Array, at: number): number =>
-  (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
 
 /**
  * Must run before a write is routed: a jump of the clock or a pause of the process changes which

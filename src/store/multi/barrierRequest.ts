@@ -2,7 +2,8 @@
  * Support for barrier requests: those that do not belong to a single arena (CLEAR, SCAN and
  * malformed requests). `SplitLane` executes each one alone, after everything pushed before it.
  */
-import type { Arena } from '../arena.js';
+import { STATUS } from '../../protocol/status.js';
+import { RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import { type Lane, WAIT } from '../lane.js';
 
 /** The arguments of `Lane.push`. */
@@ -19,43 +20,8 @@ export interface LaneResponse {
   readonly closeCode: number;
 }
 
-/** Response field offsets from `docs/internals/protocol.md`; a test checks them. */
-export const RESPONSE_STATUS_AT = 8;
-export const RESPONSE_FLAGS_AT = 9;
-export const RESPONSE_FIELDS_AT = 12;
-
-/** Core constants needed to execute barrier requests. */
-export interface BarrierCodes {
-  readonly clear: number;
-  readonly scan: number;
-  readonly flagVersion: number;
-  readonly flagCursor: number;
-  readonly responseCursor: number;
-  readonly exists: number;
-  readonly internal: number;
-  readonly permissionsAll: number;
-  /** Permission for MERGE only. */
-  readonly permissionsMerge: number;
-  readonly counterBits: number;
-}
-
-export function readBarrierCodes(arena: Arena): BarrierCodes {
-  return {
-    clear: arena.constant('OP_CLEAR'),
-    scan: arena.constant('OP_SCAN'),
-    flagVersion: arena.constant('FLAG_VERSION'),
-    flagCursor: arena.constant('FLAG_CURSOR'),
-    responseCursor: arena.constant('RESPONSE_CURSOR'),
-    exists: arena.constant('STATUS_EXISTS'),
-    internal: arena.constant('STATUS_INTERNAL'),
-    permissionsAll: arena.constant('PERMISSIONS_ALL'),
-    permissionsMerge: 1 << arena.constant('COMMAND_MERGE'),
-    counterBits: arena.constant('VERSION_COUNTER_BITS'),
-  };
-}
-
 export function isOk({ bytes }: LaneResponse): boolean {
-  return bytes[RESPONSE_STATUS_AT] === 0;
+  return bytes[RESPONSE_STATUS_AT] === STATUS.OK;
 }
 
 /**

@@ -23,52 +23,49 @@
  * The clear is not atomic across arenas. If an arena rejects it partway (its feed is not being
  * read), only some arenas are cleared, and the response is INTERNAL: the outcome is unknown.
  */
+
 import { higherVersion } from '../../base/databases.js';
-import { viewOf } from '../../protocol/bytes.js';
+import { firstVersionAt } from '../../base/versionTime.js';
+import { u16At, viewOf } from '../../protocol/bytes.js';
+import { PERMISSION } from '../../protocol/commands.js';
+import { STATUS } from '../../protocol/status.js';
+import * as wire from '../../protocol/wire.js';
 import type { Lane } from '../lane.js';
-import {
-  type BarrierCodes,
-  executeOne,
-  isOk,
-  type LaneRequest,
-  type LaneResponse,
-  RESPONSE_FIELDS_AT,
-  RESPONSE_FLAGS_AT,
-  RESPONSE_STATUS_AT,
-} from './barrierRequest.js';
-import { DEADLINE_AT, FIELD_BYTES, FLAGS_AT, HEADER_BYTES, SIZE_AT } from './placement.js';
+import { executeOne, isOk, type LaneRequest, type LaneResponse } from './barrierRequest.js';
 
 /** How far the clear version leads this thread's clock. A clear takes about 0.01 ms. */
-const LEAD_MS = 4n;
+const LEAD_MS = 4;
 
 /** The highest version the arena's clocks allow, as reported in its response. */
 function reportedClock({ bytes }: LaneResponse): bigint {
-  return viewOf(bytes).getBigUint64(RESPONSE_FIELDS_AT, true);
+  return viewOf(bytes).getBigUint64(wire.RESPONSE_HEADER_BYTES, true);
 }
 
 /** Strips the version from a response, since a client's CLEAR response has none. */
 function withoutVersion({ bytes, closeCode }: LaneResponse): LaneResponse {
-  const plain = bytes.slice(0, RESPONSE_FIELDS_AT);
-  viewOf(plain).setUint32(SIZE_AT, plain.length, true);
-  plain[RESPONSE_FLAGS_AT] = 0;
-  plain[RESPONSE_STATUS_AT] = 0;
+  const plain = bytes.slice(0, wire.RESPONSE_HEADER_BYTES);
+  viewOf(plain).setUint32(wire.SIZE_AT, plain.length, true);
+  plain[wire.RESPONSE_FLAGS_AT] = 0;
+  plain[wire.RESPONSE_STATUS_AT] = 0;
   return { bytes: plain, closeCode };
 }
 
 /** Copies the request, inserting an empty version field after the header. */
-function withVersion(request: Uint8Array, flag: number): Uint8Array {
-  const bytes = new Uint8Array(request.length + FIELD_BYTES);
-  bytes.set(request.subarray(0, HEADER_BYTES));
-  bytes.set(request.subarray(HEADER_BYTES), HEADER_BYTES + FIELD_BYTES);
-  viewOf(bytes).setUint32(SIZE_AT, bytes.length, true);
-  bytes[FLAGS_AT] = flag;
+function withVersion(request: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(request.length + wire.FIELD_BYTES);
+  bytes.set(request.subarray(0, wire.REQUEST_HEADER_BYTES));
+  bytes.set(
+    request.subarray(wire.REQUEST_HEADER_BYTES),
+    wire.REQUEST_HEADER_BYTES + wire.FIELD_BYTES,
+  );
+  viewOf(bytes).setUint32(wire.SIZE_AT, bytes.length, true);
+  bytes[wire.REQUEST_FLAGS_AT] = wire.FLAG_VERSION;
   return bytes;
 }
 
 /** The state of one CLEAR in progress. */
 export class MultiArenaClear {
   readonly #lanes: readonly Lane[];
-  readonly #codes: BarrierCodes;
   readonly #original: LaneRequest;
   /** True for a new CLEAR; false for a replicated or replayed one, which carries its version. */
   readonly #isLocal: boolean;
@@ -84,13 +81,12 @@ export class MultiArenaClear {
   /** When the clear reached the current arena. Each arena gets the full wait timeout. */
   #arrivalMs: number;
 
-  constructor(lanes: readonly Lane[], codes: BarrierCodes, request: LaneRequest) {
+  constructor(lanes: readonly Lane[], request: LaneRequest) {
     this.#lanes = lanes;
-    this.#codes = codes;
     this.#original = request;
     const { bytes } = request;
-    this.#isLocal = bytes[FLAGS_AT] === 0 && bytes[FLAGS_AT + 1] === 0;
-    this.#bytes = this.#isLocal ? withVersion(bytes, codes.flagVersion) : bytes.slice();
+    this.#isLocal = u16At(bytes, wire.REQUEST_FLAGS_AT) === 0;
+    this.#bytes = this.#isLocal ? withVersion(bytes) : bytes.slice();
     this.#arrivalMs = request.arrivalMs;
   }
 
@@ -111,44 +107,40 @@ export class MultiArenaClear {
 
   /** The lead is over the clock only: over the last clear, it would add up from clear to clear. */
   #advanceVersion(nowMs: number): void {
-    const lead = (BigInt(Math.floor(nowMs)) + LEAD_MS) << BigInt(this.#codes.counterBits);
+    const lead = firstVersionAt(Math.floor(nowMs) + LEAD_MS);
     const retries = this.#attempts++;
     const versions = this.#lanes.map((lane) => lane.clearVersion(retries));
     this.#version = versions.reduce(higherVersion, lead);
-    viewOf(this.#bytes).setBigUint64(HEADER_BYTES, this.#version, true);
+    viewOf(this.#bytes).setBigUint64(wire.REQUEST_HEADER_BYTES, this.#version, true);
   }
 
   /** Only the first arena checks the caller's permissions. */
   #nextRequest(): LaneRequest {
-    const { connection, permissions } = this.#original;
-    const { permissionsAll, permissionsMerge } = this.#codes;
-    const arrivalMs = this.#arrivalMs;
-    const bytes = this.#bytes;
-    if (this.#merged !== undefined)
-      return { connection, permissions: permissionsAll, arrivalMs, bytes };
-    const effective = this.#isLocal ? permissions | permissionsMerge : permissions;
-    return { connection, permissions: effective, arrivalMs, bytes };
+    const { connection, permissions: own } = this.#original;
+    const first = this.#isLocal ? own | PERMISSION.merge : own;
+    const permissions = this.#merged === undefined ? first : PERMISSION.clear | PERMISSION.merge;
+    return { connection, permissions, arrivalMs: this.#arrivalMs, bytes: this.#bytes };
   }
 
   /** EXISTS means the arena was already cleared at this version or a later one. */
   #isCleared(result: LaneResponse): boolean {
-    return isOk(result) || result.bytes[RESPONSE_STATUS_AT] === this.#codes.exists;
+    return isOk(result) || result.bytes[wire.RESPONSE_STATUS_AT] === STATUS.EXISTS;
   }
 
   /** A rejection by the first arena is final; after a partial clear the outcome is unknown. */
   #rejection(response: LaneResponse): LaneResponse {
     if (this.#merged === undefined) return response;
     const result = withoutVersion(this.#merged);
-    result.bytes[RESPONSE_STATUS_AT] = this.#codes.internal;
+    result.bytes[wire.RESPONSE_STATUS_AT] = STATUS.INTERNAL;
     return result;
   }
 
   /** Merges an arena's status and clock, and restarts the pass if the clock has caught up. */
   #merge(result: LaneResponse, response: LaneResponse, nowMs: number): void {
     const clock = reportedClock(response);
-    if (isOk(response)) result.bytes[RESPONSE_STATUS_AT] = 0;
+    if (isOk(response)) result.bytes[wire.RESPONSE_STATUS_AT] = 0;
     if (clock > reportedClock(result))
-      viewOf(result.bytes).setBigUint64(RESPONSE_FIELDS_AT, clock, true);
+      viewOf(result.bytes).setBigUint64(wire.RESPONSE_HEADER_BYTES, clock, true);
     if (!this.#isLocal || clock < this.#version) return;
     this.#advanceVersion(nowMs);
     this.#cleared = -1;
@@ -159,6 +151,6 @@ export class MultiArenaClear {
     this.#cleared++;
     this.#arena = (this.#arena + 1) % this.#lanes.length;
     this.#arrivalMs = nowMs;
-    this.#bytes.fill(0, DEADLINE_AT, DEADLINE_AT + 2);
+    this.#bytes.fill(0, wire.REQUEST_DEADLINE_AT, wire.REQUEST_DEADLINE_AT + 2);
   }
 }

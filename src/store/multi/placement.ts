@@ -4,7 +4,9 @@
  */
 
 import { slotOf } from '../../base/slot.js';
+import { u16At, u32At } from '../../protocol/bytes.js';
 import { isKeyed } from '../../protocol/commands.js';
+import * as wire from '../../protocol/wire.js';
 
 export function arenaOfSlot(slot: number, arenas: number): number {
   return slot % arenas;
@@ -13,41 +15,18 @@ export function arenaOfSlot(slot: number, arenas: number): number {
 /** Returned by `arenaOfFrame` unless the frame is exactly one single-key request. */
 export const NO_ARENA = -1;
 
-/** Request field offsets from `docs/internals/protocol.md`; a test checks them. */
-export const SIZE_AT = 0;
-export const OPCODE_AT = 8;
-export const FLAGS_AT = 12;
-export const KEY_LENGTH_AT = 14;
-export const DEADLINE_AT = 16;
-export const HEADER_BYTES = 20;
-export const FIELD_BYTES = 8;
-
-/** Reads a little-endian u32. */
-export function readU32(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-  const high = (bytes[at + 2] as number) | ((bytes[at + 3] as number) << 8);
-  return (low | (high << 16)) >>> 0;
-}
-
-/** Number of set bits in a byte. */
-export function popcount(byte: number): number {
-  const pairs = byte - ((byte >> 1) & 0x55);
-  const nibbles = (pairs & 0x33) + ((pairs >> 2) & 0x33);
-  return (nibbles + (nibbles >> 4)) & 0x0f;
-}
-
 /**
  * Fast path that avoids splitting in the common case: returns the arena of a frame holding one
  * single-key request, or `NO_ARENA` for any other frame, including malformed ones.
  */
 export function arenaOfFrame(frame: Uint8Array, arenas: number): number {
   const { length } = frame;
-  if (length < HEADER_BYTES || readU32(frame, SIZE_AT) !== length) return NO_ARENA;
-  const opcode = frame[OPCODE_AT] as number;
-  if (!isKeyed(opcode)) return NO_ARENA;
-  const keyAt = HEADER_BYTES + FIELD_BYTES * popcount(frame[FLAGS_AT] as number);
-  const low = frame[KEY_LENGTH_AT] as number;
-  const keyEnd = keyAt + low + ((frame[KEY_LENGTH_AT + 1] as number) << 8);
+  if (length < wire.REQUEST_HEADER_BYTES || u32At(frame, wire.SIZE_AT) !== length) return NO_ARENA;
+  if (!isKeyed(frame[wire.REQUEST_OPCODE_AT] as number)) return NO_ARENA;
+  const keyAt =
+    wire.REQUEST_HEADER_BYTES +
+    wire.FIELD_BYTES * wire.fieldsIn(frame[wire.REQUEST_FLAGS_AT] as number);
+  const keyEnd = keyAt + u16At(frame, wire.REQUEST_KEY_LENGTH_AT);
   if (keyEnd > length) return NO_ARENA;
   return arenaOfSlot(slotOf(frame, keyAt, keyEnd), arenas);
 }

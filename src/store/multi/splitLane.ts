@@ -15,20 +15,17 @@
  *
  * Requests for keys in different arenas may be reordered.
  */
+
 import { slotOf } from '../../base/slot.js';
+import { u32At } from '../../protocol/bytes.js';
+import { OP_CLEAR, OP_SCAN, SIZE_AT } from '../../protocol/wire.js';
 import type { Arena } from '../arena.js';
 import type { MessageSummary, StoreLane } from '../lane.js';
 import { DONE, type ExecuteResult, type Lane, MORE, type PendingFrame, WAIT } from '../lane.js';
 import { ArenaSplitter } from './arenaSplitter.js';
-import {
-  type BarrierCodes,
-  executeOne,
-  type LaneRequest,
-  type LaneResponse,
-  readBarrierCodes,
-} from './barrierRequest.js';
+import { executeOne, type LaneRequest, type LaneResponse } from './barrierRequest.js';
 import { MultiArenaClear } from './clear.js';
-import { arenaOfFrame, arenaOfSlot, NO_ARENA, readU32, SIZE_AT } from './placement.js';
+import { arenaOfFrame, arenaOfSlot, NO_ARENA } from './placement.js';
 import { ResponseJoiner } from './responseJoiner.js';
 import { scanArenas } from './scan.js';
 
@@ -44,7 +41,6 @@ export class SplitLane implements StoreLane {
   readonly arenaLanes: readonly Lane[];
   readonly #splitter: ArenaSplitter;
   readonly #joiner: ResponseJoiner;
-  readonly #codes: BarrierCodes;
   readonly #responseBytesMax: number;
   #barrier: Barrier | undefined;
   /** The arena to execute first; rotated so that busy arenas do not starve the others. */
@@ -60,7 +56,6 @@ export class SplitLane implements StoreLane {
     this.#splitter = new ArenaSplitter(module, arenas.length, first.geometry.inboxBytes);
     this.#responseBytesMax = first.constant('MESSAGE_BYTES_MAX');
     this.#joiner = new ResponseJoiner(this.#responseBytesMax);
-    this.#codes = readBarrierCodes(first);
   }
 
   get memory(): Uint8Array {
@@ -134,8 +129,8 @@ export class SplitLane implements StoreLane {
   /** Holds a barrier request and the rest of its frame until the inboxes are empty. */
   #setBarrier(request: LaneRequest): void {
     const { stop } = this.#splitter;
-    const isWellFormed = stop === this.#codes.scan || stop === this.#codes.clear;
-    const end = isWellFormed ? readU32(request.bytes, SIZE_AT) : request.bytes.length;
+    const isWellFormed = stop === OP_SCAN || stop === OP_CLEAR;
+    const end = isWellFormed ? u32At(request.bytes, SIZE_AT) : request.bytes.length;
     const single = { ...request, bytes: request.bytes.subarray(0, end) };
     this.#barrier = {
       request: single,
@@ -146,10 +141,9 @@ export class SplitLane implements StoreLane {
 
   #executorFor(stop: number, request: LaneRequest): Barrier['execute'] {
     const { arenaLanes } = this;
-    const codes = this.#codes;
-    if (stop === codes.scan) return (nowMs) => scanArenas(arenaLanes, codes, request, nowMs);
-    if (stop !== codes.clear) return (nowMs) => executeOne(arenaLanes[0] as Lane, request, nowMs);
-    const clear = new MultiArenaClear(arenaLanes, codes, request);
+    if (stop === OP_SCAN) return (nowMs) => scanArenas(arenaLanes, request, nowMs);
+    if (stop !== OP_CLEAR) return (nowMs) => executeOne(arenaLanes[0] as Lane, request, nowMs);
+    const clear = new MultiArenaClear(arenaLanes, request);
     return (nowMs) => clear.execute(nowMs);
   }
 

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { SLOTS, slotOf } from '../../../src/base/slot.js';
 import { ARENAS_MAX } from '../../../src/config/config.js';
-import * as wire from '../../../src/protocol/wire.js';
 import { instantiateCore } from '../../../src/store/core.js';
 import { ArenaSplitter } from '../../../src/store/multi/arenaSplitter.js';
 import * as placement from '../../../src/store/multi/placement.js';
@@ -153,18 +152,5 @@ describe('arenaOfFrame', () => {
     ['nothing', new Uint8Array(0)],
   ])('returns NO_ARENA for %s', (_, frame) => {
     expect(placement.arenaOfFrame(frame, 3)).toBe(placement.NO_ARENA);
-  });
-
-  test("uses the protocol's field offsets", () => {
-    expect(placement.SIZE_AT).toBe(0);
-    expect(placement.OPCODE_AT).toBe(wire.REQUEST_OPCODE_AT);
-    expect(placement.FLAGS_AT).toBe(wire.REQUEST_FLAGS_AT);
-    expect(placement.KEY_LENGTH_AT).toBe(wire.REQUEST_KEY_LENGTH_AT);
-    expect(placement.DEADLINE_AT).toBe(wire.REQUEST_DEADLINE_AT);
-    expect(placement.HEADER_BYTES).toBe(wire.REQUEST_HEADER_BYTES);
-    expect(placement.FIELD_BYTES).toBe(wire.FIELD_BYTES);
-    for (let byte = 0; byte < 256; byte++) {
-      expect(placement.popcount(byte)).toBe(byte.toString(2).replaceAll('0', '').length);
-    }
   });
 });
