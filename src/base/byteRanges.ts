@@ -54,9 +54,3 @@ export function writeLatin1(target: Buffer, at: number, text: string): void {
   if (text.length > SHORT_BYTES) target.write(text, at, 'latin1');
   else for (let n = 0; n < text.length; n++) target[at + n] = text.charCodeAt(n);
 }
-
-export function latin1Bytes(text: string): Buffer {
-  const bytes = Buffer.allocUnsafe(text.length);
-  writeLatin1(bytes, 0, text);
-  return bytes;
-}

@@ -6,9 +6,9 @@ import { COST, chargeWork } from './workBudget.js';
 const MAX_HASHED_BYTES = 16_383;
 
 /** Equal only for equal bytes. Charges the running budget for the string and its lookup. */
-export function mapKeyOf(bytes: Buffer, start = 0, end = bytes.length): string {
-  chargeWork(COST.lookup + (end - start) * COST.textByte);
-  if (end - start <= MAX_HASHED_BYTES) return bytes.toString('latin1', start, end);
+export function mapKeyOf(bytes: Buffer): string {
+  chargeWork(COST.lookup + bytes.length * COST.textByte);
+  if (bytes.length <= MAX_HASHED_BYTES) return bytes.toString('latin1');
   // The mark is no Latin-1 character, so a digest differs from every short key.
-  return `\u0100${createHash('sha256').update(bytes.subarray(start, end)).digest('base64')}`;
+  return `\u0100${createHash('sha256').update(bytes).digest('base64')}`;
 }

@@ -8,7 +8,7 @@ import {
   connectDirectly,
   descriptorOf,
   type ReadingSocket,
-  writeDirectly,
+  writeStart,
 } from '../sockets/directSocket.js';
 import { FrameFastPath } from '../sockets/frameFastPath.js';
 import { FrameMasker } from '../sockets/frameMasker.js';
@@ -123,7 +123,8 @@ class NodeSocket implements Socket {
       this.#socket.send(message);
       return;
     }
-    writeDirectly(stream, descriptorOf(stream), [this.#masker.frame(message, systemRandom)]);
+    const frame = this.#masker.frame(message, systemRandom);
+    writeStart(stream, descriptorOf(stream), frame, frame.length);
   }
 
   get bufferedBytes(): number {

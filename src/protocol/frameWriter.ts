@@ -94,18 +94,6 @@ export class FrameWriter {
     this.view.setBigInt64(at, value, true);
   }
 
-  f64(value: number): void {
-    const at = this.extend(8);
-    this.view.setFloat64(at, value, true);
-  }
-
-  /** Appends a u32 in groups of 7 bits, the lowest first. */
-  varint(value: number): void {
-    let rest = value;
-    for (; rest >= 0x80; rest >>>= 7) this.u8((rest & 0x7f) | 0x80);
-    this.u8(rest);
-  }
-
   /** Appends bytes, or a string as UTF-8. Throws `InvalidArgumentError` for lone surrogates. */
   data(data: string | Uint8Array): void {
     if (typeof data === 'string') {

@@ -68,18 +68,21 @@ export class DirectSocket extends Socket {
   }
 }
 
+/** `writable` is false once the descriptor is closed, when its number may mean another file. */
+const isDirect = (socket: Socket, descriptor: number): boolean =>
+  descriptor >= 0 && socket.writable && socket.writableLength === 0;
+
 /**
  * Writes `parts` in order with the socket's other writes. They may be reused afterwards: only what
  * the kernel does not take at once is copied. `descriptor` is that of `descriptorOf(socket)`.
  */
-export function writeDirectly(
-  socket: Socket,
-  descriptor: number,
-  parts: readonly Uint8Array[],
-): void {
-  // `writable` is false once the descriptor is closed, when its number may mean another file.
-  const isDirect = descriptor >= 0 && socket.writable && socket.writableLength === 0;
-  let written = isDirect ? tryWrite(descriptor, parts) : 0;
+export function writeDirectly(socket: Socket, descriptor: number, parts: readonly Uint8Array[]) {
+  let written = 0;
+  try {
+    if (isDirect(socket, descriptor)) written = writevSync(descriptor, parts);
+  } catch {
+    // The stream waits if the kernel's buffer is full, and reports any other error as usual.
+  }
   let rest: Uint8Array[] | undefined;
   for (const part of parts) {
     if (written < part.length) rest = [...(rest ?? []), part.subarray(Math.max(0, written))];
@@ -92,21 +95,9 @@ export function writeDirectly(
 export function writeStart(socket: Socket, descriptor: number, bytes: Uint8Array, length: number) {
   let written = 0;
   try {
-    if (descriptor >= 0 && socket.writable && socket.writableLength === 0)
-      written = writeSync(descriptor, bytes, 0, length);
+    if (isDirect(socket, descriptor)) written = writeSync(descriptor, bytes, 0, length);
   } catch {
-    // As in `tryWrite`.
+    // As in `writeDirectly`.
   }
   if (written < length) socket.write(Buffer.from(bytes.subarray(written, length)));
-}
-
-function tryWrite(descriptor: number, parts: readonly Uint8Array[]): number {
-  try {
-    const [first] = parts;
-    if (first === undefined || parts.length > 1) return writevSync(descriptor, parts);
-    return writeSync(descriptor, first, 0, first.length);
-  } catch {
-    // The stream waits if the kernel's buffer is full, and reports any other error as usual.
-    return 0;
-  }
 }

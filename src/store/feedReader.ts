@@ -14,7 +14,7 @@
  *   ──────┴────────────────────┴────────────────────┴──────   byte positions, modulo 2^32
  *          read, not released    published, not read
  */
-import { u32At, u64Of } from '../protocol/bytes.js';
+import { u32At } from '../protocol/bytes.js';
 import type { Core } from './core.js';
 import type { WasmMemory } from './wasm.js';
 
@@ -236,11 +236,6 @@ export class FeedReader {
   /** The arena's next ticket. A later `mark` that succeeds covers all edits with a lower one. */
   get nextTicket(): number {
     return Number(Atomics.load(this.#versions, this.#ticketWord));
-  }
-
-  /** The version that the current `edit` applies to. */
-  previousVersion(): bigint {
-    return u64Of(u32At(this.memory, this.valueAt + 8), u32At(this.memory, this.valueAt + 12));
   }
 
   /** A view of the current record's key. */

@@ -75,6 +75,7 @@ export class World {
     this.fibers.forEach((fiber, lane) => {
       fiber.exports.attach(lane);
       const workspace = fiber.exports.attachWorkspace();
+      this.words[(workspace + W.ARENAS) >> 2] = 1;
       for (const limit of [W.COMMAND_BYTES_MAX, W.STAGE_BYTES_MAX])
         this.words[(workspace + limit) >> 2] = arena.geometry.maxFrameBytes;
     });

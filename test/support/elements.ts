@@ -21,9 +21,12 @@ export type Operation =
 
 const SCORE_BYTES = 8;
 
-function writeString(writer: FrameWriter, bytes: Uint8Array, score?: number): void {
-  writer.varint(bytes.length + (score === undefined ? 0 : SCORE_BYTES));
-  if (score !== undefined) writer.f64(score);
+/** Appends a string of the packed form. */
+export function writeString(writer: FrameWriter, bytes: Uint8Array, score?: number): void {
+  let length = bytes.length + (score === undefined ? 0 : SCORE_BYTES);
+  for (; length >= 0x80; length >>>= 7) writer.u8((length & 0x7f) | 0x80);
+  writer.u8(length);
+  if (score !== undefined) writer.data(new Uint8Array(Float64Array.of(score).buffer));
   writer.data(bytes);
 }
 

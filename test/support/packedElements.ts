@@ -4,7 +4,7 @@ import { u32At, viewOf } from '../../src/protocol/bytes.js';
 import { ProtocolError } from '../../src/protocol/errors.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import * as wire from '../../src/protocol/wire.js';
-import type { Element } from './elements.js';
+import { type Element, writeString } from './elements.js';
 
 const SCORE_BYTES = 8;
 const COUNT_BYTES = 4;
@@ -48,9 +48,6 @@ export function decodeElements(type: number, packed: Uint8Array): Element[] {
 export function packStrings(strings: readonly Uint8Array[]): Uint8Array {
   const writer = new FrameWriter();
   writer.u32(strings.length);
-  for (const string of strings) {
-    writer.varint(string.length);
-    writer.data(string);
-  }
+  for (const string of strings) writeString(writer, string);
   return writer.frame();
 }

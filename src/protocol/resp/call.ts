@@ -86,11 +86,6 @@ export function valueSizeOf({ watched, commandBytes }: Omit<CallHead, 'version'>
   return bytes;
 }
 
-/** The bytes that `writeCommands` appends. */
-export function commandsSizeOf(commands: Call['commands']): number {
-  return commands.reduce((bytes, args) => bytes + LENGTH_BYTES + encodedSizeOf(args), 0);
-}
-
 /** Appends the part of a CALL's value that precedes its commands. */
 export function writeCallHead(
   writer: FrameWriter,
@@ -104,18 +99,14 @@ export function writeCallHead(
   }
 }
 
-export function writeCommands(writer: FrameWriter, commands: Call['commands']): void {
-  for (const args of commands) {
-    writer.u32(encodedSizeOf(args));
-    writeCommand(writer, args);
-  }
-}
-
 /** Returns the value of a CALL in a new buffer. */
 export function encodeCall(call: Call): Uint8Array<ArrayBuffer> {
   const writer = new FrameWriter(64);
   writeCallHead(writer, call);
-  writeCommands(writer, call.commands);
+  for (const args of call.commands) {
+    writer.u32(encodedSizeOf(args));
+    writeCommand(writer, args);
+  }
   return writer.frame();
 }
 

@@ -6,15 +6,10 @@ import type { Arguments } from './redisCommand.js';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 
 const INT32_LIMIT = 2 ** 31;
-const INT64_MAX = 2n ** 63n - 1n;
-const INT64_MIN = -(2n ** 63n);
 
 const MAX_INTEGER_BYTES = 20;
-/** A number with this many digits is exact as a double. */
-const MAX_SAFE_DIGITS = 15;
 /** Longer than the name of any option. */
 const MAX_KEYWORD_BYTES = 32;
-const ZERO = 0x30;
 
 const INTEGER = /^(0|-?[1-9]\d*)$/;
 
@@ -26,52 +21,18 @@ export function argument(args: Arguments, at: number): Buffer {
 /** An option's name in upper case; empty if the argument is missing or too long to be one. */
 export function keyword(bytes: Buffer | undefined): string {
   if (bytes === undefined || bytes.length > MAX_KEYWORD_BYTES) return '';
-  let text = '';
-  for (let at = 0; at < bytes.length; at++) {
-    const byte = bytes[at] as number;
-    text += String.fromCharCode(byte >= 0x61 && byte <= 0x7a ? byte - 0x20 : byte);
-  }
-  return text;
+  return bytes.toString('latin1').replace(/[a-z]+/g, (letters) => letters.toUpperCase());
 }
 
-/** The common case of an integer: not negative, and exact as a double. Otherwise NaN. */
-function toShortInteger(bytes: Buffer): number {
-  if (
-    bytes.length === 0 ||
-    bytes.length > MAX_SAFE_DIGITS ||
-    (bytes[0] === ZERO && bytes.length > 1)
-  )
-    return Number.NaN;
-  let value = 0;
-  for (let at = 0; at < bytes.length; at++) {
-    const digit = (bytes[at] as number) - ZERO;
-    if (digit < 0 || digit > 9) return Number.NaN;
-    value = value * 10 + digit;
-  }
-  return value;
-}
-
-/** A signed 64-bit integer in its shortest form: no `+`, spaces, leading zeros or `-0`. */
-export function toInt64(bytes: Buffer): bigint | undefined {
-  const short = toShortInteger(bytes);
-  if (!Number.isNaN(short)) return BigInt(short);
-  if (bytes.length > MAX_INTEGER_BYTES) return undefined;
-  const text = bytes.toString('latin1');
-  if (!INTEGER.test(text)) return undefined;
-  const value = BigInt(text);
-  return value >= INT64_MIN && value <= INT64_MAX ? value : undefined;
-}
-
-export function parseInt64(bytes: Buffer, message = NOT_AN_INTEGER): bigint {
-  const value = toInt64(bytes);
-  if (value === undefined) throw new ReplyError(message);
-  return value;
-}
-
-/** Like `parseInt64`, but rounded beyond 2^53, which is harmless for an index or a count. */
+/**
+ * A signed 64-bit integer in its shortest form: no `+`, spaces, leading zeros or `-0`. It is
+ * rounded beyond 2^53, which is harmless for an index or a count.
+ */
 export function parseInteger(bytes: Buffer, message = NOT_AN_INTEGER): number {
-  const short = toShortInteger(bytes);
-  return Number.isNaN(short) ? Number(parseInt64(bytes, message)) : short;
+  const text = bytes.toString('latin1', 0, MAX_INTEGER_BYTES + 1);
+  if (!INTEGER.test(text) || BigInt.asIntN(64, BigInt(text)) !== BigInt(text))
+    throw new ReplyError(message);
+  return Number(text);
 }
 
 /** An integer of at least `min`. As in Redis, `message` also reports text that is no integer. */

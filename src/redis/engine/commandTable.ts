@@ -75,11 +75,6 @@ export function commandNameOf(bytes: Buffer | undefined): string {
   return bytes?.toString('latin1', 0, QUOTED_BYTES).toLowerCase() ?? '';
 }
 
-/** `name` is in any case; a subcommand is `parent|name`. */
-export function findKeyspaceCommand(name: string): KeyspaceCommand | undefined {
-  return BY_NAME.get(name.toLowerCase());
-}
-
 /** The command, but not the subcommand, with the name `bytes[at, end)`. */
 export function commandNamed(bytes: Uint8Array, at: number, end: number) {
   return BY_BYTES.find(bytes, at, end);

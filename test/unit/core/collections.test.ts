@@ -226,7 +226,8 @@ describeBuilds('an edit record', (open) => {
     add(rig, -1);
     rig.call({ op: OP.TOUCH, key: 'k', ttlMs: 5000 });
     const [whole, first] = [nextMerge(feed), nextMerge(feed)];
-    expect([feed.kind, feed.ticket(), feed.previousVersion()]).toEqual(['edit', 0, whole.version]);
+    const previousVersion = Buffer.from(feed.value()).readBigUInt64LE(8);
+    expect([feed.kind, feed.ticket(), previousVersion]).toEqual(['edit', 0, whole.version]);
     expect(feed.valueLength).toBe(24 + 22);
     const touch = nextMerge(feed);
     expect([feed.kind, feed.ticket(), feed.nextTicket, feed.valueLength]).toEqual([

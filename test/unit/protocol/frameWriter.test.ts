@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { viewOf } from '../../../src/protocol/bytes.js';
-import { CHANGE_SET, writeChange } from '../../../src/protocol/changes.js';
 import { encodeReceivers } from '../../../src/protocol/pubsub.js';
 import { encodeRequest } from '../../../src/protocol/request.js';
 import { writeCallHead } from '../../../src/protocol/resp/call.js';
@@ -20,13 +19,10 @@ const WRITES: Record<string, (writer: ReplyWriter) => unknown> = {
   u64: (writer) => writer.u64(2 ** 53 - 1),
   bigU64: (writer) => writer.bigU64(2n ** 64n - 1n),
   bigI64: (writer) => writer.bigI64(-2n),
-  f64: (writer) => writer.f64(0.1),
-  varint: (writer) => writer.varint(2 ** 32 - 1),
   bytes: (writer) => writer.data(key),
   text: (writer) => writer.data('Grüße, 世界'),
   'a short range': (writer) => copyRange(viewOf(key), 0, key.length, writer),
   'a long range': (writer) => copyRange(viewOf(long), 0, long.length, writer),
-  'a change': (writer) => writeChange(writer, CHANGE_SET, 2n ** 63n, key),
   'a request': (writer) =>
     encodeRequest(writer, { id: 1, opcode: 2, flags: FIELD_FLAGS, author: 3, key, value: 'v' }, 5),
   'a command': (writer) => writeCommand(writer, [key, long]),

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { COUNTER } from '../../../../src/pipeline/counters.js';
 import { NO_DATABASE, type SeriesStats } from '../../../../src/pipeline/requests/requestTable.js';
 import { jsonKeyOfSample } from '../../../../src/pipeline/sampledKey.js';
-import { findKeyspaceCommand } from '../../../../src/redis/engine/commandTable.js';
+import { keyspaceCommandOf } from '../../../../src/redis/engine/commandTable.js';
 import { constant } from '../../../../src/redis/engine/tableCore.js';
 import { OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import { PORT_COMMANDS } from '../../../../src/server/resp/portCommands.js';
@@ -30,7 +30,8 @@ const timedOf = (node: PipelineHarness, name: string): number =>
 function slowDown(node: PipelineHarness, command: string, ms: number): void {
   const engine = engineOf(node);
   const [run, serve] = [engine.run.bind(engine), engine.serve.bind(engine)];
-  const countsAt = W.COUNTS + (findKeyspaceCommand(command)?.index ?? 0) * ROW_COUNTS_BYTES;
+  const countsAt =
+    W.COUNTS + (keyspaceCommandOf([Buffer.from(command)])?.index ?? 0) * ROW_COUNTS_BYTES;
   engine.run = (...args) => {
     const outcome = run(...args);
     if (engine.row.name === command) node.timers.advance(ms);
