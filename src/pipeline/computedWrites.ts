@@ -29,10 +29,7 @@ import { type Update, type UpdateDeps, updateOf } from './siblings/siblingWrites
 import type { Deliver, Stage } from './stage.js';
 
 export interface ComputedWritesDeps extends CallRunnerDeps {
-  readonly store: Pick<
-    Store,
-    'clearVersions' | 'canQuotaRefuse' | 'constant' | 'geometry' | 'arenaOf' | 'isPublishing'
-  >;
+  readonly store: Pick<Store, 'clearVersions' | 'geometry'>;
   /** For a simulation, which cannot wait for the first call to load it. */
   readonly callRunner?: typeof CallRunner | undefined;
   readonly turns: FairQueue;
