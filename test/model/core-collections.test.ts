@@ -1,4 +1,4 @@
-/** Reads, edits and edit records of collections against a plain model, with an audit of the trees. */
+/** Reads, edits and edit records against a plain model, with an audit of the trees. */
 import { describe, expect, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
 import { TINY_TREES } from '../support/collections.js';

@@ -6,7 +6,7 @@ import { MODE, OUTCOME } from '../../dist/src/redis/engine/workspace.js';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 
-/** Returns a function that runs a command of ASCII words until it is done, and returns its reply. */
+/** Returns a function that runs a command of ASCII words until it is done, for its reply. */
 export function commandRunner(store, lane, database, clock) {
   const engine = Engine.of(lane, store.geometry, DEFAULT_WORK_LIMITS);
   return (...words) => {

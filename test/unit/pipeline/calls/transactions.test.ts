@@ -27,7 +27,7 @@ const scriptOf = (commands: string[]): string[] => ['eval', SCRIPT, '1', 'k', ..
 const times = <T>(length: number, make: (n: number) => T): T[] =>
   Array.from({ length }, (_, n) => make(n));
 
-/** Adds an element that is too long for a stored tree, and with 100,000 bytes for 16-bit offsets. */
+/** Adds an element that is too long for a stored tree. From 64 KiB on, its leaf is wide too. */
 const addLong = (group: string, bytes: number): string[] =>
   fillCommand(group, 'k', 1).map((word) => word.replace('element:', 'x'.repeat(bytes)));
 
