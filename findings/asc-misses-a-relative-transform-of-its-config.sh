@@ -19,4 +19,5 @@ flag=$(compile --transform ./tools/hello.mjs)
 echo '{ "options": { "transform": ["./tools/hello.mjs"] } }' >asconfig.json
 seen="config: $(compile) | absolute config: $(compile --config "$dir/asconfig.json") | flag: $flag"
 echo "$seen"
-[ "$seen" = "config: FAILURE Cannot find module 'tools/hello.mjs' | absolute config: ran | flag: ran" ]
+failure="FAILURE Cannot find module 'tools/hello.mjs'"
+[ "$seen" = "config: $failure | absolute config: ran | flag: ran" ]
