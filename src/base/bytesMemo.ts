@@ -8,6 +8,8 @@ import { copyInto, equalsRange } from './byteRanges.js';
 const SLOTS = 128;
 /** The length of a key and this many of its first bytes select its slot. */
 const HASHED_BYTES = 24;
+/** A longer key is compared faster by the runtime. */
+const SHORT_BYTES = 64;
 
 function slotOf(bytes: Uint8Array, at: number, end: number): number {
   let hash = end - at;
@@ -16,9 +18,11 @@ function slotOf(bytes: Uint8Array, at: number, end: number): number {
   return hash & (SLOTS - 1);
 }
 
+type Entry<Value> = { key: Buffer; words: Int32Array | undefined; value: Value };
+
 /** A key is `bytes[at, end)`. */
 export class BytesMemo<Value> {
-  readonly #entries = new Array<{ key: Buffer; value: Value } | undefined>(SLOTS).fill(undefined);
+  readonly #entries = new Array<Entry<Value> | undefined>(SLOTS).fill(undefined);
   readonly #maxKeyBytes: number;
 
   /** Longer keys are not remembered. */
@@ -26,9 +30,15 @@ export class BytesMemo<Value> {
     this.#maxKeyBytes = maxKeyBytes;
   }
 
-  get(bytes: Uint8Array, at: number, end: number): Value | undefined {
+  /** With a `view` on `bytes`, a short key is compared word by word. */
+  get(bytes: Uint8Array, at: number, end: number, view?: DataView): Value | undefined {
     const entry = this.#entries[slotOf(bytes, at, end)];
-    return entry !== undefined && equalsRange(entry.key, bytes, at, end) ? entry.value : undefined;
+    if (entry?.key.length !== end - at) return undefined;
+    if (view === undefined || entry.words === undefined)
+      return equalsRange(entry.key, bytes, at, end) ? entry.value : undefined;
+    for (let n = 0; n < entry.words.length; n++)
+      if (entry.words[n] !== view.getInt32(at + 4 * n, true)) return undefined;
+    return entry.value;
   }
 
   /** Returns `value`. */
@@ -36,7 +46,9 @@ export class BytesMemo<Value> {
     if (end - at > this.#maxKeyBytes) return value;
     const key = Buffer.alloc(end - at);
     copyInto(key, 0, bytes, at, end);
-    this.#entries[slotOf(bytes, at, end)] = { key, value };
+    const words =
+      key.length <= SHORT_BYTES && key.length % 4 === 0 ? new Int32Array(key.buffer) : undefined;
+    this.#entries[slotOf(bytes, at, end)] = { key, words, value };
     return value;
   }
 }

@@ -63,6 +63,22 @@ export function copyToBuffer(bytes: Uint8Array, at: number, end: number): Uint8A
   return copy;
 }
 
+/** Up to this length a loop copies faster than `set`, which needs two more views. */
+export const LOOP_BYTES = 128;
+
+/** Copies `source[at, end)` to `target[to]`. The two must not overlap. */
+export function copyView(target: DataView, to: number, source: DataView, at: number, end: number) {
+  const length = end - at;
+  if (length > LOOP_BYTES) {
+    const bytes = new Uint8Array(source.buffer, source.byteOffset + at, length);
+    new Uint8Array(target.buffer, target.byteOffset + to, length).set(bytes);
+    return;
+  }
+  let n = 0;
+  for (; n + 4 <= length; n += 4) target.setInt32(to + n, source.getInt32(at + n, true), true);
+  for (; n < length; n++) target.setUint8(to + n, source.getUint8(at + n));
+}
+
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }

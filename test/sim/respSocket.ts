@@ -9,13 +9,13 @@ import { SharedState } from '../../src/pipeline/counters.js';
 import type { Limits } from '../../src/pipeline/limits.js';
 import { RequestRecorder } from '../../src/pipeline/requests/recorder.js';
 import { RequestTable } from '../../src/pipeline/requests/requestTable.js';
-import { NodeScripts, type ScriptRequest } from '../../src/redis/scripting/scriptCache.js';
 import { CLIENT } from '../../src/security/principal.js';
 import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
 import { PORT_COMMANDS } from '../../src/server/resp/portCommands.js';
 import { ReadBatch } from '../../src/server/resp/readBatch.js';
 import { CommandSeries } from '../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../src/server/resp/respConnection.js';
+import { localScripts } from '../support/localScripts.js';
 import { encodeCommand } from '../support/respClient.js';
 import { type ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
@@ -43,14 +43,11 @@ export class RespSocket {
         done();
       },
     });
-    const scripts = new NodeScripts();
     const thread = {
       ...cluster.node(id).thread,
       lane: cluster.node(id).thread.pipeline.engineOptions.lane,
       limits: LIMITS,
       counters: SharedState.create(1).counters(0),
-      sharedState: { scriptFlushes: 0 },
-      handleAdmin: async (_: string, request: ScriptRequest) => scripts.handle(request),
       fail: (thrown: unknown) => {
         throw thrown;
       },
@@ -61,7 +58,8 @@ export class RespSocket {
     const recording = { table: new RequestTable(), clock: thread.clock, random: seededRandom(0) };
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
     const reads = new ReadBatch(thread.timers);
-    const host = { thread, hasPeers: cluster.nodes.size > 1, attemptDeps, commandSeries, reads };
+    const hasPeers = cluster.nodes.size > 1;
+    const host = { thread, hasPeers, attemptDeps, commandSeries, reads, scripts: localScripts() };
     new RespConnection(host, connection, 1);
   }
 

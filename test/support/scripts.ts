@@ -2,7 +2,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { FrameWriter } from '../../src/protocol/frameWriter.js';
 import { ArgumentReader, writeCommand } from '../../src/protocol/resp/command.js';
 import { error, ReplyError, type RespVersion } from '../../src/protocol/resp/reply.js';
-import { encodeReply } from '../../src/protocol/resp/replyWriter.js';
+import { ReplyWriter } from '../../src/protocol/resp/replyWriter.js';
 import { ScriptEngine } from '../../src/redis/scripting/scriptEngine.js';
 import { seed } from './seed.js';
 import { TestKeyspace } from './testKeyspace.js';
@@ -33,13 +33,15 @@ export async function scriptRunner(): Promise<RunScript> {
     const counts = { keyCount: keys.length, valueCount: values.length };
     return keyspace.transact((host) => {
       const args = new ArgumentReader().reset(command.bytes, 0, command.at);
+      const output = new ReplyWriter(version);
       try {
-        const reply = engine.run(host, { script: bytesOf(script), args, ...counts, isReadOnly });
-        return Buffer.from(encodeReply(reply, version)).toString('latin1');
+        const { view } = command;
+        engine.run(host, { script: bytesOf(script), args, view, ...counts, isReadOnly }, output);
       } catch (thrown) {
         if (!(thrown instanceof ReplyError)) throw thrown;
-        return Buffer.from(encodeReply(error(thrown.message), version)).toString('latin1');
+        output.write(error(thrown.message));
       }
+      return Buffer.from(output.frame()).toString('latin1');
     });
   };
 }

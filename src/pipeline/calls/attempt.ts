@@ -15,6 +15,7 @@ import {
   type WorkLimits,
   withoutCharge,
 } from '../../base/workBudget.js';
+import { viewOf } from '../../protocol/bytes.js';
 import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
@@ -219,10 +220,10 @@ export class Attempt implements ScriptHost, TransactionHost {
     return this.#deps.engine.reply[1] === ONE ? STATUS.OK : STATUS.VERSION_MISMATCH;
   }
 
-  #runInCore(bytes: Uint8Array, at: number, end: number, mode: number): number {
+  #runInCore(bytes: Uint8Array, at: number, end: number, mode: number, view?: DataView): number {
     const { engine } = this.#deps;
     const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
-    const outcome = engine.run(bytes, at, end, mode, work);
+    const outcome = engine.run(bytes, at, end, mode, work, view);
     if (outcome === UNKNOWN || outcome === OUTCOME.MALFORMED) return outcome;
     const { row } = engine;
     this.#name = row.name;
@@ -240,10 +241,10 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (reader.script !== undefined) return this.#runScript(reader, output, reader.script);
     const writes = this.#call.mayWrite ? MODE.WRITES : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
-    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode);
+    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode, reader.view);
     if (outcome === DONE || outcome === FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
-    else if (outcome === SCRIPT && !this.#name.startsWith('evalsha'))
+    else if (outcome === SCRIPT && !engine.row.takesSha)
       return this.#runScript(reader, output, { command: engine.row, source: undefined });
     else if (outcome === OUTCOME.WRONG_ARITY) output.write(error(arityError(engine.row)));
     else if (outcome === OUTCOME.NOT_NOW) output.write(error(READ_ONLY_CALL));
@@ -269,10 +270,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     const isReadOnly = command.category === 'read' || !this.#call.mayWrite;
     this.#name = command.name;
     try {
-      const args = new ArgumentReader().reset(reader.bytes, reader.commandAt, reader.commandEnd);
-      const reply = evaluate(this, args, source, isReadOnly);
-      if (reply === undefined) return 'lua';
-      output.write(reply);
+      const { bytes, view = viewOf(bytes), commandAt, commandEnd } = reader;
+      const args = new ArgumentReader().reset(bytes, commandAt, commandEnd);
+      if (!evaluate(this, args, view, source, isReadOnly, output)) return 'lua';
     } catch (thrown) {
       if (!(thrown instanceof ReplyError)) throw thrown;
       output.write(error(thrown.message));
@@ -338,11 +338,11 @@ export class Attempt implements ScriptHost, TransactionHost {
     throw new ReplyError('ERR the script will be repeated');
   }
 
-  call(bytes: Uint8Array, end: number, version: RespVersion, isReadOnly: boolean) {
+  call({ bytes, view, at }: FrameWriter, version: RespVersion, isReadOnly: boolean) {
     if (this.#interruption !== undefined) this.#interrupt(this.#interruption);
     const mode = (version === 3 ? MODE.RESP3 : 0) | (isReadOnly ? 0 : MODE.WRITES);
-    const outcome = this.#runInCore(bytes, 0, end, mode);
-    if (outcome === DONE || outcome === FAILED) return this.#deps.engine.reply;
+    const outcome = this.#runInCore(bytes, 0, at, mode, view);
+    if (outcome === DONE || outcome === FAILED) return this.#deps.engine.replyView;
     if (outcome === UNKNOWN || outcome === SCRIPT) return undefined;
     if (outcome === OUTCOME.WRONG_ARITY) throw new ReplyError(WRONG_ARITY);
     if (outcome === OUTCOME.NOT_NOW) throw new ReplyError(READ_ONLY_SCRIPT);

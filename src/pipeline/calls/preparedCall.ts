@@ -48,6 +48,8 @@ export interface Script {
 /** A cursor over the commands of a call. */
 export interface Commands extends Omit<CallReader<Uint8Array>, never> {
   readonly script?: Script | undefined;
+  /** On `bytes`, if it has one already. */
+  readonly view?: DataView | undefined;
 }
 
 /** Commands that run as one unit, and what their attempts have learned so far. */

@@ -1,6 +1,6 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
 
-import { viewOf } from '../bytes.js';
+import { copyView, viewOf } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import { ARRAY, BULK, endLine, writeHeader } from './command.js';
 import type { Reply, RespVersion } from './reply.js';
@@ -63,7 +63,10 @@ export class ReplyWriter extends FrameWriter {
     else if (typeof reply === 'string') this.#text(reply);
     else if (reply instanceof Uint8Array) this.bulk(reply);
     else if ('type' in reply) this.#writeTagged(reply);
-    else this.#writeItems(ARRAY, reply.length, reply);
+    else {
+      this.arrayHeader(reply.length);
+      for (const item of reply) this.write(item);
+    }
   }
 
   #writeTagged(reply: Extract<Reply, { type: string }>): void {
@@ -98,7 +101,8 @@ export class ReplyWriter extends FrameWriter {
 
   #writeAggregate(type: 'pairs' | keyof typeof AGGREGATES, items: readonly Reply[]): void {
     if (type !== 'pairs') {
-      this.#writeItems(AGGREGATES[type], type === 'map' ? items.length / 2 : items.length, items);
+      this.aggregateHeader(type, items.length);
+      for (const item of items) this.write(item);
       return;
     }
     this.arrayHeader(items.length / 2);
@@ -114,17 +118,12 @@ export class ReplyWriter extends FrameWriter {
       this.bulkRange(view, bounds[n] as number, bounds[n + 1] as number);
   }
 
-  #writeItems(type: number, count: number, items: readonly Reply[]): void {
-    writeHeader(this, type, count);
-    for (const item of items) this.write(item);
-  }
-
   /** A line break in the text would end the reply early, so it becomes a space. */
   #line(type: string, text: string): void {
-    this.ascii(type);
+    this.u8(type.charCodeAt(0));
     if (isShortAscii(text)) this.ascii(text);
     else this.data(utf8.encode(text.replace(/[\r\n]/g, ' ')));
-    this.ascii('\r\n');
+    endLine(this);
   }
 
   #text(text: string): void {
@@ -135,6 +134,12 @@ export class ReplyWriter extends FrameWriter {
   /** Starts an array; `count` replies must follow. */
   arrayHeader(count: number): void {
     writeHeader(this, ARRAY, count);
+  }
+
+  /** Like `arrayHeader`. The keys and the values of a map both count. */
+  aggregateHeader(type: keyof typeof AGGREGATES, count: number): void {
+    if (this.version === 2) this.arrayHeader(count);
+    else writeHeader(this, AGGREGATES[type], type === 'map' ? count / 2 : count);
   }
 
   null(): void {
@@ -170,7 +175,8 @@ export class ReplyWriter extends FrameWriter {
 
   #asciiBulk(text: string): void {
     writeHeader(this, BULK, text.length);
-    this.ascii(`${text}\r\n`);
+    this.ascii(text);
+    endLine(this);
   }
 
   #blob(type: number, bytes: Uint8Array): void {
@@ -190,16 +196,8 @@ export class ReplyWriter extends FrameWriter {
 
 /** Appends `source[at, end)` to `target`. */
 export function copyRange(source: DataView, at: number, end: number, target: FrameWriter): void {
-  const length = end - at;
-  const to = target.extend(length);
-  const { view } = target;
-  if (length > SHORT_BYTES) {
-    target.bytes.set(new Uint8Array(source.buffer, source.byteOffset + at, length), to);
-    return;
-  }
-  let n = 0;
-  for (; n + 4 <= length; n += 4) view.setInt32(to + n, source.getInt32(at + n, true), true);
-  for (; n < length; n++) view.setUint8(to + n, source.getUint8(at + n));
+  const to = target.extend(end - at);
+  copyView(target.view, to, source, at, end);
 }
 
 /** Like `copyRange`, for bytes without a view. */

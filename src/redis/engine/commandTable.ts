@@ -16,7 +16,9 @@ export function nativeFlagsOf(names: readonly string[]): number {
 /** An AssemblyScript string is UTF-16, and follows its size in bytes. */
 function stringAt(pointerAt: number): string {
   const at = tableMemory.readUInt32LE(pointerAt);
-  return tableMemory.toString('utf16le', at, at + tableMemory.readUInt32LE(at - 4));
+  const text = tableMemory.toString('utf16le', at, at + tableMemory.readUInt32LE(at - 4));
+  // V8 interns the name of a property, and then compares it by its address.
+  return Object.keys({ [text]: true })[0] as string;
 }
 
 function keySpecAt(at: number): KeySpec {
@@ -40,6 +42,7 @@ function rowAt(at: number, index: number): KeyspaceCommand {
     looksUp: (flags & FLAG.LOOKS_UP) !== 0,
     grows: (flags & FLAG.GROWS) !== 0,
     isInternal: (flags & FLAG.IS_INTERNAL) !== 0,
+    takesSha: stringAt(at + ROW.NAME).startsWith('evalsha'),
   };
 }
 

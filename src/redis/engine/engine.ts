@@ -5,7 +5,7 @@
  */
 import { createRequire } from 'node:module';
 import type { WorkLimits } from '../../base/workBudget.js';
-import { viewOf } from '../../protocol/bytes.js';
+import { copyView, LOOP_BYTES, viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
@@ -158,16 +158,18 @@ export class Engine {
 
   /**
    * Runs the RESP command `bytes[at, end)` with `work` of the core's units, and returns an
-   * `OUTCOME`. `mode` may add `RESP3` and `WRITES`. Throws `LaneTrap`.
+   * `OUTCOME`. `mode` may add `RESP3` and `WRITES`. It is faster with a `view` on `bytes`. Throws
+   * `LaneTrap`.
    */
-  run(bytes: Uint8Array, at: number, end: number, mode: number, work: number): number {
+  run(bytes: Uint8Array, at: number, end: number, mode: number, work: number, view?: DataView) {
     let outcome = OTHER_ARENA;
     this.#spilled.clear();
     for (let word = W.ARENA; outcome === OTHER_ARENA; word = W.DETAIL) {
       this.#home = this.#use(this.current.word(word));
-      const { core, inbox, inboxAt } = this.#home;
+      const { core, inbox, inboxView, inboxAt } = this.#home;
       if (end - at > inbox.length) return OUTCOME.MALFORMED;
-      load(inbox, bytes, at, end);
+      if (view !== undefined && end - at <= LOOP_BYTES) copyView(inboxView, 0, view, at, end);
+      else load(inbox, bytes, at, end);
       try {
         outcome = core.run(inboxAt, (inboxAt + end - at) | 0, this.#mode | mode, work);
       } catch (thrown) {

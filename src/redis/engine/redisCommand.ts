@@ -65,6 +65,8 @@ export interface KeyspaceCommand extends CommandInfo {
   readonly grows: boolean;
   /** The Redis port does not accept it. */
   readonly isInternal: boolean;
+  /** Its first argument is the SHA-1 of a script. */
+  readonly takesSha: boolean;
 }
 
 /** `count` includes the name. */

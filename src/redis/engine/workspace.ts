@@ -105,6 +105,7 @@ export class Workspace {
   readonly input: Uint8Array;
   /** The input of `run`. */
   readonly inbox: Uint8Array;
+  readonly inboxView: DataView;
   /** The replies start at its first byte. */
   readonly outbox: Uint8Array;
   readonly outboxView: DataView;
@@ -125,6 +126,7 @@ export class Workspace {
     this.bytes = new Uint8Array(lane.buffer, at, W.INPUT);
     this.input = new Uint8Array(lane.buffer, at + W.INPUT, INPUT_BYTES);
     this.inbox = lane.inbox();
+    this.inboxView = viewOf(this.inbox);
     this.outbox = lane.outbox();
     this.outboxView = viewOf(this.outbox);
     // Signed like the words, so that differences are small integers in an arena of any size.

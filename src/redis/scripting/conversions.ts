@@ -6,14 +6,12 @@ import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import {
   double,
   error,
-  map,
   type Reply,
   type RespVersion,
-  set,
   status,
   verbatim,
 } from '../../protocol/resp/reply.js';
-import { isShortAscii } from '../../protocol/resp/replyWriter.js';
+import { isShortAscii, type ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { readText } from '../../protocol/text.js';
 import { truncateToInt64 } from './integerFormats.js';
 import {
@@ -46,61 +44,58 @@ export class ConversionSize {
   }
 }
 
-/** Pushes text as UTF-8. */
-function pushText(vm: LuaVm, text: string): void {
-  vm.pushString(isShortAscii(text) ? text : Buffer.from(text));
-}
-
-/** Pushes `{[field] = text}`. */
+/** Pushes `{[field] = text}`. A string is encoded as UTF-8. */
 export function pushTagged(vm: LuaVm, field: 'ok' | 'err', text: Uint8Array | string): void {
   vm.pushTable();
-  if (typeof text === 'string') pushText(vm, text);
-  else vm.pushString(text);
+  vm.pushString(typeof text !== 'string' || isShortAscii(text) ? text : Buffer.from(text));
   vm.setField(field);
 }
 
 /** Pushes the reply at `start`, which the core or `ReplyWriter` has encoded. Returns its end. */
-export function pushReply(vm: LuaVm, bytes: Uint8Array, start: number): number {
-  const type = String.fromCharCode(bytes[start] as number);
+export function pushReply(vm: LuaVm, view: DataView, start: number): number {
+  const type = String.fromCharCode(view.getUint8(start));
   let number = 0;
   let end = start + 1;
-  for (; bytes[end] !== CR; end++) number = 10 * number + (bytes[end] as number) - ZERO;
+  for (; view.getUint8(end) !== CR; end++) number = 10 * number + view.getUint8(end) - ZERO;
   const next = end + 2;
-  const isNegative = bytes[start + 1] === MINUS;
+  const isNegative = view.getUint8(start + 1) === MINUS;
   chargeWork(4 * COST.step);
   if (type === '_') vm.pushNil();
   else if (type === ':') {
     const isPlain = !isNegative && number <= Number.MAX_SAFE_INTEGER;
-    vm.pushNumber(isPlain ? number : numberAt(bytes, start + 1, end));
+    vm.pushNumber(isPlain ? number : numberAt(view, start + 1, end));
   } else if (type === '+' || type === '-' || type === ',') {
-    vm.pushTable();
-    if (type === ',') vm.pushNumber(numberAt(bytes, start + 1, end));
-    else vm.pushRange(bytes, start + 1, end);
-    vm.setField(type === ',' ? 'double' : type === '+' ? 'ok' : 'err');
+    vm.pushTable(0, 1);
+    vm.pushString(type === ',' ? 'double' : type === '+' ? 'ok' : 'err');
+    if (type === ',') vm.pushNumber(numberAt(view, start + 1, end));
+    else vm.pushRange(view, start + 1, end);
+    vm.c.lua_rawset(vm.state, -3);
   } else if (isNegative) vm.pushBoolean(false);
   else if (type === '$') {
-    vm.pushRange(bytes, next, next + number);
+    vm.pushRange(view, next, next + number);
     return next + number + 2;
-  } else return pushAggregate(vm, type, number, bytes, next);
+  } else return pushAggregate(vm, type, number, view, next);
   return next;
 }
 
-function numberAt(bytes: Uint8Array, at: number, end: number): number {
-  return Number(String.fromCharCode(...bytes.subarray(at, end)).replace('inf', 'Infinity'));
+function numberAt(view: DataView, at: number, end: number): number {
+  let text = '';
+  for (let n = at; n < end; n++) text += String.fromCharCode(view.getUint8(n));
+  return Number(text.replace('inf', 'Infinity'));
 }
 
-function pushAggregate(vm: LuaVm, type: string, count: number, bytes: Uint8Array, start: number) {
+function pushAggregate(vm: LuaVm, type: string, count: number, view: DataView, start: number) {
   let at = start;
   vm.reserve();
   vm.pushTable(type === '*' ? count : 0);
   if (type !== '*') vm.pushTable();
   for (let n = 1; n <= count; n++) {
-    at = pushReply(vm, bytes, at);
+    at = pushReply(vm, view, at);
     if (type === '*') {
       vm.setElement(n);
       continue;
     }
-    if (type === '%') at = pushReply(vm, bytes, at);
+    if (type === '%') at = pushReply(vm, view, at);
     else vm.pushBoolean(true);
     vm.c.lua_rawset(vm.state, -3);
   }
@@ -108,92 +103,102 @@ function pushAggregate(vm: LuaVm, type: string, count: number, bytes: Uint8Array
   return at;
 }
 
-/** Converts what a script returns. */
-export class ReplyReader {
+/** Encodes what a script returns. */
+export class ReplyEncoder {
   readonly #vm: LuaVm;
+  readonly #out: ReplyWriter;
+  /** The one that the script has chosen, which may not be the client's. */
   readonly #version: RespVersion;
   readonly #size = new ConversionSize();
 
-  constructor(vm: LuaVm, version: RespVersion) {
+  constructor(vm: LuaVm, out: ReplyWriter, version: RespVersion) {
     this.#vm = vm;
+    this.#out = out;
     this.#version = version;
   }
 
-  /** Reads the value on top, and leaves it there. */
-  read(depth = 0): Reply {
+  encode(slot: number, depth: number): void {
     const vm = this.#vm;
+    const out = this.#out;
+    const type = vm.typeOf(slot);
     this.#size.add();
-    switch (vm.typeAt(-1)) {
-      case STRING:
-        return this.#bytes();
-      case NUMBER: {
-        const value = Math.trunc(vm.numberAt(-1));
-        return Number.isSafeInteger(value) ? value : truncateToInt64(value);
-      }
-      case BOOLEAN:
-        if (this.#version === 3) return { type: 'boolean', value: vm.booleanAt(-1) };
-        return vm.booleanAt(-1) ? 1 : null;
-      case TABLE:
-        if (depth >= MAX_DEPTH || !vm.reserve()) return error('ERR reached lua stack limit');
-        return this.#tagged(depth + 1) ?? this.#array(depth + 1);
-      default:
-        return null;
-    }
+    if (type === STRING) {
+      const at = vm.stringOf(slot);
+      const length = vm.chargeString(at, COST.byte);
+      this.#size.add(length);
+      out.bulkRange(vm.view, at, at + length);
+    } else if (type === NUMBER) {
+      const value = Math.trunc(vm.numberOf(slot));
+      out.integer(Number.isSafeInteger(value) ? value : truncateToInt64(value));
+    } else if (type === TABLE) this.#table(slot, depth + 1);
+    else if (type !== BOOLEAN) out.null();
+    else if (this.#version === 3) out.write({ type: 'boolean', value: vm.booleanOf(slot) });
+    else out.write(vm.booleanOf(slot) ? 1 : null);
   }
 
-  #bytes(): Buffer {
-    const bytes = this.#vm.bytesAt(-1);
-    // A `Buffer` object takes more memory than other values.
-    this.#size.add(bytes.length + VALUE_OVERHEAD_BYTES);
-    return bytes;
-  }
-
-  #field(name: string, type: number, read: () => Reply | undefined): Reply | undefined {
-    const reply = this.#vm.getField(name) === type ? read() : undefined;
-    this.#vm.pop();
-    return reply;
-  }
-
-  #tagged(depth: number): Reply | undefined {
+  #table(slot: number, depth: number): void {
     const vm = this.#vm;
+    vm.pushCopy(slot);
     chargeWork(2 * COST.object);
-    if (!vm.mayHaveFields()) return undefined;
-    const text = (): string => readText(this.#bytes());
+    if (depth > MAX_DEPTH || !vm.reserve()) this.#out.write(error('ERR reached lua stack limit'));
+    else if (!vm.hasNodes() || !this.#tagged(depth)) this.#array(depth);
+    vm.pop();
+  }
+
+  #text(): string {
+    const bytes = this.#vm.bytesAt(-1);
+    this.#size.add(bytes.length);
+    return readText(bytes);
+  }
+
+  /** If the table on top has such a field, calls `encode` with its value on top. */
+  #field(name: string, type: number, encode: () => boolean): boolean {
+    const isEncoded = this.#vm.getField(name) === type && encode();
+    this.#vm.pop();
+    return isEncoded;
+  }
+
+  #tagged(depth: number): boolean {
+    const write = (reply: Reply): true => {
+      this.#out.write(reply);
+      return true;
+    };
     return (
-      this.#field('err', STRING, () => error(text())) ??
-      this.#field('ok', STRING, () => status(text())) ??
-      this.#field('double', NUMBER, () => double(vm.numberAt(-1))) ??
-      this.#field('big_number', STRING, text) ??
+      this.#field('err', STRING, () => write(error(this.#text()))) ||
+      this.#field('ok', STRING, () => write(status(this.#text()))) ||
+      this.#field('double', NUMBER, () => write(double(this.#vm.numberAt(-1)))) ||
+      this.#field('big_number', STRING, () => write(this.#text())) ||
       this.#field('verbatim_string', TABLE, () =>
-        this.#field('string', STRING, () => verbatim(text())),
-      ) ??
-      this.#field('map', TABLE, () => map(this.#pairs(depth, true))) ??
-      this.#field('set', TABLE, () => set(this.#pairs(depth, false)))
+        this.#field('string', STRING, () => write(verbatim(this.#text()))),
+      ) ||
+      this.#field('map', TABLE, () => this.#pairs('map', depth)) ||
+      this.#field('set', TABLE, () => this.#pairs('set', depth))
     );
   }
 
-  #pairs(depth: number, hasValues: boolean): Reply[] {
+  #pairs(type: 'map' | 'set', depth: number): true {
     const vm = this.#vm;
-    const items: Reply[] = [];
-    vm.forEachPair(() => {
-      vm.c.lua_pushvalue(vm.state, -2);
-      items.push(this.read(depth));
-      vm.pop();
-      if (hasValues) items.push(this.read(depth));
+    const width = type === 'map' ? 2 : 1;
+    let left = width * vm.countKeys().count;
+    this.#out.aggregateHeader(type, left);
+    vm.forEachPair((key, value) => {
+      this.encode(key, depth);
+      if (type === 'map') this.encode(value, depth);
+      left -= width;
     });
-    return items;
+    // The collector may have taken some out of a weak table meanwhile.
+    for (; left > 0; left--) this.#out.null();
+    return true;
   }
 
   /** Ends at the first nil. */
-  #array(depth: number): Reply {
+  #array(depth: number): void {
     const vm = this.#vm;
-    const items: Reply[] = [];
-    for (;;) {
-      vm.getElement(items.length + 1);
-      const isEnd = vm.typeAt(-1) === NIL;
-      if (!isEnd) items.push(this.read(depth));
-      vm.pop();
-      if (isEnd) return items;
-    }
+    let count = 0;
+    while (vm.typeOf(vm.elementAt(count + 1)) !== NIL) count++;
+    chargeWork(count * COST.step);
+    this.#out.arrayHeader(count);
+    for (let position = 1; position <= count; position++)
+      this.encode(vm.elementAt(position), depth);
   }
 }

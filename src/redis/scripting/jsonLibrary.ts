@@ -73,22 +73,21 @@ class Encoder {
     this.#out = out;
   }
 
-  /** Appends the value on top. */
-  encode(depth: number): void {
+  encode(slot: number, depth: number): void {
     const vm = this.#vm;
-    const type = vm.typeAt(-1);
+    const type = vm.typeOf(slot);
     this.#size.add();
-    if (type === STRING) this.#string(-1);
-    else if (type === NUMBER) this.#number(-1);
-    else if (type === BOOLEAN) this.#out.data(vm.booleanAt(-1) ? 'true' : 'false');
+    if (type === STRING) this.#string(slot);
+    else if (type === NUMBER) this.#number(slot);
+    else if (type === BOOLEAN) this.#out.data(vm.booleanOf(slot) ? 'true' : 'false');
     else if (type === NIL || type === LIGHT_USERDATA) this.#out.data('null');
-    else if (type === TABLE) this.#table(depth);
+    else if (type === TABLE) this.#table(slot, depth);
     else vm.raise(`Cannot serialise ${TYPE_NAMES[type]}: type not supported`);
   }
 
-  #string(index: number): void {
+  #string(slot: number): void {
     const out = this.#out;
-    let at = this.#vm.addressAt(index);
+    let at = this.#vm.stringOf(slot);
     const end = at + this.#vm.chargeString(at, COST.textByte);
     const { heap } = this.#vm;
     out.u8(QUOTE);
@@ -111,21 +110,23 @@ class Encoder {
     out.u8(QUOTE);
   }
 
-  #number(index: number): void {
+  #number(slot: number): void {
     const vm = this.#vm;
-    const value = vm.numberAt(index);
+    const value = vm.numberOf(slot);
     if (!Number.isFinite(value)) vm.raise('Cannot serialise number: must not be NaN or Inf');
     chargeWork(COST.object);
     if (writeShortNumber(this.#out, value)) return;
     // Lua's own format is also CJSON's. It converts in place, so it gets a copy.
     vm.pushNumber(value);
-    vm.appendString(-1, this.#out);
+    vm.appendString(vm.addressAt(-1), this.#out);
     vm.pop();
   }
 
-  #table(depth: number): void {
+  #table(slot: number, depth: number): void {
     const vm = this.#vm;
     const out = this.#out;
+    // The collector could otherwise take it out of a weak table.
+    vm.pushCopy(slot);
     if (depth > MAX_DEPTH || !vm.reserve())
       vm.raise(`Cannot serialise, excessive nesting (${depth})`);
     const { count, highest } = vm.countKeys();
@@ -134,29 +135,28 @@ class Encoder {
     out.u8(code(highest > 0 ? '[' : '{'));
     if (highest > 0) {
       for (let position = 1; position <= highest; position++) {
-        vm.getElement(position);
-        this.encode(depth + 1);
+        this.encode(vm.elementAt(position), depth + 1);
         out.u8(code(','));
-        vm.pop();
       }
-    } else vm.forEachPair(() => this.#member(depth + 1));
+    } else vm.forEachPair((key, value) => this.#member(key, value, depth + 1));
     // The last comma.
     if (count > 0) out.truncate(out.at - 1);
     out.u8(code(highest > 0 ? ']' : '}'));
+    vm.pop();
   }
 
-  #member(depth: number): void {
+  #member(key: number, value: number, depth: number): void {
     const out = this.#out;
-    const type = this.#vm.typeAt(-2);
-    if (type === STRING) this.#string(-2);
+    const type = this.#vm.typeOf(key);
+    if (type === STRING) this.#string(key);
     else if (type === NUMBER) {
       out.u8(QUOTE);
-      this.#number(-2);
+      this.#number(key);
       out.u8(QUOTE);
     } else
       this.#vm.raise(`Cannot serialise ${TYPE_NAMES[type]}: table key must be a number or string`);
     out.u8(code(':'));
-    this.encode(depth);
+    this.encode(value, depth);
     out.u8(code(','));
   }
 }
@@ -272,7 +272,7 @@ class Decoder {
     if (text === undefined)
       return first > start || heap[start] === code('+') ? 'invalid number' : 'invalid token';
     this.#at = start + text.length;
-    vm.pushRange(heap, start, this.#at);
+    vm.pushRange(vm.view, start, this.#at);
     // Lua's conversion is slower, but also knows the forms that are not decimal.
     const value = Number(text) || vm.numberAt(-1);
     vm.pop();
@@ -287,7 +287,7 @@ class Decoder {
     while (heap[end] !== QUOTE && heap[end] !== BACKSLASH && heap[end] !== 0) end++;
     let token = 'T_STRING';
     if (heap[end] === QUOTE) {
-      vm.pushRange(heap, this.#at, end);
+      vm.pushRange(vm.view, this.#at, end);
       this.#at = end + 1;
     } else vm.pushWritten((out) => (token = this.#unescape(out)));
     return token;
@@ -367,7 +367,9 @@ export function openJsonLibrary(vm: LuaVm): void {
     return 1;
   };
   vm.setFunctions({
-    encode: withOneArgument(() => vm.pushWritten((out) => new Encoder(vm, out).encode(1))),
+    encode: withOneArgument(() =>
+      vm.pushWritten((out) => new Encoder(vm, out).encode(vm.slot(1), 1)),
+    ),
     decode: withOneArgument(() => new Decoder(vm).decode()),
   });
   vm.c.lua_pushlightuserdata(vm.state, 0);

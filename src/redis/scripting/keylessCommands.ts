@@ -36,7 +36,8 @@ const NOT_ALLOWED = new Set(
 function typeOf(host: ScriptHost, key: Buffer): string {
   const command = new FrameWriter(64);
   writeCommand(command, [TYPE, key]);
-  const reply = host.call(command.bytes, command.at, 2, true) as Uint8Array;
+  const { buffer, byteOffset } = host.call(command, 2, true) as DataView;
+  const reply = new Uint8Array(buffer, byteOffset);
   return String.fromCharCode(...reply.subarray(1, reply.indexOf(CR)));
 }
 

@@ -5,11 +5,13 @@
  * the running budget of work.
  */
 
-import { copyInto, pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
+import { pooledCopy, writeLatin1 } from '../../base/byteRanges.js';
 import { MIB } from '../../base/sizes.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
+import { copyView } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
+import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { PAGE_BYTES, type WasmImports, type WasmModule, webAssembly } from '../../store/wasm.js';
 import { type CFunction, type LuaExports, METERING_IMPORT, toWasmFunction } from './luaModule.js';
 import { ITERATIONS_PER_CALL } from './metering.js';
@@ -49,7 +51,7 @@ const LONG_JUMP = Symbol('longjmp');
  * longer than most functions of the C API, so those that cannot allocate are done here instead.
  */
 const STATE_AT = { top: 8, base: 12 } as const;
-const TABLE_AT = { log2Nodes: 7, array: 12, nodes: 16, arrayLength: 28 } as const;
+const TABLE_AT = { log2Nodes: 7, metatable: 8, array: 12, nodes: 16, arrayLength: 28 } as const;
 const TYPE_AT = 8;
 const VALUE_BYTES = 16;
 /** It ends with the length. */
@@ -62,29 +64,41 @@ export function outOfMemory(): CallAborted {
   return new CallAborted(`ERR the script exceeded the memory limit of ${limit}${NOTHING_STORED}`);
 }
 
-/** Text here is Latin-1: one character for each byte. Indexes are real ones of Lua's stack. */
+/**
+ * Text here is Latin-1: one character for each byte. Indexes are real ones of Lua's stack. A *slot*
+ * is the address of a value on the stack or in a table, and is valid until that is resized.
+ */
 export class LuaVm {
   readonly c: LuaExports;
   /** The `lua_State` of the running coroutine. */
   state: number;
-  /** Any allocation in Lua may replace it. */
+  /** Any allocation in Lua may replace these two. */
   heap: Buffer;
-  #view: DataView;
+  view: DataView;
   readonly #scratch: number;
+  /** The slot for the key of an element of an array, which Lua does not store. */
+  readonly #position: number;
+  /** The hash part that all tables without one point to. */
+  readonly #noNodes: number;
   /** By pointer. Asking the table takes a call into the runtime. */
-  readonly #functions = new Map<number, (...args: number[]) => number>();
+  readonly #functions: ((...args: number[]) => number)[] = [];
 
   constructor(module: WasmModule) {
     const c = new webAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
     // V8 keeps exports in a hash table, but gives a copy fixed offsets.
     this.c = Object.fromEntries(Object.entries(c)) as LuaExports;
     this.heap = Buffer.from(c.memory.buffer);
-    this.#view = new DataView(c.memory.buffer);
+    this.view = new DataView(c.memory.buffer);
     c.emscripten_stack_init();
     c.__wasm_call_ctors();
     c.stackRestore((c.malloc(C_STACK_BYTES) + C_STACK_BYTES) & ~15);
     this.#scratch = c.malloc(SCRATCH_BYTES);
+    this.#position = c.malloc(VALUE_BYTES);
+    this.view.setInt32(this.#position + TYPE_AT, NUMBER, true);
     this.state = c.luaL_newstate();
+    this.pushTable();
+    this.#noNodes = this.view.getInt32(c.lua_topointer(this.state, -1) + TABLE_AT.nodes, true);
+    this.pop();
   }
 
   #imports(module: WasmModule): WasmImports {
@@ -135,7 +149,7 @@ export class LuaVm {
     chargeWork((target - length) * COST.byte);
     memory.grow(Math.ceil((target - length) / PAGE_BYTES));
     this.heap = Buffer.from(memory.buffer);
-    this.#view = new DataView(memory.buffer);
+    this.view = new DataView(memory.buffer);
     return 1;
   }
 
@@ -145,30 +159,49 @@ export class LuaVm {
   }
 
   functionAt(pointer: number): (...args: number[]) => number {
-    let found = this.#functions.get(pointer);
-    if (found === undefined) {
-      found = this.c.__indirect_function_table.get(pointer);
-      this.#functions.set(pointer, found);
-    }
-    return found;
+    this.#functions[pointer] ??= this.c.__indirect_function_table.get(pointer);
+    return this.#functions[pointer];
   }
 
   #word(at: number): number {
-    return this.#view.getInt32(at, true);
+    return this.view.getInt32(at, true);
   }
 
-  /** The address of a value on the stack, or with 0 that of the first free slot. */
-  #slot(index: number): number {
+  /** With 0, the first free slot. */
+  slot(index: number): number {
     if (index > 0) return this.#word(this.state + STATE_AT.base) + (index - 1) * VALUE_BYTES;
     return this.#word(this.state + STATE_AT.top) + index * VALUE_BYTES;
   }
 
   get top(): number {
-    return (this.#slot(0) - this.#slot(1)) / VALUE_BYTES;
+    return (this.slot(0) - this.slot(1)) / VALUE_BYTES;
   }
 
   pop(count = 1): void {
-    this.#view.setInt32(this.state + STATE_AT.top, this.#slot(-count), true);
+    this.view.setInt32(this.state + STATE_AT.top, this.slot(-count), true);
+  }
+
+  typeOf(slot: number): number {
+    return this.view.getInt32(slot + TYPE_AT, true);
+  }
+
+  /** These three are for a slot that is known to have their type. */
+  numberOf(slot: number): number {
+    return this.view.getFloat64(slot, true);
+  }
+
+  booleanOf(slot: number): boolean {
+    return this.view.getInt32(slot, true) !== 0;
+  }
+
+  /** Where the bytes of a string are in `heap`, followed by a zero. */
+  stringOf(slot: number): number {
+    return this.view.getInt32(slot, true) + STRING_HEADER_BYTES;
+  }
+
+  /** The bytes of the string at an address. */
+  lengthOf(address: number): number {
+    return address === 0 ? 0 : this.view.getInt32(address - 4, true);
   }
 
   /** Returns whether there is room for the few values that one level of a conversion pushes. */
@@ -177,38 +210,26 @@ export class LuaVm {
   }
 
   typeAt(index: number): number {
-    const slot = this.#slot(index);
-    return index > 0 && slot >= this.#slot(0) ? NONE : this.#word(slot + TYPE_AT);
+    return index > 0 && index > this.top ? NONE : this.typeOf(this.slot(index));
   }
 
   numberAt(index: number): number {
-    if (this.typeAt(index) === NUMBER) return this.#view.getFloat64(this.#slot(index), true);
+    if (this.typeAt(index) === NUMBER) return this.numberOf(this.slot(index));
     return this.c.lua_tonumber(this.state, index);
   }
 
   booleanAt(index: number): boolean {
     const type = this.typeAt(index);
-    return type === BOOLEAN ? this.#word(this.#slot(index)) !== 0 : type > NIL;
+    return type === BOOLEAN ? this.booleanOf(this.slot(index)) : type > NIL;
   }
 
   /**
-   * Where a string's bytes are in `heap`, followed by a zero, for as long as it is on the stack. A
-   * number is first converted in place. Any other value counts as empty, here and below.
+   * Like `stringOf`, for as long as the string is on the stack. A number is first converted in
+   * place. Any other value counts as empty, here and below.
    */
   addressAt(index: number): number {
-    const slot = this.#slot(index);
-    if (this.#word(slot + TYPE_AT) !== STRING || (index > 0 && slot >= this.#slot(0)))
-      return this.c.lua_tolstring(this.state, index, 0);
-    return this.#word(slot) + STRING_HEADER_BYTES;
-  }
-
-  /** In bytes. */
-  lengthAt(index: number): number {
-    return this.#lengthOf(this.addressAt(index));
-  }
-
-  #lengthOf(address: number): number {
-    return address === 0 ? 0 : this.#word(address - 4);
+    if (this.typeAt(index) === STRING) return this.stringOf(this.slot(index));
+    return this.c.lua_tolstring(this.state, index, 0);
   }
 
   /** A copy of a string. */
@@ -222,16 +243,13 @@ export class LuaVm {
     return this.heap.toString('latin1', at, at + this.chargeString(at, COST.textByte));
   }
 
-  appendString(index: number, target: FrameWriter): void {
-    const at = this.addressAt(index);
-    const length = this.chargeString(at, COST.byte);
-    const to = target.extend(length);
-    copyInto(target.bytes, to, this.heap, at, at + length);
+  appendString(address: number, target: FrameWriter): void {
+    copyRange(this.view, address, address + this.chargeString(address, COST.byte), target);
   }
 
   /** Charges for reading the string at an address, and returns its length. */
   chargeString(address: number, costPerByte: number): number {
-    const length = this.#lengthOf(address);
+    const length = this.lengthOf(address);
     chargeWork(COST.object + length * costPerByte);
     return length;
   }
@@ -246,18 +264,18 @@ export class LuaVm {
     return this.c.luaL_checknumber(this.state, index);
   }
 
-  /** Returns the address of the new value. */
+  /** Returns the slot of the new value. */
   #push(type: number): number {
-    const slot = this.#slot(0);
-    this.#view.setInt32(slot + TYPE_AT, type, true);
-    this.#view.setInt32(this.state + STATE_AT.top, slot + VALUE_BYTES, true);
+    const slot = this.slot(0);
+    this.view.setInt32(slot + TYPE_AT, type, true);
+    this.view.setInt32(this.state + STATE_AT.top, slot + VALUE_BYTES, true);
     return slot;
   }
 
-  #pushCopy(from: number): void {
-    const slot = this.#push(this.#word(from + TYPE_AT));
-    this.#view.setInt32(slot, this.#word(from), true);
-    this.#view.setInt32(slot + 4, this.#word(from + 4), true);
+  pushCopy(from: number): void {
+    const slot = this.#push(this.typeOf(from));
+    this.view.setInt32(slot, this.#word(from), true);
+    this.view.setInt32(slot + 4, this.#word(from + 4), true);
   }
 
   pushNil(): void {
@@ -265,31 +283,42 @@ export class LuaVm {
   }
 
   pushNumber(value: number): void {
-    this.#view.setFloat64(this.#push(NUMBER), value, true);
+    this.view.setFloat64(this.#push(NUMBER), value, true);
   }
 
   pushBoolean(value: boolean): void {
-    this.#view.setInt32(this.#push(BOOLEAN), value ? 1 : 0, true);
+    this.view.setInt32(this.#push(BOOLEAN), value ? 1 : 0, true);
   }
 
   pushString(value: Uint8Array | string): void {
-    this.pushRange(value, 0, value.length);
+    const copy = this.#allocate(value.length);
+    if (typeof value === 'string') writeLatin1(this.heap, copy, value);
+    else this.heap.set(value, copy);
+    this.#pushAllocated(copy, value.length);
   }
 
-  /** Pushes `source[at, end)` as a string. The source may be shared memory, or `heap`. */
-  pushRange(source: Uint8Array | string, at: number, end: number): void {
-    const length = end - at;
-    if (length > MAX_MEMORY_BYTES) throw outOfMemory();
-    chargeWork(COST.object + length * COST.byte);
-    if (source === this.heap) {
-      this.c.lua_pushlstring(this.state, at, length);
+  /** Pushes `source[at, end)` as a string. The source may be shared memory, or `view`. */
+  pushRange(source: DataView, at: number, end: number): void {
+    if (source === this.view) {
+      chargeWork(COST.object + (end - at) * COST.byte);
+      this.c.lua_pushlstring(this.state, at, end - at);
       return;
     }
-    const copy = length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
-    if (typeof source === 'string') writeLatin1(this.heap, copy, source.slice(at, end));
-    else copyInto(this.heap, copy, source, at, end);
-    this.c.lua_pushlstring(this.state, copy, length);
-    if (copy !== this.#scratch) this.c.free(copy);
+    const copy = this.#allocate(end - at);
+    copyView(this.view, copy, source, at, end);
+    this.#pushAllocated(copy, end - at);
+  }
+
+  /** Memory for the bytes of a new string. */
+  #allocate(length: number): number {
+    if (length > MAX_MEMORY_BYTES) throw outOfMemory();
+    chargeWork(COST.object + length * COST.byte);
+    return length <= SCRATCH_BYTES ? this.#scratch : this.c.malloc(length);
+  }
+
+  #pushAllocated(at: number, length: number): void {
+    this.c.lua_pushlstring(this.state, at, length);
+    if (at !== this.#scratch) this.c.free(at);
   }
 
   /** Pushes the bytes that `write` appends as a string. Calls cannot be nested. */
@@ -298,14 +327,14 @@ export class LuaVm {
     output.clear();
     try {
       write(output);
-      this.pushRange(output.bytes, 0, output.at);
+      this.pushRange(output.view, 0, output.at);
     } finally {
       output.clear(KEPT_OUTPUT_BYTES);
     }
   }
 
-  pushTable(arrayLength = 0): void {
-    this.c.lua_createtable(this.state, arrayLength, 0);
+  pushTable(arrayLength = 0, fields = 0): void {
+    this.c.lua_createtable(this.state, arrayLength, fields);
   }
 
   /** `body` finds its arguments on the stack, and returns the number of its results. */
@@ -333,12 +362,17 @@ export class LuaVm {
     return this.typeAt(-1);
   }
 
-  /** Pushes an element of the table on top, without metamethods. `position` is 1 or more. */
-  getElement(position: number): void {
-    const table = this.#word(this.#slot(-1));
-    if (position > this.#word(table + TABLE_AT.arrayLength))
-      this.c.lua_rawgeti(this.state, -1, position);
-    else this.#pushCopy(this.#word(table + TABLE_AT.array) + (position - 1) * VALUE_BYTES);
+  /**
+   * The slot of an element of the table on top, without metamethods, which is valid until the next
+   * push. `position` is 1 or more.
+   */
+  elementAt(position: number): number {
+    const table = this.#word(this.slot(-1));
+    if (position <= this.#word(table + TABLE_AT.arrayLength))
+      return this.#word(table + TABLE_AT.array) + (position - 1) * VALUE_BYTES;
+    this.c.lua_rawgeti(this.state, -1, position);
+    this.pop();
+    return this.slot(0);
   }
 
   /** Pops a value into the table below it. */
@@ -361,42 +395,46 @@ export class LuaVm {
     }
   }
 
-  /** False if the table on top has nothing but an array part, and so no string as a key. */
-  mayHaveFields(): boolean {
-    const table = this.#word(this.#slot(-1));
-    const firstType = this.#word(this.#word(table + TABLE_AT.nodes) + TYPE_AT);
-    return firstType !== NIL || this.#view.getUint8(table + TABLE_AT.log2Nodes) > 0;
+  /** Whether the table on top has a hash part, without which it has no string as a key. */
+  hasNodes(): boolean {
+    return this.#word(this.#word(this.slot(-1)) + TABLE_AT.nodes) !== this.#noNodes;
+  }
+
+  /** Whether the table on top differs from one of `pushTable(length)` only in its elements. */
+  isPlainArray(length: number): boolean {
+    const table = this.#word(this.slot(-1));
+    if (this.#word(table + TABLE_AT.metatable) !== 0 || this.hasNodes()) return false;
+    return this.#word(table + TABLE_AT.arrayLength) === length;
   }
 
   /**
-   * Visits the table on top in the order of `next`, with each key at -2 and its value at -1.
-   * `visit` must not change the table.
+   * Visits the slots of the table on top in the order of `next`. `visit` must read the key before
+   * it visits another table, and must not change this one.
    */
-  forEachPair(visit: () => void): void {
-    const table = this.#word(this.#slot(-1));
+  forEachPair(visit: (key: number, value: number) => void): void {
+    const table = this.#word(this.slot(-1));
     const array = this.#word(table + TABLE_AT.array);
     const nodes = this.#word(table + TABLE_AT.nodes);
     const length = this.#word(table + TABLE_AT.arrayLength);
-    const slots = length + (1 << this.#view.getUint8(table + TABLE_AT.log2Nodes));
+    const slots = length + (1 << this.view.getUint8(table + TABLE_AT.log2Nodes));
     chargeWork(slots * ITERATION_COST);
+    let pairs = 0;
     for (let n = 0; n < slots; n++) {
       // A node is a value and then its key.
       const value = n < length ? array + n * VALUE_BYTES : nodes + (n - length) * 2 * VALUE_BYTES;
-      if (this.#word(value + TYPE_AT) === NIL) continue;
-      chargeWork(4 * COST.step);
-      if (n < length) this.pushNumber(n + 1);
-      else this.#pushCopy(value + VALUE_BYTES);
-      this.#pushCopy(value);
-      visit();
-      this.pop(2);
+      if (this.typeOf(value) === NIL) continue;
+      pairs++;
+      if (n < length) this.view.setFloat64(this.#position, n + 1, true);
+      visit(n < length ? this.#position : value + VALUE_BYTES, value);
     }
+    chargeWork(pairs * 4 * COST.step);
   }
 
   /** Of the table on top. `highest` is NaN unless all keys are positive integers. */
   countKeys(): { count: number; highest: number } {
     const keys = { count: 0, highest: 0 };
-    this.forEachPair(() => {
-      const key = this.typeAt(-2) === NUMBER ? this.numberAt(-2) : 0;
+    this.forEachPair((slot) => {
+      const key = this.typeOf(slot) === NUMBER ? this.numberOf(slot) : 0;
       keys.highest = Number.isInteger(key) && key >= 1 ? Math.max(keys.highest, key) : Number.NaN;
       keys.count++;
     });

@@ -55,34 +55,36 @@ function packNumber(out: FrameWriter, value: number): void {
   }
 }
 
-function pack(vm: LuaVm, out: FrameWriter, size: ConversionSize, index: number, depth = 0): void {
-  const type = vm.typeAt(index);
-  const length = type === STRING ? vm.lengthAt(index) : 0;
+function pack(vm: LuaVm, out: FrameWriter, size: ConversionSize, slot: number, depth = 0): void {
+  const type = vm.typeOf(slot);
+  const length = type === STRING ? vm.lengthOf(vm.stringOf(slot)) : 0;
   size.add(length);
   if (type === STRING) {
     packHeader(out, STR, length);
-    vm.appendString(index, out);
-  } else if (type === NUMBER) packNumber(out, vm.numberAt(index));
-  else if (type === BOOLEAN) out.u8(vm.booleanAt(index) ? TRUE_TAG : FALSE_TAG);
-  else if (type !== TABLE || depth === MAX_PACKED_DEPTH || !vm.reserve()) out.u8(NIL_TAG);
+    vm.appendString(vm.stringOf(slot), out);
+  } else if (type === NUMBER) packNumber(out, vm.numberOf(slot));
+  else if (type === BOOLEAN) out.u8(vm.booleanOf(slot) ? TRUE_TAG : FALSE_TAG);
+  else if (type !== TABLE || depth === MAX_PACKED_DEPTH) out.u8(NIL_TAG);
   else {
-    vm.c.lua_pushvalue(vm.state, index);
-    const { count, highest } = vm.countKeys();
-    packHeader(out, highest === count ? ARRAY : MAP, count);
-    if (highest === count) {
-      for (let position = 1; position <= count; position++) {
-        vm.getElement(position);
-        pack(vm, out, size, -1, depth + 1);
-        vm.pop();
-      }
-    } else {
-      vm.forEachPair(() => {
-        pack(vm, out, size, -2, depth + 1);
-        pack(vm, out, size, -1, depth + 1);
-      });
-    }
+    vm.pushCopy(slot);
+    if (vm.reserve()) packTable(vm, out, size, depth + 1);
+    else out.u8(NIL_TAG);
     vm.pop();
   }
+}
+
+function packTable(vm: LuaVm, out: FrameWriter, size: ConversionSize, depth: number): void {
+  const { count, highest } = vm.countKeys();
+  packHeader(out, highest === count ? ARRAY : MAP, count);
+  if (highest === count) {
+    for (let position = 1; position <= count; position++)
+      pack(vm, out, size, vm.elementAt(position), depth);
+    return;
+  }
+  vm.forEachPair((key, value) => {
+    pack(vm, out, size, key, depth);
+    pack(vm, out, size, value, depth);
+  });
 }
 
 /** Reads the first argument where it is in Lua's heap. */
@@ -132,7 +134,7 @@ class Unpacker {
     if (depth > MAX_DEPTH || !vm.reserve()) vm.raise('too many or too deeply nested values');
     const tag = this.#integer(0);
     const length = this.#lengthOf(STR, tag);
-    if (length !== undefined) vm.pushRange(vm.heap, this.#take(length), this.#at);
+    if (length !== undefined) vm.pushRange(vm.view, this.#take(length), this.#at);
     else if (tag < 0x80 || tag >= 0xe0) vm.pushNumber((tag << 24) >> 24);
     else if (tag >= UINT8_TAG && tag <= INT8_TAG + 3)
       vm.pushNumber(this.#integer(tag & 3, tag >= INT8_TAG));
@@ -164,7 +166,7 @@ export function openMessagePackLibrary(vm: LuaVm): void {
       if (top === 0) vm.raiseBadArgument(0, 'MessagePack pack needs input.');
       const size = new ConversionSize();
       vm.pushWritten((out) => {
-        for (let index = 1; index <= top; index++) pack(vm, out, size, index);
+        for (let index = 1; index <= top; index++) pack(vm, out, size, vm.slot(index));
       });
       return 1;
     },

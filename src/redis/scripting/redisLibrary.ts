@@ -1,7 +1,8 @@
 /** The `redis` table of scripts. */
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeWork, withTemporaryObjects } from '../../base/workBudget.js';
-import { ARRAY, BULK, decodeCommand, endLine, writeHeader } from '../../protocol/resp/command.js';
+import { viewOf } from '../../protocol/bytes.js';
+import { decodeCommand } from '../../protocol/resp/command.js';
 import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
 import { encodeReply, formatDouble, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { pushReply, pushTagged } from './conversions.js';
@@ -30,39 +31,41 @@ function encodeArguments(vm: LuaVm): void {
   if (top === 0)
     throw new ReplyError('ERR Please specify at least one argument for this redis lib call');
   command.clear(KEEP_BYTES);
-  writeHeader(command, ARRAY, top);
+  command.arrayHeader(top);
   for (let index = 1; index <= top; index++) {
-    const type = vm.typeAt(index);
+    const slot = vm.slot(index);
+    const type = vm.typeOf(slot);
     if (type === STRING) {
+      const at = vm.stringOf(slot);
+      const length = vm.chargeString(at, COST.byte);
       // The arguments can all be the same large string.
-      if (command.at + vm.lengthAt(index) > MAX_MEMORY_BYTES) throw outOfMemory();
-      writeHeader(command, BULK, vm.lengthAt(index));
-      vm.appendString(index, command);
-      endLine(command);
+      if (command.at + length > MAX_MEMORY_BYTES) throw outOfMemory();
+      command.bulkRange(vm.view, at, at + length);
     } else if (type === NUMBER) {
       chargeWork(COST.number);
       // Lua itself would keep only 14 digits. Adding zero turns -0 into 0.
-      command.write(formatDouble(vm.numberAt(index) + 0));
+      command.write(formatDouble(vm.numberOf(slot) + 0));
     } else throw new ReplyError('ERR Lua redis lib command arguments must be strings or integers');
   }
 }
 
-/** Returns bytes that start with the reply. */
-function callCommand(vm: LuaVm, { host, version, isReadOnly }: Run): Uint8Array {
+function callKeyless({ host, version, isReadOnly }: Run): DataView {
+  return withTemporaryObjects(() => {
+    chargeWork(COST.command);
+    const args = decodeCommand(asBuffer(command.frame().slice())) ?? [];
+    return viewOf(encodeReply(runKeyless(host, args, isReadOnly), version));
+  });
+}
+
+/** Returns a view that starts with the reply. */
+function callCommand(vm: LuaVm, run: Run): DataView {
   try {
     encodeArguments(vm);
-    return (
-      host.call(command.bytes, command.at, version, isReadOnly) ??
-      withTemporaryObjects(() => {
-        chargeWork(COST.command);
-        const args = decodeCommand(asBuffer(command.frame().slice())) ?? [];
-        return encodeReply(runKeyless(host, args, isReadOnly), version);
-      })
-    );
+    return run.host.call(command, run.version, run.isReadOnly) ?? callKeyless(run);
   } catch (thrown) {
     if (!(thrown instanceof ReplyError)) throw thrown;
     chargeWork(4 * COST.command);
-    return encodeReply(error(thrown.message), version);
+    return viewOf(encodeReply(error(thrown.message), run.version));
   }
 }
 
@@ -96,7 +99,7 @@ export function openRedisLibrary(vm: LuaVm, currentRun: () => Run): void {
   const call = (raisesErrors: boolean) => (): number => {
     const reply = callCommand(vm, currentRun());
     pushReply(vm, reply, 0);
-    return reply[0] === ERROR && raisesErrors ? vm.raiseTop() : 1;
+    return reply.getUint8(0) === ERROR && raisesErrors ? vm.raiseTop() : 1;
   };
   vm.setFunctions({
     call: call(true),

@@ -2,7 +2,7 @@
  * The environment of scripts: a part of Lua's standard library, in tables that cannot be changed.
  */
 import { widenIntegerFormats } from './integerFormats.js';
-import { GLOBALS, type LuaVm, NIL, REGISTRY, STRING, TABLE } from './luaVm.js';
+import { GLOBALS, type LuaVm, NIL, STRING, TABLE } from './luaVm.js';
 
 const READ_ONLY = 'Attempt to modify a readonly table';
 /** They reach files, other functions' environments or finalizers, or can load bytecode. */
@@ -109,10 +109,8 @@ function protectStringMetatable(vm: LuaVm, proxies: Set<number>): void {
   vm.pop(3);
 }
 
-/**
- * Returns the registry reference of the table behind the globals, through which the host sets them.
- */
-export function openSandbox(vm: LuaVm, libraries: Libraries, randomSeed: number): number {
+/** Pushes the table behind the globals, through which the host sets them. */
+export function openSandbox(vm: LuaVm, libraries: Libraries, randomSeed: number): void {
   const { c, state } = vm;
   const proxies = new Set<number>();
   for (const open of [c.luaopen_base, c.luaopen_table, c.luaopen_string, c.luaopen_math]) {
@@ -153,5 +151,4 @@ export function openSandbox(vm: LuaVm, libraries: Libraries, randomSeed: number)
   c.lua_pushvalue(state, -1);
   c.lua_replace(state, GLOBALS);
   vm.setField('_G');
-  return c.luaL_ref(state, REGISTRY);
 }

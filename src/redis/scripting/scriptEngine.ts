@@ -8,9 +8,10 @@ import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { NOTHING_STORED } from '../../protocol/resp/call.js';
 import type { ArgumentReader } from '../../protocol/resp/command.js';
 import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
+import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { WasmModule } from '../../store/wasm.js';
 import { openBitLibrary } from './bitLibrary.js';
-import { ReplyReader } from './conversions.js';
+import { ReplyEncoder } from './conversions.js';
 import { openJsonLibrary } from './jsonLibrary.js';
 import { compileLua } from './luaModule.js';
 import { BOOLEAN, LuaVm, NUMBER, REGISTRY, STRING, TABLE, TYPE_NAMES } from './luaVm.js';
@@ -30,33 +31,37 @@ const MAX_TOTAL_BYTES = 64 * MIB;
 const INSTANCE_COST = 3000;
 /** How far up the stack to look for the line of an error, past C functions. */
 const MAX_ERROR_LEVELS = 4;
+/** The bottom of the main stack, which no script can reach. KEYS and ARGV are the latest ones. */
+const STACK = { globals: 1, errorHandler: 2, KEYS: 3, ARGV: 4 } as const;
 const COMPILE_ERROR = 'ERR Error compiling script (new function):';
 
 export interface Invocation {
   readonly script: Buffer;
-  /** Its next arguments are the keys, and then the values. */
+  /** Whether `script` is from the cache of sources, so that it recurs and never changes. */
+  readonly isCached?: boolean;
+  /** Its next arguments are the keys, and then the values. `view` is on its bytes. */
   readonly args: ArgumentReader;
+  readonly view: DataView;
   readonly keyCount: number;
   readonly valueCount: number;
   readonly isReadOnly: boolean;
 }
 
 interface CompiledScript {
+  /** In Lua's registry. */
   readonly reference: number;
-  readonly flags: readonly string[] | undefined;
+  /** Undefined without a shebang. */
+  readonly mayWrite: boolean | undefined;
 }
 
 /** A sandbox and the scripts that it has compiled. */
 class Interpreter {
   readonly #vm: LuaVm;
-  /** References are those of Lua's registry. */
-  readonly #globals: number;
-  readonly #errorHandler: number;
-  readonly #keysName: number;
-  readonly #valuesName: number;
   /** By source. */
   readonly #scripts = new Map<string, CompiledScript>();
   readonly #recentScripts = new BytesMemo<CompiledScript>(MAX_SCRIPT_BYTES);
+  /** By the `Buffer` in the cache of sources, which saves comparing them. */
+  readonly #cachedScripts = new WeakMap<Buffer, CompiledScript>();
   #scriptBytes = 0;
   #run: Run | undefined;
   /** Such as `user_script:1`. */
@@ -70,13 +75,9 @@ class Interpreter {
       cmsgpack: openMessagePackLibrary,
       bit: openBitLibrary,
     };
-    this.#globals = openSandbox(vm, libraries, random.below(2 ** 31));
+    openSandbox(vm, libraries, random.below(2 ** 31));
     vm.pushFunction(() => this.#recordErrorPosition());
-    this.#errorHandler = vm.c.luaL_ref(vm.state, REGISTRY);
-    vm.pushString('KEYS');
-    this.#keysName = vm.c.luaL_ref(vm.state, REGISTRY);
-    vm.pushString('ARGV');
-    this.#valuesName = vm.c.luaL_ref(vm.state, REGISTRY);
+    vm.c.lua_settop(vm.state, STACK.ARGV);
   }
 
   get isTooLarge(): boolean {
@@ -90,13 +91,16 @@ class Interpreter {
   }
 
   /** Throws `ReplyError`. */
-  compile(script: Buffer): CompiledScript {
+  compile(script: Buffer, isCached = false): CompiledScript {
     const recent = this.#recentScripts;
     const { length } = script;
     chargeWork(length * COST.byte);
-    return (
-      recent.get(script, 0, length) ?? recent.set(script, 0, length, this.#compileOnce(script))
-    );
+    let found = isCached ? this.#cachedScripts.get(script) : recent.get(script, 0, length);
+    if (found !== undefined) return found;
+    found = this.#compileOnce(script);
+    if (isCached) this.#cachedScripts.set(script, found);
+    else recent.set(script, 0, length, found);
+    return found;
   }
 
   #compileOnce(script: Buffer): CompiledScript {
@@ -112,48 +116,58 @@ class Interpreter {
       vm.pop();
       throw new ReplyError(`${COMPILE_ERROR} ${message}`);
     }
-    const compiled = { reference: vm.c.luaL_ref(vm.state, REGISTRY), flags };
+    const reference = vm.c.luaL_ref(vm.state, REGISTRY);
+    const compiled = { reference, mayWrite: flags && !flags.includes('no-writes') };
     this.#scripts.set(source, compiled);
     this.#scriptBytes += script.length;
     return compiled;
   }
 
-  run(host: ScriptHost, { script, args, keyCount, valueCount, isReadOnly }: Invocation): Reply {
+  run(host: ScriptHost, invocation: Invocation, output: ReplyWriter): void {
+    const { script, isCached, isReadOnly } = invocation;
     const vm = this.#vm;
     const { c, state } = vm;
     chargeWork(2 * COST.command);
-    const { reference, flags } = this.compile(script);
-    if (isReadOnly && flags?.includes('no-writes') === false)
+    const { reference, mayWrite } = this.compile(script, isCached);
+    if (isReadOnly && mayWrite)
       throw new ReplyError('ERR Can not execute a script with write flag using *_ro command.');
-    const run: Run = {
-      host,
-      isReadOnly: isReadOnly || flags?.includes('no-writes') === true,
-      version: 2,
-    };
+    const run: Run = { host, isReadOnly: isReadOnly || mayWrite === false, version: 2 };
     this.#run = run;
     this.#errorPosition = '';
-    c.lua_rawgeti(state, REGISTRY, this.#globals);
-    this.#setArray(this.#keysName, args, keyCount);
-    this.#setArray(this.#valuesName, args, valueCount);
-    c.lua_rawgeti(state, REGISTRY, this.#errorHandler);
+    this.#setArray('KEYS', invocation, invocation.keyCount);
+    this.#setArray('ARGV', invocation, invocation.valueCount);
     c.lua_rawgeti(state, REGISTRY, reference);
-    const hasFailed = c.lua_pcall(state, 0, 1, -2) !== 0;
-    const reply = hasFailed ? this.#errorReply(script) : new ReplyReader(vm, run.version).read();
-    c.lua_settop(state, 0);
+    if (c.lua_pcall(state, 0, 1, STACK.errorHandler) !== 0) output.write(this.#errorReply(script));
+    else new ReplyEncoder(vm, output, run.version).encode(vm.slot(-1), 0);
+    vm.pop(vm.top - STACK.ARGV);
     this.#run = undefined;
-    return reply;
   }
 
-  /** Sets a field of the table on top. A new stack has room for the few values that this takes. */
-  #setArray(name: number, args: ArgumentReader, count: number): void {
+  /**
+   * A script can keep nothing for the next one. So the last table is used again, if overwriting its
+   * elements leaves it exactly like a new one.
+   */
+  #setArray(name: 'KEYS' | 'ARGV', { args, view }: Invocation, count: number): void {
     const vm = this.#vm;
-    vm.c.lua_rawgeti(vm.state, REGISTRY, name);
-    vm.pushTable(count);
+    vm.pushCopy(vm.slot(name === 'KEYS' ? STACK.KEYS : STACK.ARGV));
+    if (vm.typeAt(-1) !== TABLE || !vm.isPlainArray(count)) this.#replaceArray(name, count);
     for (let n = 1; n <= count && args.next(); n++) {
-      vm.pushRange(args.bytes, args.at, args.end);
+      vm.pushRange(view, args.at, args.end);
       vm.setElement(n);
     }
-    vm.c.lua_rawset(vm.state, -3);
+    vm.pop();
+  }
+
+  /** Replaces the table on top. A stack has room for the few values that this takes. */
+  #replaceArray(name: 'KEYS' | 'ARGV', length: number): void {
+    const vm = this.#vm;
+    vm.pop();
+    vm.pushTable(length);
+    vm.pushString(name);
+    vm.pushCopy(vm.slot(-2));
+    vm.c.lua_rawset(vm.state, STACK.globals);
+    vm.pushCopy(vm.slot(-1));
+    vm.c.lua_replace(vm.state, STACK[name]);
   }
 
   #recordErrorPosition(): number {
@@ -205,22 +219,22 @@ export class ScriptEngine {
   }
 
   /**
-   * An error of the script becomes an error reply, and its earlier writes remain, as in Redis.
+   * Appends the reply. After an error of the script, its earlier writes remain, as in Redis.
    * Throws `ReplyError` if it cannot start, and `CallAborted` or `OverBudgetError` at a limit.
    */
-  run(host: ScriptHost, invocation: Invocation): Reply {
-    return this.#withInterpreter(host.user, (own) => own.run(host, invocation));
+  run(host: ScriptHost, invocation: Invocation, output: ReplyWriter): void {
+    this.#withInterpreter(host.user, (own) => own.run(host, invocation, output));
   }
 
   /** After any exception but `ReplyError`, the instance is in an undefined state. */
-  #withInterpreter<T>(user: string, task: (interpreter: Interpreter) => T): T {
+  #withInterpreter(user: string, task: (interpreter: Interpreter) => void): void {
     const known = this.#interpreters.get(user);
     const interpreter =
       known ?? withoutCharge(() => new Interpreter(new LuaVm(this.#module), this.#random));
     const knownBytes = known?.memoryBytes;
     let isUsable = true;
     try {
-      return task(interpreter);
+      task(interpreter);
     } catch (thrown) {
       isUsable = thrown instanceof ReplyError;
       if (thrown instanceof RangeError && /call stack/.test(thrown.message))

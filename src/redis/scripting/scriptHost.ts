@@ -1,4 +1,5 @@
 /** The interface between a script and the node that runs it. */
+import type { FrameWriter } from '../../protocol/frameWriter.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
 
 /** Ends the whole call, so that none of its writes is stored. The message is the error reply. */
@@ -25,16 +26,10 @@ export interface ScriptHost {
   /** Unix milliseconds; constant during a call. */
   readonly nowMs: number;
   /**
-   * Runs the RESP command `bytes[0, end)` in the core. Its reply starts at the first of the
-   * returned bytes, which are valid until the next call. Returns undefined if the core cannot run
-   * it.
+   * Runs a RESP command in the core. Its reply is at the start of the returned view, until the next
+   * call. Returns undefined if the core cannot run it.
    */
-  call(
-    bytes: Uint8Array,
-    end: number,
-    version: RespVersion,
-    isReadOnly: boolean,
-  ): Uint8Array | undefined;
+  call(command: FrameWriter, version: RespVersion, isReadOnly: boolean): DataView | undefined;
   /** For a command that the core does not have, and that counts as this native one. */
   authorize(name: string, category: 'read' | 'write', native: string): void;
   /** About `limit` of the readable keys that start with `prefix`. A key may be listed again. */

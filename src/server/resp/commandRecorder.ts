@@ -8,6 +8,7 @@
  * A queued command is counted and timed with the EXEC that runs it, by its own reply in the array.
  */
 
+import { IdTable } from '../../base/idTable.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/counters.js';
 import type { RequestRecorder } from '../../pipeline/requests/recorder.js';
 import { OUTCOME, type Outcome } from '../../pipeline/requests/requestTable.js';
@@ -59,7 +60,7 @@ export class CommandRecorder {
   #sequence = 0;
   /** The tags of the open transaction, and of the running ones by the sequence number of EXEC. */
   #queued: number[] = [];
-  #running: Map<number, number[]> | undefined;
+  #running: IdTable<{ readonly id: number; readonly tags: number[] }> | undefined;
   readonly #costliest = new CostliestCommand();
   /** The place of its reply, counted like `#first`. A queued command gets that of its EXEC. */
   #costliestAt = NONE;
@@ -208,8 +209,8 @@ export class CommandRecorder {
   /** The latest command runs the queued ones. Call it after its reply is reserved. */
   onExec(): void {
     if (this.#queued.length === 0) return;
-    this.#running ??= new Map();
-    this.#running.set(this.#sequence, this.#queued);
+    this.#running ??= new IdTable();
+    this.#running.add({ id: this.#sequence, tags: this.#queued });
     this.#queued = [];
     if (this.#costliestAt === QUEUED) this.#costliestAt = this.#first + this.#length - 1;
     (this.#tags[this.#sequence & (this.#tags.length - 1)] as number) |= RUNS_QUEUED;
@@ -300,7 +301,7 @@ export class CommandRecorder {
     const durationMs = this.#recorder.clock.monotonicMs() - this.#arrivalAt(sequence);
     let at = bytes[start] === ARRAY ? start : writer.at;
     while (at < writer.at && bytes[at++] !== LINE_FEED);
-    for (const tag of this.#running?.get(sequence) ?? []) {
+    for (const tag of this.#running?.take(sequence)?.tags ?? []) {
       if (at >= writer.at) this.#count(tag, OUTCOME.canceled);
       else {
         this.#count(tag, this.#outcomeOf(writer, at));
@@ -308,7 +309,6 @@ export class CommandRecorder {
         at = replyEnd(bytes, at);
       }
     }
-    this.#running?.delete(sequence);
   }
 
   #count(tag: number, outcome: Outcome): void {
@@ -367,7 +367,7 @@ export class CommandRecorder {
 
   /** Commands whose replies are unsent count as canceled, although they may still run. */
   onClosed(): void {
-    const running = [...(this.#running?.values() ?? [])].flat();
+    const running = this.#running?.values().flatMap(({ tags }) => tags) ?? [];
     this.#running = undefined;
     for (const tag of [this.#tag, ...this.#queued.splice(0), ...running])
       if ((tag & TO_COUNT) !== 0) this.#count(tag, OUTCOME.canceled);

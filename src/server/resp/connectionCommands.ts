@@ -86,7 +86,7 @@ function ping(client: ConnectionState, args: Arguments): Reply {
 function select(client: ConnectionState, args: Arguments): Reply {
   const database = parseDatabase(argument(args, 1));
   // A transaction runs in one database, and that includes its watched keys.
-  if (database !== client.database && client.transaction.watched.size > 0)
+  if (database !== client.database && client.transaction.watched?.size)
     throw new ReplyError('ERR SELECT is not allowed while keys are watched');
   client.database = database;
   return OK;

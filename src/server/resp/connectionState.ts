@@ -21,8 +21,8 @@ export interface QueuedCommand {
 export class Transaction {
   /** Undefined before MULTI. */
   queued: QueuedCommand[] | undefined;
-  /** By key, as Latin-1. */
-  readonly watched = new Map<string, WatchedKey & Routed>();
+  /** By key, as Latin-1. Most transactions have none. */
+  watched: Map<string, WatchedKey & Routed> | undefined;
   /** A command was refused while it was being queued, or a WATCH failed. */
   hasErrors = false;
   /** A queued server command that uses the keyspace, which no command on keys may follow. */

@@ -7,7 +7,7 @@ import { SLOTS } from '../../base/slot.js';
 import { DIRECT } from '../../pipeline/stage.js';
 import type { Engine } from '../../redis/engine/engine.js';
 import { constants } from '../../redis/engine/tableCore.js';
-import { MODE, W } from '../../redis/engine/workspace.js';
+import { CORE_UNITS, MODE, W } from '../../redis/engine/workspace.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
@@ -17,8 +17,8 @@ import type { Routed } from './parsedCommand.js';
 
 /** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
 const WORK_PER_READ = 4000;
-/** Direct calls count in the fair queue whenever they have done so many units of work together. */
-const CHARGED_WORK = 500;
+/** Direct calls count in the fair queue whenever they have done as much work together. */
+const CHARGED_WORK = WORK_PER_READ / CORE_UNITS;
 const SLOT = constants('SLOT_', ['KNOWN', 'RELAYED']);
 
 /** The generation of the routes that an engine's bytes for the slots were filled from. */

@@ -13,8 +13,8 @@ import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { ConnectionState } from './connectionState.js';
-import { spansSlots } from './keyedCommands.js';
-import { type KeyedCommand, NO_SLOT, type Routed } from './parsedCommand.js';
+import { type CallParts, spansSlots } from './keyedCommands.js';
+import { hasKey, type KeyedCommand, NO_SLOT } from './parsedCommand.js';
 
 const KEEP_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
@@ -24,6 +24,7 @@ export const directReplies = new ReplyWriter(2);
 
 export class DirectCall extends Call implements Commands {
   bytes: Uint8Array = NO_BYTES;
+  view: DataView | undefined;
   commandAt = 0;
   commandEnd = 0;
   script: Script | undefined;
@@ -34,38 +35,30 @@ export class DirectCall extends Call implements Commands {
   #slot = NO_SLOT;
   #next = 0;
 
-  private constructor(
-    { version, database, host, access }: ConnectionState,
-    commands: readonly KeyedCommand[],
-    watched: readonly WatchedKey[],
-  ) {
+  private constructor({ database, host, access }: ConnectionState, parts: CallParts) {
     super();
-    this.version = version;
+    this.version = parts.version;
     this.database = database;
     this.hasPeers = host.hasPeers;
     this.limits = access.limits;
-    this.watched = watched;
-    this.#commands = commands;
+    this.watched = parts.watched;
+    this.#commands = parts.commands;
   }
 
   /**
-   * Returns the call if it has succeeded. Its replies then end `directReplies`. Throws
-   * `StatusError` if only some of its writes were stored, so that it must not be repeated.
+   * Returns the call if it has succeeded. Its replies are then in `directReplies`, for EXEC as an
+   * array. Throws `StatusError` if only some writes were stored, so that it must not be repeated.
    */
-  static run(
-    client: ConnectionState,
-    commands: readonly KeyedCommand[],
-    watched: readonly (WatchedKey & Routed)[],
-  ): DirectCall | undefined {
+  static run(client: ConnectionState, parts: CallParts, isExec: boolean): DirectCall | undefined {
     const { host, access, session } = client;
-    const parts = watched.length === 0 ? commands : [...commands, ...watched];
-    const key = parts.find(({ slot }) => slot !== NO_SLOT);
-    if (!access.mayCall(key) || spansSlots(client, parts)) return undefined;
+    const key = parts.routed.find(hasKey);
+    if (!access.mayCall(key) || spansSlots(client, parts.routed)) return undefined;
     // The same limit as for a CALL, so that a transaction does not depend on the way that it takes.
-    const commandBytes = commands.reduce((sum, { size }) => sum + size, 0);
-    session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, { watched, commandBytes });
-    const call = new DirectCall(client, commands, watched);
+    session.checkCallSize(key ? key.keyEnd - key.keyAt : 0, parts);
+    const call = new DirectCall(client, parts);
     call.#slot = key?.slot ?? NO_SLOT;
+    directReplies.clear(KEEP_BYTES);
+    if (isExec) directReplies.arrayHeader(parts.commands.length);
     const attempt = new Attempt(host.attemptDeps, call, access.nowMs);
     const result = attempt.run(directReplies);
     access.onCalled(attempt.usedWork);
@@ -77,11 +70,6 @@ export class DirectCall extends Call implements Commands {
       else if (principal instanceof ClientPrincipal) principal.recordRefusal(rule, name);
     }
     return call;
-  }
-
-  /** Must precede `run`. */
-  static clearReplies(): void {
-    directReplies.clear(KEEP_BYTES);
   }
 
   read(): Commands {
@@ -98,6 +86,7 @@ export class DirectCall extends Call implements Commands {
     if (parsed === undefined) return false;
     this.#next++;
     this.bytes = parsed.bytes;
+    this.view = parsed.view;
     this.commandAt = parsed.at;
     this.commandEnd = parsed.end;
     this.script = parsed.command.group === 'scripting' ? parsed : undefined;

@@ -2,7 +2,6 @@
 
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeObjects, chargeWork, withoutCharge } from '../../base/workBudget.js';
-import { NOT_WATCHING } from '../../protocol/resp/call.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import {
@@ -19,7 +18,7 @@ import { type ConnectionCommand, type ConnectionState, Transaction } from './con
 import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
-import { sendCall } from './keyedCommands.js';
+import { partsOf, sendCall } from './keyedCommands.js';
 import { type KeyedCommand, type ParsedCommand, SEVERAL_SLOTS } from './parsedCommand.js';
 import { prepareScript, tryPrepareScript } from './scriptCommands.js';
 import type { Outcome } from './serverCommand.js';
@@ -127,16 +126,15 @@ function runServerCommand(client: ConnectionState, name: string, args: Arguments
 
 function send(client: ConnectionState, parsed: KeyedCommand): void {
   const { name } = parsed.command;
-  const commands = [parsed];
-  DirectCall.clearReplies();
+  const parts = partsOf(client, [parsed]);
   const mayRunHere = parsed.command.group === 'scripting' || parsed.slot === SEVERAL_SLOTS;
-  const lookups = mayRunHere ? DirectCall.run(client, commands, NOT_WATCHING) : undefined;
-  if (lookups !== undefined) {
-    client.replies.putWritten(directReplies, lookups);
+  const call = mayRunHere ? DirectCall.run(client, parts, false) : undefined;
+  if (call !== undefined) {
+    client.replies.putWritten(directReplies, call);
     return;
   }
-  if (!isSplit(client, name, commands)) {
-    sendCall(client, commands, NOT_WATCHING);
+  if (!isSplit(client, name, parts.commands)) {
+    sendCall(client, parts);
     return;
   }
   const sequence = client.replies.reserve();

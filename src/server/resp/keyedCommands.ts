@@ -1,12 +1,12 @@
 /** Sends commands on keys into the pipeline as a CALL. */
 import { slotOfName } from '../../base/slot.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import type { WatchedKey } from '../../protocol/resp/call.js';
+import { type CallHead, NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
 import { constant } from '../../redis/engine/tableCore.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
-import { type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
+import { hasKey, type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
 import type { ResponseCallback } from './respSession.js';
 
 /** A name of this length is a valid key in every database. */
@@ -45,7 +45,7 @@ export function spansSlots({ host }: ConnectionState, parts: readonly Routed[]):
 
 /** The key that routes a CALL. Throws `ReplyError` if the parts cannot run together here. */
 export function routingKeyOf(client: ConnectionState, parts: readonly Routed[]): Routed {
-  const first = parts.find(({ slot }) => slot !== NO_SLOT);
+  const first = parts.find(hasKey);
   if (first === undefined) return NO_KEY;
   const { bytes, keyAt, keyEnd } = first;
   checkKey(client, bytes, keyAt, keyEnd);
@@ -56,22 +56,33 @@ export function routingKeyOf(client: ConnectionState, parts: readonly Routed[]):
   return first;
 }
 
-/** Without a callback, the result is the next reply. Throws `ReplyError`. */
-export function sendCall(
-  client: ConnectionState,
-  commands: readonly KeyedCommand[],
-  watched: readonly (WatchedKey & Routed)[],
-  callback?: ResponseCallback,
-): void {
-  const { session, version } = client;
-  const key = routingKeyOf(client, watched.length === 0 ? commands : [...commands, ...watched]);
+/** Commands on keys that run as one unit, at once or as a CALL. */
+export interface CallParts extends CallHead {
+  readonly commands: readonly KeyedCommand[];
+  readonly watched: readonly (WatchedKey & Routed)[];
+  /** The commands, and then the watched keys. */
+  readonly routed: readonly Routed[];
+}
+
+export function partsOf(
+  { version }: ConnectionState,
+  commands: CallParts['commands'],
+  watched: CallParts['watched'] = NOT_WATCHING,
+): CallParts {
   let commandBytes = 0;
   for (const { size } of commands) commandBytes += size;
-  const head = { version, watched, commandBytes };
-  session.checkCallSize(key.keyEnd - key.keyAt, head);
+  const routed = watched.length === 0 ? commands : [...commands, ...watched];
+  return { version, commands, watched, routed, commandBytes };
+}
+
+/** Without a callback, the result is the next reply. Throws `ReplyError`. */
+export function sendCall(client: ConnectionState, parts: CallParts, callback?: ResponseCallback) {
+  const { commands, watched } = parts;
+  const key = routingKeyOf(client, parts.routed);
+  client.session.checkCallSize(key.keyEnd - key.keyAt, parts);
   const only = commands.length === 1 && watched.length === 0 ? commands[0]?.command : undefined;
   const isReadOnly = only?.category === 'read' && only.group !== 'scripting';
-  const frame = session.beginCall(key, head, isReadOnly, callback);
+  const frame = client.session.beginCall(key, parts, isReadOnly, callback);
   for (const command of commands) command.writeTo(frame);
   client.submit();
 }

@@ -1,6 +1,7 @@
 /** A command that the core has parsed and not run. It stays in the bytes that it arrived in. */
 import { asBuffer } from '../../base/asBuffer.js';
 import { pooledCopy } from '../../base/byteRanges.js';
+import { viewOf } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import {
   ArgumentReader,
@@ -31,6 +32,8 @@ export interface Routed {
   readonly count: number;
 }
 
+export const hasKey = ({ slot }: Routed): boolean => slot !== NO_SLOT;
+
 export class ParsedCommand implements Routed {
   /** It is `bytes[at, end)`. */
   bytes: Uint8Array = NO_BYTES;
@@ -52,15 +55,23 @@ export class ParsedCommand implements Routed {
   #restAt = 0;
   #isCopy = false;
   #args: Arguments | undefined;
+  #view: DataView | undefined;
 
   /** Makes it the command in `bytes[at, end)`. */
   reset(bytes: Uint8Array, at: number, end: number): void {
+    if (bytes !== this.bytes) this.#view = undefined;
     this.bytes = bytes;
     this.at = at;
     this.end = end;
     this.source = undefined;
     this.#leading = undefined;
     this.#args = undefined;
+  }
+
+  /** On `bytes`. The commands of one read share it. For a copy, it would not be worth making. */
+  get view(): DataView | undefined {
+    if (!this.#isCopy) this.#view ??= viewOf(this.bytes);
+    return this.#view;
   }
 
   release(): void {

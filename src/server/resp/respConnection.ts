@@ -203,7 +203,7 @@ export class RespConnection
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
       `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
       `multi=${transaction.queued?.length ?? -1}`,
-      `watch=${transaction.watched.size} qbuf=${this.#input.unreadBytes}`,
+      `watch=${transaction.watched?.size ?? 0} qbuf=${this.#input.unreadBytes}`,
       `omem=${this.replies.unsentBytes} user=${userOf(this.principal)} resp=${this.version}`,
       `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
     ].join(' ');

@@ -1,5 +1,6 @@
 /** One thread's server of the Redis protocol. */
 import { type AttemptDeps, attemptDepsOf } from '../../pipeline/calls/attempt.js';
+import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptCache.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import { ConnectionSet } from '../ports/connectionSet.js';
 import type {
@@ -23,6 +24,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly attemptDeps: AttemptDeps;
   readonly commandSeries: CommandSeries;
   readonly reads: ReadBatch;
+  readonly scripts: ThreadScripts;
   readonly #isClusterPort: boolean;
   readonly #tracking: ThreadTracking;
   #lastId: number;
@@ -36,6 +38,8 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
     this.#lastId = thread.lane.index + FIRST_IDS[kind];
     this.commandSeries = new CommandSeries(thread.recorder, PORT_COMMANDS);
     this.reads = new ReadBatch(thread.timers);
+    const ask = (request: ScriptRequest) => thread.handleAdmin('scripts', request);
+    this.scripts = new ThreadScripts({ ask, flushes: thread.sharedState });
   }
 
   get hasPeers(): boolean {

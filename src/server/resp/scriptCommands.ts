@@ -9,13 +9,12 @@ import { OK, type Reply, ReplyError, status } from '../../protocol/resp/reply.js
 import { argument, keyword } from '../../redis/engine/arguments.js';
 import type { Arguments } from '../../redis/engine/redisCommand.js';
 import { loadScriptEngine } from '../../redis/scripting/evalCommands.js';
-import { type ScriptRequest, ThreadScripts } from '../../redis/scripting/scriptCache.js';
 import { CallAborted } from '../../redis/scripting/scriptHost.js';
 import { sha1Of } from '../../redis/scripting/scriptSource.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import { inTurn } from './inTurn.js';
 import type { KeyedCommand } from './parsedCommand.js';
-import type { RespClient, RespHost, ServerCommand } from './serverCommand.js';
+import type { RespClient, ServerCommand } from './serverCommand.js';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const SHA_DIGITS = 40;
@@ -29,31 +28,17 @@ const HELP = [
   'HELP',
 ].map(status);
 
-const scriptsByHost = new WeakMap<RespHost, ThreadScripts>();
-
-function scriptsOf({ host }: RespClient): ThreadScripts {
-  let scripts = scriptsByHost.get(host);
-  if (scripts === undefined) {
-    const ask = (request: ScriptRequest) => host.thread.handleAdmin('scripts', request);
-    scripts = new ThreadScripts({ ask, flushes: host.thread.sharedState });
-    scriptsByHost.set(host, scripts);
-  }
-  return scripts;
-}
-
-/** Reads a SHA-1 from, or computes it for, `bytes[at, end)`. */
-type ShaOf = (bytes: Uint8Array, at: number, end: number) => string;
-
-function memoized(maxBytes: number, compute: (argument: Buffer) => string): ShaOf {
-  const memo = new BytesMemo<string>(maxBytes);
-  return (bytes, at, end) =>
-    memo.get(bytes, at, end) ??
-    memo.set(bytes, at, end, compute(asBuffer(bytes.subarray(at, end))));
-}
-
 const shaIn = (bytes: Buffer): string => bytes.toString('latin1', 0, SHA_DIGITS + 1).toLowerCase();
-const shaOfDigits = memoized(SHA_DIGITS, shaIn);
-const shaOfSource = memoized(MAX_MEMOIZED_SOURCE_BYTES, sha1Of);
+const shasByDigits = new BytesMemo<string>(SHA_DIGITS);
+const shasBySource = new BytesMemo<string>(MAX_MEMOIZED_SOURCE_BYTES);
+
+/** Reads a SHA-1 from, or computes it for, the argument `bytes[at, end)` of a script. */
+function shaOf({ command, bytes, view }: KeyedCommand, at: number, end: number): string {
+  const memo = command.takesSha ? shasByDigits : shasBySource;
+  const compute = command.takesSha ? shaIn : sha1Of;
+  const known = memo.get(bytes, at, end, view);
+  return known ?? memo.set(bytes, at, end, compute(asBuffer(bytes.subarray(at, end))));
+}
 
 /** Only a script that compiles is cached. Resolves to its SHA-1. */
 async function add(
@@ -69,21 +54,20 @@ async function add(
     throw thrown instanceof CallAborted ? new ReplyError(thrown.message) : thrown;
   }
   const sha = sha1Of(script);
-  await scriptsOf(client).add(action, { user, sha, source: script.toString('latin1') });
+  await client.host.scripts.add(action, { user, sha, source: script.toString('latin1') });
   return sha;
 }
 
 const NAMES = { write: Buffer.from('eval'), read: Buffer.from('eval_ro') };
-const hasSha = ({ command }: KeyedCommand): boolean => command.name.startsWith('evalsha');
 
 /** Makes a script ready for a CALL, and returns true, if this thread has a copy of it. */
 export function tryPrepareScript(client: RespClient, script: KeyedCommand): boolean {
   const reader = script.read();
   reader.next();
-  const shaOf = hasSha(script) ? shaOfDigits : shaOfSource;
-  const source = scriptsOf(client).peek(shaOf(script.bytes, reader.at, reader.end));
+  const source = client.host.scripts.peek(shaOf(script, reader.at, reader.end));
   script.source = source;
-  if (source && hasSha(script)) script.rewrite(reader, [NAMES[script.command.category], source]);
+  if (source && script.command.takesSha)
+    script.rewrite(reader, [NAMES[script.command.category], source]);
   return source !== undefined;
 }
 
@@ -92,21 +76,21 @@ export async function prepareScript(client: RespClient, script: KeyedCommand): P
   const reader = script.read();
   reader.next();
   const text = asBuffer(script.bytes.subarray(reader.at, reader.end));
-  if (!hasSha(script)) return void (await add(client, 'remember', text));
-  const source = await scriptsOf(client).fetch(userOf(client.principal), shaIn(text));
+  if (!script.command.takesSha) return void (await add(client, 'remember', text));
+  const source = await client.host.scripts.fetch(userOf(client.principal), shaIn(text));
   if (source === undefined) throw new ReplyError(NO_SCRIPT);
   script.source = Buffer.from(source, 'latin1');
   script.rewrite(reader, [NAMES[script.command.category], script.source]);
 }
 
 async function exists(client: RespClient, args: Arguments): Promise<Reply> {
-  return (await scriptsOf(client).exist(args.slice(2).map(shaIn))).map(Number);
+  return (await client.host.scripts.exist(args.slice(2).map(shaIn))).map(Number);
 }
 
 async function flush(client: RespClient, args: Arguments): Promise<Reply> {
   if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(keyword(args[2]))))
     throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
-  await scriptsOf(client).flush();
+  await client.host.scripts.flush();
   return OK;
 }
 

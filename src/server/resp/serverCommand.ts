@@ -6,6 +6,7 @@ import type { Lookups } from '../../protocol/resp/call.js';
 import type { Reply, RespVersion } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Arguments, CommandInfo } from '../../redis/engine/redisCommand.js';
+import type { ThreadScripts } from '../../redis/scripting/scriptCache.js';
 import type { Principal } from '../../security/principal.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
 
@@ -33,6 +34,7 @@ export interface RespHost {
   readonly thread: ProtocolHost;
   /** Whether the node has peers, so that a command's keys must share a slot. */
   readonly hasPeers: boolean;
+  readonly scripts: ThreadScripts;
 }
 
 /** One connection. */

@@ -37,7 +37,7 @@ import {
 } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, statusErrorText } from './errorReplies.js';
-import { checkKey, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
+import { checkKey, partsOf, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
@@ -113,8 +113,9 @@ export function queueCommand(
 function call(
   client: ConnectionState,
   keyed: readonly KeyedCommand[],
-  { watched }: Transaction,
+  transaction: Transaction,
 ): Promise<EncodedReplies | undefined> {
+  const watched = [...(transaction.watched?.values() ?? [])];
   const withHeader = (bytes: Uint8Array, lookups?: Lookups): EncodedReplies => {
     const header = `*${keyed.length}\r\n`;
     const reply = Buffer.allocUnsafe(header.length + bytes.length);
@@ -122,15 +123,15 @@ function call(
     reply.set(bytes, header.length);
     return new EncodedReplies(reply, lookups);
   };
-  if (keyed.length + watched.size === 0) return Promise.resolve(withHeader(Buffer.alloc(0)));
-  if (watched.size === 0 && isSplit(client, 'exec', keyed)) {
+  if (keyed.length + watched.length === 0) return Promise.resolve(withHeader(Buffer.alloc(0)));
+  if (watched.length === 0 && isSplit(client, 'exec', keyed)) {
     return runSplit(client, 'exec', keyed).then(
       ({ bytes, lookups }) => withHeader(bytes, lookups),
       (thrown) => Promise.reject(abortIfForbidden(thrown)),
     );
   }
   return new Promise((resolve, reject) => {
-    sendCall(client, keyed, [...watched.values()], (response) => {
+    sendCall(client, partsOf(client, keyed, watched), (response) => {
       if (response?.status === STATUS.OK) {
         const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
         resolve(withHeader(body, { hits: hitsOf(response), misses: missesOf(response) }));
@@ -201,12 +202,11 @@ function exec(client: ConnectionState): Outcome | Promise<Outcome> {
   if (transaction.hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   if (transaction.principal !== client.principal) authorizeAll(client, queued);
-  DirectCall.clearReplies();
-  directReplies.arrayHeader(queued.length);
   const isWhole = queued.length > 0 && queued.every((it) => isReady(client, it));
-  const watched = transaction.watched.size === 0 ? NOT_WATCHING : [...transaction.watched.values()];
-  const lookups = isWhole && DirectCall.run(client, queued as KeyedCommand[], watched);
-  if (lookups) return new EncodedReplies(directReplies.frame(), lookups);
+  const watched = transaction.watched ? [...transaction.watched.values()] : NOT_WATCHING;
+  const parts = isWhole && partsOf(client, queued as KeyedCommand[], watched);
+  const direct = parts && DirectCall.run(client, parts, true);
+  if (direct) return new EncodedReplies(directReplies.frame(), direct);
   return execInCall(client, transaction, queued);
 }
 
@@ -257,6 +257,7 @@ async function withServerCommands(
 }
 
 async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
+  client.transaction.watched ??= new Map();
   const { watched } = client.transaction;
   for (const key of named) checkKey(client, key, 0, key.length);
   routingKeyOf(client, named.map(routedKey));

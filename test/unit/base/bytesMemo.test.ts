@@ -1,12 +1,15 @@
 import { expect, it } from 'vitest';
 import { BytesMemo } from '../../../src/base/bytesMemo.js';
+import { viewOf } from '../../../src/protocol/bytes.js';
 
-it.each([30, 300])('tells keys of %i bytes apart that share a slot', (length) => {
+it.each([30, 40, 300])('tells keys of %i bytes apart that share a slot', (length) => {
   const memo = new BytesMemo<string>(length);
   const [a, b] = ['a', 'b'].map((last) => Buffer.from(`-${last.padStart(length, 'x')}-`));
   const get = (bytes = a as Buffer) => memo.get(bytes, 1, 1 + length);
+  const getByView = (bytes = a as Buffer) => memo.get(bytes, 1, 1 + length, viewOf(bytes));
   memo.set(Buffer.from('a'.padStart(length, 'x')), 0, length, 'a');
   expect([get(a), get(b)]).toEqual(['a', undefined]);
+  expect([getByView(a), getByView(b)]).toEqual(['a', undefined]);
 });
 
 it('keeps a copy of a key, unless that is too long', () => {

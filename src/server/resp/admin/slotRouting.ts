@@ -27,7 +27,7 @@ const RANGE_PARTITIONER =
 
 function mayAnnounceTo({ transaction, libraryName }: ConnectionState): boolean {
   // A client would repeat a redirected transaction without its WATCH.
-  if (transaction.watched.size > 0) return false;
+  if (transaction.watched?.size) return false;
   // After MOVED, Valkey GLIDE can stop serving all keys for as long as a node is frozen.
   return !libraryName.startsWith('Glide');
 }

@@ -1,5 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_WORK_LIMITS, WorkBudget } from '../../../../src/base/workBudget.js';
+import { replyEnd } from '../../../../src/protocol/resp/replyBounds.js';
 import { type RunScript, scriptRunner } from '../../../support/scripts.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 
@@ -106,6 +107,45 @@ describe('the sandbox', () => {
   it('does not let a script stop the collector', () => {
     expect(run("collectgarbage('stop')")).toContain('cannot configure the collector');
   });
+});
+
+describe('KEYS and ARGV', () => {
+  const DESCRIBE = `
+    local pairsOf = {}
+    for key, value in pairs(ARGV) do pairsOf[#pairsOf + 1] = key .. '=' .. value end
+    return table.concat(pairsOf, ' ') .. ' ' .. #ARGV .. ' ' .. tostring(getmetatable(ARGV))`;
+
+  it.each([
+    'ARGV[1] = {} ARGV[2] = nil',
+    'ARGV.name = 1',
+    'ARGV[3] = 1 ARGV[4] = 1 ARGV[3] = nil ARGV[4] = nil',
+    'setmetatable(ARGV, {__index = function() return 1 end})',
+    'table.insert(ARGV, 1) error()',
+  ])('keep nothing of %s for the next script', (script) => {
+    run(script, { values: ['old', 'older'] });
+    expect(run(DESCRIBE, { values: ['a', 'b'] })).toBe('$13\r\n1=a 2=b 2 nil\r\n');
+  });
+
+  it('have no elements of an earlier script that had more', () => {
+    run('return 1', { keys: ['a', 'b'], values: ['c'] });
+    expect(run('return {#KEYS, #ARGV, KEYS[1], KEYS[2]}', { keys: ['d'] })).toBe(
+      '*3\r\n:1\r\n:0\r\n$1\r\nd\r\n',
+    );
+  });
+});
+
+it('returns a whole reply for a weak table that the collector empties meanwhile', () => {
+  // A growing table puts the collector in debt, which it pays when fields are looked up.
+  const script = `
+    local weak, kept = setmetatable({}, {__mode = 'v'}), {}
+    for i = 1, 3000 do kept[i] = {name = i} weak[i] = kept[i] end
+    local reply = {map = weak}
+    collectgarbage()
+    for i = 1, 1e5 do kept[i] = i end
+    return reply`;
+  const reply = Buffer.from(run(script), 'latin1');
+  expect(reply.includes('$-1')).toBe(true);
+  expect(replyEnd(reply, 0)).toBe(reply.length);
 });
 
 describe('limits', () => {

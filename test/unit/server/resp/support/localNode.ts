@@ -11,7 +11,6 @@ import { RequestReader } from '../../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../../src/protocol/response.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
 import type { Engine } from '../../../../../src/redis/engine/engine.js';
-import { NodeScripts, type ScriptRequest } from '../../../../../src/redis/scripting/scriptCache.js';
 import { Refusal } from '../../../../../src/security/accessControl.js';
 import { CLIENT, type Principal } from '../../../../../src/security/principal.js';
 import type { ProtocolHost } from '../../../../../src/server/ports/protocolServer.js';
@@ -19,6 +18,7 @@ import { PORT_COMMANDS } from '../../../../../src/server/resp/portCommands.js';
 import { ReadBatch } from '../../../../../src/server/resp/readBatch.js';
 import { CommandSeries } from '../../../../../src/server/resp/recordedCommand.js';
 import { RespConnection } from '../../../../../src/server/resp/respConnection.js';
+import { localScripts } from '../../../../support/localScripts.js';
 import { PipelineHarness } from '../../../../support/pipelineHarness.js';
 import { RespClient } from '../../../../support/respClient.js';
 
@@ -75,20 +75,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const sizes = { maxFrameBytes: MIB, maxPipelinedBytes: MIB, maxBackpressureBytes: MIB };
   const limits = { ...sizes, maxValueBytes: 1024, ...options.limits } as Limits;
   const fail = (thrown: unknown) => node.failures.push(thrown);
-  const scripts = new NodeScripts();
-  const handleAdmin = async (_: string, request: ScriptRequest) => scripts.handle(request);
-  const admin = { handleAdmin, sharedState: { scriptFlushes: 0 } };
-  const services = {
-    pipeline,
-    timers,
-    clock: timers,
-    counters,
-    view,
-    lane,
-    limits,
-    fail,
-    ...admin,
-  };
+  const services = { pipeline, timers, clock: timers, counters, view, lane, limits, fail };
   const thread = services as unknown as ProtocolHost;
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
   const host = {
@@ -97,6 +84,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
     commandSeries,
     reads: options.reads ?? new ReadBatch(timers),
+    scripts: localScripts(),
   };
   const currentLogin = () => principal;
   const login = () => (options.needsLogin ? new Refusal('authentication') : principal);

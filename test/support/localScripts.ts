@@ -1,0 +1,8 @@
+import { NodeScripts, ThreadScripts } from '../../src/redis/scripting/scriptCache.js';
+
+/** The cache of scripts of a node that has one thread, and never flushes it. */
+export function localScripts(): ThreadScripts {
+  const scripts = new NodeScripts();
+  const flushes = { scriptFlushes: 0, countScriptFlush: () => {} };
+  return new ThreadScripts({ ask: async (request) => scripts.handle(request), flushes });
+}
