@@ -151,6 +151,11 @@ export class ClusterView {
     return this.#previous?.placement;
   }
 
+  /** Whether keys may have other owners: there are several members, or a migration is running. */
+  get hasPeers(): boolean {
+    return (this.placement?.members.length ?? 0) > 1 || this.#previous !== undefined;
+  }
+
   /** This node's index in `placement.members`, or -1. */
   get selfIndex(): number {
     return this.#target?.selfIndex ?? -1;

@@ -132,7 +132,7 @@ export class Coordinator implements Stage {
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;
     const members = placement?.members ?? [];
     this.#hasTopology = placement !== undefined;
-    this.#hasPeers = members.length > 1 || previousPlacement !== undefined;
+    this.#hasPeers = view.hasPeers;
     const owners = members.filter(({ weight }) => weight > 0).length;
     const isOwner = (members[selfIndex]?.weight ?? 0) > 0;
     this.#ownsAll = isOwner && previousPlacement === undefined && placement?.copies === owners;

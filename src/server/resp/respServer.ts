@@ -43,8 +43,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   }
 
   get hasPeers(): boolean {
-    const { target, previous } = this.thread.view.topology ?? {};
-    return (target?.members.length ?? 0) > 1 || (previous?.members.length ?? 0) > 1;
+    return this.thread.view.hasPeers;
   }
 
   accept(clientConnection: ClientConnection): RespConnection {
