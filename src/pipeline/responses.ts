@@ -3,6 +3,7 @@
  * messages were written by this node, so they are not validated.
  */
 
+import { pooledCopy } from '../base/byteRanges.js';
 import { u32At } from '../protocol/bytes.js';
 import { isWrite } from '../protocol/commands.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
@@ -98,7 +99,7 @@ function writeErrorHeader(responses: Uint8Array, at: number, status: number): vo
 
 /** Copies the reader's current response under another request id. */
 export function responseWithId(id: number, response: ResponseReader): Uint8Array {
-  const bytes = response.bytes.slice(response.at, response.bodyEnd);
-  new DataView(bytes.buffer).setUint32(ID_AT, id, true);
+  const bytes = pooledCopy(response.bytes, response.at, response.bodyEnd);
+  bytes.writeUInt32LE(id, ID_AT);
   return bytes;
 }

@@ -23,6 +23,7 @@ import {
 
 const TWO_32 = 2 ** 32;
 const EMPTY = new Uint8Array(0);
+const EMPTY_VIEW = new DataView(EMPTY.buffer);
 
 function countFields(flags: number): number {
   return (flags & 1) + ((flags >> 1) & 1) + ((flags >> 2) & 1) + ((flags >> 3) & 1);
@@ -44,7 +45,7 @@ export class ResponseReader {
   bodyEnd = 0;
 
   /** A view of `bytes`. */
-  view: DataView = new DataView(EMPTY.buffer);
+  view: DataView = EMPTY_VIEW;
   #fieldsAt = 0;
   #next = 0;
   #end = 0;
@@ -69,6 +70,8 @@ export class ResponseReader {
 
   /** Drops the reference to the message so that it can be garbage collected. */
   release(): void {
+    this.bytes = EMPTY;
+    this.view = EMPTY_VIEW;
     this.reset(EMPTY);
   }
 

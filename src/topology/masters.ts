@@ -60,6 +60,8 @@ export class Masters<H extends Holders> {
   /** The last confirmed assignment if `#wasConfirmed`, and all since then. */
   #history: Assignment<H>[] = [];
   #wasConfirmed = false;
+  /** By partition, those of the current assignment that have been looked up. */
+  #masters: (Member | undefined)[] | undefined;
 
   get isConfirmed(): boolean {
     return this.#wasConfirmed && this.#history.length === 1;
@@ -73,6 +75,7 @@ export class Masters<H extends Holders> {
   assign(assignment: Assignment<H>): void {
     if (this.#history.length === MAX_HISTORY) this.reset();
     this.#history.push(assignment);
+    this.#masters = undefined;
   }
 
   /** Makes every role need a confirmation. An assignment must follow. */
@@ -88,7 +91,11 @@ export class Masters<H extends Holders> {
 
   masterOf(key: Uint8Array): Member | undefined {
     const current = this.#history.at(-1);
-    return current && masterIn(current, key);
+    if (current === undefined) return undefined;
+    this.#masters ??= new Array(current.holders.placement.partitions).fill(undefined);
+    const partition = current.holders.partitionOf(key);
+    this.#masters[partition] ??= masterIn(current, key);
+    return this.#masters[partition];
   }
 
   /** Whether `self` is the master of a key, and needs no hand-over for it. */

@@ -142,10 +142,10 @@ export class Forwarding {
   /** This node, if steps 1 and 4 apply to its copy of the key. */
   #ownerToSync({ key, session }: KeyRequest): Member | undefined {
     const { view, progress } = this.#deps;
-    // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
-    if (!view.holds(key) || progress.isSkewExceeded) return undefined;
     // Such a session neither writes nor reads this node's copy.
-    return session.routesToMaster ? undefined : view.memberOf(view.self);
+    if (session.routesToMaster) return undefined;
+    // Peers reject the versions of a node with a wrong clock, and it rejects theirs.
+    return view.holds(key) && !progress.isSkewExceeded ? view.memberOf(view.self) : undefined;
   }
 
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
