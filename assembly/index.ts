@@ -144,6 +144,7 @@ export {
   feedHeadAt, feedTailAt, feedPeersTailAt,
 } from "./exec/attach";
 export { BATCH_SIZE } from "./exec/batch";
+export { runCalls, endCalls } from "./exec/calls";
 export {
   getDirect, setDirect, DIRECT_VALUE_AT, DIRECT_STORED, DIRECT_MISS, DIRECT_NEEDS_CLOCK,
   DIRECT_FALLBACK, mayHaveEvicted,

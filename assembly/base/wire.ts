@@ -22,8 +22,10 @@ export const OP_INCR: u32 = 0x14;
 export const OP_MERGE: u32 = 0x15;
 export const OP_SCAN: u32 = 0x16;
 export const OP_CLEAR: u32 = 0x17;
+export const OP_CALL: u32 = 0x18;
 export const OP_LEASE: u32 = 0x1b;
 export const OP_FILL: u32 = 0x1c;
+export const OP_READ_CALL: u32 = 0x1f;
 
 export const FLAG_TTL: u32 = 1 << 0;
 export const FLAG_VERSION: u32 = 1 << 1;
@@ -64,6 +66,7 @@ export const RESPONSE_TTL: u32 = 1 << 1;
 export const RESPONSE_CURSOR: u32 = 1 << 2;
 export const RESPONSE_EXPIRY: u32 = 1 << 3;
 export const RESPONSE_HAS_VALUE: u32 = 1 << 4;
+export const RESPONSE_READ_ONLY: u32 = 1 << 5;
 
 export const ENCODING_RAW: u32 = 0;
 export const ENCODING_UTF8: u32 = 1;

@@ -59,7 +59,7 @@ const FILL_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_NO_VALUE;
 const SCAN_FLAGS: u32 = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY
   | FLAG_WITH_RANK | FLAG_IN_USE;
 /** The highest consistency level. The coordinator enforces levels; the core only validates them. */
-const LEVEL_MAX: u32 = 3;
+export const LEVEL_MAX: u32 = 3;
 /** The highest kind of a plain value: type 0 and ENCODING_CUSTOM. */
 export const KIND_MAX: u32 = 5;
 

@@ -62,6 +62,8 @@ const COMMIT_ATTEMPTS: u32 = 100_000;
 let lastBlockedEpoch: u64 = 0;
 /** The item that the last `store…` has published, or 0. */
 let stored: u32 = 0;
+/** Counts the writes. */
+export let stores: u32 = 0;
 
 /** These four follow a `lookUp` of the key, and return a result like `change`. */
 export function storeValue(
@@ -93,6 +95,7 @@ function counted(result: u32, counter: u32, hash: u64, keyAt: u32, keyLength: u3
   if (result != WRITTEN) return result;
   liftBudget();
   stored = item;
+  stores++;
   count(counter);
   sampleWrite(hash, keyAt, keyLength, item);
   return WRITTEN;

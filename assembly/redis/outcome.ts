@@ -42,6 +42,8 @@ export const OUTCOME_STAGE_FULL: u32 = 19;
 export const OUTCOME_OVER_BUDGET: u32 = 20;
 /** The detail is the status with which the whole request ends. */
 export const OUTCOME_STATUS: u32 = 21;
+/** A CALL above level `one` has ended without a write for its replicas. The detail is its id. */
+export const OUTCOME_UNCHANGED: u32 = 22;
 
 /** The role grants the category of the command for no key. */
 export const REFUSAL_CATEGORY: u32 = 1;

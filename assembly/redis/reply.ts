@@ -28,8 +28,8 @@ let maySpill: bool = false;
 
 /** Without `spills`, a reply that does not fit interrupts its command. */
 @inline
-export function openReplies(spills: bool): void {
-  next = start = outboxAt_;
+export function openReplies(spills: bool, replied: u32 = 0): void {
+  next = start = outboxAt_ + replied;
   maySpill = spills;
 }
 

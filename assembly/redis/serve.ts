@@ -38,7 +38,7 @@ import {
 const QUEUED_BYTES: u32 = 16;
 const BATCH_COMMANDS: u32 = 64;
 /** Replies of this size are sent before more commands run. */
-const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
+export const REPLY_BYTES_ENOUGH: u32 = 256 << 10;
 /** The work that each command may do without a fair turn, and the most that one may do at all. */
 const WORK_PER_COMMAND: u32 = 16;
 const COMMAND_WORK_MAX: u32 = 4000;

@@ -120,3 +120,5 @@ export const MODE_SAMPLE: u32 = 1 << 10;
 export const MODE_ALONE: u32 = 1 << 11;
 /** The host is in the exclusive section. */
 export const MODE_EXCLUSIVE: u32 = 1 << 12;
+/** Keys of one slot can have different owners. */
+export const MODE_RANGES: u32 = 1 << 15;

@@ -132,7 +132,17 @@ export class ComputedWrites implements Stage {
   submit(session: Session, frame: Uint8Array): void {
     if (session.deferredBytes === 0 && this.#plainLength(frame) === frame.length)
       this.#deps.executor.submit(session, frame);
-    else this.#divert(session, copyBytes(frame));
+    else {
+      const at = this.#runAtOnce(session, frame);
+      if (at < frame.length) this.#divert(session, copyBytes(frame, at));
+    }
+  }
+
+  /** A peer's leading calls need no turn while the core can finish them. Returns their end. */
+  #runAtOnce(session: Session, frame: Uint8Array): number {
+    const isFirst = session.isPeer && !session.held && !this.#backlogs.has(session);
+    if (!isFirst || !isCall(frame[OPCODE_AT] as number) || !isWellFramed(frame, 0)) return 0;
+    return this.#calls?.runAtOnce(session, frame) ?? 0;
   }
 
   /** Like `Executor.whenExecuted`, and also waits for the requests that this stage has taken. */
@@ -147,8 +157,8 @@ export class ComputedWrites implements Stage {
   }
 
   /** See `CallRunner.keysOf`. Undefined until the commands are loaded. */
-  keysOf(call: Uint8Array): Uint8Array[] | undefined {
-    return this.#calls?.keysOf(call);
+  keysOf(call: Uint8Array, key: Uint8Array): Uint8Array[] | undefined {
+    return this.#calls?.keysOf(call, key);
   }
 
   /** Whether a request is known to change nothing, so that it may be sent twice. */

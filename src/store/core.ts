@@ -109,6 +109,17 @@ export interface CoreFunctions {
   commit(isFirst: boolean): number;
   finish(hasSlack: boolean): number;
   listUsedKeys(withReads: boolean): void;
+  /** See `assembly/exec/calls.ts`. */
+  runCalls(
+    from: number,
+    to: number,
+    mode: number,
+    work: number,
+    limitsBytes: number,
+    waitedMs: number,
+    nowMs: number,
+  ): number;
+  endCalls(outcome: number): number;
 }
 
 /** The core's imports. Only Redis commands call them; `assembly/redis/` describes each. */

@@ -1,6 +1,7 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import type { Quota } from '../../src/base/databases.js';
 import { DEFAULT_WORK_LIMITS } from '../../src/base/workBudget.js';
+import { CoreCalls } from '../../src/pipeline/calls/coreCalls.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Request } from '../../src/protocol/request.js';
 import * as wire from '../../src/protocol/wire.js';
@@ -13,6 +14,17 @@ import { PipelineHarness } from './pipelineHarness.js';
 import { Rig } from './rig.js';
 
 export const call = (...commands: (string | string[])[]): Request => callRequest(0, commands);
+
+/** Makes every call of this test run in an attempt, even one that the core could finish itself. */
+export function useAttempts(): () => void {
+  const spy = vi.spyOn(CoreCalls.prototype, 'run');
+  spy.mockImplementation(function (this: CoreCalls, _session, _frame, at) {
+    this.needsAttempt = true;
+    return at;
+  });
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
+}
 
 type Step = 'begin' | 'validate' | 'commit';
 
@@ -57,9 +69,10 @@ export class CallFixture extends PipelineHarness {
     return this.#other;
   }
 
-  /** Calls `task` after each command that the core runs, with the number of those so far. */
+  /** Uses attempts, and calls `task` after each command, with the number of those so far. */
   afterCommands(task: (count: number) => void): () => void {
     const { engine } = this;
+    const restoreCore = useAttempts();
     let count = 0;
     const spy = vi.spyOn(engine, 'run').mockImplementation((...args) => {
       const outcome = Engine.prototype.run.apply(engine, args);
@@ -67,7 +80,10 @@ export class CallFixture extends PipelineHarness {
       return outcome;
     });
     onTestFinished(() => spy.mockRestore());
-    return () => spy.mockRestore();
+    return () => {
+      spy.mockRestore();
+      restoreCore();
+    };
   }
 
   /** Unpins the lane after so many commands, as a long call does, and runs `task` once. */
@@ -83,6 +99,7 @@ export class CallFixture extends PipelineHarness {
   before(arena: number, step: Step, task: () => void): void {
     const workspace = this.engine.workspaces[arena] as Workspace;
     const { core } = workspace;
+    useAttempts();
     const intercepted = (...args: unknown[]): unknown => {
       task();
       return Reflect.apply(core[step], core, args);

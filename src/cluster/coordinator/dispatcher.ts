@@ -28,7 +28,7 @@ import { AckConditions } from './ackConditions.js';
 import { ownerForEvictedRead, type ReadDeps } from './evictedRead.js';
 import { Forwarding, HEDGE_MS } from './forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
-import type { KeyRequest } from './keyRequest.js';
+import { frameOf, type KeyRequest } from './keyRequest.js';
 import { OwnerSets } from './ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './peekBatch.js';
 import { intermediaryFor } from './peerRequests.js';
@@ -167,7 +167,7 @@ export class Dispatcher {
   /** Whether a request uses any key. Undefined for a call while the commands are not loaded. */
   #hasKeys(request: KeyRequest): boolean | undefined {
     if (!isCall(request.opcode)) return true;
-    request.callKeys ??= this.#deps.calls.keysOf(request.bytes);
+    request.callKeys ??= this.#deps.calls.keysOf(request.bytes, request.key);
     return request.callKeys && request.callKeys.length > 0;
   }
 
@@ -244,13 +244,13 @@ export class Dispatcher {
     return this.#dispatch(request);
   }
 
-  /** Writes that were adjacent in their frame are submitted as one frame again. */
+  /** Consecutive requests of a session are submitted as one frame again. */
   #resumeChecked(requests: readonly KeyRequest[], outcome: 'passed' | 'failed'): void {
     const nowMs = this.#deps.clock.monotonicMs();
     const run: KeyRequest[] = [];
     for (const request of requests) {
       const last = run.at(-1);
-      if (last !== undefined && !request.isRightAfter(last)) this.#executeRun(run.splice(0));
+      if (last !== undefined && request.session !== last.session) this.#executeRun(run.splice(0));
       // Not earlier: the run may hand a key to this request, and would then resume it as well.
       request.versionCheck = outcome;
       if (request.state === 'waiting' && this.#proceed(request, nowMs)) run.push(request);
@@ -259,9 +259,8 @@ export class Dispatcher {
   }
 
   #executeRun(run: readonly KeyRequest[]): void {
-    const [first, last] = [run[0], run.at(-1)];
-    if (first === undefined || last === undefined) return;
-    this.#deps.submit(first.session, first.bytesThrough(last));
+    if (run[0] === undefined) return;
+    this.#deps.submit(run[0].session, frameOf(run));
     for (const request of run) this.#onSubmitted(request);
   }
 

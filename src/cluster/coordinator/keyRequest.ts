@@ -128,23 +128,27 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
 
   /** A view of the whole request. */
   get bytes(): Uint8Array {
-    return this.bytesThrough(this);
-  }
-
-  /** Whether the request starts in its buffer where `other` ends. */
-  isRightAfter(other: KeyRequest): boolean {
-    return this.buffer === other.buffer && this.at === other.at + other.length;
-  }
-
-  /** A view from this request to the end of `last`, which must be in the same buffer. */
-  bytesThrough(last: KeyRequest): Uint8Array {
-    const { buffer, at } = this;
-    const end = last.at + last.length;
-    return end - at === buffer.length ? buffer : buffer.subarray(at, end);
+    const { buffer, at, length } = this;
+    return length === buffer.length ? buffer : buffer.subarray(at, at + length);
   }
 
   get key(): Uint8Array {
     this.#key ??= this.buffer.subarray(this.keyAt, this.keyEnd);
     return this.#key;
   }
+}
+
+/** The requests as one frame. It is a copy unless they are adjacent in their buffer. */
+export function frameOf(requests: readonly KeyRequest[]): Uint8Array {
+  const { buffer, at } = requests[0] as KeyRequest;
+  let [length, areAdjacent] = [0, true];
+  for (const request of requests) {
+    areAdjacent &&= request.buffer === buffer && request.at === at + length;
+    length += request.length;
+  }
+  if (areAdjacent) return buffer.subarray(at, at + length);
+  return Buffer.concat(
+    requests.map(({ bytes }) => bytes),
+    length,
+  );
 }

@@ -93,7 +93,9 @@ export class VersionCheck {
     request.versionCheck = 'running';
     const { callKeys } = request;
     const batcher = request.isRead ? this.#reads : this.#writes;
-    if (callKeys === undefined || callKeys.every((key) => Buffer.compare(key, request.key) === 0)) {
+    const isOwn = (key: Uint8Array) =>
+      key === request.key || Buffer.compare(key, request.key) === 0;
+    if (callKeys === undefined || callKeys.every(isOwn)) {
       batcher.add(request);
       return;
     }

@@ -1,6 +1,9 @@
 /**
  * Runs CALL requests on this thread's lane. The first one loads it.
  *
+ * The core runs consecutive calls of one data command by itself (`coreCalls.ts`). Every other call,
+ * and one that the core could not finish, gets attempts.
+ *
  * An attempt (`attempt.ts`) is synchronous, and stores all of a call's writes or none. One that
  * meets a conflict, or would have to wait, is repeated from the start. After several conflicts it
  * runs in the exclusive section.
@@ -11,6 +14,7 @@ import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
 import type { Timers } from '../../base/timers.js';
 import { OverBudgetError, WorkBudget } from '../../base/workBudget.js';
+import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -35,7 +39,14 @@ import {
   type FetchedValues,
   type Result,
 } from './attempt.js';
-import { CallFrame, type CallView, PreparedCall } from './preparedCall.js';
+import { CoreCalls } from './coreCalls.js';
+import {
+  CallFrame,
+  type CallView,
+  hasOnlyKey,
+  onlyCommandOf,
+  PreparedCall,
+} from './preparedCall.js';
 import { countSubscribers, type Publisher, sendMessages } from './scriptMessages.js';
 import { TierFetcher } from './tierFetcher.js';
 
@@ -88,6 +99,7 @@ export class CallRunner {
   readonly #attemptDeps: AttemptDeps;
   readonly #section: ExclusiveSection;
   readonly #fetcher: TierFetcher;
+  readonly #core: CoreCalls;
   readonly #output = new ReplyWriter(2);
   /** The keys that the latest attempt has listed. */
   readonly #used = new FrameWriter();
@@ -108,6 +120,7 @@ export class CallRunner {
     const { engine } = this.#attemptDeps;
     this.#section = new ExclusiveSection(deps.lane);
     this.#fetcher = new TierFetcher(engine, deps.executor, engine.maxBytes);
+    this.#core = new CoreCalls(engine, this.#output, deps);
   }
 
   /**
@@ -128,13 +141,24 @@ export class CallRunner {
     return this.#output.frame();
   }
 
-  /** The distinct stored keys that a CALL request names. An invalid one has only its own. */
-  keysOf(request: Uint8Array): Uint8Array[] {
+  /** Runs the leading calls that the core can finish now, and responds. Returns their end. */
+  runAtOnce(session: Session, frame: Uint8Array): number {
+    const { executor, clock } = this.#deps;
+    const nowMs = clock.nowMs();
+    this.#output.clear(KEEP_BYTES);
+    const end = executor.lendLane(() => this.#core.run(session, frame, 0, nowMs, nowMs)) ?? 0;
+    if (end > 0) executor.respond(session, this.#output.frame());
+    return end;
+  }
+
+  /** The distinct stored keys that a CALL request names. An invalid one has only its `own`. */
+  keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[] {
+    if (hasOnlyKey(request, own)) return [own];
     const frame = new CallFrame(request);
     frame.request.next();
     const call = new PreparedCall(frame, this.#deps.view);
-    const names = call.hasOneKey ? undefined : this.#describe(call)?.keys;
-    if (names === undefined) return [frame.request.key()];
+    const names = this.#describe(call)?.keys;
+    if (names === undefined) return [own];
     const keys = new Map<string, Uint8Array>();
     for (const key of names)
       if (key.length > 0 && key.length <= maxNameBytes(call.database, key))
@@ -163,24 +187,32 @@ export class CallRunner {
   #runFrame(queue: CallQueue): boolean {
     const { view, clock } = this.#deps;
     const queued = queue.calls.peek() as QueuedFrame;
-    const frame = new CallFrame(queued.bytes);
-    const { request } = frame;
+    const { bytes, arrivalMs } = queued;
     let resumed = queue.first?.frame === queued ? queue.first.prepared : undefined;
     queue.first = undefined;
-    let hasTime = true;
-    while (hasTime && request.next()) {
-      const prepared = resumed ?? new PreparedCall(frame, view);
-      resumed = undefined;
-      const hasFinished = this.#runCall(queue, prepared);
-      if (!hasFinished) {
-        queue.calls.skip(request.at);
-        queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
-        return false;
+    let frame: CallFrame | undefined;
+    let [at, hasTime, needsAttempt] = [0, true, resumed !== undefined];
+    while (hasTime && at < bytes.length) {
+      if (!needsAttempt && isPlain(bytes, at)) {
+        at = this.#core.run(queue.session, bytes, at, arrivalMs, clock.nowMs());
+        needsAttempt = this.#core.needsAttempt;
+      } else {
+        frame ??= new CallFrame(bytes);
+        frame.request.reset(at, bytes.length);
+        frame.request.next();
+        const prepared = resumed ?? new PreparedCall(frame, view);
+        if (!this.#runCall(queue, prepared)) {
+          queue.calls.skip(at);
+          queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
+          return false;
+        }
+        [at, resumed, needsAttempt] = [frame.request.end, undefined, false];
       }
       this.#completeBytes = this.#output.at;
-      hasTime = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
+      const isWithinSlice = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
+      hasTime = needsAttempt || isWithinSlice;
     }
-    queue.calls.skip(request.end);
+    queue.calls.skip(at);
     if (hasTime) queue.fetched = undefined;
     return hasTime;
   }
@@ -333,6 +365,12 @@ export class CallRunner {
       onDisk(later),
     );
   }
+}
+
+/** Whether the core may be able to run a call. Asking it costs a copy of the frame. */
+function isPlain(frame: Uint8Array, at: number): boolean {
+  if ((u32At(frame, at + wire.REQUEST_FLAGS_AT) & wire.FLAG_WITH_META) !== 0) return false;
+  return (onlyCommandOf(frame, at)?.group ?? 'scripting') !== 'scripting';
 }
 
 function parseOrigin(json: Buffer | undefined): Origin | undefined {

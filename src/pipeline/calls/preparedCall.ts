@@ -2,9 +2,10 @@
 import { bufferAt } from '../../base/byteRanges.js';
 import { databaseOf, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
+import { u32At } from '../../protocol/bytes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
-import { RequestReader } from '../../protocol/requestReader.js';
-import { CallReader, decodeLimits, type Lookups } from '../../protocol/resp/call.js';
+import { RequestReader, valueOffsetOf } from '../../protocol/requestReader.js';
+import { CallReader, decodeLimits, hasWatches, type Lookups } from '../../protocol/resp/call.js';
 import { ArgumentReader, decodeCommand } from '../../protocol/resp/command.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_WITH_META, OP_READ_CALL } from '../../protocol/wire.js';
@@ -14,10 +15,7 @@ import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { SubscriberCounts } from './scriptMessages.js';
 
-export type CallView = Pick<
-  ClusterView,
-  'hasPrimaries' | 'placement' | 'previousPlacement' | 'topology' | 'partitionOf'
->;
+export type CallView = Pick<ClusterView, 'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf'>;
 
 /** A frame of well-framed CALL requests. */
 export class CallFrame {
@@ -37,6 +35,32 @@ export class CallFrame {
   viewOf(at: number, end: number): Buffer {
     return bufferAt(this.#memory, this.#offset + at, end - at);
   }
+}
+
+function isSame(a: Uint8Array, at: number, end: number, b: Uint8Array, from: number, to: number) {
+  if (to - from !== end - at) return false;
+  for (let n = 0; n < end - at; n++) if (a[at + n] !== b[from + n]) return false;
+  return true;
+}
+
+/** After `onlyCommandOf`, it is on the name of that command. */
+const onlyArgs = new ArgumentReader();
+
+/** The command of the well-framed call at `at`, if it has only one and watches no key. */
+export function onlyCommandOf(frame: Uint8Array, at: number): KeyspaceCommand | undefined {
+  const [valueAt, end] = [valueOffsetOf(frame, at), at + u32At(frame, at)];
+  if (hasWatches(frame, valueAt, end)) return undefined;
+  const reader = new CallReader(frame, valueAt, end);
+  if (!reader.next() || !reader.isAtEnd) return undefined;
+  const hasName = onlyArgs.reset(frame, reader.commandAt, reader.commandEnd).next();
+  return hasName ? commandNamed(frame, onlyArgs.at, onlyArgs.end) : undefined;
+}
+
+/** Whether a call is one command on its stored `key` alone, which costs less than `describe`. */
+export function hasOnlyKey(call: Uint8Array, key: Uint8Array): boolean {
+  const keys = onlyCommandOf(call, 0)?.keys;
+  if (keys === undefined || !('last' in keys) || keys.last !== 1 || !onlyArgs.next()) return false;
+  return isSame(call, onlyArgs.at, onlyArgs.end, key, prefixLength(key, 0, key.length), key.length);
 }
 
 /** A script whose command has been checked. Without `source`, that is its first argument. */
@@ -109,7 +133,7 @@ export class PreparedCall extends Call {
     this.deadlineMs = request.deadlineMs;
     this.listsKeys = (request.flags & FLAG_WITH_META) !== 0;
     this.database = databaseOf(bytes, keyAt, valueAt);
-    this.hasPeers = (view.placement?.members.length ?? 0) > 1 || !!view.previousPlacement;
+    this.hasPeers = view.hasPeers;
     this.frame = frame;
     this.#nameAt = keyAt + prefixLength(bytes, keyAt, valueAt);
     this.#valueAt = valueAt;
@@ -139,24 +163,6 @@ export class PreparedCall extends Call {
     return new CallReader(this.frame.bytes, this.#valueAt, this.#end);
   }
 
-  /** Whether it is one command on the request's key alone, which costs less than `describe`. */
-  get hasOneKey(): boolean {
-    const reader = this.read();
-    if (reader.watched.length > 0 || !reader.next() || !reader.isAtEnd) return false;
-    const args = new ArgumentReader().reset(reader.bytes, reader.commandAt, reader.commandEnd);
-    const keys = args.next() ? commandNamed(args.bytes, args.at, args.end)?.keys : undefined;
-    const isFirstOnly = keys !== undefined && 'last' in keys && keys.last === 1;
-    return isFirstOnly && args.next() && this.#isOwnKey(args.bytes, args.at, args.end);
-  }
-
-  #isOwnKey(bytes: Uint8Array, at: number, end: number): boolean {
-    const own = this.frame.bytes;
-    const shift = this.#nameAt - at;
-    if (this.#valueAt - shift !== end) return false;
-    for (let n = at; n < end; n++) if (bytes[n] !== own[n + shift]) return false;
-    return true;
-  }
-
   /** The valid commands' rows, and the keys that they and the watches name. Charges like `read`. */
   describe(): { readonly isReadOnly: boolean; readonly keys: Buffer[] } {
     const reader = this.read();
@@ -174,7 +180,7 @@ export class PreparedCall extends Call {
 
   /** It must have the same owners as the request's key. */
   isLocal(bytes: Uint8Array, at: number, end: number): boolean {
-    if (this.#isOwnKey(bytes, at, end)) return true;
+    if (isSame(bytes, at, end, this.frame.bytes, this.#nameAt, this.#valueAt)) return true;
     const own = this.frame.viewOf(this.#nameAt, this.#valueAt);
     if (slotOfName(bytes, at, end) !== slotOfName(own)) return false;
     // Under range partitioning, keys of one slot can have different owners.

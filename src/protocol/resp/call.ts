@@ -150,6 +150,11 @@ export function decodeLimits(bytes: Uint8Array, at: number, end: number): CallPr
   return { limitsAt, limitsEnd, originAt: limitsEnd + LENGTH_BYTES, end: originEnd };
 }
 
+/** Whether the value `bytes[at, end)` watches keys. A `CallReader` would decode them all. */
+export function hasWatches(bytes: Uint8Array, at: number, end: number): boolean {
+  return u32At(bytes, (decodeLimits(bytes, at, end)?.end ?? at) + 1) !== 0;
+}
+
 /**
  * A cursor over the commands of the value `bytes[at, end)`, which it does not look into. It charges
  * the running budget for the watched keys, and so may throw `OverBudgetError`.

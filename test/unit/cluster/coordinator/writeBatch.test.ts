@@ -54,11 +54,11 @@ class Rig extends LinkedPipelines {
 const set = (key: string, level = LEVEL_QUORUM) => ({ op: OP.SET, key, value: 'v', level });
 const { OK, NOT_FOUND, TIMEOUT } = STATUS;
 
-test('adjacent writes are executed as one frame, and wait for their acknowledgements', () => {
+test('the writes of a batch are executed as one frame, and wait for their acknowledgements', () => {
   const rig = new Rig();
   rig.send([set('k0'), set('k1'), set('k2'), set('k3', LEVEL_ALL), set('k4'), set('k5')]);
   rig.run(50);
-  expect(rig.submitted.sort()).toEqual([[0, 1, 2], [3], [4, 5]]);
+  expect(rig.submitted.sort()).toEqual([[0, 1, 2, 4, 5], [3]]);
   expect(rig.takeResults()).toEqual([]);
   rig.acknowledge('bc');
   expect(rig.takeResults()).toEqual([OK, OK, OK, OK, OK, OK]);
@@ -81,10 +81,7 @@ test('a write that has timed out is not executed with its neighbors', () => {
   const monotonicMs = rig.timers.monotonicMs.bind(rig.timers);
   vi.spyOn(rig.timers, 'monotonicMs').mockImplementation(() => monotonicMs() + 4000);
   rig.acknowledge('b');
-  expect([rig.submitted, rig.takeResults()]).toEqual([
-    [[0], [2]],
-    [OK, TIMEOUT, OK],
-  ]);
+  expect([rig.submitted, rig.takeResults()]).toEqual([[[0, 2]], [OK, TIMEOUT, OK]]);
   rig.send([{ op: OP.GET, key: 'k1' }]);
   rig.run();
   expect(rig.takeResults()).toEqual([NOT_FOUND]);

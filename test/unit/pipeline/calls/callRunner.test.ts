@@ -218,7 +218,7 @@ test("forwarded calls of one user do not wait behind another's", async () => {
   const f = await Fixture.start();
   let nowMs = 0;
   vi.spyOn(f.timers, 'monotonicMs').mockImplementation(() => ++nowMs);
-  const noisy = Array.from({ length: 20 }, () => forwarded('noisy', 1000, 'incr n'));
+  const noisy = Array.from({ length: 20 }, () => forwarded('noisy', 1000, 'incr n', 'incr n'));
   const outcomes = f.runFor(0, [...noisy, forwarded('quiet', 1000, 'type q')], f.session(PEER));
   expect(outcomes.indexOf('+none')).toBe(1);
 });

@@ -10,6 +10,7 @@ import { PORT_COMMANDS } from '../../../../src/server/resp/portCommands.js';
 import { ReadBatch } from '../../../../src/server/resp/readBatch.js';
 import type { RespConnection } from '../../../../src/server/resp/respConnection.js';
 import { principalWith } from '../../../support/accessHarness.js';
+import { useAttempts } from '../../../support/callFixture.js';
 import { type PipelineHarness, SLOW_MS } from '../../../support/pipelineHarness.js';
 import { connect, engineOf, newNode, withoutDirectAccess } from './support/localNode.js';
 
@@ -28,6 +29,8 @@ const timedOf = (node: PipelineHarness, name: string): number =>
 
 /** Each run of this command takes `ms` of the node's time. */
 function slowDown(node: PipelineHarness, command: string, ms: number): void {
+  // As a call does that really takes long.
+  useAttempts();
   const engine = engineOf(node);
   const [run, serve] = [engine.run.bind(engine), engine.serve.bind(engine)];
   const countsAt =
@@ -51,6 +54,7 @@ it.each([
   const node = withoutDirectAccess(newNode());
   const send = await connect(node, { hasPeers: false });
   await send('set a 1', 'sadd a2 1');
+  useAttempts();
   const commit = vi.spyOn(engineOf(node), 'commit').mockReturnValueOnce(OUTCOME.CONFLICT);
   await send(line);
   expect(commit).toHaveBeenCalledTimes(2);
