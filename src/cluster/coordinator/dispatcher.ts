@@ -71,6 +71,8 @@ const BATCHED_READ_FLAGS = FLAG_WITH_META | FLAG_NO_VALUE;
  * memory for that long, and too many at once would overflow the replication queues.
  */
 const LARGE_WRITE_BYTES = 4096;
+/** Requests are joined to frames of at most this size, which fits into any inbox. */
+const RUN_BYTES = 16 * 1024;
 /** A request that waits for a hand-over is routed again after this share of its age. */
 const RETRY = { share: 0.25, minMs: 5, maxMs: 100 };
 
@@ -248,9 +250,13 @@ export class Dispatcher {
   #resumeChecked(requests: readonly KeyRequest[], outcome: 'passed' | 'failed'): void {
     const nowMs = this.#deps.clock.monotonicMs();
     const run: KeyRequest[] = [];
+    let runBytes = 0;
     for (const request of requests) {
-      const last = run.at(-1);
-      if (last !== undefined && request.session !== last.session) this.#executeRun(run.splice(0));
+      runBytes += request.length;
+      if (request.session !== run[0]?.session || runBytes > RUN_BYTES) {
+        this.#executeRun(run.splice(0));
+        runBytes = request.length;
+      }
       // Not earlier: the run may hand a key to this request, and would then resume it as well.
       request.versionCheck = outcome;
       if (request.state === 'waiting' && this.#proceed(request, nowMs)) run.push(request);

@@ -65,6 +65,13 @@ test('the writes of a batch are executed as one frame, and wait for their acknow
   expect([rig.client.forwardedBytes, rig.node('a').pipeline.done]).toEqual([0, true]);
 });
 
+test('large writes of a batch are not joined to a frame that may exceed the inbox', () => {
+  const rig = new Rig();
+  rig.send(['k0', 'k1', 'k2'].map((key) => ({ ...set(key), value: 'x'.repeat(7000) })));
+  rig.run(50);
+  expect(rig.submitted).toEqual([[0, 1], [2]]);
+});
+
 test('a write at level all does not share the condition of one at quorum', () => {
   const rig = new Rig();
   rig.send([set('k0'), set('k1', LEVEL_ALL)].map((write) => ({ ...write, deadlineMs: 200 })));
