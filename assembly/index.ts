@@ -134,11 +134,11 @@ export {
   ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE,
 } from "./redis/table";
 export { attachWorkspace } from "./redis/rows";
-export { skipArguments, serve, recover } from "./redis/serve";
-export { ARGUMENTS_CAPACITY, begin, run, listUsedKeys } from "./redis/runner";
+export { skipArguments, serve, runForwarded, recover, recoverFrom } from "./redis/serve";
+export { ARGUMENTS_CAPACITY, begin, join, prefetchKey, run, listUsedKeys } from "./redis/runner";
 export { serveForeignKey } from "./redis/keyspace";
-export { pause } from "./redis/transaction";
-export { seal, validate, prepareCommit, commit, finish } from "./redis/commit";
+export { receive, send } from "./redis/arenas";
+export { finishAll, pauseAll, takeStep, validateAll } from "./redis/arenaCommit";
 export {
   attach, observe, inboxAt, inboxBytes, outboxAt, outboxBytes, countersAt, feedAt, feedBytes,
   feedHeadAt, feedTailAt, feedPeersTailAt,

@@ -56,15 +56,12 @@ export function slotOfName(at: u32, length: u32): u32 {
     at = open + 1;
     end = close;
   }
-  let crc: u32 = 0;
-  for (; at + 8 <= end; at += 8) crc = crcOfWord(load<u64>(at) ^ u64(bswap<u16>(u16(crc))));
-  for (; at < end; at++) crc = crcOfByte(crc, u32(load<u8>(at)));
+  if (at == end) return 0;
+  // Leading zeros do not change the CRC, so they fill up the first word.
+  const head = ((end - at - 1) & 7) + 1;
+  let crc = crcOfWord(load<u64>(at) << u64(64 - 8 * head));
+  for (at += head; at < end; at += 8) crc = crcOfWord(load<u64>(at) ^ u64(bswap<u16>(u16(crc))));
   return crc & (SLOTS - 1);
-}
-
-@inline
-function crcOfByte(crc: u32, byte: u32): u32 {
-  return ((crc << 8) & 0xffff) ^ lookUp(0, (crc >> 8) ^ byte);
 }
 
 @inline

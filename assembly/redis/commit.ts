@@ -6,7 +6,7 @@
  *   several reads  look them up again: the double collect of Afek et al., "Atomic snapshots", 1993
  *   several keys   close the gate ─▶ check the versions and the room ─▶ write ─▶ open the gate
  *
- * `finish` does all that within one arena. Across arenas, the host calls the steps in each.
+ * `finish` does all that within one arena. Across arenas, see `arenaCommit.ts`.
  */
 import {
   COUNTER_DELETE_MISS, COUNTER_DELETE_OK, COUNTER_SET_OK, COUNTER_TOUCH_OK, count,
@@ -180,10 +180,13 @@ function chargeOf(item: u32, keyLength: u32): i64 {
 }
 
 /**
- * In the exclusive section: checks the versions, and that the arena, its feed and the quota can
- * take all writes. Commands that Redis allows when it is full get the slack of the quota.
+ * Enters the exclusive section, which the caller must leave. Then checks the versions, and that the
+ * arena, its feed and the quota can take all writes. Commands that Redis allows when it is full get
+ * the slack of the quota.
  */
 export function prepareCommit(hasSlack: bool): u32 {
+  // After some conflicts the host enters the section first, and waits for it in a fair way.
+  if (!hasMode(MODE_EXCLUSIVE) && !enterSection()) return OUTCOME_CONFLICT;
   if (!tryResume()) return OUTCOME_WAIT;
   let recordBytes: u64 = 0;
   let largestRecord: u32 = 0;
@@ -302,7 +305,6 @@ function enterSection(): bool {
   for (let spins: u32 = 0; spins < GATE_SPINS; spins++) {
     if (closeGate() && haveLanesLeft()) return true;
   }
-  openGate(lane);
   return false;
 }
 
@@ -311,8 +313,6 @@ export function finish(hasSlack: bool): u32 {
   const bits = seal();
   if ((bits & HAS_WRITES) == 0) return bits & HAS_SEVERAL_KEYS ? validate() : OUTCOME_DONE;
   if ((bits & HAS_SEVERAL_KEYS) == 0) return commitOne(firstEntry());
-  // After some conflicts the host enters the section first, and waits for it in a fair way.
-  if (!hasMode(MODE_EXCLUSIVE) && !enterSection()) return OUTCOME_CONFLICT;
   let outcome = prepareCommit(hasSlack);
   if (outcome == OUTCOME_DONE) outcome = commit(true);
   if (!hasMode(MODE_EXCLUSIVE)) openGate(lane);

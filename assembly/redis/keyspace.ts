@@ -4,8 +4,7 @@
  * first write whatever could refuse a later one.
  *
  * A lone command on one key works on the store itself. Any other works on the stage
- * (`transaction.ts`). For a key of another arena, the host passes each call on to that arena's
- * instance.
+ * (`transaction.ts`). For a key of another arena, each call is passed on to that arena's instance.
  */
 import { copyVectors } from "../base/bytes";
 import {
@@ -16,7 +15,6 @@ import {
   FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { slotOfName } from "../base/slot";
 import { STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
 import { hashKey } from "../memory/hash";
 import { itemBytesFor, itemExpiryMs, itemInlineAt, itemKind, itemVersion } from "../memory/item";
@@ -38,9 +36,11 @@ import {
   added, limitLength, operationCount, readOperations, removed,
 } from "../collection/operations";
 import { passCost } from "../collection/packedCollection";
+import { scratchEnd } from "../commands/collectionAccess";
 import { TTL_MS_MAX } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/write";
+import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
   charge, chargeBytes, database, hasMode, interrupt, setWord, startBudget, temporary, word,
@@ -51,7 +51,7 @@ import {
   OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, OUTCOME_STATUS, REFUSAL_KEY,
 } from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
-import { fail, failWithNumber, openReplies, replyBulk, reserveBulk } from "./reply";
+import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
 import { IS_INTERNAL, LOOKS_UP, WRITES, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
@@ -61,16 +61,13 @@ import {
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
-  FOREIGN_KEY_LENGTH, FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_VERSION,
-  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
+  FOREIGN_KEY_LENGTH, FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, KEY_ABSENT,
+  KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
 @external("env", "fetch")
 declare function fetch(keyAt: u32, keyLength: u32, version: u64, to: u32, length: u32): bool;
-/** Has another arena's instance run `serveForeignKey` on a copy of W_FOREIGN and of its data. */
-@external("env", "askArena")
-declare function askArena(arena: u32): void;
 
 export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
 const KEY_BYTES_MAX: u32 = 0xffff;
@@ -131,6 +128,13 @@ export function beginCommand(usesStage: bool): void {
   hits = misses = lastLookup = 0;
 }
 
+/** For a command that has run in another arena. */
+@inline
+export function setLookups(found: u32, missing: u32): void {
+  hits = found;
+  misses = missing;
+}
+
 @inline
 function prefixBytesOf(n: u32): u32 {
   return database() != 0 ? PREFIX_BYTES : prefixLength(argumentAt(n), argumentLength(n));
@@ -173,7 +177,7 @@ export function selectKey(n: u32, access: u32): void {
   findStoredKey(n);
   foreignArena = -1;
   if (word(W_ARENAS) > 1) {
-    const arena = slotOfName(argumentAt(n), argumentLength(n)) % word(W_ARENAS);
+    const arena = arenaOfName(argumentAt(n), argumentLength(n));
     if (arena != word(W_ARENA)) foreignArena = i32(arena);
   }
   entry = changetype<Entry>(0);
@@ -450,14 +454,20 @@ function ask(operation: u32, access: u32, at: u32, bytes: u32, expiry: u64): voi
   charge(4 + (bytes >> 9));
   store<u32>(request, operation);
   store<u32>(request, keyLength, FOREIGN_KEY_LENGTH);
-  store<u32>(request, at, FOREIGN_DATA_AT);
   store<u32>(request, bytes, FOREIGN_DATA_LENGTH);
   store<u32>(request, access, FOREIGN_STATE);
   store<u64>(request, expiry, FOREIGN_EXPIRY);
-  if (keyAt != request + FOREIGN_KEY) copyVectors(request + FOREIGN_KEY, keyAt, keyLength);
-  askArena(u32(foreignArena));
+  const arena = u32(foreignArena);
+  send(arena, request, request, FOREIGN_KEY);
+  send(arena, request + FOREIGN_KEY, keyAt, keyLength);
+  if (bytes > scratchEnd() - scratchAt()) unreachable();
+  send(arena, scratchAt(), at, bytes);
+  call_indirect<void>(linked(arena, SERVE_FOREIGN_KEY), hash);
+  takeFrom(arena, request, request, FOREIGN_KEY);
   if (operation > GET_VALUE) return;
-  chargeBytes(load<u32>(request, FOREIGN_DATA_LENGTH));
+  const dataBytes = load<u32>(request, FOREIGN_DATA_LENGTH);
+  takeFrom(arena, scratchAt(), load<u32>(request, FOREIGN_DATA_AT), dataBytes);
+  chargeBytes(dataBytes);
   exists = load<u32>(request, FOREIGN_STATE) != KEY_ABSENT;
   kind = load<u32>(request, FOREIGN_KIND);
   expiryMs = load<u64>(request, FOREIGN_EXPIRY);
@@ -467,19 +477,18 @@ function ask(operation: u32, access: u32, at: u32, bytes: u32, expiry: u64): voi
  * Serves the request in W_FOREIGN within the running transaction. Its data is in scratch space. The
  * work is bounded by the size of one value, and is charged where the command runs.
  */
-export function serveForeignKey(): void {
+export function serveForeignKey(keyHash: u64): void {
   const request = workspace + W_FOREIGN;
   const operation = load<u32>(request);
   const bytes = load<u32>(request, FOREIGN_DATA_LENGTH);
   const expiry = load<u64>(request, FOREIGN_EXPIRY);
   const type = load<u32>(request, FOREIGN_KIND);
   startBudget(i32.MAX_VALUE);
-  openReplies(false);
   resume();
   beginCommand(true);
   keyAt = request + FOREIGN_KEY;
   keyLength = load<u32>(request, FOREIGN_KEY_LENGTH);
-  hash = hashKey(keyAt, keyLength);
+  hash = keyHash;
   foreignArena = -1;
   entry = changetype<Entry>(0);
   isCollectionOpen = false;
@@ -507,7 +516,6 @@ function describe(response: u32, needsValue: bool): void {
   store<u32>(response, state, FOREIGN_STATE);
   store<u32>(response, kind, FOREIGN_KIND);
   store<u64>(response, expiryMs, FOREIGN_EXPIRY);
-  store<u64>(response, entry.version, FOREIGN_VERSION);
   store<u32>(response, length(), FOREIGN_LENGTH);
   store<u32>(response, state == KEY_IN_MEMORY ? statedCount(item) : 0, FOREIGN_COUNT);
 }

@@ -7,6 +7,7 @@ import { writeNumber } from "../base/decimal";
 import { outboxAt_ } from "../base/layout";
 import { MESSAGE_BYTES_MAX } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
+import { takeFrom } from "./arenas";
 import { charge, hasMode, interrupt, setWord, workspace } from "./context";
 import { writeDouble } from "./floats";
 import { OUTCOME_FAILED, OUTCOME_NOT_NOW } from "./outcome";
@@ -47,6 +48,12 @@ export function dropReply(): void {
 @inline
 export function replyBytes(): u32 {
   return next - outboxAt_;
+}
+
+/** Takes the current reply from another arena, where it is in the same place. */
+export function takeReply(arena: u32, bytes: u32): void {
+  next = outboxAt_ + bytes;
+  takeFrom(arena, start, start, next - start);
 }
 
 export function reportReplies(): void {

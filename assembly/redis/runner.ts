@@ -4,18 +4,21 @@
  */
 import { slotOfName } from "../base/slot";
 import { spent } from "../base/workBudget";
+import { isGateClosed } from "../memory/exclusiveSection";
 import { allocateBlock, freeBlock } from "../memory/stage";
 import { setClock } from "../memory/version";
 import { bucketOf, candidateIn, peekItem, prefetchBucket } from "../table/table";
 import { openOutbox } from "../commands/response";
+import { finishAll, forgetAll, pauseAll } from "./arenaCommit";
+import { JOIN, PREFETCH_KEY, arenaOfName, linked } from "./arenas";
 import {
   allocated, charge, hasMode, setMode, setWord, startBudget, word, workspace,
 } from "./context";
-import { beginCommand, hashArgument, hits, misses } from "./keyspace";
+import { beginCommand, hashArgument, hits, isStaging, misses } from "./keyspace";
 import { refusalOfCommand } from "./limits";
 import {
   OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA, OUTCOME_OTHER_NODE,
-  OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN, OUTCOME_WRONG_ARITY,
+  OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN, OUTCOME_WAIT, OUTCOME_WRONG_ARITY,
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentHash, argumentLength, parseCommand, parsedEnd,
@@ -23,16 +26,16 @@ import {
 } from "./parser";
 import { REPLY_BYTES, appendBytes, openReplies, reportReplies } from "./reply";
 import {
-  IS_SCRIPT, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags, rowIndex, runRow,
+  GROWS, IS_SCRIPT, WRITES, findRow, firstKey, hasSeveralKeys, nextKey, rowFlags, rowIndex, runRow,
   selectRow,
 } from "./table";
 import {
-  Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, nextEntry,
-  resume,
+  Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, isPinned,
+  nextEntry, resume, tryResume,
 } from "./transaction";
 import {
-  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_WRITES, NO_KEY, SEVERAL_SLOTS,
-  W_ARENA, W_ARENAS, W_ARGUMENTS, W_DETAIL, W_HITS, W_MISSES, W_ROW, W_TEXT, W_WORK,
+  ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_READS, MODE_WRITES, NO_KEY,
+  SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS, W_DETAIL, W_HITS, W_MISSES, W_ROW, W_TEXT, W_WORK,
 } from "./workspace";
 
 /** Whether the transaction may use the key with this name on this node. */
@@ -50,7 +53,6 @@ const OUTDATED: u64 = 1;
 export let routingKey: u32 = 0;
 export let keySlot: i32 = 0;
 export let keyArena: u32 = 0;
-export let spansArenas: bool = false;
 export let isServing: bool = false;
 /** The block with the arguments of the last command, if there were too many for the workspace. */
 let largeTable: u32 = 0;
@@ -60,10 +62,22 @@ let sink: u64 = 0;
 
 /** Starts `serve` or a transaction. `now` is Unix ms, and stays the same throughout. */
 export function prepare(mode: u32, now: f64, serves: bool): void {
+  join(mode, now);
+  isServing = serves;
+  if (word(W_ARENAS) == 1 || (serves && !hasMode(MODE_READS | MODE_WRITES))) return;
+  for (let arena: u32 = 0; arena < word(W_ARENAS); arena++) {
+    if (arena != word(W_ARENA)) call_indirect<void>(linked(arena, JOIN), mode, now);
+  }
+}
+
+/** The part of `prepare` in each arena. */
+export function join(mode: u32, now: f64): void {
   setMode(mode);
   setClock(u64(now));
   openOutbox(REPLY_BYTES);
-  isServing = serves;
+  openReplies(false);
+  beginTransaction();
+  isServing = false;
   largeTable = 0;
 }
 
@@ -87,7 +101,6 @@ function locateKeys(): void {
   const arenas = word(W_ARENAS);
   const needsSlots = arenas > 1 || hasMode(MODE_CLUSTER);
   keyArena = word(W_ARENA);
-  spansArenas = false;
   for (let n = firstKey(); n != 0; n = nextKey(n)) {
     // A script may declare an empty key. Using one is an error.
     if (argumentLength(n) == 0) continue;
@@ -95,11 +108,10 @@ function locateKeys(): void {
     if (routingKey == 0) {
       routingKey = n;
       keySlot = i32(slot);
-      if (!needsSlots) return;
-      keyArena = slot % arenas;
+      if (arenas > 1) keyArena = slot % arenas;
+      if (!hasMode(MODE_CLUSTER)) return;
     } else if (i32(slot) != keySlot) {
       keySlot = SEVERAL_SLOTS;
-      if (slot % arenas != keyArena) spansArenas = true;
     }
   }
   if (storedCount < argumentCount && hasSeveralKeys()) keySlot = SEVERAL_SLOTS;
@@ -114,23 +126,58 @@ export function hashKeys(): u32 {
 
 /** Loads the buckets of all keys among the arguments, then their items, so that misses overlap. */
 export function prefetchKeys(): void {
+  const hasOneArena = word(W_ARENAS) == 1;
   let loaded: u64 = 0;
   for (let n: u32 = 1; n < storedCount; n++) {
-    if (argumentHash(n) != 0) loaded += prefetchBucket(bucketOf(argumentHash(n)));
+    const hash = argumentHash(n);
+    if (hash != 0) loaded += hasOneArena ? prefetch(hash, false) : prefetchInArena(n, false);
   }
   for (let n: u32 = 1; n < storedCount; n++) {
     const hash = argumentHash(n);
-    const at = hash == 0 ? 0 : candidateIn(bucketOf(hash), hash);
-    if (at == 0) continue;
-    const item = peekItem(at);
-    loaded += load<u64>(item) + load<u64>(item, 64) + load<u64>(item, 128);
+    if (hash != 0) loaded += hasOneArena ? prefetch(hash, true) : prefetchInArena(n, true);
   }
   sink += loaded;
 }
 
+@inline
+function prefetch(hash: u64, isItem: bool): u64 {
+  if (!isItem) return prefetchBucket(bucketOf(hash));
+  const at = candidateIn(bucketOf(hash), hash);
+  if (at == 0) return 0;
+  const item = peekItem(at);
+  return load<u64>(item) + load<u64>(item, 64) + load<u64>(item, 128);
+}
+
+function prefetchInArena(n: u32, isItem: bool): u64 {
+  const arena = arenaOfName(argumentAt(n), argumentLength(n));
+  return call_indirect<u64>(linked(arena, PREFETCH_KEY), argumentHash(n), isItem);
+}
+
+/** It does not wait at a closed gate, because the lane may be pinned in other arenas. */
+export function prefetchKey(hash: u64, isItem: bool): u64 {
+  return isPinned || (!isGateClosed() && tryResume()) ? prefetch(hash, isItem) : 0;
+}
+
+/** Runs the selected command, whose first key is in this arena, as a transaction of its own. */
+@inline
+export function runAlone(work: u32): u32 {
+  if (!isPinned) {
+    // The holder of the gate may need the other arenas too.
+    if (isGateClosed()) pauseAll();
+    if (!tryResume()) return OUTCOME_WAIT;
+  }
+  startBudget(work);
+  beginTransaction();
+  beginCommand(hasSeveralKeys());
+  runRow();
+  if (!isStaging) return OUTCOME_DONE;
+  const outcome = finishAll((rowFlags & GROWS) == 0);
+  forgetAll();
+  return outcome;
+}
+
 export function begin(mode: u32, now: f64): void {
   prepare(mode, now, false);
-  beginTransaction();
 }
 
 /**

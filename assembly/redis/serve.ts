@@ -1,40 +1,42 @@
 /**
  * Runs the commands that a socket has received, each as a transaction of its own, until one needs
- * the host. It parses up to 64, prefetches all their keys, and only then runs them.
+ * the host. It parses up to 64, prefetches all their keys, and only then runs them. A command whose
+ * first key is in another arena is forwarded to that arena's instance, in its turn.
  */
 import { randomBelow } from "../base/random";
-import { spent } from "../base/workBudget";
-import { finish, makeRoom } from "./commit";
-import { hasMode, interruption, setMode, setWord, startBudget, word, workspace } from "./context";
-import { beginCommand, hits, misses } from "./keyspace";
+import { resetBudget, spent } from "../base/workBudget";
+import { pauseAll } from "./arenaCommit";
+import { RUN_FORWARDED, linked, send, takeFrom } from "./arenas";
+import { makeRoom } from "./commit";
+import { hasMode, interruption, setMode, setWord, word, workspace } from "./context";
+import { hits, misses, setLookups } from "./keyspace";
 import {
   OUTCOME_CLEANED, OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_INCOMPLETE, OUTCOME_INLINE,
-  OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
-  OUTCOME_OTHER_NODE, OUTCOME_STATUS, OUTCOME_UNKNOWN, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
+  OUTCOME_MALFORMED, OUTCOME_MORE, OUTCOME_NEEDS_LOGIN, OUTCOME_NOT_NOW, OUTCOME_OTHER_NODE,
+  OUTCOME_STATUS, OUTCOME_UNKNOWN, OUTCOME_UNKNOWN_SLOT, OUTCOME_WAIT,
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentLength, argumentsLeft, parseArguments,
   parseCommand, parsedEnd, replyProtocolError, selectCommand, storedCount,
 } from "./parser";
-import { dropReply, keepReply, openReplies, replyBytes } from "./reply";
+import { dropReply, keepReply, openReplies, replyBytes, takeReply } from "./reply";
 import {
   ARGUMENTS_CAPACITY, checkCommand, hashKeys, isServing, keyArena, keySlot, prefetchKeys, prepare,
-  report, routingKey, spansArenas,
+  report, routingKey, runAlone,
 } from "./runner";
 import {
-  GROWS, IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, hasSeveralKeys, nextKey, row, rowFlags, rowIndex,
-  runRow, selectRow,
+  IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, nextKey, row, rowFlags, rowIndex, selectRow,
 } from "./table";
-import { beginTransaction, entries, pause, tryResume } from "./transaction";
+import { tryResume } from "./transaction";
 import {
   MODE_CLUSTER, MODE_READS, MODE_SAMPLE, MODE_WRITES, NO_KEY, ROW_COUNTS_BYTES, SEVERAL_SLOTS,
   SLOT_RELAYED, W_ARENA, W_ARGUMENTS, W_AT, W_BATCH, W_COSTLIEST_KEY_AT, W_COSTLIEST_KEY_LENGTH,
   W_COSTLIEST_ROW, W_COSTLIEST_WORK, W_COUNT, W_COUNTED, W_COUNTED_ROWS, W_COUNTS, W_DETAIL, W_END,
-  W_KEY_AT, W_KEY_LENGTH, W_ROW, W_SAMPLED_KEYS, W_SAMPLE_KEY_AT, W_SAMPLE_KEY_LENGTH, W_SAMPLE_ROW,
-  W_SLOT, W_SLOTS, W_WORK,
+  W_HITS, W_KEY_AT, W_KEY_LENGTH, W_MISSES, W_REPLY_BYTES, W_ROW, W_SAMPLED_KEYS, W_SAMPLE_KEY_AT,
+  W_SAMPLE_KEY_LENGTH, W_SAMPLE_ROW, W_SLOT, W_SLOTS, W_WORK,
 } from "./workspace";
 
-/** A command of the batch:   0 its arguments u32 | 4 their number u32 | 8 row u32 | 12 end u32 */
+/** A queued command:   0 arguments u32 | 4 their number u16 | 6 arena u16 | 8 row | 12 end u32 */
 const QUEUED_BYTES: u32 = 16;
 const BATCH_COMMANDS: u32 = 64;
 /** Replies of this size are sent before more commands run. */
@@ -48,6 +50,8 @@ let position: u32 = 0;
 let commandEnd: u32 = 0;
 let inputEnd: u32 = 0;
 let workLeft: u32 = 0;
+/** The arena in which the current command runs. */
+let commandArena: u32 = 0;
 
 /**
  * Runs commands from `at` on, and returns why it has stopped. The replies start at the outbox.
@@ -55,7 +59,6 @@ let workLeft: u32 = 0;
  */
 export function serve(at: u32, end: u32, mode: u32, work: u32, now: f64): u32 {
   prepare(mode, now, true);
-  openReplies(false);
   position = at;
   inputEnd = end;
   workLeft = work;
@@ -80,7 +83,7 @@ function admit(at: u32, used: u32): u32 {
   if (outcome != OUTCOME_UNKNOWN && (rowFlags & IS_INTERNAL) != 0) return OUTCOME_UNKNOWN;
   if (outcome != OUTCOME_DONE) return outcome;
   const needed = rowFlags & WRITES ? MODE_WRITES : MODE_READS;
-  if (!hasMode(needed) || storedCount < argumentCount || spansArenas) return OUTCOME_NOT_NOW;
+  if (!hasMode(needed) || storedCount < argumentCount) return OUTCOME_NOT_NOW;
   if (hasMode(MODE_CLUSTER) && keySlot != NO_KEY) {
     if (keySlot == SEVERAL_SLOTS) return OUTCOME_NOT_NOW;
     const allowed = u32(load<u8>(workspace + W_SLOTS + keySlot));
@@ -88,10 +91,7 @@ function admit(at: u32, used: u32): u32 {
     if (allowed == SLOT_RELAYED) return OUTCOME_OTHER_NODE;
     if ((allowed & needed) == 0) return OUTCOME_NOT_NOW;
   }
-  if (rowFlags & IS_SCRIPT) return OUTCOME_NOT_NOW;
-  if (keyArena == word(W_ARENA)) return OUTCOME_DONE;
-  setWord(W_DETAIL, keyArena);
-  return OUTCOME_OTHER_ARENA;
+  return rowFlags & IS_SCRIPT ? OUTCOME_NOT_NOW : OUTCOME_DONE;
 }
 
 /** Queues the admitted command and those that may follow it. Returns the end of the batch. */
@@ -102,7 +102,7 @@ function fillBatch(): u32 {
   do {
     hashKeys();
     store<u32>(queued, workspace + W_ARGUMENTS + used * ARGUMENT_BYTES);
-    store<u32>(queued, argumentCount, 4);
+    store<u32>(queued, argumentCount | (keyArena << 16), 4);
     store<u32>(queued, row, 8);
     store<u32>(queued, parsedEnd, 12);
     queued += QUEUED_BYTES;
@@ -117,22 +117,48 @@ function runBatch(end: u32): u32 {
   if (!tryResume()) return OUTCOME_WAIT;
   prefetchKeys();
   for (let queued = workspace + W_BATCH; queued != end; queued += QUEUED_BYTES) {
-    selectCommand(load<u32>(queued), load<u32>(queued, 4));
+    selectCommand(load<u32>(queued), load<u16>(queued, 4));
+    commandArena = load<u16>(queued, 6);
     selectRow(load<u32>(queued, 8));
     commandEnd = load<u32>(queued, 12);
     workLeft += WORK_PER_COMMAND;
-    startBudget(min<u32>(workLeft, COMMAND_WORK_MAX));
-    beginTransaction();
-    beginCommand(hasSeveralKeys());
-    runRow();
-    const outcome = entries == 0 ? OUTCOME_DONE : finish((rowFlags & GROWS) == 0);
+    const work = min<u32>(workLeft, COMMAND_WORK_MAX);
+    const outcome = commandArena == word(W_ARENA) ? runAlone(work) : forward(queued, work);
     if (outcome != OUTCOME_DONE) return outcome;
     countCommand();
     endCommand();
     if (replyBytes() >= REPLY_BYTES_ENOUGH) break;
   }
-  pause();
+  pauseAll();
   return OUTCOME_DONE;
+}
+
+/** Like `runAlone`, in the command's arena. */
+function forward(queued: u32, work: u32): u32 {
+  const table = load<u32>(queued);
+  send(commandArena, position, position, commandEnd - position);
+  send(commandArena, table, table, argumentCount * ARGUMENT_BYTES);
+  const outcome = call_indirect<u32>(
+    linked(commandArena, RUN_FORWARDED), table, argumentCount, row, work, replyBytes(),
+  );
+  takeResult();
+  return outcome;
+}
+
+/** Its reply follows `replied` bytes of the outbox, as it will in the arena that serves. */
+export function runForwarded(table: u32, count: u32, row: u32, work: u32, replied: u32): u32 {
+  selectCommand(table, count);
+  selectRow(row);
+  openReplies(false, replied);
+  return report(runAlone(work));
+}
+
+/** Continues from what the command's arena has reported, as if the command had run here. */
+function takeResult(): void {
+  takeFrom(commandArena, workspace + W_DETAIL, workspace + W_DETAIL, W_AT - W_DETAIL);
+  takeReply(commandArena, word(W_REPLY_BYTES));
+  resetBudget(word(W_WORK));
+  setLookups(word(W_HITS), word(W_MISSES));
 }
 
 @inline
@@ -184,7 +210,7 @@ function sampleKeys(): void {
 }
 
 function stop(outcome: u32): u32 {
-  pause();
+  pauseAll();
   report(outcome);
   setWord(W_AT, position);
   setWord(W_WORK, workLeft);
@@ -234,7 +260,18 @@ export function skipArguments(at: u32, end: u32, count: u32, bytesBefore: u32, m
 export function recover(): u32 {
   const outcome = interruption == OUTCOME_CLEANED && !makeRoom() ? OUTCOME_WAIT : interruption;
   if (outcome != OUTCOME_FAILED) dropReply();
-  if (!isServing) return report(outcome);
+  return isServing ? stopAfter(outcome) : report(outcome);
+}
+
+/** Ends `serve` after another arena's instance was interrupted, and has recovered. */
+export function recoverFrom(arena: u32, outcome: u32): u32 {
+  // What has gone wrong with a foreign key is left to a CALL.
+  if (arena != commandArena) return stopAtCurrent(OUTCOME_NOT_NOW);
+  takeResult();
+  return stopAfter(outcome);
+}
+
+function stopAfter(outcome: u32): u32 {
   if (outcome != OUTCOME_FAILED) return stopAtCurrent(outcome);
   setWord(W_ROW, rowIndex());
   endCommand();

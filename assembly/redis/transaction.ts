@@ -117,7 +117,7 @@ const PASSES_PER_COMMAND: u32 = 32;
 
 /** The dictionary of entries; 0 while no command has used the stage. */
 export let entries: u32 = 0;
-let isPinned: bool = false;
+export let isPinned: bool = false;
 let pins: u32 = 0;
 /** Since the lane was pinned. */
 let lookups: u32 = 0;

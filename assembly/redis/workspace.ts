@@ -46,6 +46,10 @@ export const W_SAMPLE_KEY_LENGTH: u32 = 100;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;
+/** Set by the host: where the functions of `arenas.ts` start in the instance's table. */
+export const W_LINKS: u32 = 124;
+/** The last chunk of a copy from another arena. */
+export const W_RECEIVED: u32 = 192;
 
 export const ROWS_MAX: u32 = 256;
 /** The W_COUNTED_ROWS rows that have counts, a byte each. */
@@ -63,6 +67,8 @@ export const W_BIG_INTEGER: u32 = 32 << 10;
 export const BIG_INTEGER_BYTES: u32 = 12 << 10;
 /** The commands that `serve` runs together. */
 export const W_BATCH: u32 = 46 << 10;
+/** A byte per arena: its `HAS_…` bits during a commit. */
+export const W_SEALED: u32 = (48 << 10) - 256;
 /** A byte per slot, written by the host: 0, SLOT_RELAYED, or SLOT_KNOWN and the allowed modes. */
 export const W_SLOTS: u32 = 48 << 10;
 export const SLOT_KNOWN: u32 = 1;
@@ -73,8 +79,8 @@ export const SLOT_RELAYED: u32 = 2;
  * A request for a key of this arena from a command that runs in another, and then its response.
  *
  *   0 operation u32 | 4 key length u32 | 8 data u32 | 12 its length u32 | 16 kind u32
- *   20 options, or the state of the key u32 | 24 expiry u64 | 32 version u64 | 40 length u32
- *   44 count u32 | 48 added u32 | 52 removed u32 | 64 the stored key
+ *   20 options, or the state of the key u32 | 24 expiry u64 | 32 length u32 | 36 count u32
+ *   40 added u32 | 44 removed u32 | 48 the stored key
  */
 export const W_FOREIGN: u32 = 64 << 10;
 export const FOREIGN_KEY_LENGTH: u32 = 4;
@@ -83,12 +89,11 @@ export const FOREIGN_DATA_LENGTH: u32 = 12;
 export const FOREIGN_KIND: u32 = 16;
 export const FOREIGN_STATE: u32 = 20;
 export const FOREIGN_EXPIRY: u32 = 24;
-export const FOREIGN_VERSION: u32 = 32;
-export const FOREIGN_LENGTH: u32 = 40;
-export const FOREIGN_COUNT: u32 = 44;
-export const FOREIGN_ADDED: u32 = 48;
-export const FOREIGN_REMOVED: u32 = 52;
-export const FOREIGN_KEY: u32 = 64;
+export const FOREIGN_LENGTH: u32 = 32;
+export const FOREIGN_COUNT: u32 = 36;
+export const FOREIGN_ADDED: u32 = 40;
+export const FOREIGN_REMOVED: u32 = 44;
+export const FOREIGN_KEY: u32 = 48;
 export const KEY_ABSENT: u32 = 0;
 export const KEY_IN_MEMORY: u32 = 1;
 export const KEY_ON_DISK: u32 = 2;

@@ -99,15 +99,12 @@ export interface CoreFunctions {
   serve(at: number, end: number, mode: number, work: number, nowMs: number): number;
   skipArguments(at: number, end: number, count: number, bytesBefore: number, mode: number): number;
   recover(): number;
+  recoverFrom(arena: number, outcome: number): number;
   begin(mode: number, nowMs: number): void;
   run(at: number, end: number, mode: number, work: number): number;
-  serveForeignKey(): void;
-  pause(): number;
-  seal(): number;
-  validate(): number;
-  prepareCommit(hasSlack: boolean): number;
-  commit(isFirst: boolean): number;
-  finish(hasSlack: boolean): number;
+  pauseAll(): number;
+  validateAll(): number;
+  finishAll(hasSlack: boolean): number;
   listUsedKeys(withReads: boolean): void;
   /** See `assembly/exec/calls.ts`. */
   runCalls(
@@ -127,7 +124,6 @@ export interface CoreHost {
   unwind(): void;
   spill(bytes: number): boolean;
   fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
-  askArena(arena: number): void;
   isLocal(at: number, length: number): boolean;
   digest(at: number, length: number): bigint;
 }
@@ -139,6 +135,22 @@ export interface Core {
   /** The value of an exported constant, such as `OP_GET`. Throws if there is none. */
   constant(name: string): number;
   constantNames(): string[];
+  /**
+   * Appends the `LINKED` functions of each instance to this one's table, and returns the index of
+   * the first. See `assembly/redis/arenas.ts`.
+   */
+  link(instances: readonly CoreFunctions[]): number;
+}
+
+// biome-ignore format: a table
+const LINKED = [
+  'receive', 'send', 'join', 'prefetchKey', 'runForwarded', 'serveForeignKey', 'takeStep',
+];
+
+interface FunctionTable {
+  /** Returns the previous length. */
+  grow(entries: number): number;
+  set(index: number, exported: unknown): void;
 }
 
 function hasValue(global: unknown): global is { readonly value: number } {
@@ -153,7 +165,6 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     spill: (bytes) => host().spill(bytes),
     fetch: (keyAt, keyLength, version, to, length) =>
       host().fetch(keyAt, keyLength, version, to, length),
-    askArena: (arena) => host().askArena(arena),
     isLocal: (at, length) => host().isLocal(at, length),
     digest: (at, length) => host().digest(at, length),
   } satisfies CoreHost);
@@ -166,6 +177,13 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
       return Number(global.value);
     },
     constantNames: () => Object.keys(exported).filter((name) => hasValue(exported[name])),
+    link(instances) {
+      const table = exported.table as FunctionTable;
+      const functions = instances.flatMap((it) => LINKED.map((name) => Reflect.get(it, name)));
+      const first = table.grow(functions.length);
+      for (const [n, linked] of functions.entries()) table.set(first + n, linked);
+      return first;
+    },
   };
   return core;
 }

@@ -86,7 +86,7 @@ export class TestKeyspace {
     let mode = this.database | MODE.READS | MODE.WRITES;
     const limits = this.#parsedLimits();
     if (limits !== undefined) {
-      workspace.loadLimits(limits);
+      this.engine.loadLimits(limits);
       mode |= MODE.LIMITS;
     }
     const { inputAt, outbox } = workspace;

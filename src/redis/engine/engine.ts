@@ -8,13 +8,11 @@ import type { WorkLimits } from '../../base/workBudget.js';
 import { copyView, LOOP_BYTES, viewOf } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { CallLimits } from '../../security/callLimits.js';
-import { ExclusiveSection } from '../../store/exclusiveSection.js';
 import type { ArenaGeometry } from '../../store/geometry.js';
 import type { StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { ROWS } from './commandTable.js';
 import type { KeyspaceCommand } from './redisCommand.js';
-import { constants } from './tableCore.js';
 import { INTERRUPTED, load, MODE, OUTCOME, W, Workspace } from './workspace.js';
 
 type Geometry = Pick<ArenaGeometry, 'maxValueBytes' | 'maxFrameBytes' | 'largeStageBytes'>;
@@ -33,8 +31,7 @@ interface Xxh3 {
 }
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
-const { DONE, FAILED, CONFLICT, OTHER_ARENA } = OUTCOME;
-const HAS = constants('HAS_', ['KEYS', 'WRITES', 'REMOVALS']);
+const { DONE, FAILED, OTHER_ARENA } = OUTCOME;
 const KEEP_BYTES = 4096;
 
 const engines = new WeakMap<StoreLane, Engine>();
@@ -58,14 +55,10 @@ export class Engine {
   replyView: DataView;
   replyBytes = 0;
   #home: Workspace;
-  readonly #section: ExclusiveSection;
   /** The start of a reply that exceeds the outbox. */
   readonly #spilled = new FrameWriter(KEEP_BYTES);
-  /** Those in which the transaction has begun. */
-  readonly #used: Workspace[] = [];
   #host: TransactionHost | undefined;
   #mode = 0;
-  #nowMs = 0;
 
   /** A lane has one engine, which its first caller creates. */
   static of(lane: StoreLane, geometry: Geometry, work: WorkLimits): Engine {
@@ -82,9 +75,10 @@ export class Engine {
     this.#home = this.current;
     this.reply = this.current.outbox;
     this.replyView = this.current.outboxView;
-    this.#section = new ExclusiveSection(lane);
     this.maxBytes = maxBytes;
+    const instances = this.workspaces.map(({ core }) => core);
     for (const [arena, workspace] of this.workspaces.entries()) {
+      workspace.setWord(W.LINKS, workspace.lane.core.link(instances));
       workspace.setWord(W.ARENA, arena);
       workspace.setWord(W.ARENAS, this.workspaces.length);
       workspace.setWord(W.COMMAND_BYTES_MAX, maxFrameBytes);
@@ -97,6 +91,8 @@ export class Engine {
     const { inbox, inboxAt, lane } = workspace;
     lane.core.host = {
       unwind: () => {
+        // The host may have called the instance of another arena.
+        this.current = workspace;
         throw INTERRUPTED;
       },
       spill: (bytes) => this.#spilled.at + bytes <= this.maxBytes && this.#spill(bytes),
@@ -106,14 +102,6 @@ export class Engine {
         if (value?.length !== length) return false;
         copyShared(lane.memory, to >>> 0, value);
         return true;
-      },
-      askArena: (arena) => {
-        // If the other instance is interrupted, it stays the current one, and `run` recovers it.
-        const other = this.#use(arena);
-        workspace.passForeignKey(other);
-        other.core.serveForeignKey();
-        other.passForeignKey(workspace);
-        this.current = workspace;
       },
       isLocal: (at, length) => {
         const start = (at - inboxAt) | 0;
@@ -129,12 +117,25 @@ export class Engine {
     return true;
   }
 
-  /** See `assembly/redis/serve.ts`. It runs in the `current` arena. Throws `LaneTrap`. */
+  /** Puts the limits where `serve` reads them in `MODE.LIMITS`. */
+  loadLimits(limits: CallLimits): void {
+    for (const workspace of this.workspaces) workspace.loadLimits(limits);
+  }
+
+  /**
+   * See `assembly/redis/serve.ts`. The input and the results are in the `current` arena. It
+   * overwrites the input of the others. Throws `LaneTrap`.
+   */
   serve(at: number, end: number, mode: number, work: number, nowMs: number): number {
+    const serving = this.current;
     try {
-      return this.current.core.serve(at, end, mode, work, nowMs);
+      return serving.core.serve(at, end, mode, work, nowMs);
     } catch (thrown) {
-      return this.current.recover(thrown);
+      const interrupted = this.current;
+      const outcome = interrupted.recover(thrown);
+      if (interrupted === serving) return outcome;
+      this.current = serving;
+      return serving.core.recoverFrom(interrupted.word(W.ARENA), outcome);
     }
   }
 
@@ -142,18 +143,8 @@ export class Engine {
   begin(host: TransactionHost, mode: number, nowMs: number): void {
     this.#host = host;
     this.#mode = host.limits === undefined ? mode : mode | MODE.LIMITS;
-    this.#nowMs = nowMs;
-  }
-
-  #use(arena: number): Workspace {
-    const workspace = this.workspaces[arena] as Workspace;
-    this.current = workspace;
-    if (this.#used.includes(workspace)) return workspace;
-    this.#used.push(workspace);
-    const limits = this.#host?.limits;
-    if (limits !== undefined) workspace.loadLimits(limits);
-    workspace.core.begin(this.#mode, this.#nowMs);
-    return workspace;
+    if (host.limits !== undefined) this.loadLimits(host.limits);
+    this.current.core.begin(this.#mode, nowMs);
   }
 
   /**
@@ -165,7 +156,7 @@ export class Engine {
     let outcome = OTHER_ARENA;
     this.#spilled.clear();
     for (let word = W.ARENA; outcome === OTHER_ARENA; word = W.DETAIL) {
-      this.#home = this.#use(this.current.word(word));
+      this.#home = this.current = this.workspaces[this.current.word(word)] as Workspace;
       const { core, inbox, inboxView, inboxAt } = this.#home;
       if (end - at > inbox.length) return OUTCOME.MALFORMED;
       if (view !== undefined && end - at <= LOOP_BYTES) copyView(inboxView, 0, view, at, end);
@@ -200,24 +191,12 @@ export class Engine {
    * Lets other lanes free memory. Returns the operations that the next `run` may have to repeat.
    */
   pause(): number {
-    let operations = 0;
-    for (const { core } of this.#used) operations += core.pause();
-    return operations;
+    return this.current.core.pauseAll();
   }
 
   /** Returns DONE if all that the transaction has read was current at one instant. */
   validate(): number {
-    return this.#inEach(this.#used, ({ core }) => core.validate());
-  }
-
-  /** Calls `step` until one does not return DONE. */
-  #inEach(workspaces: readonly Workspace[], step: (workspace: Workspace) => number): number {
-    for (const workspace of workspaces) {
-      this.current = workspace;
-      const outcome = step(workspace);
-      if (outcome !== DONE) return outcome;
-    }
-    return DONE;
+    return this.current.core.validateAll();
   }
 
   /**
@@ -226,34 +205,9 @@ export class Engine {
    */
   commit(hasSlack: boolean): number {
     try {
-      if (this.#used.length === 1) return this.current.core.finish(hasSlack);
-      return this.#commitInArenas(hasSlack);
+      return this.current.core.finishAll(hasSlack);
     } catch (thrown) {
       return this.current.recover(thrown);
-    }
-  }
-
-  #commitInArenas(hasSlack: boolean): number {
-    const [involved, writing]: [Workspace[], Workspace[]] = [[], []];
-    this.#inEach(this.#used, (workspace) => {
-      const bits = workspace.core.seal();
-      if (bits & HAS.KEYS) involved.push(workspace);
-      // Removals come last, so that a RENAME which is cut short leaves a copy rather than nothing.
-      if (bits & HAS.REMOVALS) writing.push(workspace);
-      else if (bits & HAS.WRITES) writing.unshift(workspace);
-      return DONE;
-    });
-    if (involved.length < 2) return this.#inEach(involved, ({ core }) => core.finish(hasSlack));
-    if (writing.length === 0) return this.validate();
-    this.pause();
-    try {
-      if ((this.#mode & MODE.EXCLUSIVE) === 0 && this.#section.enter() !== 'entered')
-        return CONFLICT;
-      const outcome = this.#inEach(involved, ({ core }) => core.prepareCommit(hasSlack));
-      if (outcome !== DONE) return outcome;
-      return this.#inEach(writing, (workspace) => workspace.core.commit(workspace === writing[0]));
-    } finally {
-      this.#section.leave();
     }
   }
 
@@ -262,7 +216,7 @@ export class Engine {
    * as in `protocol/changes.ts`. The versions of writes are known after the commit.
    */
   listKeys(target: FrameWriter, withReads: boolean): void {
-    for (const workspace of this.#used) {
+    for (const workspace of this.workspaces) {
       this.current = workspace;
       this.#spilled.clear();
       workspace.core.listUsedKeys(withReads);
@@ -272,7 +226,7 @@ export class Engine {
   }
 
   end(): void {
-    while (this.#used.length > 0) this.#used.pop()?.core.pause();
+    this.pause();
     this.#host = undefined;
     this.#spilled.clear(KEEP_BYTES);
   }

@@ -29,8 +29,8 @@ export const W = constants('W_', [
   'ARENA', 'ARENAS', 'COMMAND_BYTES_MAX', 'STAGE_BYTES_MAX', 'DETAIL', 'REPLY_BYTES', 'ERROR_AT',
   'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
-  'SAMPLED_KEYS', 'SAMPLE_ROW', 'SAMPLE_KEY_AT', 'SAMPLE_KEY_LENGTH', 'SCRATCH_AT', 'COUNTED',
-  'COUNTS', 'SLOTS', 'FOREIGN', 'LIMITS', 'INPUT',
+  'SAMPLED_KEYS', 'SAMPLE_ROW', 'SAMPLE_KEY_AT', 'SAMPLE_KEY_LENGTH', 'LINKS', 'COUNTED',
+  'COUNTS', 'SLOTS', 'LIMITS', 'INPUT',
 ]);
 
 /** By the detail of the outcome REFUSED. */
@@ -40,7 +40,6 @@ export const INPUT_BYTES = constant('INPUT_BYTES');
 /** The core's units of work in one unit of `base/workBudget.ts`. */
 export const CORE_UNITS = 4;
 
-const FOREIGN = constants('FOREIGN_', ['KEY', 'KEY_LENGTH', 'DATA_AT', 'DATA_LENGTH']);
 const LIMITS_BYTES = constant('LIMITS_BYTES');
 const PREFIXES_AT = 20;
 const MAX_PREFIX_BYTES = 0xffff;
@@ -168,15 +167,5 @@ export class Workspace {
   recover(thrown: unknown): number {
     if (thrown !== INTERRUPTED) throw this.lane.fail(thrown);
     return this.core.recover();
-  }
-
-  /** Copies the request or response about a foreign key, and its data, to another arena. */
-  passForeignKey(to: Workspace): void {
-    const end = W.FOREIGN + FOREIGN.KEY + this.word(W.FOREIGN + FOREIGN.KEY_LENGTH);
-    copyShared(to.bytes, W.FOREIGN, this.bytes.subarray(W.FOREIGN, end));
-    const length = this.word(W.FOREIGN + FOREIGN.DATA_LENGTH);
-    if (length === 0) return;
-    const data = this.bytesAt(this.word(W.FOREIGN + FOREIGN.DATA_AT), length);
-    copyShared(to.outbox, (to.word(W.SCRATCH_AT) - to.outboxAt) | 0, data);
   }
 }

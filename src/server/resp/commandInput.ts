@@ -46,7 +46,7 @@ const EMPTY = new Uint8Array(0);
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { DONE, MORE, FAILED, INCOMPLETE, INLINE, MALFORMED, NEEDS_LOGIN } = OUTCOME;
-const { OTHER_ARENA, UNKNOWN, REFUSED } = OUTCOME;
+const { UNKNOWN, REFUSED } = OUTCOME;
 const RUNS = MODE.READS | MODE.WRITES;
 
 /** Not zeroed, and not part of a pool that it would keep alive. */
@@ -69,11 +69,10 @@ export class CommandInput {
   #start = 0;
   #next = 0;
   #end = 0;
-  /** The part that is in the input of each workspace with this `inputId`. 0 stands for none. */
+  /** The part that is in the first workspace's input while that has this `inputId`; 0 if none. */
   #sliceId = 0;
   #sliceAt = 0;
   #sliceEnd = 0;
-  #arena = 0;
   /** Of a command that was incomplete: its size so far, and the arguments that follow. */
   #knownBytes = 0;
   #argumentsLeft = 0;
@@ -154,10 +153,10 @@ export class CommandInput {
    */
   serve(options: ServeOptions): number {
     const engine = this.#engine;
-    const workspace = engine.workspaces[this.#arena] as Workspace;
+    const workspace = engine.workspaces[0] as Workspace;
     engine.current = workspace;
     this.replyBytes = 0;
-    if (options.limits !== undefined) workspace.loadLimits(options.limits);
+    if (options.limits !== undefined) engine.loadLimits(options.limits);
     if (this.#bytes[this.#start] !== ARRAY) return this.#serveInline(options);
     const outcome = this.#knownBytes === 0 ? DONE : this.#findEnd(workspace, options.mode);
     if (outcome !== DONE) return outcome;
@@ -203,10 +202,6 @@ export class CommandInput {
     }
     if (outcome === DONE || outcome === MORE || outcome === INLINE) return MORE;
     if (outcome === FAILED || outcome === MALFORMED || outcome === NEEDS_LOGIN) return outcome;
-    if (outcome === OTHER_ARENA) {
-      this.#arena = workspace.word(W.DETAIL);
-      return MORE;
-    }
     const commandEnd = (workspace.word(W.END) - shift) | 0;
     if (outcome === INCOMPLETE) {
       this.#knownBytes = commandEnd - stopAt;

@@ -1,7 +1,7 @@
 /**
- * Runs a script, a transaction or a command on several arenas at once on the connection's thread,
- * where a CALL would run here unchanged. It makes one attempt: whatever has to wait, or to be
- * repeated, has had no effect and becomes a CALL.
+ * Runs a script or a transaction at once on the connection's thread, where a CALL would run here
+ * unchanged. It makes one attempt: whatever has to wait, or to be repeated, has had no effect and
+ * becomes a CALL.
  */
 import { slotOfName } from '../../base/slot.js';
 import { Attempt } from '../../pipeline/calls/attempt.js';

@@ -19,7 +19,7 @@ import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
 import { partsOf, sendCall } from './keyedCommands.js';
-import { type KeyedCommand, type ParsedCommand, SEVERAL_SLOTS } from './parsedCommand.js';
+import type { KeyedCommand, ParsedCommand } from './parsedCommand.js';
 import { prepareScript, tryPrepareScript } from './scriptCommands.js';
 import type { Outcome } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
@@ -127,8 +127,8 @@ function runServerCommand(client: ConnectionState, name: string, args: Arguments
 function send(client: ConnectionState, parsed: KeyedCommand): void {
   const { name } = parsed.command;
   const parts = partsOf(client, [parsed]);
-  const mayRunHere = parsed.command.group === 'scripting' || parsed.slot === SEVERAL_SLOTS;
-  const call = mayRunHere ? DirectCall.run(client, parts, false) : undefined;
+  const isScript = parsed.command.group === 'scripting';
+  const call = isScript ? DirectCall.run(client, parts, false) : undefined;
   if (call !== undefined) {
     client.replies.putWritten(directReplies, call);
     return;

@@ -12,7 +12,7 @@ const DATA_SECTION = 11;
 export const STATIC_AT = 8 << 10;
 const STATIC_END = 128 << 10;
 /** The functions of `CoreHost`. */
-const IMPORTS = 'memory unwind spill fetch askArena isLocal digest'.split(' ');
+const IMPORTS = 'memory unwind spill fetch isLocal digest'.split(' ');
 
 /** The header of an AssemblyScript object ends with its class and its size. */
 const OBJECT = { CLASS_AT: 12, SIZE_AT: 16, HEADER_BYTES: 20 };

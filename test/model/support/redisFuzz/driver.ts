@@ -4,7 +4,7 @@ import { DEFAULT_WORK_LIMITS } from '../../../../src/base/workBudget.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { Engine, type TransactionHost } from '../../../../src/redis/engine/engine.js';
 import { constant } from '../../../../src/redis/engine/tableCore.js';
-import { MODE, OUTCOME, W, type Workspace } from '../../../../src/redis/engine/workspace.js';
+import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
 import type { CallLimits } from '../../../../src/security/callLimits.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { copyShared } from '../../../../src/store/sharedMemoryCopy.js';
@@ -118,12 +118,9 @@ export class Driver {
     const [at, end] = [workspace.word(W.AT) - start, workspace.word(W.END) - start];
     const replies = splitReplies(bytes, (mode & MODE.RESP3) !== 0);
     this.#checkIdle();
-    if (outcome === OUTCOME.OTHER_ARENA)
-      this.engine.current = this.engine.workspaces[workspace.word(W.DETAIL)] as Workspace;
     return { outcome, replies, at, end, count: workspace.word(W.COUNT) };
   }
 
-  /** After `OTHER_ARENA`, the next call runs in that arena. */
   serve(input: Uint8Array, mode: number, work: number): Served {
     const start = this.#load(input);
     if (this.#host.limits !== undefined) mode |= MODE.LIMITS;

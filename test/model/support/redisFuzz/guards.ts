@@ -18,7 +18,7 @@ const AREAS: readonly (readonly [string, number, string])[] = [
   ['W_COUNTS', constant('ROWS_MAX') * constant('ROW_COUNTS_BYTES'), 'W_ROWS'],
   ['W_TEXT', 5119, 'W_BIG_INTEGER'],
   ['W_BIG_INTEGER', constant('BIG_INTEGER_BYTES'), 'W_BATCH'],
-  ['W_BATCH', 1024, 'W_SLOTS'],
+  ['W_BATCH', 1024, 'W_SEALED'],
   ['W_FOREIGN', constant('FOREIGN_KEY') + 0xffff, 'W_LIMITS'],
   ['W_LIMITS', constant('LIMITS_BYTES'), 'W_ARGUMENTS'],
   ['W_ARGUMENTS', constant('ARGUMENTS_BYTES'), 'W_INPUT'],

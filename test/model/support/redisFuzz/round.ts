@@ -15,7 +15,7 @@ import { SECRET } from './guards.js';
 import { bytesOf, type Command, encode, Inputs, KEY_NAMES, PRIVATE_KEY } from './inputs.js';
 
 const { DONE, MORE, FAILED, INCOMPLETE, CONFLICT, CLEANED, WAIT, STAGE_FULL } = OUTCOME;
-const { OTHER_ARENA, OVER_BUDGET, NOT_NOW, STATUS, SCRIPT } = OUTCOME;
+const { OVER_BUDGET, NOT_NOW, STATUS, SCRIPT } = OUTCOME;
 /** A command with these outcomes gets an error from the host, and its transaction goes on. */
 const REJECTED = [OUTCOME.UNKNOWN, OUTCOME.WRONG_ARITY, OUTCOME.REFUSED, OUTCOME.OTHER_NODE];
 const CLOSING = [OUTCOME.MALFORMED, OUTCOME.NEEDS_LOGIN, OUTCOME.INLINE];
@@ -225,7 +225,7 @@ export class Round {
       attempts = at === from ? attempts + 1 : 0;
       assert.ok(attempts < ATTEMPTS_MAX, `no progress after ${nameOf(outcome)}`);
       this.#readFeeds();
-      if ([DONE, MORE, FAILED, OTHER_ARENA, ...REPEATED].includes(outcome)) continue;
+      if ([DONE, MORE, FAILED, ...REPEATED].includes(outcome)) continue;
       assert.ok(![INCOMPLETE, ...CLOSING].includes(outcome), `${nameOf(outcome)} for valid input`);
       at += (encoded[next] as Buffer).length;
       assert.equal(at - from, served.end, 'the end of the command that was passed on');
@@ -342,8 +342,7 @@ export class Round {
           at += consumed;
           break;
         }
-        if ([DONE, MORE, FAILED, INCOMPLETE, OTHER_ARENA, ...REPEATED].includes(outcome))
-          at += consumed;
+        if ([DONE, MORE, FAILED, INCOMPLETE, ...REPEATED].includes(outcome)) at += consumed;
         else {
           at += served.end;
           const reason = outcome === OVER_BUDGET ? NOT_NOW : outcome;

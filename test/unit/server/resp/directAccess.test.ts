@@ -198,6 +198,61 @@ it.each([false, true])('no example needs a CALL, with peers: %s', async (hasPeer
   expect(submit).toHaveBeenCalledOnce();
 });
 
+it('a pipeline over three arenas replies and counts as in one, without a CALL', async () => {
+  const examples = examplesOf(String).flatMap(({ fixtures, commands }) => [
+    ...commands,
+    ...fixtures,
+    ...commands,
+  ]);
+  // Bytes pass between arenas in chunks, whose last one may have any length.
+  const lengths = Array.from({ length: 140 }, (_, n) => {
+    const [key, value] = ['k'.repeat(n + 1), `${n}`.repeat(n).slice(0, n)];
+    return [`MSET ${n} - ${key} ${value}`, `GET ${key}`, `LPOP ${key}`, `MGET ${n} ${key}`];
+  });
+  const lines = [...examples, ...lengths.flat()];
+  const [one, three] = [await start({ database: 1 }), await start({ database: 1, arenas: 3 })];
+  const submit = vi.spyOn(three.node.pipeline, 'submit');
+  const replies = async ({ send }: typeof one): Promise<string[]> => {
+    const all: string[] = [];
+    // The work of one read is limited.
+    for (let n = 0; n < lines.length; n += 20) all.push(...(await send(...lines.slice(n, n + 20))));
+    return all;
+  };
+  expect(await replies(three)).toEqual(await replies(one));
+  expect(countsOf(three.node)).toEqual(countsOf(one.node));
+  expect(submit).not.toHaveBeenCalled();
+});
+
+it.each(['INCR K', 'MSET L 1 K 1', 'MSET K 1 L 1', 'EXISTS L K'])(
+  'a command waits in its turn for the gate of any arena: %s',
+  async (command) => {
+    const { node, send } = await start({ arenas: 3 });
+    const other = node.store.openLane(1);
+    const keys = Array.from({ length: 20 }, (_, n) => `key:${n}`);
+    const keyIn = (arena: number): string =>
+      keys.find((key) => node.store.arenaOf(Buffer.from(key)) === arena) as string;
+    const { pipeline } = node;
+    const submit = pipeline.submit.bind(pipeline);
+    let calls = 0;
+    // The gate stays closed until a command has become a CALL.
+    pipeline.submit = (...args) => {
+      calls++;
+      for (const lane of other.arenaLanes) lane.openGate();
+      submit(...args);
+    };
+    for (const [arena, lane] of other.arenaLanes.entries()) {
+      const fill = (line: string): string =>
+        line.replace(/\bK\b/, keyIn(arena)).replace(/\bL\b/, keyIn((arena + 1) % 3));
+      const lines = ['SET L 0', command, 'MGET K L', 'DEL K L'].map(fill);
+      const expected = await send(...lines);
+      calls = 0;
+      expect(lane.closeGate()).toBe(true);
+      expect(await send(...lines)).toEqual(expected);
+      expect(calls, lines.join()).toBeGreaterThan(0);
+    }
+  },
+);
+
 it('costly commands share the work of one read, also if they fail', async () => {
   const { node, send } = await start();
   const serve = vi.spyOn(engineOf(node), 'serve');
