@@ -212,6 +212,8 @@ export function prepareCommit(hasSlack: bool): u32 {
     bytes += added - removed;
     if (entry.expiryMs == 0) persistentBytes += added;
     if (removed != 0 && isPersistent(current)) persistentBytes -= removed;
+    // No quota has refused the key while it had a TTL, so PERSIST is the write that adds it.
+    else if (entry.expiryMs == 0 && (entry.state & IS_WHOLE) == 0) hasSlack = false;
   }
   // Records do not wrap, so the end of the ring can waste almost one.
   recordBytes += largestRecord;

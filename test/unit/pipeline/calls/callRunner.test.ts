@@ -214,6 +214,13 @@ test('PERSIST cannot exceed a volatile quota on a node with peers', async () => 
   ]);
 });
 
+test('PERSIST cannot exceed a volatile quota in a transaction of several keys', async () => {
+  const f = await Fixture.start(undefined, [{ database: 0, bytes: 20_000, mode: 'volatile' }]);
+  for (const key of ['{k}1', '{k}2']) f.run(call(['setex', key, '100', 'x'.repeat(6000)]));
+  const both = call('persist {k}1', 'persist {k}2');
+  expect(f.run(both, call('persist {k}1', 'exists {k}2'))).toEqual(['NO_SPACE', ':1 :1']);
+});
+
 test("forwarded calls of one user do not wait behind another's", async () => {
   const f = await Fixture.start();
   let nowMs = 0;
