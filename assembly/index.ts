@@ -135,7 +135,9 @@ export {
 } from "./redis/table";
 export { attachWorkspace } from "./redis/rows";
 export { skipArguments, serve, runForwarded, recover, recoverFrom } from "./redis/serve";
-export { ARGUMENTS_CAPACITY, begin, join, prefetchKey, run, listUsedKeys } from "./redis/runner";
+export {
+  ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,
+} from "./redis/runner";
 export { serveForeignKey } from "./redis/keyspace";
 export { receive, send } from "./redis/arenas";
 export { finishAll, pauseAll, takeStep, validateAll } from "./redis/arenaCommit";

@@ -13,11 +13,12 @@ import { W_ARENA, W_ARENAS, W_LINKS, W_RECEIVED } from "./workspace";
 const RECEIVE: u32 = 0;
 const SEND: u32 = 1;
 export const JOIN: u32 = 2;
-export const PREFETCH_KEY: u32 = 3;
-export const RUN_FORWARDED: u32 = 4;
-export const SERVE_FOREIGN_KEY: u32 = 5;
-export const TAKE_STEP: u32 = 6;
-const LINKED: u32 = 7;
+export const EXPECT_KEY: u32 = 3;
+export const PREFETCH_EXPECTED: u32 = 4;
+export const RUN_FORWARDED: u32 = 5;
+export const SERVE_FOREIGN_KEY: u32 = 6;
+export const TAKE_STEP: u32 = 7;
+const LINKED: u32 = 8;
 
 const CHUNK_BYTES: u32 = 64;
 

@@ -43,8 +43,7 @@ import { CONFLICT, beginWrite, current, lookUp, present } from "../commands/writ
 import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
-  charge, chargeBytes, database, hasMode, interrupt, setWord, startBudget, temporary, word,
-  workspace,
+  charge, chargeBytes, database, hasMode, interrupt, startBudget, temporary, word, workspace,
 } from "./context";
 import { isInScope, valueBytesLimit } from "./limits";
 import {
@@ -52,7 +51,7 @@ import {
 } from "./outcome";
 import { argumentAt, argumentCount, argumentHash, argumentLength, setArgumentHash } from "./parser";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
-import { IS_INTERNAL, LOOKS_UP, WRITES, rowFlags } from "./table";
+import { IS_INTERNAL, LOOKS_UP, WRITES, firstKey, rowFlags } from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   adoptCurrent, checkResult, countPasses, currentWitness, editEntry, entryOf, failTooLarge,
@@ -61,8 +60,8 @@ import {
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
-  FOREIGN_KEY_LENGTH, FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, KEY_ABSENT,
-  KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
+  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, KEY_ABSENT, KEY_IN_MEMORY,
+  KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -83,7 +82,7 @@ const IS_LOOKUP: u32 = 8;
 /** A client may cache what it learns. As in Redis, that is not so for a command that writes. */
 const REVEALS: u32 = 16;
 
-/** The operations of W_FOREIGN. */
+/** The operations of `serveForeignKey`. */
 const OPEN: u32 = 0;
 const GET_VALUE: u32 = 1;
 const PUT: u32 = 2;
@@ -176,7 +175,8 @@ export function selectKey(n: u32, access: u32): void {
   }
   findStoredKey(n);
   foreignArena = -1;
-  if (word(W_ARENAS) > 1) {
+  // A command runs in the arena of its first key.
+  if (word(W_ARENAS) > 1 && n != firstKey()) {
     const arena = arenaOfName(argumentAt(n), argumentLength(n));
     if (arena != word(W_ARENA)) foreignArena = i32(arena);
   }
@@ -343,8 +343,7 @@ export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
 
 function putValue(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
   if (foreignArena >= 0) {
-    setWord(W_FOREIGN + FOREIGN_KIND, valueKind);
-    ask(PUT, 0, at, bytes, expiry);
+    ask(PUT, valueKind, at, bytes, expiry);
   } else if (isStaging) {
     setItem(stagedEntry(), stageValue(valueKind, at, bytes), IS_WRITTEN | IS_WHOLE);
     entry.expiryMs = expiry;
@@ -423,8 +422,7 @@ export function edit(type: u32, at: u32, bytes: u32): void {
     editValue(type, at, bytes);
     return;
   }
-  setWord(W_FOREIGN + FOREIGN_KIND, type);
-  ask(EDIT, 0, at, bytes, 0);
+  ask(EDIT, type, at, bytes, 0);
   addedCount = word(W_FOREIGN + FOREIGN_ADDED);
   removedCount = word(W_FOREIGN + FOREIGN_REMOVED);
   editedCount = word(W_FOREIGN + FOREIGN_COUNT);
@@ -449,61 +447,56 @@ function editValue(type: u32, at: u32, bytes: u32): void {
 }
 
 /** Sends a request for the selected key to its arena, and opens the key as the response has it. */
-function ask(operation: u32, access: u32, at: u32, bytes: u32, expiry: u64): void {
-  const request = workspace + W_FOREIGN;
-  charge(4 + (bytes >> 9));
-  store<u32>(request, operation);
-  store<u32>(request, keyLength, FOREIGN_KEY_LENGTH);
-  store<u32>(request, bytes, FOREIGN_DATA_LENGTH);
-  store<u32>(request, access, FOREIGN_STATE);
-  store<u64>(request, expiry, FOREIGN_EXPIRY);
+function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): void {
+  const response = workspace + W_FOREIGN;
   const arena = u32(foreignArena);
-  send(arena, request, request, FOREIGN_KEY);
-  send(arena, request + FOREIGN_KEY, keyAt, keyLength);
+  charge(4 + (bytes >> 9));
   if (bytes > scratchEnd() - scratchAt()) unreachable();
+  send(arena, response + FOREIGN_KEY, keyAt, keyLength);
   send(arena, scratchAt(), at, bytes);
-  call_indirect<void>(linked(arena, SERVE_FOREIGN_KEY), hash);
-  takeFrom(arena, request, request, FOREIGN_KEY);
+  call_indirect<void>(
+    linked(arena, SERVE_FOREIGN_KEY), operation, option, keyLength, hash, bytes, expiry,
+  );
+  takeFrom(arena, response, response, FOREIGN_KEY);
   if (operation > GET_VALUE) return;
-  const dataBytes = load<u32>(request, FOREIGN_DATA_LENGTH);
-  takeFrom(arena, scratchAt(), load<u32>(request, FOREIGN_DATA_AT), dataBytes);
+  const dataBytes = load<u32>(response, FOREIGN_DATA_LENGTH);
   chargeBytes(dataBytes);
-  exists = load<u32>(request, FOREIGN_STATE) != KEY_ABSENT;
-  kind = load<u32>(request, FOREIGN_KIND);
-  expiryMs = load<u64>(request, FOREIGN_EXPIRY);
+  takeFrom(arena, scratchAt(), load<u32>(response, FOREIGN_DATA_AT), dataBytes);
+  exists = load<u32>(response, FOREIGN_STATE) != KEY_ABSENT;
+  kind = load<u32>(response, FOREIGN_KIND);
+  expiryMs = load<u64>(response, FOREIGN_EXPIRY);
 }
 
 /**
- * Serves the request in W_FOREIGN within the running transaction. Its data is in scratch space. The
- * work is bounded by the size of one value, and is charged where the command runs.
+ * Serves a request for the key in W_FOREIGN within the running transaction. `option` is the access
+ * of an OPEN, or the kind of the `bytes` in scratch space. The work is bounded by the size of one
+ * value, and is charged where the command runs.
  */
-export function serveForeignKey(keyHash: u64): void {
-  const request = workspace + W_FOREIGN;
-  const operation = load<u32>(request);
-  const bytes = load<u32>(request, FOREIGN_DATA_LENGTH);
-  const expiry = load<u64>(request, FOREIGN_EXPIRY);
-  const type = load<u32>(request, FOREIGN_KIND);
+export function serveForeignKey(
+  operation: u32, option: u32, keyBytes: u32, keyHash: u64, bytes: u32, expiry: u64,
+): void {
+  const response = workspace + W_FOREIGN;
   startBudget(i32.MAX_VALUE);
   resume();
   beginCommand(true);
-  keyAt = request + FOREIGN_KEY;
-  keyLength = load<u32>(request, FOREIGN_KEY_LENGTH);
+  keyAt = response + FOREIGN_KEY;
+  keyLength = keyBytes;
   hash = keyHash;
   foreignArena = -1;
   entry = changetype<Entry>(0);
   isCollectionOpen = false;
   let operations: u32 = 0;
   if (operation == EDIT) memory.copy(operations = temporary(bytes), scratchAt(), bytes);
-  if (operation != PUT && operation != REMOVE) find(load<u32>(request, FOREIGN_STATE));
-  if (operation == PUT) putValue(type, scratchAt(), bytes, expiry);
-  else if (operation == EDIT) editValue(type, operations, bytes);
+  if (operation != PUT && operation != REMOVE) find(operation == OPEN ? option : AGAIN);
+  if (operation == PUT) putValue(option, scratchAt(), bytes, expiry);
+  else if (operation == EDIT) editValue(option, operations, bytes);
   else if (operation == EXPIRE) setExpiry(expiry);
   else if (operation == REMOVE) removeValue();
-  store<u32>(request, 0, FOREIGN_DATA_LENGTH);
-  store<u32>(request, addedCount, FOREIGN_ADDED);
-  store<u32>(request, removedCount, FOREIGN_REMOVED);
-  store<u32>(request, editedCount, FOREIGN_COUNT);
-  if (operation <= GET_VALUE) describe(request, operation == GET_VALUE);
+  store<u32>(response, 0, FOREIGN_DATA_LENGTH);
+  store<u32>(response, addedCount, FOREIGN_ADDED);
+  store<u32>(response, removedCount, FOREIGN_REMOVED);
+  store<u32>(response, editedCount, FOREIGN_COUNT);
+  if (operation <= GET_VALUE) describe(response, operation == GET_VALUE);
 }
 
 /** A small value comes along, which costs less than another request. */

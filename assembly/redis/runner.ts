@@ -8,9 +8,9 @@ import { isGateClosed } from "../memory/exclusiveSection";
 import { allocateBlock, freeBlock } from "../memory/stage";
 import { setClock } from "../memory/version";
 import { bucketOf, candidateIn, peekItem, prefetchBucket } from "../table/table";
-import { openOutbox } from "../commands/response";
+import { openOutbox, scratchAt } from "../commands/response";
 import { finishAll, forgetAll, pauseAll } from "./arenaCommit";
-import { JOIN, PREFETCH_KEY, arenaOfName, linked } from "./arenas";
+import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
 import {
   allocated, charge, hasMode, setMode, setWord, startBudget, word, workspace,
 } from "./context";
@@ -43,6 +43,8 @@ import {
 declare function isLocal(at: u32, length: u32): bool;
 
 export const ARGUMENTS_CAPACITY: u32 = ARGUMENTS_BYTES / ARGUMENT_BYTES;
+/** The keys of further arguments would push the first ones out of the CPU's cache. */
+const PREFETCHED_MAX: u32 = 8192;
 /** The kinds of `src/protocol/changes.ts`. */
 const CHANGE_SET: u8 = 1;
 const CHANGE_DELETE: u8 = 2;
@@ -57,6 +59,8 @@ export let isServing: bool = false;
 /** The block with the arguments of the last command, if there were too many for the workspace. */
 let largeTable: u32 = 0;
 let largeTableBytes: u32 = 0;
+/** The hashes of the keys that are about to be prefetched are in scratch space. */
+let expectedBytes: u32 = 0;
 /** Receives prefetched words, so that the compiler keeps the loads. */
 let sink: u64 = 0;
 
@@ -124,38 +128,42 @@ export function hashKeys(): u32 {
   return keys;
 }
 
-/** Loads the buckets of all keys among the arguments, then their items, so that misses overlap. */
+/** Prefetches all keys among the arguments, each in its arena. */
 export function prefetchKeys(): void {
-  const hasOneArena = word(W_ARENAS) == 1;
-  let loaded: u64 = 0;
-  for (let n: u32 = 1; n < storedCount; n++) {
-    const hash = argumentHash(n);
-    if (hash != 0) loaded += hasOneArena ? prefetch(hash, false) : prefetchInArena(n, false);
+  const arenas = word(W_ARENAS);
+  for (let n: u32 = 1; n < min<u32>(storedCount, PREFETCHED_MAX); n++) {
+    if (argumentHash(n) == 0) continue;
+    if (arenas == 1) expectKey(argumentHash(n));
+    else {
+      const arena = arenaOfName(argumentAt(n), argumentLength(n));
+      call_indirect<void>(linked(arena, EXPECT_KEY), argumentHash(n));
+    }
   }
-  for (let n: u32 = 1; n < storedCount; n++) {
-    const hash = argumentHash(n);
-    if (hash != 0) loaded += hasOneArena ? prefetch(hash, true) : prefetchInArena(n, true);
+  if (arenas == 1) prefetchExpected();
+  else for (let it: u32 = 0; it < arenas; it++) call_indirect<void>(linked(it, PREFETCH_EXPECTED));
+}
+
+export function expectKey(hash: u64): void {
+  store<u64>(scratchAt() + expectedBytes, hash);
+  expectedBytes += 8;
+}
+
+/** Loads the buckets of the expected keys, then their items, so that misses overlap. */
+export function prefetchExpected(): void {
+  const start = scratchAt();
+  const end = start + expectedBytes;
+  expectedBytes = 0;
+  // It must not wait at a closed gate, because the lane may be pinned in other arenas.
+  if (start == end || (!isPinned && (isGateClosed() || !tryResume()))) return;
+  let loaded: u64 = 0;
+  for (let it = start; it != end; it += 8) loaded += prefetchBucket(bucketOf(load<u64>(it)));
+  for (let it = start; it != end; it += 8) {
+    const at = candidateIn(bucketOf(load<u64>(it)), load<u64>(it));
+    if (at == 0) continue;
+    const item = peekItem(at);
+    loaded += load<u64>(item) + load<u64>(item, 64) + load<u64>(item, 128);
   }
   sink += loaded;
-}
-
-@inline
-function prefetch(hash: u64, isItem: bool): u64 {
-  if (!isItem) return prefetchBucket(bucketOf(hash));
-  const at = candidateIn(bucketOf(hash), hash);
-  if (at == 0) return 0;
-  const item = peekItem(at);
-  return load<u64>(item) + load<u64>(item, 64) + load<u64>(item, 128);
-}
-
-function prefetchInArena(n: u32, isItem: bool): u64 {
-  const arena = arenaOfName(argumentAt(n), argumentLength(n));
-  return call_indirect<u64>(linked(arena, PREFETCH_KEY), argumentHash(n), isItem);
-}
-
-/** It does not wait at a closed gate, because the lane may be pinned in other arenas. */
-export function prefetchKey(hash: u64, isItem: bool): u64 {
-  return isPinned || (!isGateClosed() && tryResume()) ? prefetch(hash, isItem) : 0;
 }
 
 /** Runs the selected command, whose first key is in this arena, as a transaction of its own. */

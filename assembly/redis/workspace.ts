@@ -76,24 +76,22 @@ export const SLOT_KNOWN: u32 = 1;
 export const SLOT_RELAYED: u32 = 2;
 
 /**
- * A request for a key of this arena from a command that runs in another, and then its response.
+ * The response to a request for a key of this arena, from a command that runs in another.
  *
- *   0 operation u32 | 4 key length u32 | 8 data u32 | 12 its length u32 | 16 kind u32
- *   20 options, or the state of the key u32 | 24 expiry u64 | 32 length u32 | 36 count u32
- *   40 added u32 | 44 removed u32 | 48 the stored key
+ *   0 data u32 | 4 its length u32 | 8 kind u32 | 12 state of the key u32 | 16 expiry u64
+ *   24 length u32 | 28 count u32 | 32 added u32 | 36 removed u32 | 64 the request's stored key
  */
 export const W_FOREIGN: u32 = 64 << 10;
-export const FOREIGN_KEY_LENGTH: u32 = 4;
-export const FOREIGN_DATA_AT: u32 = 8;
-export const FOREIGN_DATA_LENGTH: u32 = 12;
-export const FOREIGN_KIND: u32 = 16;
-export const FOREIGN_STATE: u32 = 20;
-export const FOREIGN_EXPIRY: u32 = 24;
-export const FOREIGN_LENGTH: u32 = 32;
-export const FOREIGN_COUNT: u32 = 36;
-export const FOREIGN_ADDED: u32 = 40;
-export const FOREIGN_REMOVED: u32 = 44;
-export const FOREIGN_KEY: u32 = 48;
+export const FOREIGN_DATA_AT: u32 = 0;
+export const FOREIGN_DATA_LENGTH: u32 = 4;
+export const FOREIGN_KIND: u32 = 8;
+export const FOREIGN_STATE: u32 = 12;
+export const FOREIGN_EXPIRY: u32 = 16;
+export const FOREIGN_LENGTH: u32 = 24;
+export const FOREIGN_COUNT: u32 = 28;
+export const FOREIGN_ADDED: u32 = 32;
+export const FOREIGN_REMOVED: u32 = 36;
+export const FOREIGN_KEY: u32 = 64;
 export const KEY_ABSENT: u32 = 0;
 export const KEY_IN_MEMORY: u32 = 1;
 export const KEY_ON_DISK: u32 = 2;

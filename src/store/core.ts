@@ -144,7 +144,8 @@ export interface Core {
 
 // biome-ignore format: a table
 const LINKED = [
-  'receive', 'send', 'join', 'prefetchKey', 'runForwarded', 'serveForeignKey', 'takeStep',
+  'receive', 'send', 'join', 'expectKey', 'prefetchExpected', 'runForwarded', 'serveForeignKey',
+  'takeStep',
 ];
 
 interface FunctionTable {
