@@ -8,6 +8,7 @@ import * as wire from '../../src/protocol/wire.js';
 import { Engine } from '../../src/redis/engine/engine.js';
 import { CORE_UNITS, OUTCOME, W, type Workspace } from '../../src/redis/engine/workspace.js';
 import { ExclusiveSection } from '../../src/store/exclusiveSection.js';
+import { webAssembly } from '../../src/store/wasm.js';
 import { frameOf, get } from '../e2e/support/rawSocket.js';
 import { callRequest, outcomeOf } from './calls.js';
 import { PipelineHarness } from './pipelineHarness.js';
@@ -26,7 +27,36 @@ export function useAttempts(): () => void {
   return () => spy.mockRestore();
 }
 
-type Step = 'begin' | 'validate' | 'commit';
+const [I32, I64] = [0x7f, 0x7e];
+/** The parameters and results of the exports that a test can intercept. */
+const SIGNATURES = {
+  run: [[I32, I32, I32, I32], [I32]],
+  prefetchExpected: [[], []],
+  serveForeignKey: [[I32, I32, I32, I64, I32, I64], []],
+  takeStep: [[I32, I32], [I32]],
+} as const;
+
+/** The exports with which a step begins, and its number in `assembly/redis/arenaCommit.ts`. */
+const STEPS = {
+  pin: { names: ['run', 'prefetchExpected'], number: undefined },
+  read: { names: ['run', 'serveForeignKey'], number: undefined },
+  validate: { names: ['takeStep'], number: 2 },
+  commit: { names: ['takeStep'], number: 5 },
+} as const;
+
+export type Step = keyof typeof STEPS;
+
+/** A table takes only the exports of a module, so this passes a function through one. */
+function asExport(name: keyof typeof SIGNATURES, f: (...args: unknown[]) => unknown): unknown {
+  const sized = (bytes: readonly number[]): number[] => [bytes.length, ...bytes];
+  const letter = sized([...Buffer.from('f')]);
+  const types = [1, ...sized([1, 0x60, ...SIGNATURES[name].flatMap(sized)])];
+  const imports = [2, ...sized([1, ...letter, ...letter, 0, 0])];
+  const exports = [7, ...sized([1, ...letter, 0, 0])];
+  const header = Buffer.from('\0asm\x01\0\0\0');
+  const bytes = Uint8Array.of(...header, ...types, ...imports, ...exports);
+  return new webAssembly.Instance(new webAssembly.Module(bytes), { f: { f } }).exports.f;
+}
 
 /** A pipeline that runs calls synchronously. */
 export class CallFixture extends PipelineHarness {
@@ -97,14 +127,20 @@ export class CallFixture extends PipelineHarness {
 
   /** Calls `task` whenever an arena's core is about to take this step of a transaction. */
   before(arena: number, step: Step, task: () => void): void {
-    const workspace = this.engine.workspaces[arena] as Workspace;
-    const { core } = workspace;
     useAttempts();
-    const intercepted = (...args: unknown[]): unknown => {
-      task();
-      return Reflect.apply(core[step], core, args);
-    };
-    Object.assign(workspace, { core: { ...core, [step]: intercepted } });
+    const { workspaces } = this.engine;
+    const workspace = workspaces[arena] as Workspace;
+    const { names, number } = STEPS[step];
+    for (const name of names) {
+      const { core } = workspace;
+      const intercepted = asExport(name, (...args) => {
+        if (number === undefined || args[0] === number) task();
+        return Reflect.apply(Reflect.get(core, name), core, args);
+      });
+      Object.assign(workspace, { core: { ...core, [name]: intercepted } });
+    }
+    const instances = workspaces.map(({ core }) => core);
+    for (const each of workspaces) each.setWord(W.LINKS, each.lane.core.link(instances));
   }
 
   /** The units of work that the core charges for the commands of `task`. */

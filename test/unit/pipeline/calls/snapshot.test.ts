@@ -7,7 +7,7 @@ import { CLIENT } from '../../../../src/security/principal.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { DONE, type Lane } from '../../../../src/store/lane.js';
 import { frameOf, set } from '../../../e2e/support/rawSocket.js';
-import { CallFixture, call } from '../../../support/callFixture.js';
+import { CallFixture, call, type Step } from '../../../support/callFixture.js';
 
 const remove = (key: string): Request => ({ id: 0, opcode: OP_DELETE, key });
 
@@ -25,10 +25,10 @@ async function start() {
   // The next call starts in the arena of the last one.
   expect([run(`set ${b} 0`), run(`set ${a} 0`)]).toEqual([['+OK'], ['+OK']]);
   const closeGate = vi.spyOn(node.lane.arenaLanes[0] as Lane, 'closeGate');
-  /** Runs `task` once, when `a` has been read and `b` is about to be. */
-  const interleave = (task: () => void): void => {
+  /** Runs `task` once, by default when `a` has been read and `b` is about to be. */
+  const interleave = (task: () => void, step: Step = 'read'): void => {
     const tasks = [task];
-    node.before(1, 'begin', () => tasks.pop()?.());
+    node.before(1, step, () => tasks.pop()?.());
   };
   return { node, other, a, b, run, collect, write, interleave, closeGate };
 }
@@ -67,7 +67,7 @@ describe.each([
     const { node, other, a, b, run, collect, write, interleave, closeGate } = await start();
     const section = new ExclusiveSection(other);
     // The section cannot start while the reader is pinned.
-    interleave(() => expect(section.enter()).toBe('closing'));
+    interleave(() => expect(section.enter()).toBe('closing'), 'pin');
     expect(run(...commandsOf(a, b))).toEqual([]);
     expect(section.enter()).toBe('entered');
     write(set(0, b, '1'));

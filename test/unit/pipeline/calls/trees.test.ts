@@ -194,7 +194,7 @@ test('a tree that is evicted while a transaction is stored gets a delete record'
     f.store.publish(true);
     execute(wire.OP_GET);
   });
-  // With a key of another arena, the host takes the steps of the commit one by one.
+  // With a key of another arena, the steps of the commit are taken one by one.
   const transaction = call('sadd {k}1 new', 'sadd {k}2 new', `exists ${f.keyIn(1 - arena)}`);
   expect(f.run(transaction)).toEqual([':1 :1 :0']);
   expect(drain()).toEqual(['edit {k}1', 'remove {k}2']);
