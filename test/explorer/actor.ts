@@ -180,10 +180,10 @@ export class Actor {
         if (outcome !== OUTCOME.DONE) break;
         replies.push(parseFrame(this.#reply().toString('latin1')) as RespFrame);
       }
-      if (outcome === OUTCOME.DONE) outcome = yield* this.#step(() => core.finish(false));
+      if (outcome === OUTCOME.DONE) outcome = yield* this.#step(() => core.finishAll(false));
       yield* this.#step(() => core.listUsedKeys(false));
       const written = this.#reply();
-      yield* this.#step(() => core.pause());
+      yield* this.#step(() => core.pauseAll());
       this.span = undefined;
       if (outcome === OUTCOME.DONE) {
         const version = written.length === 0 ? 0n : written.readBigUInt64LE(CHANGE_VERSION_AT);
