@@ -1,7 +1,7 @@
 /**
  * A transform of the AssemblyScript compiler that inlines more than its own settings do. V8 in
  * Node 20 inlines no WebAssembly, and keeps no register across a call, so the core's many small
- * functions would spend a sixth of their time on calls.
+ * functions would spend much of their time on calls.
  */
 import { Transform } from 'assemblyscript/transform';
 

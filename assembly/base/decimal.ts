@@ -34,8 +34,7 @@ export function writeNumber(at: u32, n: i64): u32 {
   const sign: u32 = n < 0 ? 1 : 0;
   if (sign) store<u8>(at, 0x2d);
   for (let i = sign + digits; i > sign; i--) {
-    // V8 divides 64-bit numbers with the slow instruction, even by a constant.
-    const rest = magnitude >> 32 == 0 ? u64(u32(magnitude) / 10) : magnitude / 10;
+    const rest = magnitude / 10;
     store<u8>(at + i - 1, u8(0x30 + magnitude - 10 * rest));
     magnitude = rest;
   }
