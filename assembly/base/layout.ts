@@ -176,8 +176,6 @@ export const H_QUOTA_BYTES: u32 = 2752;
 export const H_QUOTAS: u32 = 2816;
 /** Written by the host: the factor by which a merge may exceed a quota, an f32. */
 export const H_QUOTA_SLACK: u32 = 2828;
-/** Written by the host: the same for a restore, an f32. The lower of the two applies to it. */
-export const H_RESTORE_SLACK: u32 = 2832;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
 /** Written by the host: a smaller shape of trees, for tests; 0 = the default. */

@@ -17,8 +17,6 @@ export const PERMISSIONS_ALL: u32 = (1 << COMMANDS) - 1;
 export const PERMISSIONS_CLIENT: u32 = PERMISSIONS_ALL & ~(1 << COMMAND_MERGE);
 /** Marks a peer: its merges are not replicated again and may not carry a disk location. */
 export const PERMISSION_PEER: u32 = 1 << 9;
-/** Marks a restore, whose SETs have slack in a quota. */
-export const PERMISSION_RESTORE: u32 = 1 << 10;
 export const PERMISSIONS_PEER: u32 = PERMISSIONS_ALL | PERMISSION_PEER;
 
 /**

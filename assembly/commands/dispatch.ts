@@ -7,8 +7,7 @@ import { CLEAR_TARGETS } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
-  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, PERMISSION_RESTORE,
-  authorize,
+  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, authorize,
 } from "../base/permissions";
 import { readOnlyStatus } from "../base/readOnly";
 import {
@@ -133,7 +132,7 @@ function sampleResult(op: u32, hash: u64): void {
 function run(op: u32, hash: u64, permissions: u32): u32 {
   switch (op) {
     case OP_GET: return has(FLAG_USAGE) ? readNotice(hash) : get(hash);
-    case OP_SET: return set(hash, (permissions & PERMISSION_RESTORE) != 0);
+    case OP_SET: return set(hash);
     case OP_DELETE: return has(FLAG_PEEK) ? runRecord(op, hash, permissions) : remove(hash);
     case OP_TOUCH: return touch(hash);
     case OP_INCR: return incr(hash);

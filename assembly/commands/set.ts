@@ -20,10 +20,10 @@ import {
 const CONDITIONAL_FLAGS: u32 = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL
   | FLAG_RETURN_OLD;
 
-export function set(hash: u64, isRestore: bool): u32 {
+export function set(hash: u64): u32 {
   const fit = checkFits(keyLength, valueLength);
   if (fit != STATUS_OK) return rejectWith(COUNTER_SET_ERROR, fit);
-  beginWrite(isRestore);
+  beginWrite();
   let isBlind = !has(CONDITIONAL_FLAGS);
   while (true) {
     if (isBlind) lookUpForBlindWrite(hash, keyAt, keyLength);

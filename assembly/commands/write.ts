@@ -15,8 +15,8 @@ import {
   releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, newValueCharge,
-  setRestoring, storedValueCharge, usesQuota, valueCharge,
+  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota,
+  newValueCharge, storedValueCharge, usesQuota, valueCharge,
 } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
@@ -30,10 +30,10 @@ import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
 import { poolOfRank, stateOfRank } from "../policy/usage";
+import { abortUpdate, beginUpdate, addedBytes, openedSegments } from "../collection/treeUpdate";
 import {
   buildHead, cursorOfHead, discardHead, openTree, swapHead, treeCount, treeLength, treeNodeBytes,
 } from "../collection/tree";
-import { abortUpdate, addedBytes, beginUpdate, openedSegments } from "../collection/treeUpdate";
 import { enforceItemLimit } from "../eviction/itemLimit";
 import { beginQuotaSweep, isQuotaSweepPaused, sweepForQuota } from "../eviction/sweep";
 import { insertItem, wasChainFull } from "./insert";
@@ -60,8 +60,7 @@ let chosenPool: i32 = -1;
 let isQuotaChecked: bool = false;
 
 @inline
-export function beginWrite(isRestore: bool = false): void {
-  setRestoring(isRestore);
+export function beginWrite(): void {
   chosenPool = -1;
 }
 

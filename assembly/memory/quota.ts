@@ -21,8 +21,7 @@
  */
 import { databaseOf } from "../base/database";
 import {
-  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, H_RESTORE_SLACK, L_DATABASES, laneAt, laneBlock, lanes,
-  packedBytesMax,
+  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, laneBlock, lanes, packedBytesMax,
 } from "../base/layout";
 import {
   ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, itemKeyLength, itemKind,
@@ -57,13 +56,6 @@ let withinQuota: u32 = 0;
 let nearLimit: u32 = 0;
 /** Bytes that this lane may write or evict before the next. */
 let stepBytesLeft: i64 = 0;
-let isRestoring: bool = false;
-
-/** Whether the next writes are those of a restore. */
-@inline
-export function setRestoring(isRestore: bool): void {
-  isRestoring = isRestore;
-}
 
 @inline
 function countersOf(database: u32): u32 {
@@ -253,14 +245,14 @@ export function mayExceedQuota(keyAt: u32, keyLength: u32, charge: i64): bool {
 
 /**
  * Whether the database's mode refuses a change by `bytes`, of which `persistentBytes` have no TTL.
- * With `hasSlack`, the quota is multiplied by H_QUOTA_SLACK. A restore has some of that slack.
+ * With `hasSlack`, the quota is multiplied by H_QUOTA_SLACK.
  */
 export function exceedsQuota(
   database: u32, bytes: i64, persistentBytes: i64, hasSlack: bool,
 ): bool {
   if (!canQuotaRefuse(database)) return false;
   const added = includes(volatileQuotas, database) ? persistentBytes : bytes;
-  let factor = load<f32>(H_QUOTA_SLACK);
-  if (!hasSlack) factor = isRestoring ? min<f32>(factor, load<f32>(H_RESTORE_SLACK)) : 1;
-  return added > 0 && limitedBytes(database) + added > i64(f64(quotaOf(database)) * f64(factor));
+  const quota = quotaOf(database);
+  const limit = hasSlack ? i64(f64(quota) * f64(load<f32>(H_QUOTA_SLACK))) : quota;
+  return added > 0 && limitedBytes(database) + added > limit;
 }

@@ -14,15 +14,13 @@ export interface Principal {
 const ALL_COMMANDS = Object.values(PERMISSION).reduce((mask, bit) => mask | bit, 0);
 /** Tells the core that merged records came from a replica and must not be replicated again. */
 const FROM_REPLICA = 1 << 9;
-/** Tells the core that a SET is that of a restore, which has slack in a quota. */
-const FROM_BACKUP = 1 << 10;
 
 /** A connection before its handshake. */
 export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
 /** An authenticated client. It may not merge records, because that chooses their versions. */
 export const CLIENT: Principal = { kind: 'client', permissions: ALL_COMMANDS & ~PERMISSION.merge };
 /** A backup or a restore, which may read and write the versions and authors of items. */
-export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS | FROM_BACKUP };
+export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
 export const LOCAL_REPLICA: Principal = { kind: 'node', permissions: PEER.permissions };

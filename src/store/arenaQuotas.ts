@@ -109,14 +109,6 @@ export class ArenaQuotas {
     for (const { database } of removed) Atomics.store(this.#words, bytesAt + database, 0);
   }
 
-  /**
-   * A restore must fit what the node has held. RENAME works in a full database, so it can have made
-   * the keys longer, and moved those of all `arenas` to this one.
-   */
-  allowRestores(arenas: number): void {
-    new Float32Array(this.#words.buffer)[this.#indexOf('H_RESTORE_SLACK')] = QUOTA_SLACK * arenas;
-  }
-
   /** Usage is counted in any case. */
   enforce(on: boolean): void {
     this.#publish(this.all, on);

@@ -57,7 +57,6 @@ export class Store {
     const arenas = shares.map((share) =>
       forOneArena(shares.length, share.memoryBytes, () => Arena.create({ ...common, ...share })),
     );
-    for (const arena of arenas) arena.quotas.allowRestores(arenas.length);
     // Never use the seeded generator here: two stores would get the same run id.
     return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas);
   }

@@ -5,11 +5,10 @@ import { hashKey } from "../../memory/hash";
 import {
   compareMember, isCollection, memberAt, memberLength, parsedScore,
 } from "../../memory/packed";
-import { setRestoring } from "../../memory/quota";
 import { nowMs } from "../../memory/version";
 import { elementCount, openValue } from "../../collection/collection";
 import { SYNTAX_ERROR, atMost, integerAtLeast } from "../arguments";
-import { charge, hasMode, temporary } from "../context";
+import { charge, temporary } from "../context";
 import {
   addElement, beginPacked, beginReading, chargeElements, findArgument, openElements, read, readRank,
   replyPacked,
@@ -22,7 +21,6 @@ import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyInteger, replyNull, replyNumberAsBulk, replyOk } from "../reply";
 import { ADDS, AS_GET, IS_INTERNAL, ONE_KEY, READS, beginGroup, command } from "../table";
 import { CORRUPT } from "../transaction";
-import { MODE_LIMITS } from "../workspace";
 
 /** Uses linear probing in a table of offsets: a dictionary would copy all members. */
 function hasDistinctMembers(): bool {
@@ -73,8 +71,6 @@ function restore(): void {
   beginReading(type);
   if (type == TYPE_SORTED_SET && !isSorted()) fail(CORRUPT);
   selectKey(1, WRITE);
-  // A restore has no role.
-  setRestoring(!hasMode(MODE_LIMITS));
   put(type, argumentAt(4), argumentLength(4), expiry);
   replyOk();
 }

@@ -17,11 +17,8 @@ import {
 } from '../../../../src/server/backup/restore.js';
 import { RestoreBuffers } from '../../../../src/server/backup/restoreBuffers.js';
 import { ClusterView } from '../../../../src/topology/view.js';
-import { pack } from '../../../support/collections.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
-import { waitFor } from '../../../support/waitFor.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
-import { connect, newNode } from '../resp/support/localNode.js';
 
 const MAX_SKEW_MS = 500;
 
@@ -29,8 +26,7 @@ const MAX_SKEW_MS = 500;
 function backupOf(
   timesMs: readonly number[],
   encoding = 0,
-  value: Uint8Array = Buffer.from('value'),
-  keyOf = (n: number) => `key ${n}`,
+  value = Buffer.from('value'),
 ): Uint8Array {
   const chunks: Uint8Array[] = [];
   const writer = new BackupWriter(
@@ -45,7 +41,7 @@ function backupOf(
       version: firstVersionAt(timeMs),
       expiryMs: 0,
     } as const;
-    writer.put(fields, Buffer.from(keyOf(n)), value);
+    writer.put(fields, Buffer.from(`key ${n}`), value);
   }
   writer.finish();
   return Buffer.concat(chunks);
@@ -93,44 +89,6 @@ test.each([
   timers.runUntilIdle();
   expect(results).toMatchObject([{ restored: 1 - refused, refused }]);
 });
-
-const MEMBER = Buffer.alloc(200, 'v');
-
-test.each(
-  [1, 3].flatMap((arenas) => [
-    { arenas, add: 'SET', encoding: 0, value: MEMBER },
-    { arenas, add: 'SADD', encoding: TYPE_SET, value: pack(TYPE_SET, [{ member: MEMBER }]) },
-  ]),
-)(
-  'a full database fits again after RENAMEs have exceeded its quota: $add, $arenas arenas',
-  async ({ arenas, add, encoding, value }) => {
-    const quotas = [{ database: 0, bytes: 30_000, mode: 'noeviction' }] as const;
-    const newStore = () =>
-      new PipelineHarness(arenas, undefined, undefined, undefined, undefined, quotas);
-    const send = await connect(newNode(newStore()), { hasPeers: false });
-    const names = Array.from({ length: 200 }, (_, n) => `${n}`);
-    const added = await send(...names.map((name) => `${add} ${name} ${MEMBER}`));
-    const held = names.filter((_, n) => !added[n]?.startsWith('-OOM'));
-    expect(held.length).toBeLessThan(names.length);
-    const newName = (n: number): string => `{oneArena}${n}`;
-    const renamed = await send(...held.map((name, n) => `RENAME ${name} ${newName(n)}`));
-    expect(new Set(renamed)).toEqual(new Set(['+OK']));
-
-    const restoreOf = async (items: number) => {
-      const { restore, timers, results } = setUp(false, newStore());
-      restore.push(backupOf(new Array(items).fill(0), encoding, value, newName), true);
-      // The first CALL loads its runner.
-      await waitFor(() => {
-        timers.runUntilIdle();
-        expect(results).toHaveLength(1);
-      });
-      return results[0] as RestoreSummary;
-    };
-    expect(await restoreOf(held.length)).toMatchObject({ restored: held.length, refused: 0 });
-    // The quota still limits a backup that this node cannot have made.
-    expect((await restoreOf(2 * held.length)).restored).toBeLessThan(1.3 * held.length);
-  },
-);
 
 describe('a merge into a standby, which owns no key,', () => {
   /** Each owner responds with its statuses in turn, and is unreachable without any. */
