@@ -123,6 +123,8 @@ function admit(at: u32, end: u32): u32 {
   if (!isWhole || argumentCount == 0 || checkCommand() != OUTCOME_DONE) return OUTCOME_NOT_NOW;
   const excluded = IS_SCRIPT | IS_INTERNAL | (opcode() == OP_CALL ? 0 : WRITES);
   if ((rowFlags & excluded) != 0 || routingKey == 0) return OUTCOME_NOT_NOW;
+  // Replicas must confirm each written key, and only an attempt lists others than the request's.
+  if (level() > 1 && (rowFlags & WRITES) != 0 && hasSeveralKeys()) return OUTCOME_NOT_NOW;
   if (hasMode(MODE_CLUSTER) && !hasOwnersOfRequest()) return OUTCOME_NOT_NOW;
   setWord(W_DETAIL, keyArena);
   return keyArena == word(W_ARENA) ? OUTCOME_DONE : OUTCOME_OTHER_ARENA;

@@ -25,7 +25,10 @@ export interface Stage {
   response?(session: Session, responses: Uint8Array, closeCode: number): boolean;
   /** A call of the core has returned, and its responses are about to be delivered. */
   executed?(): void;
-  /** A CALL above level `one` has made these writes (`protocol/changes.ts`), and responds next. */
+  /**
+   * A CALL above level `one` has made these writes (`protocol/changes.ts`), and responds next. It
+   * may be left out for one that has written just the key of its request.
+   */
   called?(session: Session, id: number, changes: Uint8Array): void;
   /** Tells a request stage that the session is closed. May be called more than once. */
   close?(session: Session): void;

@@ -1,6 +1,6 @@
 /**
  * One lane's exclusive access to all arenas of a store; see `assembly/memory/exclusiveSection.ts`.
- * Gates close in arena order and open in reverse, so threads compete only for the first one.
+ * Gates close in arena order and open in reverse, so no two lanes wait for each other.
  */
 import type { Lane, StoreLane } from './lane.js';
 

@@ -56,7 +56,7 @@ export function pushReply(vm: LuaVm, view: DataView, start: number): number {
   const type = String.fromCharCode(view.getUint8(start));
   let number = 0;
   let end = start + 1;
-  for (; view.getUint8(end) !== CR; end++) number = 10 * number + view.getUint8(end) - ZERO;
+  for (; view.getUint8(end) !== CR; end++) number = 10 * number + (view.getUint8(end) - ZERO);
   const next = end + 2;
   const isNegative = view.getUint8(start + 1) === MINUS;
   chargeWork(4 * COST.step);

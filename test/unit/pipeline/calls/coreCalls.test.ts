@@ -128,3 +128,24 @@ test('above level one, the stages learn of every call that has not written its k
   f.run(...commands.map((it, id): Request => ({ ...call(it), id, level: wire.LEVEL_QUORUM })));
   expect(unchanged).toEqual([1, 2, 4]);
 });
+
+test.each([
+  ['mset {t}a 1 {t}b 2 {t}c 3', 'a b c'],
+  ['rename {t}a {t}d', 'a d'],
+  ['copy {t}a {t}e', 'e'],
+  ['lmove {t}l {t}m left left', 'l m'],
+  ['sunionstore {t}a {t}none', 'a'],
+])('above level one, the stages learn of every key that %s has written', async (command, names) => {
+  const f = await Fixture.start();
+  vi.spyOn(f.view, 'hasPeers', 'get').mockReturnValue(true);
+  f.run(call('set {t}a 1'), call('rpush {t}l x'));
+  const written: string[] = [];
+  f.pipeline.use(() => ({
+    called: (_session, _id, changes) => {
+      for (const reader = new ChangeReader(changes); reader.next(); )
+        written.push(Buffer.from(changes.subarray(reader.keyAt + 3, reader.end)).toString());
+    },
+  }));
+  f.run({ ...call(command), level: wire.LEVEL_QUORUM });
+  expect(written.sort().join(' ')).toBe(names);
+});

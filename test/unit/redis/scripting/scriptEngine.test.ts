@@ -21,6 +21,13 @@ describe('commands', () => {
     );
   });
 
+  it('gets the largest integer replies that a double holds without rounding', () => {
+    for (let n = 2 ** 53 - 60; n < 2 ** 53; n++) {
+      const script = "return redis.call('incrby', 'n', ARGV[1])";
+      expect(run(script, { values: [Buffer.from(`${n}`)] })).toBe(`:${n}\r\n`);
+    }
+  });
+
   it("takes TIME from the call's clock", () => {
     const keyspace = new TestKeyspace();
     keyspace.rig.nowMs = 1_800_000_000_123;
