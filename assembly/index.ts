@@ -133,7 +133,7 @@ export {
   WRITES, LOOKS_UP, GROWS, IS_INTERNAL, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR, ROW_FLAGS,
   ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE,
 } from "./redis/table";
-export { attachWorkspace } from "./redis/rows";
+export { attachWorkspace } from "./redis/commandList";
 export { skipArguments, serve, runForwarded, recover, recoverFrom } from "./redis/serve";
 export {
   ARGUMENTS_CAPACITY, begin, join, expectKey, prefetchExpected, run, listUsedKeys,

@@ -7,7 +7,6 @@ import {
   IS_SCRIPT, NO_KEYS, SCRIPT_KEYS, WRITES, beginGroup, clearTable, command, failArity,
 } from "./table";
 import { W_SCRATCH_AT } from "./workspace";
-import { addAlgebraCommands } from "./commands/algebra";
 import { addBitmapCommands } from "./commands/bitmaps";
 import { addCounterCommands } from "./commands/counters";
 import { addExpiryCommands } from "./commands/expiry";
@@ -15,6 +14,7 @@ import { addHashCommands } from "./commands/hashes";
 import { addInternalCommands } from "./commands/internal";
 import { addKeyCommands } from "./commands/keys";
 import { addListCommands } from "./commands/lists";
+import { addAlgebraCommands } from "./commands/setAlgebra";
 import { addSetCommands } from "./commands/sets";
 import { addSortedSetRangeCommands } from "./commands/sortedSetRanges";
 import { addSortedSetCommands } from "./commands/sortedSets";
