@@ -1,5 +1,6 @@
 /** Full nodes keep their hot keys through a failure and a rolling restart, on every protocol. */
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
 import { ADAPTERS } from '../conformance/adapters.js';
@@ -14,6 +15,8 @@ const VALUE = 'v'.repeat(8000);
 /** Together they write twice as much as a node holds. */
 const ROUNDS = 40;
 const COLD_KEYS_PER_ROUND = 100;
+/** Notices are sent every 20 ms, and these nodes are so small that a flood could overtake them. */
+const NOTICE_MS = 100;
 
 function countHotKeys(server: TestServer): Promise<number> {
   return withClient(
@@ -32,6 +35,7 @@ function flood(server: TestServer): Promise<void> {
     await write(HOT_KEYS);
     for (let round = 0; round < ROUNDS; round++) {
       await cache.getMany(HOT_KEYS);
+      await setTimeout(NOTICE_MS);
       await write(Array.from({ length: COLD_KEYS_PER_ROUND }, (_, n) => `cold:${round}:${n}`));
     }
   });
