@@ -115,7 +115,7 @@ export class TestKeyspace {
     return new PreparedCall(frame, {} as CallView);
   }
 
-  /** Its messages reach nobody. */
+  /** Its messages have no subscribers. */
   newAttempt(call: PreparedCall): Attempt {
     const { engine, rig } = this;
     const { maxValueBytes } = rig.store.geometry;

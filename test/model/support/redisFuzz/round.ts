@@ -60,7 +60,7 @@ export class Totals {
 }
 
 export class Round {
-  /** What the current step does, for the report of a failure. */
+  /** A description of the current step, for the report of a failure. */
   readonly trace: string[] = [];
   readonly #totals: Totals;
   readonly #random: Random;

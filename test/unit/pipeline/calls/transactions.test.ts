@@ -1,4 +1,4 @@
-/** What the stage promises: cheap edits, all arenas, any size, pauses, and values on disk. */
+/** Guarantees of the stage: cheap edits, all arenas, any size, pauses, and values on disk. */
 
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';

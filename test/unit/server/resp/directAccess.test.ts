@@ -166,7 +166,7 @@ it.each<Setup>([{ arenas: 2, database: 3, version: 3 }, { hasPeers: true }])(
   },
 );
 
-/** What the node has counted for each command. */
+/** The node's counts for each command. */
 const countsOf = ({ recorder }: PipelineHarness) =>
   PORT_COMMANDS.map((it) => [it.command, recorder.series(it).read().databases]);
 
