@@ -78,7 +78,7 @@ interface AdminOperations extends ClusterChanges {
   /** The result is the number of connections that were closed. */
   actOnThreads: { args: ThreadAction; result: number };
   respAcks: { args: null; result: AckResult };
-  respActivity: { args: null; result: RespActivity };
+  respActivity: { args: null; result: RespActivity & { runId: string; peakBytes: number } };
   resetRespActivity: { args: null; result: null };
 }
 

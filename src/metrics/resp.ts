@@ -36,11 +36,11 @@ export interface CommandActivity {
   readonly percentilesUs: readonly number[];
 }
 
-/** The figures of INFO that CONFIG RESETSTAT resets, and the state of tracking. */
+/** The figures of INFO that CONFIG RESETSTAT resets, and the gauges of its clients. */
 export interface RespActivity {
   /** By the name of their field. */
   readonly stats: Counts;
-  readonly trackingClients: number;
+  readonly clients: Counts;
   /** Only those above 0, like the commands. */
   readonly errors: Counts;
   readonly commands: readonly CommandActivity[];
@@ -57,6 +57,7 @@ function statsOf(snapshot: Snapshot): Counts {
     total_net_input_bytes: sums.bytesIn,
     total_net_output_bytes: sums.bytesOut,
     rejected_connections: sums.rejected,
+    client_output_buffer_limit_disconnections: sums.closedSlow,
     expired_keys: store.expired,
     evicted_keys: sum(Object.values(store.evicted)),
     keyspace_hits: hits,
@@ -89,14 +90,24 @@ const commandsOf = (snapshot: Snapshot | undefined): SeriesStats[] =>
 
 /** `reset` is the snapshot of the latest CONFIG RESETSTAT: the metrics must never go back. */
 export function respActivity(now: Snapshot, reset: Snapshot | undefined): RespActivity {
-  const { trackingClients, trackedKeys, trackedItems } = now.sums;
-  const tracking = { tracking_total_keys: trackedKeys, tracking_total_items: trackedItems };
+  const { sums } = now;
+  const gauges = {
+    pubsub_channels: sums.subscribedChannels,
+    pubsub_patterns: sums.subscribedPatterns,
+    pubsubshard_channels: sums.subscribedShardChannels,
+    tracking_total_keys: sums.trackedKeys,
+    tracking_total_items: sums.trackedItems,
+  };
   const earlier = new Map(commandsOf(reset).map((series) => [series.command, series]));
   const errorsBefore = reset && Object.fromEntries(errorsOf(reset));
   const errors = Object.entries(minus(Object.fromEntries(errorsOf(now)), errorsBefore));
   return {
-    stats: { ...minus(statsOf(now), reset && statsOf(reset)), ...tracking },
-    trackingClients,
+    stats: { ...minus(statsOf(now), reset && statsOf(reset)), ...gauges },
+    clients: {
+      blocked_clients: sums.blockedClients,
+      tracking_clients: sums.trackingClients,
+      pubsub_clients: sums.subscribers,
+    },
     errors: Object.fromEntries(errors.filter(([, count]) => count > 0)),
     commands: commandsOf(now)
       .map((series) => activityOf(series, earlier.get(series.command)))

@@ -53,6 +53,8 @@ export class AdminService {
   #standalone: StandaloneVersion | undefined;
   /** The counters at the latest CONFIG RESETSTAT. */
   #atRespReset: Snapshot | undefined;
+  /** The highest use of memory that the history or INFO has seen. */
+  #peakBytes = 0;
 
   /** The node is treated as standalone until `attachCluster` is called. */
   constructor(
@@ -63,7 +65,7 @@ export class AdminService {
     this.#settings = settings;
     this.#sources = sources;
     this.#diagnostics = diagnostics;
-    diagnostics.history.start(() => takeSnapshot(this.#sources));
+    diagnostics.history.start(() => this.#notePeak(takeSnapshot(this.#sources)));
   }
 
   attachStandalone(version: StandaloneVersion): void {
@@ -129,12 +131,21 @@ export class AdminService {
     respKeyPage: async (request) => (await this.#diagnostics.load()).keyList.fetch(request),
     actOnThreads: (action) => this.#diagnostics.actOnThreads(action),
     respAcks: async () => (await this.#diagnostics.loadResp()).acks(),
-    respActivity: () => respActivity(takeMonotonicSnapshot(this.#sources), this.#atRespReset),
+    respActivity: () => ({
+      ...respActivity(this.#notePeak(takeMonotonicSnapshot(this.#sources)), this.#atRespReset),
+      runId: this.#sources.store.runId,
+      peakBytes: this.#peakBytes,
+    }),
     resetRespActivity: () => {
       this.#atRespReset = takeMonotonicSnapshot(this.#sources);
       return null;
     },
   };
+
+  #notePeak(snapshot: Snapshot): Snapshot {
+    this.#peakBytes = Math.max(this.#peakBytes, snapshot.store.memory.usedBytes);
+    return snapshot;
+  }
 
   get #clusterAdmin(): ClusterAdmin {
     if (this.#admin !== undefined) return this.#admin;

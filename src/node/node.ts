@@ -502,7 +502,7 @@ class RunningNode implements Node {
       },
       runtime: systemRuntime,
       port: this.port,
-      respPort: this.protocolPorts['resp-cluster'] ?? this.protocolPorts.resp,
+      respPort: this.protocolPorts['resp-cluster'],
       log: this.#log,
       view,
       replicator,

@@ -3,7 +3,7 @@
  * numbers of open connections and sockets, the counter of the siblings' dots, and one block of
  * counters per lane that only its thread writes. A block ends with the lane's `RequestTable`.
  *
- *    0            4             8            16       28                   576
+ *    0            4             8            16       32                   576
  *   +------------+-------------+------------+--------+--------------------+-----------------+ …
  *   | state      | connections | last dot   | flags, | wait reason        | lane 0 counters |
  *   | i32 atomic | i32 atomic  | u64 atomic | counts | i32 length, UTF-8  | f64 each        |
@@ -28,8 +28,9 @@ const LAST_DOT_AT = 8;
 const RAFT_CATCHING_UP = 4;
 const SCRIPT_FLUSHES = 5;
 const SOCKETS = 6;
-const WAIT_REASON_LENGTH = 7;
-const WAIT_REASON_AT = 32;
+const SLOW_LOG_IDS = 7;
+const WAIT_REASON_LENGTH = 8;
+const WAIT_REASON_AT = 36;
 const HEADER_BYTES = 576;
 
 /** The per-thread counters and gauges, in storage order. */
@@ -65,6 +66,11 @@ export const COUNTER_NAMES = [
   'tierReads',
   'topologyVersion',
   'viewGeneration',
+  'blockedClients',
+  'subscribers',
+  'subscribedChannels',
+  'subscribedPatterns',
+  'subscribedShardChannels',
   'trackingClients',
   'trackedKeys',
   'trackedItems',
@@ -162,6 +168,11 @@ export class SharedState {
 
   countScriptFlush(): void {
     Atomics.add(this.#words, SCRIPT_FLUSHES, 1);
+  }
+
+  /** Counts from 0 in each run, across all threads, and wraps around after 2^32. */
+  nextSlowLogId(): number {
+    return Atomics.add(this.#words, SLOW_LOG_IDS, 1) >>> 0;
   }
 
   /** Open connections of clients across all threads. */

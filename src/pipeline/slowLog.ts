@@ -9,6 +9,8 @@ import type { SampledKey } from './sampledKey.js';
 export const SLOW_LOG_ENTRIES = 128;
 
 export interface SlowRequest extends Partial<SampledKey> {
+  /** Counts the entries of all the node's threads, from 0. */
+  readonly id: number;
   readonly time_ms: number;
   readonly duration_ms: number;
   readonly protocol: SeriesName['protocol'];
@@ -22,10 +24,12 @@ export class SlowLog {
   /** May be changed at any time. Infinity turns the log off. */
   thresholdMs: number;
   readonly #clock: Clock;
+  readonly #nextId: () => number;
   readonly #entries: SlowRequest[] = [];
 
-  constructor(clock: Clock, thresholdMs: number) {
+  constructor(clock: Clock, thresholdMs: number, nextId: () => number) {
     this.#clock = clock;
+    this.#nextId = nextId;
     this.thresholdMs = thresholdMs;
   }
 
@@ -48,7 +52,7 @@ export class SlowLog {
     details: Pick<SlowRequest, 'client' | 'batch' | 'key' | 'strong'>,
   ): void {
     const times = { time_ms: this.#clock.nowMs(), duration_ms: Math.floor(durationMs) };
-    this.#entries.push({ ...times, protocol, command, ...details });
+    this.#entries.push({ id: this.#nextId(), ...times, protocol, command, ...details });
     if (this.#entries.length > SLOW_LOG_ENTRIES) this.#entries.shift();
   }
 }

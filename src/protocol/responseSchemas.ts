@@ -325,6 +325,8 @@ export const SlowLog = byNode({
   requests: listOf({
     ...SAMPLED_KEY,
     key: KEY.key.optional(),
+    // Counts the slow requests of the node since its start.
+    id: int,
     ...fields(number, 'time_ms duration_ms'),
     protocol: PROTOCOL,
     command: string,

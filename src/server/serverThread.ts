@@ -174,6 +174,7 @@ export class ServerThread implements ExchangeHost {
       clock,
       random: seededRandom(deps.random.below(2 ** 32)),
       slowlogThresholdMs: limits.slowlogThresholdMs,
+      nextSlowLogId: () => sharedState.nextSlowLogId(),
     });
     this.pipeline = this.#createPipeline();
     this.#connectionDeps = this.#createConnectionDeps();
@@ -197,6 +198,7 @@ export class ServerThread implements ExchangeHost {
       limits,
       clock,
       timers,
+      counters: this.counters,
       pipeline: () => this.pipeline,
       onFailure: (error) => this.fail(error),
     });

@@ -4,6 +4,7 @@ import { startServer, type TestServer } from '../e2e/support/server.js';
 import { REDIS_CASES, withKeys } from '../support/redisCases.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
+import { CLIENT_LEFT_OUT, INFO_LEFT_OUT } from './monitoringFields.js';
 
 let orlop: TestServer;
 let redis: RedisServer;
@@ -41,6 +42,8 @@ CLIENT REPLY OFF; SUBSCRIBE a; UNSUBSCRIBE a; RESET; GET k; CLIENT REPLY SKIP; C
 CLIENT KILL x; CLIENT KILL ID 0; CLIENT KILL ID x; CLIENT KILL ID 999999; CLIENT KILL ID 1 TYPE
 CLIENT KILL TYPE x; CLIENT KILL MAXAGE x; CLIENT KILL MAXAGE 0; CLIENT KILL MAXAGE 9999
 CLIENT KILL SKIPME x; CLIENT KILL a b; CLIENT KILL TYPE master; SLOWLOG RESET; SLOWLOG RESET x
+CLUSTER; CLUSTER SLOTS; CLUSTER SHARDS; CLUSTER KEYSLOT; CLUSTER KEYSLOT a; CLUSTER HELP; READONLY
+READWRITE; MULTI; CLUSTER INFO; ROLE; EXEC; ROLE; ROLE x; ${RELAY} ROLE
 COMMAND GETKEYS WATCH a b; COMMAND GETKEYS SPUBLISH a b; EVAL return(#KEYS) 2  k
 ${RELAY} PUBLISH a b; ${RELAY} SPUBLISH a b; ${RELAY} PUBLISH a; ${RELAY} KEYS *; ${RELAY} SCAN x
 EVAL_RO return(redis.pcall('publish','a','b')) 0; ${RELAY} SELECT x; ${RELAY} SELECT 16
@@ -87,6 +90,79 @@ it('empties the slow logs of all threads', async () => {
   // As in Redis, the command that has emptied it is its first entry.
   const entries = (await client.call('SLOWLOG', 'GET')) as RespValue[][];
   expect(entries.map((entry) => entry[3])).toEqual([['slowlog', 'reset']]);
+});
+
+it('numbers the slow requests of all threads consecutively, also after a reset', async () => {
+  const clients = await Promise.all([1, 2, 3].map(() => RespClient.connect(orlop.respPort)));
+  const [client] = clients as [RespClient];
+  const ids = async () => ((await client.call('SLOWLOG', 'GET')) as number[][]).map(([id]) => id);
+  await client.call('PING');
+  const [newest = 0] = await ids();
+  await client.call('SLOWLOG', 'RESET');
+  for (const other of clients) await other.call('SET', 'slow', 1);
+  await expect.poll(async () => (await ids()).length).toBeGreaterThan(3);
+  const later = await ids();
+  // The first SLOWLOG GET has taken one id.
+  expect(later.toReversed()).toEqual(later.map((_, n) => newest + 2 + n));
+  await Promise.all(clients.map((other) => other.close()));
+});
+
+type Fields = Record<string, string>;
+
+function fieldsOf(text: RespValue, field: RegExp): Fields {
+  return Object.fromEntries([...String(text).matchAll(field)].map(([, ...pair]) => pair));
+}
+
+/** Orlop has each of Redis' fields, with the same kind of value, exactly if it is not left out. */
+function expectSameFields(ours: Fields, theirs: Fields, leftOut: readonly string[]): void {
+  const patterns = leftOut.map((name) => new RegExp(`^${name.replaceAll('*', '.*')}$`));
+  const names = Object.keys(theirs);
+  expect(patterns.filter((pattern) => !names.some((name) => pattern.test(name)))).toEqual([]);
+  const kindOf = (value = ''): string =>
+    /^-?\d+$/.test(value) ? 'integer' : /^\d+\.\d+$/.test(value) ? 'decimal' : 'text';
+  const kinds = (fields: Fields, kept: readonly string[]): Fields =>
+    Object.fromEntries(kept.map((name) => [name, kindOf(fields[name])]));
+  const expected = names.filter((name) => !patterns.some((pattern) => pattern.test(name)));
+  const actual = Object.keys(ours).filter((name) => !/^(orlop_|server_name$)/.test(name));
+  expect(kinds(ours, actual)).toEqual(kinds(theirs, expected));
+}
+
+it('has the fields of INFO and CLIENT LIST that Redis has, but for a list', async () => {
+  const report = async (port: number) => {
+    const [client, subscriber] = [
+      await RespClient.connect(port),
+      await RespClient.connect(port, 3),
+    ];
+    await client.pipeline([['FLUSHALL'], ['SET', 'k', 1], ['CONFIG', 'RESETSTAT']]);
+    const id = Number(await subscriber.call('CLIENT', 'ID'));
+    const setup = [
+      'CLIENT TRACKING ON',
+      'SSUBSCRIBE s',
+      'PSUBSCRIBE p',
+      'SUBSCRIBE a',
+      'SUBSCRIBE b',
+    ];
+    await subscriber.pipeline(setup.map((line) => line.split(' ')));
+    const line = async () =>
+      fieldsOf(await client.call('CLIENT', 'LIST', 'ID', id), /(\S+?)=(\S*)/g);
+    await expect.poll(async () => Number((await line()).idle)).toBeGreaterThan(0);
+    const fields = {
+      info: fieldsOf(await client.call('INFO'), /^(\w+):(.*)$/gm),
+      line: await line(),
+    };
+    await Promise.all([client.close(), subscriber.close()]);
+    return fields;
+  };
+  const [ours, theirs] = await Promise.all([report(orlop.respPort), report(redis.port)]);
+  expectSameFields(ours.info, theirs.info, INFO_LEFT_OUT);
+  expectSameFields(ours.line, theirs.line, CLIENT_LEFT_OUT);
+  const pick = (fields: Fields, names: RegExp): Fields =>
+    Object.fromEntries(Object.entries(fields).filter(([name]) => names.test(name)));
+  const inInfo = /^(pubsub|blocked_|tracking_clients|role|connected_slaves|redis_mode|cluster_en)/;
+  expect(pick(ours.info, inInfo)).toEqual(pick(theirs.info, inInfo));
+  const inLine = /^(flags|db|[ps]?sub|multi|watch|cmd|user|redir|resp|tot-net-in|tot-cmds)$/;
+  expect(pick(ours.line, inLine)).toEqual(pick(theirs.line, inLine));
+  expect(ours.info.run_id).toMatch(/^[0-9a-f]{40}$/);
 });
 
 const COMPARED = /^(cmdstat|errorstat|latency_p|keyspace_|total_error|tracking_(?!total_prefixes))/;

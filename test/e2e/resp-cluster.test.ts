@@ -135,11 +135,15 @@ it('WATCH loses no update among the clients of all nodes', async () => {
 });
 
 it('invalidates a tracked key on every node and both ports, whichever nodes own it', async () => {
-  const master = (await masterPortOf(plain[0], 'tracked')) as number;
+  const master = (await masterPortOf(redirecting[0], 'tracked')) as number;
   for (const port of [...cluster.servers.map(({ respPort }) => respPort), master]) {
     const client = await RespClient.connect(port, 3);
     onTestFinished(() => client.close());
-    await client.pipeline([['READONLY'], ['CLIENT', 'TRACKING', 'ON'], ['GET', 'tracked']]);
+    if (port === master) await client.call('READONLY');
+    await client.pipeline([
+      ['CLIENT', 'TRACKING', 'ON'],
+      ['GET', 'tracked'],
+    ]);
     await plain[0].call('INCR', 'tracked');
     // A flush is right too, and follows if a node is suspected.
     expect((await client.read()).raw).toMatch(/^>2\r\n.*invalidate\r\n(_|.*tracked)\r\n$/s);
@@ -194,11 +198,32 @@ describe('in order', () => {
     expect(await plain[2].call('DBSIZE')).toBe(KEYS.length);
   });
 
+  it('is a single Redis on the plain port, and a cluster on the other', async () => {
+    const modeOf = async (client: RespClient) => {
+      const hello = (await client.call('HELLO')) as string[];
+      const info = String(await client.call('INFO', 'server', 'cluster'));
+      const fields = info.match(/(?<=redis_mode:|cluster_enabled:)\w+/g) ?? [];
+      return [
+        hello[hello.indexOf('mode') + 1],
+        ...fields,
+        await client.raw('CLUSTER', 'KEYSLOT', 'a'),
+      ];
+    };
+    const refusal = '-ERR This instance has cluster support disabled\r\n';
+    expect(await modeOf(plain[0])).toEqual(['standalone', 'standalone', '0', refusal]);
+    expect(await modeOf(redirecting[0])).toEqual(['cluster', 'cluster', '1', ':15495\r\n']);
+  });
+
   it('names the same masters in all three forms', async () => {
-    const ids = await Promise.all(plain.map((client) => client.call('CLUSTER', 'MYID')));
-    const ranges = (await plain[0].call('CLUSTER', 'SLOTS')) as Range[];
-    const lines = String(await plain[0].call('CLUSTER', 'NODES')).split('\n');
-    const shards = (await plain[0].call('CLUSTER', 'SHARDS')) as [0, number[], 0, string[][]][];
+    const ids = await Promise.all(redirecting.map((client) => client.call('CLUSTER', 'MYID')));
+    const ranges = (await redirecting[0].call('CLUSTER', 'SLOTS')) as Range[];
+    const lines = String(await redirecting[0].call('CLUSTER', 'NODES')).split('\n');
+    const shards = (await redirecting[0].call('CLUSTER', 'SHARDS')) as [
+      0,
+      number[],
+      0,
+      string[][],
+    ][];
     for (const id of ids) {
       const own = ranges.filter(([, , master]) => master[2] === id).map(([a, b]) => [a, b]);
       const texts = own.map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`));
@@ -210,11 +235,11 @@ describe('in order', () => {
       ).toEqual(texts);
       expect(shards.find((shard) => shard[3][0]?.[1] === id)?.[1]).toEqual(own.flat());
     }
-    expect(await plain[0].call('CLUSTER', 'INFO')).toMatch(/slots_ok:16384[\s\S]*size:3\r\n/);
+    expect(await redirecting[0].call('CLUSTER', 'INFO')).toMatch(/slots_ok:16384[\s\S]*size:3\r\n/);
   });
 
   it('redirects on the cluster port only, and not after READONLY', async () => {
-    const port = await masterPortOf(plain[0], 'key:0');
+    const port = await masterPortOf(redirecting[0], 'key:0');
     const other = cluster.servers.findIndex((server) => respClusterPortOf(server) !== port);
     const [forwarding, client] = [plain[other], redirecting[other]] as [RespClient, RespClient];
     const moved = `-MOVED ${slotOf(Buffer.from('key:0'))} 127.0.0.1:${port}\r\n`;
@@ -222,6 +247,13 @@ describe('in order', () => {
     expect(await client.raw('APPEND', 'key:0', 'x')).toBe(moved);
     expect(await client.raw('WATCH', 'key:0')).toBe(moved);
     expect((await client.pipeline([['MULTI'], ['EXEC']]))[1]?.raw).toBe('*0\r\n');
+    const queued = await client.pipeline([['MULTI'], ['PTTL', 'key:0'], ['PING'], ['EXEC']]);
+    expect(queued.map(({ raw }) => raw)).toEqual([
+      '+OK\r\n',
+      moved,
+      '+QUEUED\r\n',
+      '-EXECABORT Transaction discarded because of previous errors.\r\n',
+    ]);
     expect(await forwarding.call('GET', 'key:0')).toBe('1');
     await client.call('READONLY');
     expect(await client.call('GET', 'key:0')).toBe('1');
@@ -235,8 +267,15 @@ describe('in order', () => {
       return client.raw('EXEC');
     };
     expect(await redirecting[0].raw('MSET', 'a', 1, 'b', 1)).toMatch(/^-CROSSSLOT/);
-    expect(await transaction(redirecting[0], 'a', 'b')).toMatch(/^-CROSSSLOT/);
-    expect(await plain[1].call('MGET', 'a', 'b')).toEqual([null, null]);
+    const own: string[] = [];
+    for (let n = 0; own.length < 2; n++) {
+      const port = await masterPortOf(redirecting[0], `own${n}`);
+      if (port === respClusterPortOf(cluster.at(0))) own.push(`own${n}`);
+    }
+    expect(await transaction(redirecting[0], ...own)).toMatch(/^-CROSSSLOT/);
+    const queued = await redirecting[0].pipeline([['MULTI'], ['DEL', ...own], ['EXEC']]);
+    expect(queued.map(({ raw }) => raw).join('')).toMatch(/^\+OK\s+-CROSSSLOT.*\s+-EXECABORT/);
+    expect(await plain[1].call('MGET', 'a', 'b', ...own)).toEqual([null, null, null, null]);
     expect(await transaction(plain[0], '{t}a', '{t}b')).toBe('*2\r\n+OK\r\n+OK\r\n');
     expect(await plain[1].call('DEL', '{t}a', '{t}b', 'a')).toBe(2);
     expect(await plain[0].call('WAIT', 1, 0)).toBe(1);
@@ -245,7 +284,7 @@ describe('in order', () => {
   it('finishes a scan during which a node fails, and stops naming that node', async () => {
     const [cursor, firstPage] = (await plain[0].call('SCAN', 0)) as [string, string[]];
     await cluster.at(2).stop('SIGKILL');
-    await expect.poll(() => plain[0].call('CLUSTER', 'INFO')).toContain('cluster_size:2');
+    await expect.poll(() => redirecting[0].call('CLUSTER', 'INFO')).toContain('cluster_size:2');
     const found = new Set(firstPage);
     for (let next = cursor; next !== '0'; ) {
       const page = (await plain[0].call('SCAN', next, 'COUNT', 100)) as [string, string[]];

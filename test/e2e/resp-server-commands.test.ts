@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vit
 import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
-import { scanAll } from './support/respPorts.js';
+import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
 import { keyOf, request, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -14,8 +14,8 @@ const folder = new SecretFolder();
 let server: TestServer;
 let root: RespClient;
 
-async function connectAs(user: string): Promise<RespClient> {
-  const client = await RespClient.connect(server.respPort);
+async function connectAs(user: string, port = server.respPort): Promise<RespClient> {
+  const client = await RespClient.connect(port);
   onTestFinished(() => client.close());
   expect(await client.call('AUTH', user, keyOf(user))).toBe('OK');
   return client;
@@ -29,7 +29,7 @@ beforeAll(async () => {
   const file = JSON.stringify({ users: Object.fromEntries(users), roles: ROLES });
   const usersFile = folder.write('users.yaml', file);
   // With users, a node needs a cluster key to have a cluster status.
-  const flags = ['--resp-port', '0', '--users-file', usersFile, '--cluster-key', 'ab'.repeat(32)];
+  const flags = [...RESP_PORT_FLAGS, '--users-file', usersFile, '--cluster-key', 'ab'.repeat(32)];
   server = await startServer({ flags });
 });
 
@@ -134,7 +134,9 @@ it('selects the sections of INFO in any case, with the fields that clients check
   expect(await sectionsOf()).not.toContain('Commandstats');
   expect(await sectionsOf('cpu', 'SeRvEr')).toEqual(['Server', 'CPU']);
   expect(await root.call('INFO', 'nosuch')).toBe('');
-  expect(await root.call('INFO', 'REPLICATION')).toBe('# Replication\r\nrole:master\r\n');
+  expect(await root.call('INFO', 'REPLICATION')).toBe(
+    '# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_repl_offset:0\r\n',
+  );
   expect(await root.call('INFO', 'server')).toMatch(/redis_version:7\.2\.4\r\nserver_name:orlop/);
   expect(await root.call('INFO')).not.toMatch(/[^\r]\n/);
 });
@@ -156,10 +158,13 @@ it('describes its commands', async () => {
   expect(await root.call('COMMAND', 'LIST', 'FILTERBY', 'PATTERN', 'dbs*')).toEqual(['dbsize']);
 });
 
-it('is a cluster of one master without replicas', async () => {
-  const self = ['127.0.0.1', server.respPort, await root.call('CLUSTER', 'MYID'), []];
-  expect(await root.call('CLUSTER', 'SLOTS')).toEqual([[0, 16_383, self]]);
-  expect(await root.call('CLUSTER', 'KEYSLOT', 'x{foo}y')).toBe(12_182);
+it('is a master without replicas, and on the cluster port a cluster of one', async () => {
+  const client = await connectAs('root', respClusterPortOf(server));
+  const self = ['127.0.0.1', respClusterPortOf(server), await client.call('CLUSTER', 'MYID'), []];
+  expect(await client.call('CLUSTER', 'SLOTS')).toEqual([[0, 16_383, self]]);
+  expect(await client.call('CLUSTER', 'KEYSLOT', 'x{foo}y')).toBe(12_182);
+  expect(await root.raw('CLUSTER', 'SLOTS')).toMatch(/^-ERR .* cluster support disabled/);
+  expect(await (await connectAs('shop')).call('ROLE')).toEqual(['master', 0, []]);
   expect(await root.call('WAIT', 1, 10)).toBe(0);
 });
 

@@ -1,4 +1,5 @@
 /** CLIENT TRACKING on one node with users and two I/O threads. */
+import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { encodeCommand, plainValue, RespClient, type RespValue } from '../support/respClient.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
@@ -204,6 +205,17 @@ it('redirects to RESP2 subscribers on all threads, but not to another user', asy
     source.resp.socket.write('CLIENT TRACKING OFF\r\nPING\r\n');
     while ((await source.resp.read()).text !== 'PONG');
   }
+});
+
+it('tells of a target that has sent QUIT and keeps its socket open', async () => {
+  const target = await Client.open('shop');
+  target.resp.socket.allowHalfOpen = true;
+  const [id] = await target.send('CLIENT ID', 'SUBSCRIBE shop:news');
+  const source = await Client.open('shop', `CLIENT TRACKING ON REDIRECT ${id}`, 'GET shop:q');
+  await Promise.all([once(target.resp.socket, 'end'), target.send('QUIT')]);
+  const writer = await Client.open('root');
+  expect(await writer.send('SET shop:q 1', 'PUBLISH shop:news x')).toEqual(['OK', 0]);
+  expect(plainValue(await source.resp.read())).toEqual(['tracking-redir-broken', id]);
 });
 
 it('describes its state, refuses contradictions, and ends with RESET', async () => {

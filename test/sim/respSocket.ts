@@ -55,12 +55,17 @@ export class RespSocket {
     const attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     const login = () => CLIENT;
     const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
-    const recording = { table: new RequestTable(), clock: thread.clock, random: seededRandom(0) };
+    const recording = {
+      table: new RequestTable(),
+      clock: thread.clock,
+      random: seededRandom(0),
+      nextSlowLogId: () => 0,
+    };
     const commandSeries = new CommandSeries(new RequestRecorder(recording), PORT_COMMANDS);
     const reads = new ReadBatch(thread.timers);
     const hasPeers = cluster.nodes.size > 1;
     const host = { thread, hasPeers, attemptDeps, commandSeries, reads, scripts: localScripts() };
-    new RespConnection(host, connection, 1);
+    new RespConnection({ ...host, kind: 'port' }, connection, 1);
   }
 
   /** Runs the cluster until the reply arrives, and returns it with spaces for line breaks. */

@@ -58,6 +58,7 @@ export class PipelineHarness {
     clock: this.timers,
     random: seededRandom(1),
     slowlogThresholdMs: SLOW_MS,
+    nextSlowLogId: () => this.shared.nextSlowLogId(),
   });
   readonly slowLog = this.recorder.slowLog;
   readonly view = new ClusterView();

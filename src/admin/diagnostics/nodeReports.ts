@@ -76,8 +76,9 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
     hotkeys: async () => ({ keys: hottest((await inspectThreads('hotkeys')).flat()) }),
     bigkeys: () => bigKeys.sample(),
     async slowlog() {
-      const all = (await inspectThreads('slowlog')).flat().reverse();
-      const newest = all.sort((a, b) => b.time_ms - a.time_ms).slice(0, SLOW_LOG_ENTRIES);
+      const all = (await inspectThreads('slowlog')).flat();
+      // The difference is taken in 32 bits, because the ids wrap around.
+      const newest = all.sort((a, b) => (b.id - a.id) | 0).slice(0, SLOW_LOG_ENTRIES);
       return { threshold_ms: slowlogThresholdMs(), requests: fitting(newest) };
     },
     async clients() {

@@ -7,8 +7,8 @@
  *   +------+------------+-----+-----+------------+-------+-----------------------------------+
  *    u8     u32          8     u16   u16          u16      strings: u8 length, then ASCII
  *
- * A node with a Redis port appends it as a u16. A record always ends where its container does, so a
- * later release may append more, after a port of 0 if it has none.
+ * A node with a port for Redis Cluster clients appends it as a u16. A record always ends where its
+ * container does, so a later release may append more, after a port of 0 if it has none.
  */
 import { type FieldReader, type FieldWriter, FormatError } from '../../base/fields.js';
 import { ID_PATTERN } from '../../base/memberId.js';

@@ -75,6 +75,7 @@ export interface RecorderDeps {
   /** For sampling and hashing; it need not be cryptographically secure. */
   readonly random: Random;
   readonly slowlogThresholdMs?: number | undefined;
+  readonly nextSlowLogId: () => number;
 }
 
 export class RequestRecorder {
@@ -86,10 +87,14 @@ export class RequestRecorder {
   readonly #table: RequestTable;
   readonly #native: Partial<Record<Protocol, NativeSeries>> = {};
 
-  constructor({ table, clock, random, slowlogThresholdMs }: RecorderDeps) {
+  constructor({ table, clock, random, slowlogThresholdMs, nextSlowLogId }: RecorderDeps) {
     this.#table = table;
     this.clock = clock;
-    this.slowLog = new SlowLog(clock, slowlogThresholdMs ?? Number.POSITIVE_INFINITY);
+    this.slowLog = new SlowLog(
+      clock,
+      slowlogThresholdMs ?? Number.POSITIVE_INFINITY,
+      nextSlowLogId,
+    );
     this.hotKeys = new HotKeys(clock, random);
     this.hashSeed = random.below(2 ** 32);
   }

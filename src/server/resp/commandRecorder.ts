@@ -81,6 +81,11 @@ export class CommandRecorder {
     return this.#table.commandAt(this.#tag & INDEX_MASK).command;
   }
 
+  /** The time of the latest input on the monotonic clock, or 0. */
+  get readMs(): number {
+    return this.#readMs;
+  }
+
   /** The name of the command that has reserved an unsent reply. */
   nameAt(sequence: number): string {
     return this.#table.commandAt(this.#tagAt(sequence) & INDEX_MASK).command;

@@ -14,6 +14,7 @@ import { STATUS } from '../../protocol/status.js';
 import { argument, keyword, parseDatabase, parseInteger } from '../../redis/engine/arguments.js';
 import { type Arguments, arityError } from '../../redis/engine/redisCommand.js';
 import { userOf } from '../../security/clientPrincipal.js';
+import { serverModeOf } from './admin/clusterCommands.js';
 import { parseClientName } from './clientCommands.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { HELLO_VERSION } from './serverCommand.js';
@@ -72,7 +73,7 @@ async function hello(client: ConnectionState, args: Arguments): Promise<Reply> {
   if (!client.isAuthenticated()) throw new ReplyError(HELLO_NEEDS_AUTH);
   client.name = name ?? client.name;
   client.version = version;
-  const mode = client.host.hasPeers ? 'cluster' : 'standalone';
+  const mode = serverModeOf(client);
   const server = { server: 'redis', version: HELLO_VERSION, proto: version, id: client.id };
   return map(Object.entries({ ...server, mode, role: 'master', modules: [] }).flat(1));
 }

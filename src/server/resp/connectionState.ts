@@ -38,6 +38,7 @@ export class Transaction {
 export interface Tracking {
   /** For CLIENT LIST. */
   readonly flags: string;
+  readonly options: { readonly redirect: number };
   readonly memoryBytes: number;
   /** Called when a command arrives, with the name of its parent if it is a subcommand. */
   onCommand(name: string): void;

@@ -94,9 +94,9 @@ export class DirectAccess implements ServeOptions {
       ? !principal.hasRateLimit && principal.privileges.permitsCalls
       : (CLIENT.permissions & ~principal.permissions) === 0;
     const isPlain =
+      client.redirect?.mayAnnounce() !== true &&
       client.subscriptionCount === 0 &&
-      client.tracking === undefined &&
-      client.redirect?.mayAnnounce() !== true;
+      client.tracking === undefined;
     this.#isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
     const isServed = this.#isDirect && !isQueuing && !client.replies.skipsNext;
     this.limits = hasRole ? principal.callLimits : undefined;

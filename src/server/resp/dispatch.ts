@@ -13,12 +13,13 @@ import {
 } from '../../redis/engine/commandTable.js';
 import { type Arguments, arityError, fitsArity } from '../../redis/engine/redisCommand.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
+import { checkClusterSupport } from './admin/clusterCommands.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
 import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
-import { partsOf, sendCall } from './keyedCommands.js';
+import { partsOf, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand, ParsedCommand } from './parsedCommand.js';
 import { prepareScript, tryPrepareScript } from './scriptCommands.js';
 import type { Outcome } from './serverCommand.js';
@@ -42,12 +43,13 @@ export function hasCommand(name: string): boolean {
   return NAMES.includes(name) || PARENTS.has(name);
 }
 
-function findCommand(name: string, args: Arguments): ConnectionCommand {
+function findCommand(client: ConnectionState, name: string, args: Arguments): ConnectionCommand {
   const isSubcommand = PARENTS.has(name) && args.length > 1;
   const command = COMMANDS.get(isSubcommand ? `${name}|${commandNameOf(args[1])}` : name);
   if (command !== undefined && !name.includes('|')) return command;
   if (!PARENTS.has(name)) throw new ReplyError(unknownCommandError(args));
   if (!isSubcommand) throw new ReplyError(arityError({ name }));
+  if (name === 'cluster') checkClusterSupport(client);
   const subcommand = args[1]?.toString('utf8', 0, QUOTED_BYTES);
   throw new ReplyError(`ERR unknown subcommand '${subcommand}'. Try ${name.toUpperCase()} HELP.`);
 }
@@ -55,7 +57,8 @@ function findCommand(name: string, args: Arguments): ConnectionCommand {
 function check(client: ConnectionState, command: ConnectionCommand, args: Arguments): void {
   if (client.refusedCommands?.has(command.name)) {
     const name = command.name.replace('|', ' ').toUpperCase();
-    throw new ReplyError(`ERR ${name} needs a connection to the Redis port`);
+    const port = command.group === 'cluster' ? 'Redis Cluster port' : 'Redis port';
+    throw new ReplyError(`ERR ${name} needs a connection to the ${port}`);
   }
   if (!fitsArity(command, args.length)) throw new ReplyError(arityError(command));
   if (!command.isAllowedBeforeLogin && !client.isAuthenticated()) throw new ReplyError(NO_AUTH);
@@ -110,7 +113,7 @@ function run(
 }
 
 function runServerCommand(client: ConnectionState, name: string, args: Arguments): void {
-  const command = findCommand(name, args);
+  const command = findCommand(client, name, args);
   check(client, command, args);
   if (client.transaction.queued !== undefined && command.inTransaction !== 'immediate') {
     const bytes = args.reduce((sum, { length }) => sum + length, 0);
@@ -150,9 +153,12 @@ function startKeyed(client: ConnectionState, parsed: KeyedCommand): void {
   if (client.session.principal === UNAUTHENTICATED) throw new ReplyError(NO_AUTH);
   authorizeParsed(client, parsed);
   checkSubscribed(client, command.name);
-  if (client.transaction.queued !== undefined)
+  if (client.transaction.queued !== undefined) {
+    // Cluster clients look for the redirect in the reply to the command, and not in that to EXEC.
+    if (client.redirect !== undefined) routingKeyOf(client, [parsed]);
     reply(client, queueCommand(client, parsed.copy(), count, parsed.size));
-  else if (command.group !== 'scripting' || tryPrepareScript(client, parsed)) send(client, parsed);
+  } else if (command.group !== 'scripting' || tryPrepareScript(client, parsed))
+    send(client, parsed);
   else {
     const script = parsed.copy();
     const sent = prepareScript(client, script).then(() => send(client, script));
@@ -198,7 +204,7 @@ export async function dispatchLong(client: ConnectionState, parsed: ParsedComman
   const task = (): void => {
     if (client.isClosed) return;
     const { args } = parsed;
-    findCommand(name, args);
+    findCommand(client, name, args);
     // Each key, channel or other operand of a server command may become a request of its own.
     chargeWork(args.length * COST.key);
     chargeObjects(2 * args.length);

@@ -104,6 +104,16 @@ function subscriberOf(client: RespClient): Subscriber {
   return subscriber;
 }
 
+/** The connection's channels, patterns and sharded channels, as CLIENT LIST counts them. */
+export function subscriptionFields(client: RespClient): string {
+  const subscriber = subscribers.get(client);
+  const count = (kind: Kind): number =>
+    subscriber === undefined
+      ? 0
+      : client.host.thread.pubSub.subscriptions.of(subscriber, kind).size;
+  return `sub=${count('channel')} psub=${count('pattern')} ssub=${count('sharded')}`;
+}
+
 const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1');
 
 /** Channels and patterns share the count in the reply; sharded channels have their own. */

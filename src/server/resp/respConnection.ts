@@ -39,6 +39,7 @@ import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
 import { statusErrorText } from './errorReplies.js';
 import type { ParsedCommand } from './parsedCommand.js';
 import { portCommandOf } from './portCommands.js';
+import { subscriptionFields } from './pubSubCommands.js';
 import type { BatchedConnection, ReadBatch } from './readBatch.js';
 import type { CommandSeries, RecordedCommand } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
@@ -105,6 +106,7 @@ export class RespConnection
   #argumentBytes = 0;
   /** The size of the latest read. */
   #readBytes = 0;
+  #receivedBytes = 0;
   #startedCommands = 0;
   #retries = 0;
   #isProcessing = false;
@@ -180,6 +182,10 @@ export class RespConnection
     return this.session.slot < 0;
   }
 
+  get isClosing(): boolean {
+    return this.#isClosing;
+  }
+
   get isIdle(): boolean {
     return this.replies.length === 0 && this.replies.unsentBytes === 0;
   }
@@ -195,17 +201,27 @@ export class RespConnection
   }
 
   get info(): string {
-    const { socket, transaction } = this;
-    const ageSeconds = Math.floor((this.#thread.clock.monotonicMs() - this.openedMs) / 1000);
+    const { socket, transaction, replies } = this;
+    const { name, readMs } = this.#recorder;
+    const { unreadBytes, memoryBytes } = this.#input;
+    const secondsSince = (timeMs: number): number =>
+      Math.floor((this.#thread.clock.monotonicMs() - timeMs) / 1000);
     const flags = (this.subscriptionCount > 0 ? 'P' : '') + (transaction.queued ? 'x' : '');
     return [
       `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
-      `laddr=${socket.localAddress}:${socket.localPort} name=${this.name} age=${ageSeconds}`,
+      `laddr=${socket.localAddress}:${socket.localPort} name=${this.name}`,
+      `age=${secondsSince(this.openedMs)} idle=${secondsSince(Math.max(this.openedMs, readMs))}`,
       `flags=${flags + (this.tracking?.flags ?? '') || 'N'} db=${this.database}`,
-      `multi=${transaction.queued?.length ?? -1}`,
-      `watch=${transaction.watched?.size ?? 0} qbuf=${this.#input.unreadBytes}`,
-      `omem=${this.replies.unsentBytes} user=${userOf(this.principal)} resp=${this.version}`,
-      `lib-name=${this.libraryName} lib-ver=${this.libraryVersion} tot-cmds=${this.#commands}`,
+      subscriptionFields(this),
+      `multi=${transaction.queued?.length ?? -1} watch=${transaction.watched?.size ?? 0}`,
+      `qbuf=${unreadBytes} qbuf-free=${Math.max(memoryBytes - unreadBytes, 0)}`,
+      `argv-mem=${this.#argumentBytes} multi-mem=${transaction.memoryBytes}`,
+      `obl=0 oll=${replies.length} omem=${replies.unsentBytes} tot-mem=${this.session.memoryBytes}`,
+      `cmd=${name === 'unknown' ? 'NULL' : name} user=${userOf(this.principal)}`,
+      `redir=${this.tracking?.options.redirect ?? -1} resp=${this.version}`,
+      `lib-name=${this.libraryName} lib-ver=${this.libraryVersion}`,
+      `io-thread=${this.#thread.lane.index} tot-net-in=${this.#receivedBytes}`,
+      `tot-net-out=${replies.sentBytes} tot-cmds=${this.#commands}`,
     ].join(' ');
   }
 
@@ -247,6 +263,7 @@ export class RespConnection
     // Input is still read, because closing a socket with unread input discards its output.
     if (this.#isClosing) return;
     increment(this.#thread.counters, COUNTER.bytesIn, bytes.length);
+    this.#receivedBytes += bytes.length;
     this.#isOneRead = this.replies.length === 0;
     // The rest of a command may be joined with it in memory that all connections share.
     const copy = this.#input.unreadBytes === 0 ? this.host.reads.add(this, bytes) : undefined;
@@ -286,7 +303,10 @@ export class RespConnection
     if (this.#holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
     else this.sendReplies();
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
-    if (this.#isClosing && this.replies.length === 0 && this.#holds === 0) this.socket.end();
+    if (!this.#isClosing || this.replies.length > 0 || this.#holds > 0) return;
+    this.socket.end();
+    // The client may keep its side open, and must not count as a subscriber meanwhile.
+    this.#callResetListeners();
   }
 
   /** Commands that arrived together get their replies in one write, not in one for each node. */

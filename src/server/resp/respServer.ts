@@ -13,7 +13,7 @@ import { PORT_COMMANDS } from './portCommands.js';
 import { ReadBatch } from './readBatch.js';
 import { CommandSeries } from './recordedCommand.js';
 import { CHECKS_PER_TIMEOUT, type ConnectionHost, RespConnection } from './respConnection.js';
-import { ID_STEP } from './serverCommand.js';
+import { ID_STEP, type RespHost } from './serverCommand.js';
 import { ThreadTracking } from './tracking/threadTracking.js';
 
 /** Each way to a thread has client ids of its own. */
@@ -25,13 +25,13 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   readonly commandSeries: CommandSeries;
   readonly reads: ReadBatch;
   readonly scripts: ThreadScripts;
-  readonly #isClusterPort: boolean;
+  readonly kind: RespHost['kind'];
   readonly #tracking: ThreadTracking;
   #lastId: number;
 
-  constructor(thread: ProtocolHost, kind: keyof typeof FIRST_IDS) {
+  constructor(thread: ProtocolHost, kind: RespHost['kind']) {
     super(thread, Math.ceil(thread.limits.frameTimeoutMs / CHECKS_PER_TIMEOUT));
-    this.#isClusterPort = kind === 'clusterPort';
+    this.kind = kind;
     this.thread = thread;
     this.#tracking = ThreadTracking.of(thread);
     this.attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
@@ -49,7 +49,7 @@ export class RespServer extends ConnectionSet implements ProtocolServer, Connect
   accept(clientConnection: ClientConnection): RespConnection {
     this.#lastId += ID_STEP;
     const connection = new RespConnection(this, clientConnection, this.#lastId);
-    if (this.#isClusterPort)
+    if (this.kind === 'clusterPort')
       connection.redirect = SlotRouting.of(connection).redirectFor(connection);
     this.add(connection, connection.socket);
     this.#tracking.redirects.add(connection);

@@ -24,7 +24,10 @@ export const INVALIDATION_CHANNEL = '__redis__:invalidate';
 export interface Redirect {
   /** The error that redirects a command on the key `bytes[at, end)`, such as `MOVED …`. */
   errorFor(bytes: Uint8Array, at: number, end: number): string | undefined;
-  /** Whether it may redirect even the commands that this node serves. */
+  /**
+   * Whether it may redirect even the commands that this node serves. The first call in a batch
+   * decides for all of it, and must precede its commands.
+   */
   mayAnnounce(): boolean;
 }
 
@@ -32,6 +35,8 @@ export interface Redirect {
 export interface RespHost {
   /** The thread's services, which its servers of all protocols share. */
   readonly thread: ProtocolHost;
+  /** Where its connections come from. Only `clusterPort` presents itself as a Redis Cluster. */
+  readonly kind: 'port' | 'clusterPort' | 'http';
   /** Whether the node has peers, so that a command's keys must share a slot. */
   readonly hasPeers: boolean;
   readonly scripts: ThreadScripts;
@@ -49,6 +54,8 @@ export interface RespClient {
   /** On the monotonic clock. */
   readonly openedMs: number;
   readonly isClosed: boolean;
+  /** It takes no more commands or pushes, as after QUIT. Its socket may still be open. */
+  readonly isClosing: boolean;
   version: RespVersion;
   name: string;
   /** The selected database. The keys of its commands and requests are names in it. */

@@ -15,6 +15,7 @@ import { ignore } from '../../base/ignore.js';
 import { tryParseJson } from '../../base/json.js';
 import { DEFAULT_WORK_LIMITS, OverBudgetError, WorkBudget } from '../../base/workBudget.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
+import type { ThreadCounters } from '../../pipeline/counters.js';
 import type { Limits } from '../../pipeline/limits.js';
 import { u32At } from '../../protocol/bytes.js';
 import { StatusError } from '../../protocol/errors.js';
@@ -51,6 +52,7 @@ import { KIND_FLAGS, type Kind, kindOf, Subscriptions } from './subscriptions.js
 export interface PubSubDeps extends DeliveryQueueDeps {
   readonly limits: Pick<Limits, 'work' | 'maxBackpressureBytes'>;
   readonly connect: ConnectBroker;
+  readonly counters: ThreadCounters;
   readonly view: ClusterView;
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;

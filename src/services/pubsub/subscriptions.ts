@@ -2,6 +2,7 @@
 
 import { SharedPool } from '../../base/sharedPool.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import { COUNTER, type ThreadCounters } from '../../pipeline/counters.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
@@ -41,6 +42,7 @@ export interface SubscriptionsDeps extends Pick<MatcherDeps, 'pipeline' | 'onFai
   readonly interest: ThreadInterest;
   /** The limit on the messages that wait for the patterns of all users. */
   readonly maxBacklogBytes: number;
+  readonly counters: ThreadCounters;
 }
 
 interface Owned extends Record<Kind, Set<string>> {
@@ -65,6 +67,7 @@ export class Subscriptions {
   readonly #pool = new SharedPool(MAX_THREAD_BYTES);
   readonly #interest: ThreadInterest;
   readonly #matcherDeps: MatcherDeps;
+  readonly #counters: ThreadCounters;
 
   constructor(deps: SubscriptionsDeps) {
     this.#interest = deps.interest;
@@ -73,6 +76,9 @@ export class Subscriptions {
       backlogs: new SharedPool(deps.maxBacklogBytes),
       unsubscribe: (subscriber) => this.removeAll(subscriber),
     };
+    this.#counters = deps.counters;
+    // A thread that has failed leaves its figures behind.
+    this.#updateGauges();
   }
 
   of(subscriber: Subscriber, kind: Kind): ReadonlySet<string> {
@@ -111,6 +117,7 @@ export class Subscriptions {
       channels.set(name, (channels.get(name) ?? new Set<Subscriber>()).add(subscriber));
     }
     this.#account(owned, kind, name, 1);
+    this.#updateGauges();
   }
 
   #matcherOf(user: string | null): PatternMatcher {
@@ -132,6 +139,17 @@ export class Subscriptions {
     }
     this.#account(owned, kind, name, -1);
     if (owned.bytes === 0) this.#owned.delete(subscriber);
+    this.#updateGauges();
+  }
+
+  #updateGauges(): void {
+    const counters = this.#counters;
+    counters[COUNTER.subscribers] = this.#owned.size;
+    counters[COUNTER.subscribedChannels] = this.#channels.channel.size;
+    counters[COUNTER.subscribedShardChannels] = this.#channels.sharded.size;
+    let patterns = 0;
+    for (const matcher of this.#matchers.values()) patterns += matcher.patterns.size;
+    counters[COUNTER.subscribedPatterns] = patterns;
   }
 
   removeAll(subscriber: Subscriber): void {

@@ -47,7 +47,7 @@ describe('one node', () => {
   });
   afterAll(() => server.stop('SIGKILL'));
   describePlainClients(deployment);
-  describeClusterClients(() => portAt(deployment), 1);
+  describeClusterClients(() => respClusterPortOf(server), 1);
   describeRedisPyCluster(() => [respClusterPortOf(server)]);
 
   it('redis-benchmark fails at XADD', async () => {
@@ -58,21 +58,23 @@ describe('one node', () => {
 
 describe('three nodes', () => {
   const deployment: Deployment = { ports: [] };
+  const clusterPorts: Deployment = { ports: [] };
   let cluster: TestCluster;
   beforeAll(async () => {
     const flags = [...RESP_PORT_FLAGS, ...SYMFONY_FLAGS, '--replicas', '2'];
     cluster = await TestCluster.start(flags);
     deployment.ports = cluster.servers.map(respPortOf);
+    clusterPorts.ports = cluster.servers.map(respClusterPortOf);
     await cluster.waitUntilRecovered();
   });
   afterAll(stopClusters);
   describePlainClients(deployment);
-  describeClusterClients(() => portAt(deployment), 3);
+  describeClusterClients(() => portAt(clusterPorts), 3);
   describeRedisPyCluster(() => cluster.servers.map(respClusterPortOf));
-  describeSocketIoOnCluster(deployment);
+  describeSocketIoOnCluster(clusterPorts);
 
   it('redis-cli --cluster check finds all slots covered', async () => {
-    const port = portAt(deployment);
+    const port = portAt(clusterPorts);
     const output = await run('redis-cli', port, ['--cluster', 'check', `127.0.0.1:${port}`]);
     expect(output).toContain('All nodes agree about slots configuration');
     expect(output).toContain('All 16384 slots covered');
@@ -80,7 +82,7 @@ describe('three nodes', () => {
 
   it('redis-benchmark --cluster uses all masters', async () => {
     const args = ['--cluster', '-t', 'set,get', '-n', '300', '-c', '3', '-q'];
-    const output = await run('redis-benchmark', portAt(deployment), args);
+    const output = await run('redis-benchmark', portAt(clusterPorts), args);
     expect(output).toMatch(/3 master nodes[\s\S]*GET: [\d.]+ requests per second/);
   });
 });

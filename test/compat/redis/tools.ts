@@ -1,5 +1,6 @@
 /** redis-cli, redis-benchmark and the Prometheus exporter. */
 import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../../e2e/support/ports.js';
@@ -38,6 +39,14 @@ export function describeTools(deployment: Deployment): void {
     expect(await cli(['--memkeys'])).toContain(`Sampled ${keys.length + 1} keys`);
   });
 
+  it('redis-cli --stat shows a figure in each column', async () => {
+    const args = ['-p', `${portAt(deployment)}`, '--stat', '-i', '0.01'];
+    const child = spawn(await redisProgram('redis-cli'), args);
+    onTestFinished(() => void child.kill());
+    const [output] = await once(child.stdout, 'data');
+    expect(String(output)).toMatch(/^\d+ +[\d.]+[BKMG] +\d+ +0 +\d+ \(\+\d+\) +\d+ *$/m);
+  });
+
   it('redis-cli builds its help from COMMAND DOCS', async () => {
     expect(await cli([], 'help hset\n')).toMatch(/HSET[\s\S]*summary[\s\S]*group.* hash/);
   });
@@ -58,7 +67,9 @@ export function describeTools(deployment: Deployment): void {
     );
     const address = `${HOST}:${await freePort()}`;
     const flags = ['-redis.addr', urlOf(portAt(deployment)), '-web.listen-address', address];
-    const exporter = spawn('prometheus-redis-exporter', flags, { stdio: 'ignore' });
+    const exporter = spawn('prometheus-redis-exporter', [...flags, '-export-client-list'], {
+      stdio: 'ignore',
+    });
     onTestFinished(() => void exporter.kill());
     const scrape = async (): Promise<string> => (await fetch(`http://${address}/metrics`)).text();
     await expect.poll(scrape).toMatch(/^redis_up 1$/m);
@@ -68,5 +79,6 @@ export function describeTools(deployment: Deployment): void {
       expect(metrics).toMatch(new RegExp(`^redis_${name} [1-9]`, 'm'));
     expect(metrics).toMatch(/^redis_db_keys\{db="db0"\} [1-9]/m);
     expect(metrics).toMatch(/^redis_slowlog_length \d/m);
+    expect(metrics).toMatch(/^redis_connected_clients_details\{/m);
   });
 }

@@ -29,8 +29,8 @@ async function cachingClients(server: TestServer) {
 it('clients and caches follow a join and a failover; a plain client sees no MOVED', async () => {
   const cluster = await TestCluster.start(FLAGS);
   const plain = ioredis(respPortOf(cluster.at(0)));
-  const first = ioredisCluster(respPortOf(cluster.at(0)));
-  const second = await nodeRedisCluster(respPortOf(cluster.at(0)));
+  const first = ioredisCluster(respClusterPortOf(cluster.at(0)));
+  const second = await nodeRedisCluster(respClusterPortOf(cluster.at(0)));
   const plainErrors: string[] = [];
   await Promise.all(KEYS.map((key) => first.set(key, key)));
   await expect.poll(() => plain.wait(1, 1000)).toBe(1);

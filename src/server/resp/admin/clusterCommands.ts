@@ -1,12 +1,26 @@
-/** The commands with which Redis Cluster clients find the node of a key. */
+/**
+ * The commands with which Redis Cluster clients find the node of a key. The plain port refuses them
+ * as a single Redis does, because some clients choose their mode by the reply.
+ */
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
 import { SLOTS, slotOfName } from '../../../base/slot.js';
-import { map, OK, type Reply, verbatim } from '../../../protocol/resp/reply.js';
+import { map, OK, type Reply, ReplyError, verbatim } from '../../../protocol/resp/reply.js';
 import { encodeReply } from '../../../protocol/resp/replyWriter.js';
 import { argument } from '../../../redis/engine/arguments.js';
 import { EncodedReplies, type RespClient, type ServerCommand } from '../serverCommand.js';
 import { type Master, nodeIdOf, type SlotMap, type SlotRange } from './slotMap.js';
 import { READ_ONLY, SlotRouting } from './slotRouting.js';
+
+/** Throws `ReplyError` on the plain port. */
+export function checkClusterSupport({ host }: RespClient): void {
+  if (host.kind === 'port') throw new ReplyError('ERR This instance has cluster support disabled');
+}
+
+/** The mode that INFO and HELLO report. */
+export function serverModeOf({ host }: RespClient): 'cluster' | 'standalone' {
+  const hasSlots = host.thread.view.topology?.partitioner !== 'range';
+  return host.kind === 'clusterPort' && hasSlots ? 'cluster' : 'standalone';
+}
 
 function rangesOf({ ranges }: SlotMap, master: Master): SlotRange[] {
   return ranges.filter((range) => range.master === master);
@@ -80,7 +94,7 @@ function setReadOnly(client: RespClient): Reply {
 
 const COMMON = { group: 'cluster', category: undefined, arity: 2 } as const;
 
-export const CLUSTER_COMMANDS: readonly ServerCommand[] = [
+const COMMANDS: readonly ServerCommand[] = [
   {
     ...COMMON,
     name: 'cluster|slots',
@@ -122,7 +136,7 @@ export const CLUSTER_COMMANDS: readonly ServerCommand[] = [
     ...COMMON,
     name: 'readonly',
     arity: 1,
-    summary: 'On the cluster port, forwards commands in place of redirecting them.',
+    summary: 'Forwards commands in place of redirecting them.',
     run: setReadOnly,
   },
   {
@@ -136,3 +150,13 @@ export const CLUSTER_COMMANDS: readonly ServerCommand[] = [
     },
   },
 ];
+
+export const CLUSTER_COMMANDS = COMMANDS.map(
+  (command): ServerCommand => ({
+    ...command,
+    run(client, args) {
+      checkClusterSupport(client);
+      return command.run(client, args);
+    },
+  }),
+);

@@ -13,6 +13,7 @@ const SERVER_FLAGS: Readonly<Record<string, string>> = {
   'noscript loading stale': 'client|* acl|whoami',
   'noscript loading stale fast no_auth allow_busy': 'auth hello quit reset',
   'noscript loading stale fast allow_busy': 'multi discard watch unwatch',
+  'noscript loading stale fast': 'role',
   'noscript loading stale skip_slowlog': 'exec',
   'admin loading stale': 'slowlog|*',
   'admin noscript loading stale': 'client|list client|kill config|*',

@@ -62,7 +62,7 @@ function scansOf({ host }: RespClient): ThreadScans {
 
 /**
  * On the cluster port, a node lists only its own share, because its clients visit every master.
- * The first master adds the members without a Redis port, which those clients do not know.
+ * The first master adds the members without a cluster port, which those clients do not know.
  */
 function membersFor(client: RespClient): string[] | undefined {
   if (client.redirect === undefined || !client.host.hasPeers) return undefined;

@@ -1,14 +1,23 @@
-/** INFO. It has only the fields for which Orlop has a figure with Redis' meaning. */
+/**
+ * INFO. It has only the fields for which Orlop has a figure with Redis' meaning. `used_memory_lua`
+ * must stay out: with it, SpamAssassin switches to a script that uses keys of several slots.
+ */
+import { machine, release, type } from 'node:os';
+import type { AdminResult } from '../../../admin/operations.js';
 import { VERSION } from '../../../base/version.js';
-import type { CommandActivity, RespActivity } from '../../../metrics/resp.js';
+import { detectMachine } from '../../../config/machine.js';
+import type { CommandActivity } from '../../../metrics/resp.js';
 import type { StatsDocument } from '../../../metrics/stats.js';
 import { type Reply, verbatim } from '../../../protocol/resp/reply.js';
 import { keyword } from '../../../redis/engine/arguments.js';
 import type { Arguments } from '../../../redis/engine/redisCommand.js';
 import { ClientPrincipal } from '../../../security/clientPrincipal.js';
 import { REDIS_VERSION, type RespClient } from '../serverCommand.js';
+import { serverModeOf } from './clusterCommands.js';
+import { nodeIdOf } from './slotMap.js';
 
 type Sections = Record<string, Record<string, string | number>>;
+type Activity = AdminResult<'respActivity'>;
 
 /** Orlop's policies all weigh how often a key is read. */
 const POLICIES = { evict: 'allkeys-lfu', volatile: 'volatile-lfu', noeviction: 'noeviction' };
@@ -46,32 +55,35 @@ function withHuman(name: string, bytes: number): Record<string, string | number>
 
 /** The fields that clients need in order to connect, which every user gets. */
 function basicSections(client: RespClient): Sections {
-  const isCluster = client.host.hasPeers || client.redirect !== undefined;
-  const hasSlots = client.host.thread.view.topology?.partitioner !== 'range';
+  const mode = serverModeOf(client);
   return {
     Server: {
       redis_version: REDIS_VERSION,
       server_name: 'orlop',
       orlop_version: VERSION,
-      redis_mode: isCluster && hasSlots ? 'cluster' : 'standalone',
+      redis_mode: mode,
       tcp_port: client.socket.localPort ?? 0,
     },
     // Symfony's tag-aware adapter stores nothing unless it sees a policy that keeps its tags.
     Memory: { maxmemory_policy: maxmemoryPolicyOf(client) },
     // The port opens after the data log has been loaded.
     Persistence: { loading: 0 },
-    Replication: { role: 'master' },
-    Cluster: { cluster_enabled: Number(isCluster && hasSlots) },
+    Replication: { role: 'master', connected_slaves: 0, master_repl_offset: 0 },
+    Cluster: { cluster_enabled: Number(mode === 'cluster') },
   };
 }
 
-function statsSections(client: RespClient, stats: StatsDocument): Sections {
+function statsSections(client: RespClient, stats: StatsDocument, activity: Activity): Sections {
   const { server, settings, memory, connections, log, cpu } = stats;
   const selected = stats.databases.find(({ database }) => database === client.database);
   const parts = Object.entries(memory.bytes).map(([use, bytes]) => [`orlop_memory_${use}`, bytes]);
   return {
     Server: {
+      os: `${type()} ${release()} ${machine()}`,
+      arch_bits: 64,
       process_id: server.pid,
+      run_id: nodeIdOf(activity.runId),
+      server_time_usec: Math.floor(client.host.thread.clock.nowMs()) * 1000,
       uptime_in_seconds: Math.floor(server.uptime_ms / 1000),
       uptime_in_days: Math.floor(server.uptime_ms / 86_400_000),
     },
@@ -82,9 +94,12 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
     Memory: {
       ...withHuman('used_memory', memory.used_bytes),
       ...withHuman('used_memory_rss', memory.resident_bytes),
+      ...withHuman('used_memory_peak', Math.max(activity.peakBytes, memory.used_bytes)),
+      ...withHuman('total_system_memory', detectMachine().memoryBytes),
       ...withHuman('maxmemory', memory.store_bytes),
       used_memory_dataset: memory.data_bytes,
       used_memory_overhead: memory.used_bytes - memory.data_bytes,
+      mem_fragmentation_ratio: (memory.resident_bytes / memory.used_bytes).toFixed(2),
       ...Object.fromEntries(parts),
       orlop_policy: settings.policy,
       orlop_database_bytes: selected?.bytes ?? 0,
@@ -92,8 +107,10 @@ function statsSections(client: RespClient, stats: StatsDocument): Sections {
     },
     Persistence: {
       aof_enabled: Number(log !== undefined),
+      aof_last_write_status: log?.state === 'full' || log?.state === 'failed' ? 'err' : 'ok',
       ...(log && { aof_current_size: log.log_bytes }),
     },
+    Stats: { instantaneous_ops_per_sec: Math.round(stats.recent?.requests_per_second ?? 0) },
     CPU: {
       used_cpu_sys: cpu.system_seconds.toFixed(6),
       used_cpu_user: cpu.user_seconds.toFixed(6),
@@ -118,10 +135,10 @@ function latencyLine({ percentilesUs }: CommandActivity): string {
   return percentilesUs.map((us, at) => `${PERCENTILES[at]}=${us.toFixed(3)}`).join();
 }
 
-function activitySections({ stats, trackingClients, errors, commands }: RespActivity): Sections {
+function activitySections({ stats, clients, errors, commands }: Activity): Sections {
   const timed = commands.filter(({ percentilesUs }) => percentilesUs.length > 0);
   return {
-    Clients: { tracking_clients: trackingClients },
+    Clients: clients,
     Stats: stats,
     Commandstats: Object.fromEntries(commands.map((it) => [`cmdstat_${it.name}`, commandLine(it)])),
     Errorstats: Object.fromEntries(
@@ -153,7 +170,7 @@ export async function info(client: RespClient, args: Arguments): Promise<Reply> 
       thread.handleAdmin('getStats', null),
       thread.handleAdmin('respActivity', null),
     ]);
-    parts.push(statsSections(client, stats), activitySections(activity));
+    parts.push(statsSections(client, stats, activity), activitySections(activity));
   }
   const texts = SECTIONS.filter((name) => isSelected(name, names))
     .filter((name) => parts.some((part) => name in part))

@@ -9,7 +9,6 @@ import { fetchDiagnostic } from './mainThreadRequests.js';
 
 const DEFAULT_SLOWLOG_COUNT = 10;
 
-/** An entry's id is its time in milliseconds, because the threads keep separate logs. */
 async function getSlowLog(client: RespClient, args: Arguments): Promise<Reply> {
   if (args.length > 3) {
     const text = `unknown subcommand or wrong number of arguments for '${argument(args, 1)}'`;
@@ -19,11 +18,11 @@ async function getSlowLog(client: RespClient, args: Arguments): Promise<Reply> {
   const count = args[2] ? parseAtLeast(args[2], -1, message) : DEFAULT_SLOWLOG_COUNT;
   const { requests } = await fetchDiagnostic(client, 'slowlog');
   return requests.slice(0, count < 0 ? undefined : count).map((request) => {
-    const { time_ms, duration_ms, command, key, key_base64 } = request;
+    const { id, time_ms, duration_ms, command, key, key_base64 } = request;
     const name = key_base64 === undefined ? key : Buffer.from(key_base64, 'base64');
     const words = [...command.split('|'), ...(name === undefined ? [] : [name])];
-    const times = [time_ms, time_ms / 1000, duration_ms * 1000].map(Math.floor);
-    return [...times, words, request.client, ''];
+    const times = [time_ms / 1000, duration_ms * 1000].map(Math.floor);
+    return [id, ...times, words, request.client, ''];
   });
 }
 
@@ -35,6 +34,14 @@ export const MONITORING_COMMANDS: readonly ServerCommand[] = [
     category: undefined,
     summary: 'Describes the node. Its statistics need the `monitor` permission.',
     run: info,
+  },
+  {
+    name: 'role',
+    arity: 1,
+    group: 'server',
+    category: undefined,
+    summary: 'Describes the node as a master without replicas, because every node takes writes.',
+    run: () => ['master', 0, []],
   },
   ...CONFIG_COMMANDS,
   {

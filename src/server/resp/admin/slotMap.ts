@@ -30,7 +30,7 @@ export interface SlotRange {
 
 export interface SlotMap {
   readonly self: Master;
-  /** The members that have a Redis port. */
+  /** The members that have a cluster port. */
   readonly masters: readonly Master[];
   readonly bySlot: readonly Master[];
   readonly ranges: readonly SlotRange[];
@@ -73,8 +73,8 @@ function mastersOf(view: ClusterView): Map<string, Master> {
 }
 
 /**
- * Prefers the owners as `routing.ts` does. If none is alive and has a Redis port, any other node
- * stands in for them and forwards. Undefined until this node is a member.
+ * Prefers the owners as `routing.ts` does. If none is alive and has a cluster port, any other
+ * node stands in for them and forwards. Undefined until this node is a member.
  */
 function buildSlotMap(view: ClusterView): SlotMap | undefined {
   const masters = mastersOf(view);

@@ -28,6 +28,8 @@ const RANGE_PARTITIONER =
 function mayAnnounceTo({ transaction, libraryName }: ConnectionState): boolean {
   // A client would repeat a redirected transaction without its WATCH.
   if (transaction.watched?.size) return false;
+  // Some clients do not follow a redirect in the reply to EXEC.
+  if (transaction.queued?.length) return false;
   // After MOVED, Valkey GLIDE can stop serving all keys for as long as a node is frozen.
   return !libraryName.startsWith('Glide');
 }
@@ -77,14 +79,14 @@ export class SlotRouting {
       this.#latest !== undefined && this.#unchangedRefreshes >= SETTLED_REFRESHES;
     const isDue = (): boolean =>
       announcedFailovers !== this.#failovers && isSettled() && mayAnnounceTo(client);
+    // All of a batch or nothing, so that the client repeats its commands in their order.
+    const mayAnnounce = (): boolean => {
+      if (batch !== client.batch) [batch, isAnnouncing] = [client.batch, isDue()];
+      return isAnnouncing;
+    };
     const errorFor: Redirect['errorFor'] = (bytes, at, end) => {
       const map = this.#latest;
-      if (batch !== client.batch) {
-        // All of a batch or nothing, so that the client repeats its commands in their order.
-        batch = client.batch;
-        isAnnouncing = isDue();
-        if (isAnnouncing) announcedFailovers = this.#failovers;
-      }
+      if (mayAnnounce()) announcedFailovers = this.#failovers;
       if (map === undefined || !(isSettled() || isAnnouncing)) return undefined;
       const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
@@ -92,7 +94,7 @@ export class SlotRouting {
       const { host, port } = master === map.self ? (this.#redirectTarget ?? master) : master;
       return `MOVED ${slot} ${host}:${port}`;
     };
-    return { errorFor, mayAnnounce: () => (batch === client.batch ? isAnnouncing : isDue()) };
+    return { errorFor, mayAnnounce };
   }
 
   #refresh(): void {

@@ -90,7 +90,7 @@ export class Redirects {
 
   #deliver({ clientId, user, messages }: Delivery): boolean {
     const client = this.#clients.get(this.#slotsById.get(clientId) ?? -1);
-    if (client === undefined || client.isClosed) return false;
+    if (client === undefined || client.isClosed || client.isClosing) return false;
     const { principal } = client;
     if (principal === UNAUTHENTICATED || userOf(principal) !== user) return false;
     sendInvalidations(client, messages);

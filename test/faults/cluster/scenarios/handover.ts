@@ -13,7 +13,11 @@ import { addressOf } from '../network.js';
 import { type Nodes, nameOf, TOKEN, until } from '../nodes.js';
 
 const RESP_PORT = 6379;
-export const LAGGING = { flags: ['--resp-port', `${RESP_PORT}`], replicationDelayMs: 100 } as const;
+const CLUSTER_PORT = 6380;
+export const LAGGING = {
+  flags: ['--resp-port', `${RESP_PORT}`, '--resp-cluster-port', `${CLUSTER_PORT}`],
+  replicationDelayMs: 100,
+} as const;
 
 const CLIENTS = 4;
 const KEYS_PER_CLIENT = 15;
@@ -36,8 +40,8 @@ interface Key {
   unknown: number;
 }
 
-async function connect(): Promise<RespClient> {
-  const client = await RespClient.connect(RESP_PORT, 2, addressOf(0));
+async function connect(port = RESP_PORT): Promise<RespClient> {
+  const client = await RespClient.connect(port, 2, addressOf(0));
   await client.call('AUTH', TOKEN);
   return client;
 }
@@ -200,7 +204,7 @@ export async function changeMasters(context: ScenarioContext): Promise<void> {
 
 /** Returns a test of whether node `n` is now the master of a key. */
 async function keysOfMaster(n: number): Promise<(key: string) => boolean> {
-  const client = await connect();
+  const client = await connect(CLUSTER_PORT);
   const ranges = (await client.call('CLUSTER', 'SLOTS')) as [number, number, [string]][];
   await client.close();
   const own = ranges.filter(([, , [host]]) => host === addressOf(n));

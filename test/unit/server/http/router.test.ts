@@ -49,6 +49,7 @@ function createRouter() {
       table: new RequestTable(),
       clock: systemClock,
       random: seededRandom(1),
+      nextSlowLogId: () => 0,
     }),
   } as unknown as HttpRouterDeps);
 

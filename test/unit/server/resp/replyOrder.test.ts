@@ -23,7 +23,7 @@ function createQueue() {
   const shared = SharedState.create(1);
   const counters = shared.counters(0);
   const deps = { table: shared.requests(0), clock: new ManualTimers(), random: seededRandom(seed) };
-  const series = new CommandSeries(new RequestRecorder(deps), []);
+  const series = new CommandSeries(new RequestRecorder({ ...deps, nextSlowLogId: () => 0 }), []);
   const recorder = new CommandRecorder(series, counters, { label: '' });
   const replies = new ReplyQueue(socket as Socket, counters, recorder, ignore);
   return { replies, writes };

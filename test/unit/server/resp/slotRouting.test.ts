@@ -1,6 +1,10 @@
 import { expect, it } from 'vitest';
 import { SlotRouting } from '../../../../src/server/resp/admin/slotRouting.js';
-import { type ConnectionState, Transaction } from '../../../../src/server/resp/connectionState.js';
+import {
+  type ConnectionState,
+  type QueuedCommand,
+  Transaction,
+} from '../../../../src/server/resp/connectionState.js';
 import { routedKey } from '../../../../src/server/resp/keyedCommands.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
@@ -25,7 +29,7 @@ function start() {
       client.batch++;
       return keys.map((key) => redirect.errorFor(Buffer.from(key), 0, key.length)?.split(':')[1]);
     };
-    return { client, send };
+    return { client, redirect, send };
   };
   const { send } = connect();
   settle();
@@ -62,6 +66,19 @@ it('does not announce a failure to a connection while it watches keys', () => {
   settle();
   expect(send(key)).toEqual([undefined]);
   client.transaction = new Transaction();
+  expect(send(key)).toEqual(['3']);
+});
+
+it('does not announce a failure in the reply to an EXEC that arrives by itself', () => {
+  const { view, settle, connect, key } = start();
+  const { client, redirect, send } = connect();
+  client.transaction.queued = [{} as QueuedCommand];
+  view.setDown(['b']);
+  settle();
+  expect(redirect.mayAnnounce()).toBe(false);
+  // EXEC ends the transaction before it routes the commands.
+  client.transaction = new Transaction();
+  expect(redirect.errorFor(Buffer.from(key), 0, key.length)).toBeUndefined();
   expect(send(key)).toEqual(['3']);
 });
 

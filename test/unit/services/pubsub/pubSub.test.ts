@@ -20,6 +20,7 @@ function setUp(maxBackpressureBytes = 2 ** 20) {
   const budgetFor = vi.spyOn(pipeline, 'budgetFor').mockImplementation(() => new WorkBudget(work));
   const pubSub = new PubSub({
     connect: new Broker().connect,
+    counters,
     view,
     forwarder: undefined,
     limits: { work, maxBackpressureBytes },

@@ -87,7 +87,7 @@ export class Thread {
   #leaveBroker = (): void => {};
 
   constructor(cluster: PubSubCluster, node: string, lane: number) {
-    const { timers, pipeline } = cluster.harness;
+    const { timers, pipeline, counters } = cluster.harness;
     this.node = node;
     this.lane = lane;
     const view = new ClusterView();
@@ -103,6 +103,7 @@ export class Thread {
     const [inbox, outbox] = [cluster.queueTo(this), cluster.queueTo(undefined)];
     this.pubSub = new PubSub({
       ...shared,
+      counters,
       view,
       forwarder: this.forwarder,
       limits: LIMITS,

@@ -80,6 +80,7 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
   const host = {
     thread,
+    kind: 'port' as const,
     hasPeers,
     attemptDeps: attemptDepsOf(node.pipeline.engineOptions),
     commandSeries,
