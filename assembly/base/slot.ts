@@ -4,7 +4,7 @@
  * byte followed by k zero bytes.
  */
 import { indexOf } from "./bytes";
-import { prefixLength } from "./database";
+import { DATABASES, prefixLength } from "./database";
 import { HEADER_BYTES } from "./layout";
 
 export const SLOTS: u32 = 16384;
@@ -42,7 +42,13 @@ function lookUp(table: u32, byte: u32): u32 {
   return u32(load<u16>(TABLES_AT + table * TABLE_BYTES + (byte << 1)));
 }
 
-/** The slot of a stored key. */
+/** The routing slot of all keys of an unsharded database; see `src/base/slot.ts`. */
+@inline
+export function slotOfDatabase(database: u32): u32 {
+  return (2 * database + 1) * (SLOTS / DATABASES / 2);
+}
+
+/** The hash slot of a stored key. */
 export function slotOf(at: u32, length: u32): u32 {
   const prefix = prefixLength(at, length);
   return slotOfName(at + prefix, length - prefix);

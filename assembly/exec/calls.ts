@@ -29,6 +29,7 @@ import {
 import { openReplies, replyBytes } from "../redis/reply";
 import {
   ARGUMENTS_CAPACITY, checkCommand, hashKeys, keyArena, keySlot, prefetchKeys, prepare, routingKey,
+  routingSlot,
 } from "../redis/runner";
 import { REPLY_BYTES_ENOUGH } from "../redis/serve";
 import {
@@ -130,9 +131,10 @@ function admit(at: u32, end: u32): u32 {
   return keyArena == word(W_ARENA) ? OUTCOME_DONE : OUTCOME_OTHER_ARENA;
 }
 
-/** Whether the command's keys are certain to have the same owners as the request's key. */
+/** Whether the command's keys are certain to have the owners and the arena of the request's key. */
 function hasOwnersOfRequest(): bool {
-  if (keySlot == SEVERAL_SLOTS || (hasMode(MODE_RANGES) && hasSeveralKeys())) return false;
+  const slot = word(W_ARENAS) == 1 ? routingSlot() : keySlot;
+  if (slot == SEVERAL_SLOTS || (hasMode(MODE_RANGES) && hasSeveralKeys())) return false;
   const length = keyLength - prefixLength(keyAt, keyLength);
   if (argumentLength(routingKey) != length) return false;
   return sameBytes(argumentAt(routingKey), valueAt - length, length);

@@ -2,7 +2,7 @@
  * Checks and runs one command. The host drives a transaction through `begin`, `run`, a commit
  * (`commit.ts`) and `pause`; `serve.ts` uses the same steps for each command of a socket.
  */
-import { slotOfName } from "../base/slot";
+import { slotOfDatabase, slotOfName } from "../base/slot";
 import { spent } from "../base/workBudget";
 import { isGateClosed } from "../memory/exclusiveSection";
 import { allocateBlock, freeBlock } from "../memory/stage";
@@ -12,7 +12,7 @@ import { openOutbox, scratchAt } from "../commands/response";
 import { finishAll, forgetAll, pauseAll } from "./arenaCommit";
 import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./arenas";
 import {
-  allocated, charge, hasMode, setMode, setWord, startBudget, word, workspace,
+  allocated, charge, database, hasMode, setMode, setWord, startBudget, word, workspace,
 } from "./context";
 import { beginCommand, hashArgument, hits, isStaging, misses } from "./keyspace";
 import { refusalOfCommand } from "./limits";
@@ -35,7 +35,8 @@ import {
 } from "./transaction";
 import {
   ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_LIMITS, MODE_READS, MODE_WRITES, NO_KEY,
-  SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS, W_DETAIL, W_HITS, W_MISSES, W_ROW, W_TEXT, W_WORK,
+  SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS, W_DETAIL, W_HITS, W_MISSES, W_ROW, W_TEXT,
+  W_UNSHARDED, W_WORK,
 } from "./workspace";
 
 /** Whether the transaction may use the key with this name on this node. */
@@ -119,6 +120,13 @@ function locateKeys(): void {
     }
   }
   if (storedCount < argumentCount && hasSeveralKeys()) keySlot = SEVERAL_SLOTS;
+}
+
+/** `keySlot` is the hash slot, which selects the arena. This one selects the nodes. */
+@inline
+export function routingSlot(): i32 {
+  const isUnsharded = (word(W_UNSHARDED) >> database()) & 1;
+  return isUnsharded && keySlot != NO_KEY ? i32(slotOfDatabase(database())) : keySlot;
 }
 
 /** Returns the number of keys. */

@@ -22,7 +22,7 @@ import {
 import { dropReply, keepReply, openReplies, replyBytes, takeReply } from "./reply";
 import {
   ARGUMENTS_CAPACITY, checkCommand, hashKeys, isServing, keyArena, keySlot, prefetchKeys, prepare,
-  report, routingKey, runAlone,
+  report, routingKey, routingSlot, runAlone,
 } from "./runner";
 import {
   IS_INTERNAL, IS_SCRIPT, WRITES, firstKey, nextKey, row, rowFlags, rowIndex, selectRow,
@@ -85,8 +85,9 @@ function admit(at: u32, used: u32): u32 {
   const needed = rowFlags & WRITES ? MODE_WRITES : MODE_READS;
   if (!hasMode(needed) || storedCount < argumentCount) return OUTCOME_NOT_NOW;
   if (hasMode(MODE_CLUSTER) && keySlot != NO_KEY) {
-    if (keySlot == SEVERAL_SLOTS) return OUTCOME_NOT_NOW;
-    const allowed = u32(load<u8>(workspace + W_SLOTS + keySlot));
+    const slot = routingSlot();
+    if (slot == SEVERAL_SLOTS) return OUTCOME_NOT_NOW;
+    const allowed = u32(load<u8>(workspace + W_SLOTS + slot));
     if (allowed == 0) return OUTCOME_UNKNOWN_SLOT;
     if (allowed == SLOT_RELAYED) return OUTCOME_OTHER_NODE;
     if ((allowed & needed) == 0) return OUTCOME_NOT_NOW;
@@ -231,7 +232,7 @@ function describeCommand(outcome: u32): void {
   setWord(W_COUNT, argumentCount);
   setWord(W_KEY_AT, argumentAt(n));
   setWord(W_KEY_LENGTH, argumentLength(n));
-  setWord(W_SLOT, keySlot);
+  setWord(W_SLOT, routingSlot());
   const isPassedOn = outcome == OUTCOME_NOT_NOW || outcome == OUTCOME_OTHER_NODE;
   if (isPassedOn && hasMode(MODE_SAMPLE)) sampleKeys();
 }

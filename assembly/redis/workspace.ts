@@ -28,6 +28,7 @@ export const W_COUNT: u32 = 52;
 /** Its first key that is not empty, or else its name. */
 export const W_KEY_AT: u32 = 56;
 export const W_KEY_LENGTH: u32 = 60;
+/** The routing slot of its keys. */
 export const W_SLOT: u32 = 64;
 export const NO_KEY: i32 = -1;
 /** Its keys are in several slots, or too many to tell. */
@@ -46,6 +47,8 @@ export const W_SAMPLE_KEY_LENGTH: u32 = 100;
 export const W_ROW_COUNT: u32 = 104;
 /** The position of the scratch space, which takes the data of W_FOREIGN. */
 export const W_SCRATCH_AT: u32 = 108;
+/** Set by the host: the mask of the unsharded databases. */
+export const W_UNSHARDED: u32 = 120;
 /** Set by the host: where the functions of `arenas.ts` start in the instance's table. */
 export const W_LINKS: u32 = 124;
 /** The last chunk of a copy from another arena. */
@@ -69,7 +72,7 @@ export const BIG_INTEGER_BYTES: u32 = 12 << 10;
 export const W_BATCH: u32 = 46 << 10;
 /** A byte per arena: its `HAS_…` bits during a commit. */
 export const W_SEALED: u32 = (48 << 10) - 256;
-/** A byte per slot, written by the host: 0, SLOT_RELAYED, or SLOT_KNOWN and the allowed modes. */
+/** A byte per routing slot, from the host: 0, SLOT_RELAYED, or SLOT_KNOWN and the allowed modes. */
 export const W_SLOTS: u32 = 48 << 10;
 export const SLOT_KNOWN: u32 = 1;
 /** All its commands go to another node, so they need no order with those that run here. */

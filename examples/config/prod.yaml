@@ -151,6 +151,10 @@ fsync: everysec
 # strategy: multi-master
 # partitioner: hash
 
+# Databases whose keys all have one master, so that scripts and transactions need no hash tags.
+# Fixed when the cluster is created; a node with another list does not start.
+# unsharded-databases: 0,2
+
 # The level of requests that name none, such as those of Redis clients: one, quorum or all.
 # consistency: one
 

@@ -3,6 +3,8 @@
  * issues. A pure function of its inputs.
  */
 
+import { databasesIn } from '../base/databases.js';
+import { slotOfDatabase } from '../base/slot.js';
 import { SAFETY_SETTINGS } from '../config/runningSettings.js';
 import type {
   SplittingDocument,
@@ -16,7 +18,7 @@ import {
   type DegradedPartitions,
 } from '../topology/degradedPartitions.js';
 import { divideByWeight } from '../topology/loadBounds.js';
-import { keyspaceShareOf, loadsOf, type Placement } from '../topology/placement.js';
+import { keyspaceShareOf, loadsOf, ownersOf, type Placement } from '../topology/placement.js';
 import {
   isDraining,
   type Member,
@@ -145,6 +147,16 @@ function distinctKeysOf(sources: StatusSources): number | null {
       keyspace_share: keyspaceShareOf(holders, id),
     })),
   );
+}
+
+function unshardedOf({ topology, placement, previousPlacement }: StatusSources) {
+  const holders = previousPlacement ?? placement;
+  if (topology?.target.unsharded === undefined || holders === undefined) return undefined;
+  const entries = databasesIn(topology.target.unsharded).map((database) => {
+    const slot = slotOfDatabase(database);
+    return { database, slot, owners: ownersOf(holders, slot).map(({ id }) => id) };
+  });
+  return { unsharded_databases: entries };
 }
 
 /** Each node's percentage of all partition replicas, by id. */
@@ -360,6 +372,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
       algorithm: hashed ? 'consistent-hashing' : 'range',
       distribution: placement === undefined ? {} : distributionOf(placement),
       ...(sources.ranges && { splitting: sources.ranges }),
+      ...unshardedOf(sources),
     },
     replication: {
       factor: topology?.target.replicas ?? 0,

@@ -24,6 +24,15 @@ export function maskOf(databases: readonly number[]): number {
   return databases.reduce((mask, database) => mask | (1 << database), 0);
 }
 
+/** The databases of a mask, in ascending order. */
+export function databasesIn(mask: number): number[] {
+  return DATABASE_NUMBERS.filter((database) => isInMask(mask, database));
+}
+
+export function isInMask(mask: number, database: number): boolean {
+  return ((mask >> database) & 1) !== 0;
+}
+
 /** The length of the prefix of the stored key `bytes[at, end)`, or 0. */
 export function prefixLength(bytes: Uint8Array, at = 0, end = bytes.length): number {
   if (bytes[at] !== PREFIX_MARK || end - at < PREFIX_BYTES) return 0;

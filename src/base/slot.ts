@@ -6,8 +6,12 @@
  * The tag is the text between the first `{` of the key and the next `}`, if it is not empty;
  * otherwise it is the whole key. Keys with the same tag share a slot: `{user:7}:cart` and
  * `{user:7}:name`.
+ *
+ * A key's *routing slot* decides which nodes own it. That is its hash slot, except in an unsharded
+ * database, whose keys all have one routing slot. Within a node, only the hash slot is used, so
+ * that such a database is spread over arenas and hash trees like any other (ADR 75).
  */
-import { prefixLength } from './databases.js';
+import { DATABASES, databaseOf, isInMask, prefixLength } from './databases.js';
 
 export const SLOTS = 16_384;
 
@@ -61,16 +65,38 @@ function seek(bytes: Uint8Array, at: number, end: number, byte: number): number 
   return found;
 }
 
-/** The slot of the stored key in `bytes[start, end)`. It is the same in every database. */
+/** The hash slot of the stored key in `bytes[start, end)`. It is the same in every database. */
 export function slotOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
   return slotOfName(bytes, start + prefixLength(bytes, start, end), end);
 }
 
-/** The slot of a key as an application names it. */
+/** The hash slot of a key as an application names it. */
 export function slotOfName(bytes: Uint8Array, start = 0, end = bytes.length): number {
   const open = seek(bytes, start, end, OPEN_BRACE);
   const close = seek(bytes, open, end, CLOSE_BRACE);
   const tagged = close < end && close > open + 1;
   const crc = tagged ? crc16(bytes, open + 1, close) : crc16(bytes, start, end);
   return crc % SLOTS;
+}
+
+/** The routing slot of an unsharded database. They are far apart, to get different owners. */
+export function slotOfDatabase(database: number): number {
+  return (2 * database + 1) * (SLOTS / DATABASES / 2);
+}
+
+/** The routing slot of the stored key `bytes[start, end)`. `unsharded` is a mask of databases. */
+export function routingSlotOf(unsharded: number, bytes: Uint8Array, start = 0, end = bytes.length) {
+  const database = unsharded === 0 ? 0 : databaseOf(bytes, start, end);
+  return isInMask(unsharded, database) ? slotOfDatabase(database) : slotOf(bytes, start, end);
+}
+
+/** The routing slot of the key of `database` with the name `bytes[start, end)`. */
+export function routingSlotOfName(
+  unsharded: number,
+  database: number,
+  bytes: Uint8Array,
+  start = 0,
+  end = bytes.length,
+): number {
+  return isInMask(unsharded, database) ? slotOfDatabase(database) : slotOfName(bytes, start, end);
 }

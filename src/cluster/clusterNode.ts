@@ -439,13 +439,8 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
   const { metadata } = controller;
   view.identify(gossip.self.id, metadata.self.instanceId);
   const rpc = new AdminRpc(gossip.rpc);
-  watchNameConflicts({
-    ...options,
-    onFatal: options.failed,
-    gossip,
-    adminRpc: rpc,
-    clock: options.runtime.clock,
-  });
+  const { clock } = options.runtime;
+  watchNameConflicts({ ...options, onFatal: options.failed, gossip, adminRpc: rpc, clock });
   const joinService = new JoinService({
     rpc,
     view,
@@ -453,6 +448,7 @@ export function startServices(network: Network, options: ClusterOptions): Cluste
     discovery,
     clearCheck,
     ownAddress: endpointOfMember(gossip.self),
+    unsharded: config.unsharded,
     holdsStrongKeys: () => options.strong?.holdsKeys === true,
   });
   const decommission = createDecommission(options, controller, rpc);

@@ -1,12 +1,14 @@
 /** The cluster rows of the settings table. */
 import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../base/consistencyLevel.js';
+import { databasesIn } from '../base/databases.js';
 import { formatDurationExactly } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize, formatSizeExactly } from '../base/sizes.js';
 import { PARTITIONERS, type Partitioner, STRATEGIES, type Strategy } from './config.js';
 import {
   choiceField,
+  databasesField,
   durationField,
   integerField,
   type Setting,
@@ -161,6 +163,14 @@ export const clusterSettings = {
     placeholder: 'name',
     help: `key partitioner, fixed at bootstrap: ${PARTITIONERS.join(', ')}`,
   } satisfies Setting<Partitioner>,
+  'unsharded-databases': {
+    schema: databasesField(),
+    defaultValue: () => 0,
+    format: (mask) => databasesIn(mask).join(),
+    placeholder: 'numbers',
+    help: 'databases whose keys all have one master, such as 0,2; fixed at bootstrap',
+    isRepeatable: true,
+  } satisfies Setting<number>,
   'strong-shards': {
     schema: integerField(1, 64),
     defaultValue: () => 8,

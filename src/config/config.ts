@@ -152,6 +152,8 @@ export interface ClusterConfig {
   readonly strategy: Strategy;
   /** Applies only if this node bootstraps the cluster. */
   readonly partitioner: Partitioner;
+  /** The mask of the unsharded databases, if any. It must be the same as the cluster's. */
+  readonly unsharded?: number;
   /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
   readonly strongShards: number;
   /** The cluster version. Applies only if this node bootstraps the cluster, without data. */

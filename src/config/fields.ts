@@ -4,6 +4,7 @@
  * A program may also pass a number in that unit.
  */
 import { z } from 'zod';
+import { DATABASE_RULE, isDatabase, maskOf } from '../base/databases.js';
 import { formatDuration, parseDuration, parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
 import { formatSize, parseSize } from '../base/sizes.js';
@@ -91,6 +92,20 @@ export function booleanField() {
 
 export function choiceField<const Words extends readonly [string, ...string[]]>(words: Words) {
   return z.enum(words, { error: `must be one of ${words.join(', ')}` });
+}
+
+/** A list of databases, such as `0,2`, as a mask. Empty text is the empty list. */
+export function databasesField() {
+  return z.unknown().transform((raw, context) => {
+    const parts = String(raw).trim() === '' ? [] : String(raw).split(',');
+    const databases = parts.map((part) => (/^\s*\d+\s*$/.test(part) ? Number(part) : -1));
+    if (databases.every(isDatabase)) return maskOf(databases);
+    context.addIssue({
+      code: 'custom',
+      message: `must be a list such as 0,2, each ${DATABASE_RULE}`,
+    });
+    return z.NEVER;
+  });
 }
 
 /** Text matching `pattern`. `message` must not echo the input, which may be a secret. */

@@ -181,6 +181,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     migrationBytesPerSecond: values['rebalance-rate'],
     splitBytes: values['split-size'],
     splitRequestsPerSecond: values['split-rate'],
+    ...optional('unsharded', values['unsharded-databases'] || undefined),
     ...optional('name', values.name),
     ...optional('joinFile', values['join-file']),
     ...optional('joinDns', values['join-dns']),

@@ -182,6 +182,11 @@ function checkTier(values: Values): void {
   );
 }
 
+function checkUnsharded(values: Values): void {
+  if (values['unsharded-databases'] === 0 || values.partitioner === 'hash') return;
+  throw new InputError('unsharded-databases requires slots. Set partitioner to hash, or omit it.');
+}
+
 export function validateSettings(values: Values): void {
   const { host, 'auth-token': authToken, 'users-file': usersFile } = values;
   checkProtectedMode({ host, authToken, usersFile, jwt: toJwtConfig(values) });
@@ -194,4 +199,5 @@ export function validateSettings(values: Values): void {
   checkPorts(values);
   checkKeys(values);
   checkFsync(values);
+  checkUnsharded(values);
 }

@@ -20,6 +20,7 @@ import { sleep, systemTimers, type Timers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
+import { checkSavedUnsharded } from '../cluster/metadata/controllerSetup.js';
 import { clearBaselineStoreOf } from '../cluster/repair/clearBaselineFile.js';
 import { lastContactStoreOf } from '../cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerOf } from '../cluster/repair/rejoin/shutdownMarker.js';
@@ -129,6 +130,7 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
   checkProtectedMode(config);
   checkPlaintext(config);
   checkDirectoryVersion(config);
+  checkSavedUnsharded(config);
   const name = expectedNodeName(config, config.port);
   const logging = await NodeLogging.open(config, name, systemTimers);
   if (options.logCrashes) logging.logCrashes();

@@ -423,7 +423,15 @@ export const ClusterStatus = z.object({
     removal_warning: string.optional().describe('The copies that a removal would lose.'),
   }),
   distinct_keys: int.nullable().describe('Each key counts once. An estimate unless in sync.'),
-  partitioning: z.object({ algorithm, distribution, splitting }),
+  partitioning: z.object({
+    algorithm,
+    distribution,
+    splitting,
+    unsharded_databases: listOf({
+      ...fields(int, 'database slot'),
+      owners: strings.describe('The first that is up and in sync is the master.'),
+    }).optional(),
+  }),
   replication: z.object({ ...REPLICATION, sync_status: string }),
   shards: listOf({
     shard: int,

@@ -189,7 +189,9 @@ export const STATUSES = [
   {
     code: 34,
     name: 'CROSS_SLOT',
-    message: 'the keys of a transaction must be in one slot; give them the same {tag}',
+    message:
+      'the keys of a transaction must be in one slot; give them the same {tag}, ' +
+      'or keep cache keys in a database in --unsharded-databases',
     http: 400,
     grpc: 'INVALID_ARGUMENT',
   },

@@ -22,6 +22,8 @@ export interface BootstrapSettings {
   readonly strategy: Strategy;
   readonly partitioner: Partitioner;
   readonly replicas: number;
+  /** The mask of the unsharded databases. A node joins only a cluster that has the same. */
+  readonly unsharded?: number | undefined;
   /** The number of shards of the strong keyspace, and their first generation. */
   readonly shards?: { readonly count: number; readonly generation: number };
   /** The cluster version to start with, unless a node is too old for it. Default: the first. */
@@ -54,8 +56,9 @@ export interface Bootstrap extends DynamicBootstrap {
 }
 
 /**
- * Builds the bootstrap parameters; `cluster` is a random id. The name, strategy and partitioner are
- * part of the group digest, so nodes that disagree on them do not bootstrap together.
+ * Builds the bootstrap parameters; `cluster` is a random id. The name, strategy, partitioner and
+ * unsharded databases are part of the group digest, so nodes that disagree on them do not bootstrap
+ * together.
  */
 export function createBootstrap(
   addresses: readonly string[],
@@ -64,7 +67,14 @@ export function createBootstrap(
   settings: BootstrapSettings,
 ): Bootstrap {
   const seeds = [...new Set(addresses)].sort();
-  const text = JSON.stringify([seeds, settings.name, settings.strategy, settings.partitioner]);
+  const { name, strategy, partitioner, unsharded } = settings;
+  const text = JSON.stringify([
+    seeds,
+    name,
+    strategy,
+    partitioner,
+    ...(unsharded ? [unsharded] : []),
+  ]);
   const group = digestOf(new TextEncoder().encode(text));
   return { seeds, group, self, cluster, settings };
 }
@@ -107,7 +117,7 @@ export function initialTopology(
   promisers: readonly Member[],
 ): Topology | undefined {
   const { cluster, settings } = bootstrap;
-  const { name, strategy, partitioner, replicas } = settings;
+  const { name, strategy, partitioner, replicas, unsharded = 0 } = settings;
   const { clusterVersion: wanted = FIRST_CLUSTER_VERSION } = settings;
   const clusterVersion = Math.min(wanted, highestCommonVersion(promisers));
   const compatible = promisers.filter((member) => supports(versionsOf(member), clusterVersion));
@@ -115,7 +125,7 @@ export function initialTopology(
   const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const ranges = partitioner === 'range' ? [FULL_RANGE] : [];
   const start = { version: INITIAL_VERSION, previousDigest: NO_DIGEST, epoch: INITIAL_VERSION };
-  const target = { members, replicas, ranges };
+  const target = { members, replicas, ranges, ...(unsharded !== 0 && { unsharded }) };
   const owners = members.filter(({ weight }) => weight > 0);
   const { count = 0, generation = 0 } = settings.shards ?? {};
   const shards = Array.from({ length: count }, (_, shard) => {

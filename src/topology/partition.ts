@@ -1,8 +1,8 @@
 /**
- * Maps a key to its partition: a hash slot or a key range. Ranges order keys bytewise, so adjacent
- * keys stay together and a hot or large range can be split.
+ * Maps a key to its partition: a routing slot or a key range. Ranges order keys bytewise, so
+ * adjacent keys stay together and a hot or large range can be split.
  */
-import { slotOf } from '../base/slot.js';
+import { routingSlotOf } from '../base/slot.js';
 import { compareKeys, type KeyRange, type Layout, type Partitioner } from './topology.js';
 
 /** The index of the range containing `key`. */
@@ -25,6 +25,6 @@ export function partitionOf(
   at = 0,
   end = bytes.length,
 ): number {
-  if (partitioner === 'hash') return slotOf(bytes, at, end);
+  if (partitioner === 'hash') return routingSlotOf(layout.unsharded ?? 0, bytes, at, end);
   return rangeOf(layout.ranges, bytes.subarray(at, end));
 }

@@ -15,7 +15,8 @@
  * member keeps its earliest partitions, so adding or removing a node moves little more than that
  * node's share. Demoted members are ordered after the other owners.
  */
-import { SLOTS } from '../base/slot.js';
+import { databasesIn } from '../base/databases.js';
+import { SLOTS, slotOfDatabase } from '../base/slot.js';
 import { countZones, loadBounds } from './loadBounds.js';
 import { murmur3 } from './murmur.js';
 import { buildRing, RING_SIZE, type Ring, vnodeAt } from './ring.js';
@@ -125,6 +126,20 @@ class RingWalker {
   }
 }
 
+/**
+ * The first owner of an unsharded database runs all its commands. So each in turn gets the owner
+ * that is first for the fewest of them.
+ */
+function spreadUnsharded(owners: Uint16Array, copies: number, unsharded: number): void {
+  const firsts: number[] = [];
+  const load = (owner: number): number => firsts.filter((first) => first === owner).length;
+  for (const slot of databasesIn(unsharded).map(slotOfDatabase)) {
+    const list = owners.subarray(slot * copies, (slot + 1) * copies);
+    list.set([...list].sort((a, b) => load(a) - load(b)));
+    firsts.push(list[0] as number);
+  }
+}
+
 /** Moves demoted owners to the end of each owner list, otherwise preserving order. */
 function moveDemotedLast(owners: Uint16Array, copies: number, members: readonly Member[]): void {
   const rank = (owner: number): number => (members[owner]?.demoted === true ? 1 : 0);
@@ -160,12 +175,13 @@ export function placementOf(layout: Layout, partitioner: Partitioner): Placement
 }
 
 function computePlacement(layout: Layout, partitioner: Partitioner): Placement {
-  const { members, replicas, ranges } = layout;
+  const { members, replicas, ranges, unsharded } = layout;
   const copies = Math.min(replicas, members.filter(({ weight }) => weight > 0).length);
   const inputs = members.map(({ id, weight, zone, demoted }) => {
     return [id, weight, zone, demoted];
   });
-  const cacheKey = JSON.stringify([partitioner, copies, inputs, ranges.map(({ id }) => id)]);
+  const ids = ranges.map(({ id }) => id);
+  const cacheKey = JSON.stringify([partitioner, copies, inputs, ids, unsharded]);
   const owners = ownersCache.get(cacheKey) ?? assignOwners(layout, partitioner, copies);
   ownersCache.delete(cacheKey);
   ownersCache.set(cacheKey, owners);
@@ -193,6 +209,7 @@ function assignOwners(layout: Layout, partitioner: Partitioner, copies: number):
       owners[to] = walker.next(start, from, to, copy < zoneCount, bounds);
     }
   }
+  spreadUnsharded(owners, copies, layout.unsharded ?? 0);
   if (members.some(({ demoted }) => demoted)) moveDemotedLast(owners, copies, members);
   return owners;
 }

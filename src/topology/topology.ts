@@ -14,6 +14,7 @@ import {
   MAX_CLUSTER_VERSION,
   type VersionRange,
 } from '../base/clusterVersion.js';
+import { ALL_DATABASES } from '../base/databases.js';
 import { isAscii, isHex64 } from '../base/fields.js';
 import { endpointOf, parseHostPort } from '../base/hosts.js';
 import { isMemberId } from '../base/memberId.js';
@@ -63,6 +64,8 @@ export interface Layout {
   readonly replicas: number;
   /** Sorted by key; empty with the `hash` partitioner. */
   readonly ranges: readonly KeyRange[];
+  /** The mask of the databases whose keys all have one slot; fixed at bootstrap. Absent if none. */
+  readonly unsharded?: number;
 }
 
 /** One shard of the strong keyspace: the slots whose number modulo the shard count is its index. */
@@ -217,6 +220,9 @@ function validateRanges(ranges: readonly KeyRange[]): string | undefined {
 function validateLayout(layout: Layout, partitioner: Partitioner): string | undefined {
   if (!isIntegerIn(layout.replicas, 1, MAX_REPLICAS))
     return `expected 1 to ${MAX_REPLICAS} replicas`;
+  const maxUnsharded = partitioner === 'hash' ? ALL_DATABASES : 0;
+  if (layout.unsharded !== undefined && !isIntegerIn(layout.unsharded, 1, maxUnsharded))
+    return 'invalid unsharded databases';
   if (partitioner === 'range')
     return validateMembers(layout.members) ?? validateRanges(layout.ranges);
   return layout.ranges.length > 0
@@ -247,6 +253,8 @@ export function validateTopology(topology: Topology): string | undefined {
     !isIntegerIn(clusterVersion, FIRST_CLUSTER_VERSION + 1, MAX_CLUSTER_VERSION)
   )
     return `invalid cluster version ${clusterVersion}`;
+  if (previous !== undefined && previous.unsharded !== target.unsharded)
+    return 'the unsharded databases cannot change';
   const problem = validateShards(topology.shards) ?? validateLayout(target, partitioner);
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }

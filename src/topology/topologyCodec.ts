@@ -11,11 +11,14 @@
  * `lost` is the number of lost copies. The cluster name follows, then the target layout, in a joint
  * topology the previous one, and `n` shards, each a u64 generation and a u64 founder. A layout:
  *
- *    0          1    2         4        6
- *   +----------+----+---------+--------+- - - - -+- - - - +
- *   | replicas | 0  | members | ranges | members | ranges |
- *   | u8       | u8 | u16     | u16    |         |        |
- *   +----------+----+---------+--------+- - - - -+- - - - +
+ *    0          1       2         4        6
+ *   +----------+-------+---------+--------+- - - - - -+- - - - -+- - - - +
+ *   | replicas | flags | members | ranges | unsharded | members | ranges |
+ *   | u8       | u8    | u16     | u16    | u16       |         |        |
+ *   +----------+-------+---------+--------+- - - - - -+- - - - -+- - - - +
+ *
+ * The mask of the unsharded databases is present if bit 0 of the flags is set. A reader that does
+ * not know a flag must reject the topology, because it would compute other owners.
  *
  * A member, and a range:
  *
@@ -60,6 +63,7 @@ export const MAX_TOPOLOGY_BYTES = 120 * 1024;
 
 const STRATEGIES: readonly Strategy[] = ['multi-master', 'primary-replica', 'chain'];
 const PARTITIONERS: readonly Partitioner[] = ['hash', 'range'];
+const HAS_UNSHARDED = 1 << 0;
 const DEMOTED = 1 << 0;
 const HAS_CLIENT_ADDRESS = 1 << 1;
 const HAS_VERSIONS = 1 << 2;
@@ -107,9 +111,10 @@ export function readMember(reader: FieldReader): Member {
 
 function writeLayout(writer: FieldWriter, layout: Layout): void {
   writer.u8(layout.replicas);
-  writer.u8(0);
+  writer.u8(layout.unsharded === undefined ? 0 : HAS_UNSHARDED);
   writer.u16(layout.members.length);
   writer.u16(layout.ranges.length);
+  if (layout.unsharded !== undefined) writer.u16(layout.unsharded);
   for (const member of layout.members) writeMember(writer, member);
   for (const { id, from } of layout.ranges) {
     writer.u32(id);
@@ -127,13 +132,15 @@ function readRange(reader: FieldReader): KeyRange {
 
 function readLayout(reader: FieldReader): Layout {
   const replicas = reader.u8();
-  if (reader.u8() !== 0) throw new FormatError('reserved byte is not zero');
+  const flags = reader.u8();
+  if ((flags & ~HAS_UNSHARDED) !== 0) throw new FormatError('layout has unknown flags');
   const [memberCount, rangeCount] = [reader.u16(), reader.u16()];
   if (memberCount > MAX_MEMBERS) throw new FormatError(`${memberCount} members`);
   if (rangeCount > MAX_RANGES) throw new FormatError(`${rangeCount} ranges`);
+  const optional = flags & HAS_UNSHARDED ? { unsharded: reader.u16() } : {};
   const members = Array.from({ length: memberCount }, () => readMember(reader));
   const ranges = Array.from({ length: rangeCount }, () => readRange(reader));
-  return { members, replicas, ranges };
+  return { members, replicas, ranges, ...optional };
 }
 
 /** Encodes a topology. Throws `FormatError` if it is invalid or too large. */

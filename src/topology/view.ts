@@ -156,6 +156,11 @@ export class ClusterView {
     return (this.placement?.members.length ?? 0) > 1 || this.#previous !== undefined;
   }
 
+  /** The mask of the unsharded databases. */
+  get unsharded(): number {
+    return this.#topology?.target.unsharded ?? 0;
+  }
+
   /** This node's index in `placement.members`, or -1. */
   get selfIndex(): number {
     return this.#target?.selfIndex ?? -1;
@@ -174,7 +179,7 @@ export class ClusterView {
     return this.#layouts.map((owners) => owners.of(owners.partitionOf(key)));
   }
 
-  /** Like `groupsOf`, for a slot of the `hash` partitioner. */
+  /** Like `groupsOf`, for a routing slot of the `hash` partitioner. */
   groupsOfSlot(slot: number): (readonly Member[])[] {
     return this.#layouts.map((owners) => owners.of(slot));
   }

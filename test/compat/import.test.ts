@@ -180,6 +180,7 @@ describe('orlop import', () => {
     expect(fine.code).toBe(0);
     await source.pipeline([
       ['CONFIG', 'REWRITE'],
+      ['EVAL', 'return 1', 0],
       ['XADD', 'events', '*', 'a', 1],
       ['XADD', 'events', '*', 'a', 2],
       ['HSET', 'hash', 'a', 1],
@@ -200,6 +201,7 @@ describe('orlop import', () => {
     ]);
     expect(warnings).toEqual([
       'the administrative command CONFIG REWRITE is not supported (1 call)',
+      expect.stringMatching(/^the source has run EVAL: .* --unsharded-databases$/),
     ]);
     expect(result.code).toBe(1);
     expect(await source.call('INFO', 'commandstats')).not.toMatch(/cmdstat_(get|smembers):/);

@@ -1,4 +1,6 @@
 /** A node's share of a scan: the keys of which it is the first owner that is not skipped. */
+import { isInMask } from '../../base/databases.js';
+import { slotOfDatabase } from '../../base/slot.js';
 import type { StoreLane } from '../../store/lane.js';
 import { partitionOf } from '../../topology/partition.js';
 import type { Topology } from '../../topology/topology.js';
@@ -55,6 +57,8 @@ export class KeyShare {
   /** Its keys in a database, from the store's counters. Undefined if only a scan can tell. */
   count(lane: StoreLane, database: number): number | undefined {
     if (this.#hasAllKeys) return countKeys(lane, database);
+    if (isInMask(this.#topology?.target.unsharded ?? 0, database))
+      return this.#mask[slotOfDatabase(database)] ? countKeys(lane, database) : 0;
     return this.#topology?.partitioner === 'hash'
       ? countKeys(lane, database, this.#mask)
       : undefined;

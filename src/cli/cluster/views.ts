@@ -127,6 +127,10 @@ function statusText(status: StatusDocument): string {
     summaryText(status),
     ...(keys === null ? [] : [`distinct keys: ${keys}`]),
     ...rangesText(partitioning),
+    ...(partitioning.unsharded_databases ?? []).map(
+      ({ database, slot, owners }) =>
+        `unsharded database ${database}: slot ${slot}, on ${owners.join(', ')}`,
+    ),
     ...versionText(status),
     '',
     nodesText(status),

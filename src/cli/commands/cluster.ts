@@ -200,7 +200,10 @@ export function define(command: Command, shell: Shell): void {
   command
     .command('keyslot')
     .summary('print the slot of a key')
-    .description('Prints which of the 16384 slots a key belongs to. Does not connect to a node.')
+    .description(
+      'Prints which of the 16384 slots a key belongs to. Does not connect to a node. ' +
+        '"orlop cluster status" has the slot of each unsharded database.',
+    )
     .argument('<key>', 'the key, as text')
     .option('--json', 'print JSON')
     .action((key: string, flags: KeyslotFlags) => keyslot(key, flags, shell));

@@ -33,6 +33,13 @@ export interface CheckReport {
 /** Sent by an import or by resharding. An application that needs HPTTL also sets an expiry. */
 const NOT_FROM_APPLICATIONS = new Set(['hpttl', 'asking', 'restore-asking']);
 
+/** In a cluster, these fail with keys of several slots. The source counts only the calls. */
+const NEEDS_ONE_SLOT = new Set(
+  `eval evalsha eval_ro evalsha_ro watch rename renamenx copy msetnx bitop pfmerge rpoplpush
+  brpoplpush lmove blmove smove sdiff sinter sunion sdiffstore sinterstore sunionstore zdiff zinter
+  zunion zdiffstore zinterstore zunionstore zrangestore`.split(/\s+/),
+);
+
 const counted = (count: number, noun: string): string =>
   `${count} ${noun}${count === 1 ? '' : 's'}`;
 
@@ -95,6 +102,15 @@ async function checkCommands(scan: SourceScan): Promise<Omit<CheckReport, 'keys'
     const text = `command ${command} is not supported (${counted(calls, 'call')})`;
     if (await servers[0]?.isAdministrative(name)) warnings.push(`the administrative ${text}`);
     else problems.push(`the ${text}`);
+  }
+  const multiKey = [...totals].filter(([name, calls]) => calls > 0 && NEEDS_ONE_SLOT.has(name));
+  // The applications of a Redis Cluster have hash tags already.
+  if (multiKey.length > 0 && (await servers[0]?.slotOwners()) === undefined) {
+    const names = multiKey.map(([name]) => name.toUpperCase()).sort();
+    warnings.push(
+      `the source has run ${names.join(', ')}: on more than one node, their keys need a common ` +
+        'hash tag, unless you start the nodes with their database in --unsharded-databases',
+    );
   }
   return { problems, warnings };
 }

@@ -7,7 +7,7 @@
  * node instead of conflicting later.
  */
 import { storedKey } from '../../base/databases.js';
-import { slotOf } from '../../base/slot.js';
+import { routingSlotOfName, slotOf } from '../../base/slot.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
 import { partitionOf } from '../../topology/partition.js';
@@ -59,7 +59,8 @@ class OwnerMap {
     if (typeof key !== 'string') return this.#partitionOfBytes(key);
     if (maxTextBytes(key) > SCRATCH_BYTES) return this.#partitionOfBytes(textBytes(key));
     const end = writeText(scratch, 0, key);
-    if (this.#partitioner === 'hash') return slotOf(scratch, 0, end);
+    if (this.#partitioner === 'hash')
+      return routingSlotOfName(this.#layout.unsharded ?? 0, this.#database, scratch, 0, end);
     return this.#partitionOfBytes(scratch.subarray(0, end));
   }
 

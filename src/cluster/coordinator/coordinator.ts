@@ -333,7 +333,14 @@ export class Coordinator implements Stage {
     if (level === undefined || reader.valueAt === reader.keyAt) return true;
     if ((reader.flags & FLAG_PEEK) !== 0)
       return !session.isPeer || this.#checkPeek(session, reader);
-    const request = new KeyRequest(session, copier, reader, level, nowMs);
+    const request = new KeyRequest(
+      session,
+      copier,
+      reader,
+      level,
+      nowMs,
+      this.#deps.view.unsharded,
+    );
     request.routesToMaster = routesToMaster;
     // It has been through the dispatcher, which would now queue it behind later requests.
     if (session.isReroutingEarlierFrames && this.#dispatcher.isRoutedHere(request)) return true;

@@ -1,5 +1,5 @@
 /** A request for one key that has left the local fast path, and its progress in the coordinator. */
-import { slotOf } from '../../base/slot.js';
+import { routingSlotOf } from '../../base/slot.js';
 import type { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Session } from '../../pipeline/session.js';
 import { isCall, isRead } from '../../protocol/commands.js';
@@ -41,10 +41,18 @@ export class FrameCopier {
   }
 }
 
-/** Identifies the key in `bytes[at, end)` for `keyOrder.ts`. */
-export function orderHashOf(session: Session, bytes: Uint8Array, at: number, end: number): number {
+/** Identifies the key in `bytes[at, end)` for `keyOrder.ts`. `unsharded` is the view's mask. */
+export function orderHashOf(
+  session: Session,
+  unsharded: number,
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+): number {
   // A CALL can use every key of its slot, so the sessions that send them are ordered by slot.
-  return session.routesToMaster ? slotOf(bytes, at, end) : hashKey(bytes, at, end);
+  return session.routesToMaster
+    ? routingSlotOf(unsharded, bytes, at, end)
+    : hashKey(bytes, at, end);
 }
 
 export class KeyRequest implements OrderedRequest<KeyRequest> {
@@ -99,6 +107,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     reader: RequestReader,
     level: ConsistencyLevel,
     nowMs: number,
+    unsharded: number,
   ) {
     const { at, end } = reader;
     this.session = session;
@@ -114,7 +123,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     this.length = end - at;
     this.keyAt = reader.keyAt - copier.offset;
     this.keyEnd = reader.valueAt - copier.offset;
-    this.keyHash = orderHashOf(session, this.buffer, this.keyAt, this.keyEnd);
+    this.keyHash = orderHashOf(session, unsharded, this.buffer, this.keyAt, this.keyEnd);
     this.timeoutMs = reader.deadlineMs || DEFAULT_TIMEOUT_MS;
     this.deadlineMs = nowMs + this.timeoutMs;
   }

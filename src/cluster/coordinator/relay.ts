@@ -109,12 +109,13 @@ class RelayedRequest implements PendingRequest {
   }
 
   /** The same request for the dispatcher, with the same deadline. */
-  toKeyRequest(session: Session, nowMs: number): KeyRequest {
+  toKeyRequest(session: Session, unsharded: number, nowMs: number): KeyRequest {
     const { bytes } = this;
     const reader = new RequestReader(bytes);
     reader.next();
     const arrivalMs = this.deadlineMs - this.timeoutMs;
-    const request = new KeyRequest(session, new FrameCopier(bytes), reader, 'one', arrivalMs);
+    const copier = new FrameCopier(bytes);
+    const request = new KeyRequest(session, copier, reader, 'one', arrivalMs, unsharded);
     request.isOverdue = nowMs - arrivalMs >= HEDGE_MS;
     return request;
   }
@@ -241,7 +242,7 @@ export class SessionRelay {
     const { dispatcher } = this.#deps;
     const session = this.#session;
     if (!dispatcher.holdsKeys(session)) return false;
-    const keyHash = orderHashOf(session, frame, keyAt, valueAt);
+    const keyHash = orderHashOf(session, this.#deps.view.unsharded, frame, keyAt, valueAt);
     return dispatcher.mustWait(session, keyHash, isRead(opcode));
   }
 
@@ -249,7 +250,7 @@ export class SessionRelay {
   #awaitsAcks(frame: Uint8Array, { keyAt, valueAt }: RequestReader): boolean {
     const session = this.#session;
     if (session.heldBytes === 0) return false;
-    const keyHash = orderHashOf(session, frame, keyAt, valueAt);
+    const keyHash = orderHashOf(session, this.#deps.view.unsharded, frame, keyAt, valueAt);
     return this.#deps.acks.whenAcknowledged(session, keyHash, ignore);
   }
 
@@ -287,7 +288,8 @@ export class SessionRelay {
     const byKey = new Map<number, RelayedRequest[]>();
     while (this.#lastUnlocked !== undefined) {
       const request: RelayedRequest = this.#lastUnlocked;
-      const keyHash = orderHashOf(this.#session, request.buffer, request.keyAt, request.keyEnd);
+      const { buffer, keyAt, keyEnd } = request;
+      const keyHash = orderHashOf(this.#session, this.#deps.view.unsharded, buffer, keyAt, keyEnd);
       const later = byKey.get(keyHash);
       if (later === undefined) byKey.set(keyHash, [request]);
       else later.push(request);
@@ -377,7 +379,10 @@ export class SessionRelay {
       this.#release(request);
       if (request.state !== 'failed') continue;
       if (index < lastWrite) this.#deliverStatus(request, this.#failureOf(request));
-      else retries.push(request.toKeyRequest(this.#session, clock.monotonicMs()));
+      else
+        retries.push(
+          request.toKeyRequest(this.#session, this.#deps.view.unsharded, clock.monotonicMs()),
+        );
     }
     dispatcher.unlock(this.#session, lock, retries);
   }

@@ -100,7 +100,7 @@ export class VersionCheck {
       return;
     }
     const check: CallCheck = { call: request, uncheckedKeys: callKeys.length, outcome: 'passed' };
-    for (const part of requestsFor(request, callKeys)) {
+    for (const part of requestsFor(request, callKeys, this.#deps.view.unsharded)) {
       this.#calls.set(part, check);
       batcher.add(part);
     }
@@ -147,14 +147,25 @@ export class VersionCheck {
 }
 
 /** An empty call for each stored key, with the level, deadline and reservation of `call`. */
-function requestsFor(call: KeyRequest, keys: readonly Uint8Array[]): KeyRequest[] {
+function requestsFor(
+  call: KeyRequest,
+  keys: readonly Uint8Array[],
+  unsharded: number,
+): KeyRequest[] {
   const { session, id, opcode, level, timeoutMs, deadlineMs } = call;
   const writer = new FrameWriter();
   for (const key of keys) encodeRequest(writer, { id, opcode, key, deadlineMs: timeoutMs });
   const copier = new FrameCopier(writer.frame());
   const requests: KeyRequest[] = [];
   for (const reader = new RequestReader(writer.frame()); reader.next(); ) {
-    const request = new KeyRequest(session, copier, reader, level, deadlineMs - timeoutMs);
+    const request = new KeyRequest(
+      session,
+      copier,
+      reader,
+      level,
+      deadlineMs - timeoutMs,
+      unsharded,
+    );
     request.reservation = call.reservation;
     requests.push(request);
   }

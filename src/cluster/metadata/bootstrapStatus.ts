@@ -3,7 +3,7 @@
  * RPC topic `bootstrap`, which every node serves.
  *
  *   id | boot id u64 | cluster u64 | rank u16 | flags u8 | view u64 | settings (u32 length)
- *   | with flag bit 2: clears, 17 x u64
+ *   | with flag bit 2: clears, 17 x u64 | with flag bit 3: unsharded u16
  *
  * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`. A later release may append fields.
  */
@@ -11,6 +11,7 @@ import { type ClearVersions, NO_CLEARS } from '../../base/databases.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 import { NO_DIGEST } from '../../topology/topology.js';
+import { describeUnsharded } from './unshardedCheck.js';
 
 export interface BootstrapStatus {
   readonly id: string;
@@ -28,6 +29,8 @@ export interface BootstrapStatus {
   readonly settings: string;
   /** The latest clears of its cluster, if there were any. */
   readonly clears?: ClearVersions | undefined;
+  /** The mask of the unsharded databases of its cluster, if there are any. */
+  readonly unsharded?: number | undefined;
 }
 
 const SETTINGS_BYTES_MAX = 256;
@@ -56,8 +59,9 @@ export function preferredOf(statuses: readonly BootstrapStatus[]): BootstrapStat
 /** The flags that nodes must share to bootstrap together; empty for a node that only joins. */
 export function describeSettings(bootstrap: Bootstrap): string {
   const { expect, seeds, group, settings } = bootstrap;
-  const { replicas, strategy, partitioner, shards } = settings;
-  const shared = `--strategy ${strategy} --partitioner ${partitioner}`;
+  const { replicas, strategy, partitioner, shards, unsharded } = settings;
+  const optional = unsharded ? ` ${describeUnsharded(unsharded)}` : '';
+  const shared = `--strategy ${strategy} --partitioner ${partitioner}${optional}`;
   if (expect === undefined) {
     const list = `a --join list of ${seeds.length} (digest ${group.slice(0, 8)})`;
     return isListedSeed(bootstrap) ? `${list} ${shared}` : '';
@@ -72,11 +76,14 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   writer.hex64(status.bootId);
   writer.hex64(status.cluster ?? NO_DIGEST);
   writer.u16(status.rank);
-  const { hasSeeds, listsAllMembers, clears } = status;
-  writer.u8(Number(hasSeeds) | (Number(listsAllMembers) << 1) | (clears ? 4 : 0));
+  const { hasSeeds, listsAllMembers, clears, unsharded } = status;
+  writer.u8(
+    Number(hasSeeds) | (Number(listsAllMembers) << 1) | (clears ? 4 : 0) | (unsharded ? 8 : 0),
+  );
   writer.hex64(status.view);
   writer.block(new TextEncoder().encode(status.settings));
   for (const version of clears ?? []) writer.hex64(version.toString(16).padStart(16, '0'));
+  if (unsharded) writer.u16(unsharded);
   return writer.toBytes();
 }
 
@@ -96,6 +103,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
       view: reader.hex64(),
       settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
       ...((flags & 4) !== 0 && { clears: NO_CLEARS.map(() => BigInt(`0x${reader.hex64()}`)) }),
+      ...((flags & 8) !== 0 && { unsharded: reader.u16() }),
     };
   });
 }

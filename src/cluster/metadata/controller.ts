@@ -38,6 +38,7 @@ import { controllerOf, type Liveness, type ReconcilePolicy, reconcile } from './
 import { STATE_FILE_NAME } from './stateFile.js';
 import { LISTEN_TICKS, StatusExchange } from './statusExchange.js';
 import { Successors } from './successors.js';
+import { unshardedConflict } from './unshardedCheck.js';
 
 export interface ControllerDeps extends Runtime {
   readonly gossip: Gossip;
@@ -268,6 +269,7 @@ class GossipController implements Controller {
       view: viewDigest(gossip),
       settings: topology === undefined ? describeSettings(this.#bootstrap) : '',
       clears: this.#deps.clearCheck?.own(),
+      unsharded: topology?.target.unsharded,
     };
   }
 
@@ -279,8 +281,18 @@ class GossipController implements Controller {
     if (!metadata.isAlone || metadata.isDissolved) return;
     const own = this.#ownStatus();
     if (isEstablished(own) || preferredOf([own, status]) !== status) return;
-    if (this.#mayJoin(status)) this.dissolve([status.id]);
+    if (this.#requireSameUnsharded(status) && this.#mayJoin(status)) this.dissolve([status.id]);
     else this.#listen();
+  }
+
+  /** Fails, and returns false, if the cluster that this node would join has other databases. */
+  #requireSameUnsharded({ id, unsharded }: BootstrapStatus): boolean {
+    const own = this.#bootstrap.settings.unsharded;
+    const conflict = unshardedConflict(`the cluster of ${id}`, unsharded, own);
+    if (conflict === undefined) return true;
+    this.stop();
+    this.#deps.onFailure(conflict);
+    return false;
   }
 
   /** A node that may have forgotten that cluster is subject to its clears, like any member. */
@@ -324,7 +336,8 @@ class GossipController implements Controller {
     const targets = statuses.filter(({ id }) => joinTargets.includes(id));
     const others = isDissolved ? statuses.filter(isEstablished) : statuses;
     const preferred = preferredOf(targets.length > 0 ? targets : others);
-    if (preferred === undefined || !(isDissolved || this.#mayJoin(preferred))) return [];
+    if (preferred === undefined || !this.#requireSameUnsharded(preferred)) return [];
+    if (!isDissolved && !this.#mayJoin(preferred)) return [];
     return statuses.filter(({ cluster }) => cluster === preferred.cluster).map(({ id }) => id);
   }
 

@@ -21,10 +21,11 @@ import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { bootstrapFor, ignoredSettings } from './bootstrap.js';
 import { type Controller, type ControllerDeps, startController } from './controller.js';
-import { decodeHardState } from './hardState.js';
+import { decodeHardState, type HardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
 import { startingVersion } from './startingVersion.js';
 import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
+import { unshardedConflict } from './unshardedCheck.js';
 
 export interface ControllerSetupDeps
   extends Pick<ControllerDeps, 'holdsStrongKeys' | 'clearCheck' | 'onUnconfirmed'> {
@@ -65,8 +66,8 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const count = deps.savedShards ?? config.cluster.strongShards;
   const shards = { count, generation: runtime.clock.nowMs() };
   const clusterVersion = startingVersion(config);
-  const settings = { name, strategy, partitioner, replicas, shards, clusterVersion };
-  const { bootstrapExpect, discovery } = config.cluster;
+  const { bootstrapExpect, discovery, unsharded } = config.cluster;
+  const settings = { name, strategy, partitioner, replicas, unsharded, shards, clusterVersion };
   // A single node with nowhere to look for others has nothing to wait for.
   const expect = isAlone && bootstrapExpect === 1 ? undefined : bootstrapExpect;
   const dynamic = {
@@ -137,21 +138,34 @@ function withStateErrors<T>(read: () => T): T {
  */
 export function savedNodeName(config: Config): string | undefined {
   const saved = withStateErrors(() => storeFor(config).load());
-  return saved && nodeNameIn(saved);
+  return saved && nodeNameIn(withStateErrors(() => decodeHardState(saved)));
 }
 
-/** Like `savedNodeName`, but writes nothing, and returns undefined instead of throwing. */
-export function peekNodeName({ dataDir, dataKeys = [] }: Config): string | undefined {
+/** Writes nothing. Returns undefined instead of throwing; the controller's start reports that. */
+function peekHardState({ dataDir, dataKeys = [] }: Config): HardState | undefined {
   if (dataDir === undefined) return undefined;
   try {
-    return nodeNameIn(readStateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir));
+    return decodeHardState(readStateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir));
   } catch {
     return undefined;
   }
 }
 
-function nodeNameIn(saved: Uint8Array): string | undefined {
-  const { instanceId, current } = withStateErrors(() => decodeHardState(saved));
+/** Like `savedNodeName`, but writes nothing, and returns undefined instead of throwing. */
+export function peekNodeName(config: Config): string | undefined {
+  const saved = peekHardState(config);
+  return saved && nodeNameIn(saved);
+}
+
+/** Throws `InputError` if the saved topology has other unsharded databases than `config`. */
+export function checkSavedUnsharded(config: Config): void {
+  const saved = peekHardState(config)?.current?.target;
+  const subject = `the data directory ${config.dataDir}`;
+  const conflict = saved && unshardedConflict(subject, saved.unsharded, config.cluster.unsharded);
+  if (conflict !== undefined) throw conflict;
+}
+
+function nodeNameIn({ instanceId, current }: HardState): string | undefined {
   return membersOf(current).find((member) => member.instanceId === instanceId)?.id;
 }
 

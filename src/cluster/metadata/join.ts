@@ -20,6 +20,7 @@ import type { AdminRpc } from '../transport/adminRpc.js';
 import type { ClearCheck } from './clearCheck.js';
 import type { Controller } from './controller.js';
 import { MAX_JOIN_TARGETS } from './hardState.js';
+import { unshardedConflict } from './unshardedCheck.js';
 
 export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
@@ -27,6 +28,8 @@ export interface JoinServiceDeps {
   readonly controller: Pick<Controller, 'metadata' | 'dissolve'>;
   readonly holdsStrongKeys?: (() => boolean) | undefined;
   readonly clearCheck?: ClearCheck | undefined;
+  /** The mask of this node's unsharded databases. */
+  readonly unsharded?: number | undefined;
   readonly discovery: Discovery;
   /** This node's gossip address. */
   readonly ownAddress: string;
@@ -79,7 +82,7 @@ export class JoinService {
     const clusterVersion = view.topology && clusterVersionOf(view.topology);
     const clears = this.#deps.clearCheck?.own()?.map(String);
     const request = { hosts, cluster: this.#cluster, clusterVersion, discardStrongKeys, clears };
-    const response = await rpc.call(`@${plain}`, 'join', request);
+    const response = await rpc.call(`@${plain}`, 'join', { ...request, unsharded: view.unsharded });
     const { refusal } = response ?? {};
     // Not before: once their gossip has met, two clusters merge or report each other.
     if (refusal === '') discovery.add([plain]);
@@ -93,15 +96,19 @@ export class JoinService {
   #onJoinRequest(request: unknown, clearConflict: string): string {
     const { controller, discovery, view, holdsStrongKeys } = this.#deps;
     const { metadata } = controller;
-    const { cluster, clusterVersion, discardStrongKeys } = (request ?? {}) as Record<
-      string,
-      unknown
-    >;
+    const fields = (request ?? {}) as Record<string, unknown>;
+    const { cluster, clusterVersion, discardStrongKeys, unsharded } = fields;
     const hosts = parseTargets(request);
     if (hosts.length === 0) return 'the request lists no members to join';
     if (cluster === this.#cluster && this.#cluster !== '') return '';
     if (typeof clusterVersion === 'number' && !supports(SUPPORTED_VERSIONS, clusterVersion))
       return unsupportedVersionError('this cluster', clusterVersion).message;
+    const conflict = unshardedConflict(
+      'this cluster',
+      Number(unsharded ?? 0),
+      this.#deps.unsharded,
+    );
+    if (conflict !== undefined) return conflict.message;
     if (view.topology !== undefined && !metadata.isAlone) {
       return 'the node is a member of another multi-node cluster and must leave it first';
     }

@@ -17,7 +17,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import { slotMask, slotOf } from '../../base/slot.js';
+import { routingSlotOf, slotMask } from '../../base/slot.js';
 import type { Timers } from '../../base/timers.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
 import {
@@ -223,7 +223,7 @@ export class Cleanup {
       view.groupsOfSlot(slot).some((group) => group.some(({ id }) => id === view.self)),
     );
     if (!owned.includes(0)) return undefined;
-    return (bytes, start, end) => owned[slotOf(bytes, start, end)] === 0;
+    return (bytes, start, end) => owned[routingSlotOf(view.unsharded, bytes, start, end)] === 0;
   }
 
   #count(name: keyof CleanupStats, keys: number): void {

@@ -6,7 +6,7 @@
  *   `Resync` ◀─ the keys that this node holds, from each remote member
  */
 import { parseHostPort } from '../../base/hosts.js';
-import { SLOTS, slotOf } from '../../base/slot.js';
+import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import type { RemoteState } from '../../protocol/remoteStates.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
@@ -216,7 +216,7 @@ export class RemoteCluster {
   #ownersOf(feed: FeedReader): readonly RemoteMember[] {
     const view = this.#remoteView;
     if (view.topology?.partitioner !== 'hash') return this.#membersIn(view.groupsOf(feed.key()));
-    const slot = slotOf(feed.memory, feed.keyAt, feed.valueAt);
+    const slot = routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
     this.#routes[slot] ??= this.#membersIn(view.groupsOfSlot(slot));
     return this.#routes[slot];
   }

@@ -363,7 +363,7 @@ export class RepairScheduler {
       isMine(partition) && isTheirs(partition) ? 1 : 0,
     );
     if (!shared.includes(1)) return NOTHING_SHARED;
-    if (partitioner === 'hash') return (slot) => shared[slot] === 1;
+    if (partitioner === 'hash' && view.unsharded === 0) return (slot) => shared[slot] === 1;
     return (_, bytes, start, end) =>
       shared[partitionOf(previous, partitioner, bytes, start, end)] === 1;
   }

@@ -16,7 +16,7 @@ import {
 } from '../../pipeline/scan.js';
 import type { HashTree } from './hashTree.js';
 
-/** Whether both nodes own the key `bytes[start, end)`, which belongs to `slot`. */
+/** Whether both nodes own the key `bytes[start, end)`, whose hash slot is `slot`. */
 export type SharedKeyFilter = (
   slot: number,
   bytes: Uint8Array,

@@ -13,7 +13,7 @@
  */
 
 import type { Clock } from '../../base/clock.js';
-import { SLOTS, slotOf } from '../../base/slot.js';
+import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from './replicationProgress.js';
@@ -171,7 +171,7 @@ export class FanOut {
     const isHash = view.topology?.partitioner === 'hash';
     if (!isHash || view.previousPlacement !== undefined)
       return this.#sendersFor(view.groupsOf(feed.key()));
-    const slot = slotOf(feed.memory, feed.keyAt, feed.valueAt);
+    const slot = routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
     let route = this.#routes[slot];
     if (route === undefined) {
       route = this.#sendersFor(view.groupsOfSlot(slot));

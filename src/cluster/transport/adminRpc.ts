@@ -23,6 +23,8 @@ export interface ClusterMethods {
       cluster: string;
       clusterVersion: number | undefined;
       discardStrongKeys: boolean;
+      /** The mask of the cluster's unsharded databases. */
+      unsharded?: number | undefined;
       /** The cluster's `ClearVersions` in decimal, if it has been cleared. */
       clears?: readonly string[] | undefined;
     };

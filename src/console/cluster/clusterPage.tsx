@@ -98,7 +98,13 @@ function ClusterView({ status }: { status: StatusDocument }) {
   const { copies, strategy } = status.replication;
   const version = status.cluster_version ?? 0;
   const maxVersion = status.max_cluster_version ?? 0;
-  const placement = `${copies} ${copies === 1 ? 'copy' : 'copies'} of each key, ${strategy}`;
+  const placement = [
+    `${copies} ${copies === 1 ? 'copy' : 'copies'} of each key`,
+    strategy,
+    ...(status.partitioning.unsharded_databases ?? []).map(
+      ({ database, owners }) => `unsharded database ${database} on ${owners.join(' › ')}`,
+    ),
+  ].join(', ');
   const ids = status.nodes.map(({ id }) => id).sort();
   const nodes = status.nodes
     .map((node) => ({ ...node, color: ids.indexOf(node.id) }))

@@ -20,7 +20,7 @@ import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';
 import { ArgumentReader, decodeCommand, writeCommand } from '../../protocol/resp/command.js';
-import { error, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
+import { error, ReplyError, type RespVersion, SLOT_ADVICE } from '../../protocol/resp/reply.js';
 import type { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_KEY_BYTES } from '../../protocol/wire.js';
@@ -99,7 +99,8 @@ const ONE = '1'.charCodeAt(0);
 const READ_ONLY_CALL = 'ERR Write commands are not allowed in a read-only call';
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const NO_CLUSTER_SCAN =
-  "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's keys";
+  "ERR KEYS and SCAN are not allowed from script in a cluster, where it sees only one node's " +
+  'keys, unless the database is in --unsharded-databases';
 
 export class Attempt implements ScriptHost, TransactionHost {
   readonly user: string;
@@ -146,7 +147,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const call = this.#call;
     const start = output.at;
-    const modes = (call.hasPeers ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
+    const modes = (call.isSharded ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
     call.hits = call.misses = 0;
     engine.begin(this, call.database | modes, this.nowMs);
     this.#budget.every(PINNED_WORK, () => PINNED_WORK + 2 * engine.pause());
@@ -346,7 +347,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     if (outcome === UNKNOWN || outcome === SCRIPT) return undefined;
     if (outcome === OUTCOME.WRONG_ARITY) throw new ReplyError(WRONG_ARITY);
     if (outcome === OUTCOME.NOT_NOW) throw new ReplyError(READ_ONLY_SCRIPT);
-    if (outcome === OUTCOME.OTHER_NODE) throw new ReplyError(NOT_LOCAL);
+    if (outcome === OUTCOME.OTHER_NODE) throw new ReplyError(`${NOT_LOCAL}; ${SLOT_ADVICE}`);
     if (outcome === OUTCOME.MALFORMED)
       throw new ReplyError('ERR the command exceeds the size limit');
     if (outcome === REFUSED) throw new ReplyError(this.#keepRefusalOfCore().text);
@@ -361,7 +362,7 @@ export class Attempt implements ScriptHost, TransactionHost {
 
   scan(cursor: number, prefix: Buffer, limit: number): KeyPage {
     const call = this.#call;
-    if (call.hasPeers) throw new ReplyError(NO_CLUSTER_SCAN);
+    if (call.isSharded) throw new ReplyError(NO_CLUSTER_SCAN);
     if (this.#interruption !== undefined || !call.isExclusive) {
       call.isExclusive = true;
       this.#interrupt(this.#interruption ?? 'again');

@@ -9,7 +9,7 @@
  * runs in the exclusive section.
  */
 import type { Clock } from '../../base/clock.js';
-import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
+import { databaseOf, isInMask, nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
 import type { Timers } from '../../base/timers.js';
@@ -163,7 +163,9 @@ export class CallRunner {
     for (const key of names)
       if (key.length > 0 && key.length <= maxNameBytes(call.database, key))
         keys.set(mapKeyOf(key), storedKey(call.database, key));
-    return [...keys.values()];
+    // A script needs the request's level for its writes there, even if it declares no key.
+    const isUnsharded = isInMask(this.#deps.view.unsharded, call.database);
+    return keys.size === 0 && isUnsharded ? [own] : [...keys.values()];
   }
 
   /** Whether a CALL request is valid, and all its commands only read. */

@@ -36,12 +36,12 @@ const { MORE, UNCHANGED, OTHER_ARENA } = OUTCOME;
 export class CoreCalls {
   /** Whether the latest `run` has stopped at a call that the core cannot finish. */
   needsAttempt = false;
-  readonly #workspaces: readonly Workspace[];
+  readonly #engine: Engine;
   readonly #output: FrameWriter;
   readonly #deps: CoreCallsDeps;
 
-  constructor({ workspaces }: Engine, output: FrameWriter, deps: CoreCallsDeps) {
-    this.#workspaces = workspaces;
+  constructor(engine: Engine, output: FrameWriter, deps: CoreCallsDeps) {
+    this.#engine = engine;
     this.#output = output;
     this.#deps = deps;
   }
@@ -52,7 +52,8 @@ export class CoreCalls {
    */
   run(session: Session, frame: Uint8Array, at: number, arrivalMs: number, nowMs: number): number {
     const { view, onCalled } = this.#deps;
-    const workspaces = this.#workspaces;
+    const { workspaces } = this.#engine;
+    this.#engine.setUnsharded(view.unsharded);
     const [size, valueAt] = [u32At(frame, at), valueOffsetOf(frame, at)];
     const length = Math.max(size, Math.min(frame.length - at, WINDOW_BYTES));
     const prefix = decodeLimits(frame, valueAt, at + size);

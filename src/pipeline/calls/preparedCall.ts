@@ -1,6 +1,6 @@
 /** A CALL request, and what its attempts have learned so far. It keeps only the request's bytes. */
 import { bufferAt } from '../../base/byteRanges.js';
-import { databaseOf, prefixLength, storedKey } from '../../base/databases.js';
+import { databaseOf, isInMask, prefixLength, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { u32At } from '../../protocol/bytes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
@@ -15,7 +15,10 @@ import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { SubscriberCounts } from './scriptMessages.js';
 
-export type CallView = Pick<ClusterView, 'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf'>;
+export type CallView = Pick<
+  ClusterView,
+  'hasPrimaries' | 'hasPeers' | 'topology' | 'partitionOf' | 'unsharded'
+>;
 
 /** A frame of well-framed CALL requests. */
 export class CallFrame {
@@ -81,7 +84,8 @@ export abstract class Call implements Lookups {
   /** The commands and watches have names in it. */
   database = 0;
   limits: CallLimits | undefined;
-  hasPeers = false;
+  /** Whether the keys of its database can have different owners. */
+  isSharded = false;
   /** False for a READ_CALL. */
   mayWrite = true;
   /** Whether the response lists the keys that it has read and written. */
@@ -103,7 +107,7 @@ export abstract class Call implements Lookups {
   /** A cursor before the first command. It charges the running budget. */
   abstract read(): Commands;
 
-  /** With peers: whether it may use the key with the name `bytes[at, end)`. */
+  /** If `isSharded`: whether it may use the key with the name `bytes[at, end)`. */
   abstract isLocal(bytes: Uint8Array, at: number, end: number): boolean;
 }
 
@@ -133,13 +137,13 @@ export class PreparedCall extends Call {
     this.deadlineMs = request.deadlineMs;
     this.listsKeys = (request.flags & FLAG_WITH_META) !== 0;
     this.database = databaseOf(bytes, keyAt, valueAt);
-    this.hasPeers = view.hasPeers;
+    this.isSharded = view.hasPeers && !isInMask(view.unsharded, this.database);
     this.frame = frame;
     this.#nameAt = keyAt + prefixLength(bytes, keyAt, valueAt);
     this.#valueAt = valueAt;
     this.#end = request.end;
     this.#view = view;
-    this.awaitsReplicas = this.mayWrite && this.hasPeers && !isLevelOne(request.level);
+    this.awaitsReplicas = this.mayWrite && view.hasPeers && !isLevelOne(request.level);
     const status = request.validate();
     this.failure = status === STATUS.OK ? this.#readLimits() : status;
   }

@@ -40,4 +40,6 @@ export const OK = status('OK');
 export const NULL_ARRAY: Reply = { type: 'nullArray' };
 
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value';
+/** Ends the errors for keys that may be on different nodes. */
+export const SLOT_ADVICE = 'use a hash tag, or a database in --unsharded-databases';
 export const SYNTAX_ERROR = 'ERR syntax error';

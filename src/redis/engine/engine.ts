@@ -117,6 +117,12 @@ export class Engine {
     return true;
   }
 
+  /** Tells the core which databases are unsharded, as a mask. */
+  setUnsharded(mask: number): void {
+    if (this.current.word(W.UNSHARDED) === mask) return;
+    for (const workspace of this.workspaces) workspace.setWord(W.UNSHARDED, mask);
+  }
+
   /** Puts the limits where `serve` reads them in `MODE.LIMITS`. */
   loadLimits(limits: CallLimits): void {
     for (const workspace of this.workspaces) workspace.loadLimits(limits);

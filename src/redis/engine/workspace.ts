@@ -30,7 +30,7 @@ export const W = constants('W_', [
   'WORK', 'HITS', 'MISSES', 'AT', 'END', 'ROW', 'COUNT', 'KEY_AT', 'KEY_LENGTH', 'SLOT',
   'COUNTED_ROWS', 'COSTLIEST_WORK', 'COSTLIEST_ROW', 'COSTLIEST_KEY_AT', 'COSTLIEST_KEY_LENGTH',
   'SAMPLED_KEYS', 'SAMPLE_ROW', 'SAMPLE_KEY_AT', 'SAMPLE_KEY_LENGTH', 'LINKS', 'COUNTED',
-  'COUNTS', 'SLOTS', 'LIMITS', 'INPUT',
+  'COUNTS', 'UNSHARDED', 'SLOTS', 'LIMITS', 'INPUT',
 ]);
 
 /** By the detail of the outcome REFUSED. */

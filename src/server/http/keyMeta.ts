@@ -2,7 +2,7 @@
 
 import { STANDALONE } from '../../admin/diagnostics/messages.js';
 import { databaseOf } from '../../base/databases.js';
-import { slotOf } from '../../base/slot.js';
+import { routingSlotOf } from '../../base/slot.js';
 import type { KeyMeta } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -99,7 +99,7 @@ export class MetaRead {
     this.#meta = {
       ...content,
       ...(entry !== undefined && { tags: [...entry.tags.keys()] }),
-      slot: slotOf(this.#key),
+      slot: routingSlotOf(this.#view.unsharded, this.#key),
       owners: this.#view.groupsOf(this.#key)[0]?.map(({ id }) => id) ?? [self || STANDALONE],
     };
   }

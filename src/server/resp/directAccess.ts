@@ -55,7 +55,8 @@ export class DirectAccess implements ServeOptions {
 
   /** Starts a run of commands. The session has no requests that are not submitted. */
   begin(): void {
-    const { pipeline, clock } = this.#client.host.thread;
+    const { pipeline, clock, view } = this.#client.host.thread;
+    this.#engine.setUnsharded(view.unsharded);
     this.#access = pipeline.directAccess(this.#client.session);
     this.work = WORK_PER_READ;
     this.nowMs = clock.nowMs();

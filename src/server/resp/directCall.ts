@@ -3,6 +3,7 @@
  * unchanged. It makes one attempt: whatever has to wait, or to be repeated, has had no effect and
  * becomes a CALL.
  */
+import { isInMask } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { Attempt } from '../../pipeline/calls/attempt.js';
 import { Call, type Commands, type Script } from '../../pipeline/calls/preparedCall.js';
@@ -39,7 +40,7 @@ export class DirectCall extends Call implements Commands {
     super();
     this.version = parts.version;
     this.database = database;
-    this.hasPeers = host.hasPeers;
+    this.isSharded = host.hasPeers && !isInMask(host.thread.view.unsharded, database);
     this.limits = access.limits;
     this.watched = parts.watched;
     this.#commands = parts.commands;

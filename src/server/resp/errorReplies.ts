@@ -3,7 +3,13 @@ import { messageOf } from '../../base/errors.js';
 import { outcomeOf } from '../../pipeline/requests/recorder.js';
 import { OUTCOME } from '../../pipeline/requests/requestTable.js';
 import { StatusError } from '../../protocol/errors.js';
-import { error, type Reply, ReplyError, WRONG_TYPE } from '../../protocol/resp/reply.js';
+import {
+  error,
+  type Reply,
+  ReplyError,
+  SLOT_ADVICE,
+  WRONG_TYPE,
+} from '../../protocol/resp/reply.js';
 import { STATUSES, type StatusName, statusName, statusOf } from '../../protocol/status.js';
 import { NOT_AN_INTEGER } from '../../redis/engine/arguments.js';
 import { userOf } from '../../security/clientPrincipal.js';
@@ -12,7 +18,7 @@ import { LaneTrap } from '../../store/lane.js';
 
 export const NO_AUTH = 'NOAUTH Authentication required.';
 export const NO_CHANNEL_PERMISSION = 'NOPERM No permissions to access a channel';
-export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";
+export const CROSS_SLOT = `CROSSSLOT Keys in request don't hash to the same slot; ${SLOT_ADVICE}`;
 
 /** The statuses that have an equivalent in Redis. */
 const REDIS_ERRORS: Readonly<Partial<Record<string, string>>> = {

@@ -1,5 +1,5 @@
 /** Sends commands on keys into the pipeline as a CALL. */
-import { slotOfName } from '../../base/slot.js';
+import { routingSlotOfName } from '../../base/slot.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { type CallHead, NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
@@ -8,18 +8,20 @@ import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
 import { hasKey, type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
 import type { ResponseCallback } from './respSession.js';
+import type { RespClient } from './serverCommand.js';
 
 /** A name of this length is a valid key in every database. */
 const SAFE_NAME_BYTES = 0xfff0;
 /** The core does not locate the keys of a longer command; the node that runs it checks them. */
 const MAX_LOCATED_ARGUMENTS = constant('ARGUMENTS_CAPACITY');
 
-export function routedKey(key: Uint8Array): Routed {
-  return { bytes: key, keyAt: 0, keyEnd: key.length, slot: slotOfName(key), count: 1 };
+export function routedKey({ host, database }: RespClient, key: Uint8Array): Routed {
+  const slot = routingSlotOfName(host.thread.view.unsharded, database, key);
+  return { bytes: key, keyAt: 0, keyEnd: key.length, slot, count: 1 };
 }
 
 /** Routes a CALL whose commands name no key. */
-const NO_KEY = routedKey(Buffer.from('{}'));
+const NO_KEY: Routed = { bytes: Buffer.from('{}'), keyAt: 0, keyEnd: 2, slot: NO_SLOT, count: 1 };
 
 /** Throws `ReplyError` unless `bytes[at, end)` is a key that can be stored. */
 export function checkKey(

@@ -26,7 +26,7 @@ export interface Routed {
   readonly bytes: Uint8Array;
   readonly keyAt: number;
   readonly keyEnd: number;
-  /** That of all its keys. Known only on a node with peers, and in a transaction. */
+  /** The routing slot of all its keys. Known only on a node with peers, and in a transaction. */
   readonly slot: number;
   /** The number of its arguments. */
   readonly count: number;

@@ -260,7 +260,10 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
   client.transaction.watched ??= new Map();
   const { watched } = client.transaction;
   for (const key of named) checkKey(client, key, 0, key.length);
-  routingKeyOf(client, named.map(routedKey));
+  routingKeyOf(
+    client,
+    named.map((key) => routedKey(client, key)),
+  );
   const keys = named.filter((key) => !watched.has(key.toString('latin1')));
   if (keys.length > 0) charge(client, keys.length, sizeOf(keys));
   const responses = await Promise.all(
@@ -270,7 +273,7 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
   if (failed !== undefined) throw new StatusError(failed.status);
   for (const [at, key] of keys.entries())
     watched.set(key.toString('latin1'), {
-      ...routedKey(key),
+      ...routedKey(client, key),
       key,
       version: responses[at]?.version() ?? 0n,
     });

@@ -124,7 +124,14 @@ describe('two clusters of three nodes', () => {
     await Promise.all([east.listen(link, 3), west.listen(link, 3)]);
     await Promise.all([
       east.start(west, ['--remote-key', `west=${keyOf('west')}`]),
-      west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--replicas', '2']),
+      west.start(east, [
+        '--remote-key',
+        `east=${keyOf('east')}`,
+        '--replicas',
+        '2',
+        '--unsharded-databases',
+        '1',
+      ]),
     ]);
     await settle();
   });
@@ -146,6 +153,27 @@ describe('two clusters of three nodes', () => {
     // A resync that is still due from the start may overtake a single write.
     expect((await west.metric('resync_items_total')) - copied).toBeLessThan(KEYS_PER_CASE);
     expect(await east.remote()).toMatchObject({ name: 'west', nodes: 3, connected_nodes: 3 });
+  });
+
+  it('replicates a database that is unsharded in only one of them', async () => {
+    const keys = keysOf('job');
+    const copies = ({ cluster }: Region) =>
+      Promise.all(
+        cluster.servers.map(async ({ httpUrl }) => {
+          const page = await (await fetch(`${httpUrl}/metrics`)).text();
+          return Number(/^orlop_database_keys\{.*database="1".*\} (\d+)/m.exec(page)?.[1] ?? 0);
+        }),
+      ).then((counts) => counts.sort());
+    const sides = [east, west].map(({ cluster }) => connect(cluster.at(0).url, { database: 1 }));
+    const [inEast, inWest] = sides as [Client, Client];
+    try {
+      await inEast.setMany(keys.map((key) => [key, 1]));
+      await expect.poll(() => copies(west)).toEqual([0, keys.length, keys.length]);
+      expect(await inWest.call('DEL', ...keys)).toBe(keys.length);
+      await expect.poll(() => copies(east)).toEqual([0, 0, 0]);
+    } finally {
+      await Promise.all(sides.map((client) => client.close()));
+    }
   });
 
   it('encrypts keys and values, also without TLS', async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { storedKey } from '../../../src/base/databases.js';
 import { scatter } from '../../../src/client/routing/routedBatch.js';
 import { RoutingTable } from '../../../src/client/routing/routingTable.js';
 import { readTopology, watchTopologyRequest } from '../../../src/client/routing/topologyWatch.js';
@@ -39,6 +40,20 @@ describe('the routing table', () => {
     const table = new RoutingTable();
     expect(table.update(readTopology(encodeTopology(first)))).toBe(true);
     for (const one of keys.slice(0, 20)) expect(idsOf(table, one)).toEqual(ownersIn(first, one));
+  });
+
+  test.each([0, 1, 2])('learns from the topology whether database %i is unsharded', (database) => {
+    const topology = { ...first, target: { ...first.target, unsharded: 0b101 } };
+    const table = new RoutingTable('', database);
+    table.update(readTopology(encodeTopology(topology)));
+    const routes = keys.map((name) => {
+      const owners = ownersIn(topology, storedKey(database, name));
+      expect(idsOf(table, name)).toEqual(owners);
+      const text = new TextDecoder().decode(name);
+      expect(table.routeOf(text, 'write').map(({ id }) => id)).toEqual(owners);
+      return owners.join();
+    });
+    expect(new Set(routes).size === 1).toBe(database !== 1);
   });
 
   test('accepts a newer topology, or one from another cluster', () => {

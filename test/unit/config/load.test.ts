@@ -367,12 +367,30 @@ describe('cluster settings', () => {
     });
   });
 
+  it('parse the unsharded databases, which need slots', () => {
+    const flags = { 'unsharded-databases': '15, 0,2' };
+    expect(configured(flags).unsharded).toBe(0x8005);
+    expect(configured({ 'unsharded-databases': '' }).unsharded).toBeUndefined();
+    expect(() => configured({ ...flags, partitioner: 'range' })).toThrow(/requires slots/);
+    for (const [yaml, mask] of [
+      ['0', 1],
+      ['[0, 2]', 5],
+      ['0,2', 5],
+    ] as const) {
+      const file = write('unsharded.yaml', `unsharded-databases: ${yaml}`);
+      expect(loadConfig({ machine, file }).config.cluster.unsharded).toBe(mask);
+    }
+  });
+
   it('parse the seed list', () => {
     const { join } = configured({ join: 'a:7701, 10.0.0.2:7711,[::1]:7721' });
     expect(join).toEqual(['a:7701', '10.0.0.2:7711', '[::1]:7721']);
   });
 
   it.each([
+    ['unsharded-databases', '16'],
+    ['unsharded-databases', '0,'],
+    ['unsharded-databases', 'all'],
     ['join', 'a'],
     ['join', 'a:7701 b:7701'],
     ['name', 'a b'],

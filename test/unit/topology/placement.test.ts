@@ -1,6 +1,7 @@
 import { beforeAll, describe, expect, test } from 'vitest';
+import { maskOf } from '../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { SLOTS } from '../../../src/base/slot.js';
+import { SLOTS, slotOfDatabase } from '../../../src/base/slot.js';
 import { loadsOf, ownersOf, type Placement, placementOf } from '../../../src/topology/placement.js';
 import type { Member } from '../../../src/topology/topology.js';
 import { equalNodes, layout, member, mixedNodes } from '../cluster/support/clusters.js';
@@ -151,6 +152,35 @@ describe('slot placement', () => {
     const { user } = process.cpuUsage(start);
     console.info(`${(user / 1000 / runs).toFixed(1)} ms for 50 nodes and 3 copies`);
     expect(user / 1000 / runs).toBeLessThan(40);
+  });
+});
+
+describe('unsharded databases', () => {
+  const firstsOf = (placement: Placement, databases: readonly number[]) =>
+    databases.map((database) => ownersOf(placement, slotOfDatabase(database))[0]?.id);
+
+  test('have different first owners if the copies allow it, and change no other slot', () => {
+    const plain = layout(equalNodes(seededRandom(SEED), 3), 3);
+    const before = placementOf(plain, 'hash');
+    for (let first = 0; first < 14; first++) {
+      const databases = [first, first + 1, 15];
+      const after = placementOf({ ...plain, unsharded: maskOf(databases) }, 'hash');
+      expect(new Set(firstsOf(after, databases)).size).toBe(3);
+      const changed = [...after.owners.keys()].filter((n) => after.owners[n] !== before.owners[n]);
+      for (const n of changed) expect(databases.map(slotOfDatabase)).toContain(Math.floor(n / 3));
+    }
+  });
+
+  test('keep their first owners when that of another is demoted', () => {
+    const healthy = {
+      ...layout(equalNodes(seededRandom(SEED), 3), 3),
+      unsharded: maskOf([0, 1, 2]),
+    };
+    const [failed, ...others] = firstsOf(placementOf(healthy, 'hash'), [0, 1, 2]);
+    const members = healthy.members.map((it) => ({ ...it, demoted: it.id === failed }));
+    const [next, ...kept] = firstsOf(placementOf({ ...healthy, members }, 'hash'), [0, 1, 2]);
+    expect(kept).toEqual(others);
+    expect(others).toContain(next);
   });
 });
 

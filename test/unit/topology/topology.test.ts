@@ -33,13 +33,15 @@ const topologies: fc.Arbitrary<Topology> = fc
     }),
     ranged: fc.boolean(),
     moving: fc.boolean(),
+    unsharded: fc.option(fc.integer({ min: 1, max: 0xffff }), { freq: 2 }),
   })
-  .map(({ seed, count, number, strategy, splits, ranged, moving }) => {
+  .map(({ seed, count, number, strategy, splits, ranged, moving, unsharded }) => {
     const random = seededRandom(seed);
     const nodes = mixedNodes(random, count, 4);
     const froms = [new Uint8Array(0), ...splits.sort((a, b) => Buffer.compare(a, b))];
     const ranges = ranged ? froms.map((from, at) => ({ id: at * 7, from })) : [];
-    const one = { ...layout(nodes, 1 + random.below(7)), ranges };
+    const optional = ranged || unsharded === null ? {} : { unsharded };
+    const one = { ...layout(nodes, 1 + random.below(7)), ranges, ...optional };
     const head: Topology = {
       ...firstTopology(nodes),
       version: number,

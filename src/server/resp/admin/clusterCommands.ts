@@ -3,10 +3,11 @@
  * as a single Redis does, because some clients choose their mode by the reply.
  */
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
-import { SLOTS, slotOfName } from '../../../base/slot.js';
+import { SLOTS } from '../../../base/slot.js';
 import { map, OK, type Reply, ReplyError, verbatim } from '../../../protocol/resp/reply.js';
 import { encodeReply } from '../../../protocol/resp/replyWriter.js';
 import { argument } from '../../../redis/engine/arguments.js';
+import { routedKey } from '../keyedCommands.js';
 import { EncodedReplies, type RespClient, type ServerCommand } from '../serverCommand.js';
 import { type Master, nodeIdOf, type SlotMap, type SlotRange } from './slotMap.js';
 import { READ_ONLY, SlotRouting } from './slotRouting.js';
@@ -123,8 +124,8 @@ const COMMANDS: readonly ServerCommand[] = [
     ...COMMON,
     name: 'cluster|keyslot',
     arity: 3,
-    summary: 'Returns the hash slot of a key.',
-    run: (_, args) => slotOfName(argument(args, 2)),
+    summary: 'Returns the slot of a key in the selected database.',
+    run: (client, args) => routedKey(client, argument(args, 2)).slot,
   },
   {
     ...COMMON,

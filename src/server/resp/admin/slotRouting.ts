@@ -7,6 +7,7 @@
  * See docs/adr/0056-a-second-port-for-redis-cluster-clients.md.
  */
 import { STANDALONE } from '../../../admin/diagnostics/messages.js';
+import { isInMask } from '../../../base/databases.js';
 import { slotOfName } from '../../../base/slot.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../ports/protocolServer.js';
@@ -88,6 +89,8 @@ export class SlotRouting {
       const map = this.#latest;
       if (mayAnnounce()) announcedFailovers = this.#failovers;
       if (map === undefined || !(isSettled() || isAnnouncing)) return undefined;
+      // Clients know only hash slots, which do not lead to the master of an unsharded database.
+      if (!isAnnouncing && isInMask(this.#thread.view.unsharded, client.database)) return undefined;
       const slot = slotOfName(bytes, at, end);
       const master = map.bySlot[slot] ?? map.self;
       if ((master === map.self && !isAnnouncing) || READ_ONLY.get(client)) return undefined;

@@ -61,7 +61,9 @@ it('does not announce a failure to a connection while it watches keys', () => {
   const { view, settle, connect, key } = start();
   const { client, send } = connect();
   const bytes = Buffer.from(key);
-  client.transaction.watched = new Map([[key, { ...routedKey(bytes), key: bytes, version: 0n }]]);
+  client.transaction.watched = new Map([
+    [key, { ...routedKey(client as unknown as ConnectionState, bytes), key: bytes, version: 0n }],
+  ]);
   view.setDown(['b']);
   settle();
   expect(send(key)).toEqual([undefined]);
