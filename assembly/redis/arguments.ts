@@ -27,7 +27,9 @@ export function wordIndex(n: u32, words: string): i32 {
   for (let i: u32 = 0; i <= end; i++) {
     const letter = i == end ? SPACE : u32(load<u8>(changetype<usize>(words) + (i << 1)));
     if (letter != SPACE) {
-      const isSame = matched < length && (u32(load<u8>(at + matched)) & ~0x20) == letter;
+      // A digit has no other case.
+      const caseBit = (letter >> 1) & 0x20;
+      const isSame = matched < length && (u32(load<u8>(at + matched)) & ~caseBit) == letter;
       matched = isSame ? matched + 1 : u32.MAX_VALUE;
     } else if (matched == length) {
       return index;

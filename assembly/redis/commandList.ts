@@ -7,10 +7,12 @@ import {
   IS_SCRIPT, NO_KEYS, SCRIPT_KEYS, WRITES, beginGroup, clearTable, command, failArity,
 } from "./table";
 import { W_SCRATCH_AT } from "./workspace";
+import { addBitFieldCommands } from "./commands/bitFields";
 import { addBitmapCommands } from "./commands/bitmaps";
 import { addCounterCommands } from "./commands/counters";
 import { addExpiryCommands } from "./commands/expiry";
 import { addHashCommands } from "./commands/hashes";
+import { addHyperLogLogCommands } from "./commands/hyperLogLogs";
 import { addInternalCommands } from "./commands/internal";
 import { addKeyCommands } from "./commands/keys";
 import { addListCommands } from "./commands/lists";
@@ -39,6 +41,8 @@ export function attachWorkspace(): u32 {
   addStringCommands();
   addCounterCommands();
   addBitmapCommands();
+  addBitFieldCommands();
+  addHyperLogLogCommands();
   addKeyCommands();
   addExpiryCommands();
   addHashCommands();

@@ -38,6 +38,7 @@ export const ONE_KEY: u32 = 0x010101;
 export const SECOND_IS_KEY: u32 = 0x010202;
 export const TWO_KEYS: u32 = 0x010201;
 export const ALL_KEYS: u32 = 0x01ff01;
+export const KEYS_FROM_SECOND: u32 = 0x01ff02;
 export const KEYS_WITH_VALUES: u32 = 0x02ff01;
 export const COUNTED_KEYS: u32 = 0x01010000;
 export const COUNTED_KEYS_WITH_VALUES: u32 = 0x01020000;

@@ -32,10 +32,13 @@ const FIXTURES = new Map<string, Words | undefined>([
   ['zset', ['ZADD', ...range(0, 10, scoredMember)]],
   ['zset2', ['ZADD', ...range(5, 10, scoredMember)]],
   ['names', ['ZADD', ...range(0, 10, (n) => ['0', `m${n}`])]],
+  ['visitors', ['PFADD', ...range(0, 10, member)]],
+  ['visitors2', ['PFADD', ...range(5, 10, member)]],
   ['other', undefined],
   ['json', ['SET', JSON.stringify({ id: 7, name: 'Ada', roles: ['read', 'write'], visits: 0 })]],
   ['largeList', ['RPUSH', ...range(0, LARGE_ELEMENTS, () => [VALUE])]],
   ['largeZset', ['ZADD', ...range(0, LARGE_ELEMENTS, scoredMember)]],
+  ['largeVisitors', ['PFADD', ...range(0, LARGE_ELEMENTS, member)]],
 ]);
 
 export function parseExample(example: string): Cycle {

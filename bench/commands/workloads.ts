@@ -113,6 +113,10 @@ function otherWorkloads(scannedKeys: number): Record<string, Workload> {
       'ZADD largeZset score member; ZADD largeZset score member',
       onePerConnection,
     ),
+    'PFADD, PFCOUNT of a dense value': example(
+      'PFADD largeVisitors member; PFCOUNT largeVisitors',
+      onePerConnection,
+    ),
     'EVALSHA of one GET': script(ONE_GET, '1 string'),
     'EVALSHA of a rate limiter': script(RATE_LIMITER, '1 other 60000'),
     'EVALSHA with cjson': script(JSON_UPDATE, '1 json'),

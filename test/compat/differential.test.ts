@@ -5,6 +5,7 @@ import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
+import { randomHyperLogLog } from '../support/hyperLogLogs.js';
 import { startRedis } from '../support/redisServer.js';
 import {
   encodeCommand,
@@ -17,7 +18,7 @@ import { effort, replayLine, seed } from '../support/seed.js';
 import { useTempDir } from '../support/tempDir.js';
 import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
-import { Comparison, nameOf } from './differential/comparison.js';
+import { Comparison, forRedis, nameOf } from './differential/comparison.js';
 import {
   Draw,
   flatten,
@@ -85,7 +86,7 @@ async function connectBoth(port: number, { version, hasTrees, isTracking }: Omit
     const startMs = Date.now();
     const [actual, expected] = await Promise.all([
       repliesOf(orlop, commands),
-      reference.pipeline(commands),
+      reference.pipeline(commands.map(forRedis)),
     ]);
     comparison.skewMs = Math.max(comparison.skewMs, Date.now() - startMs);
     for (const [at, command] of commands.entries()) {
@@ -98,7 +99,7 @@ async function connectBoth(port: number, { version, hasTrees, isTracking }: Omit
     }
     sent += commands.length;
   };
-  return { expectSameReplies, succeeded };
+  return { expectSameReplies, succeeded, orlop, reference };
 }
 
 /** Returns the names of the commands that have succeeded. */
@@ -149,6 +150,49 @@ it.each([1, 3])('replies like Redis on two threads at once, with %i arenas', asy
   await Promise.all(runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })));
 });
 
+it('counts like Redis as a HyperLogLog grows, and exchanges its values with Redis', async () => {
+  const node = await startNode('--memory', '32mb', '--max-value', '1mb');
+  const both = await connectBoth(node.respPort, { version: 3, hasTrees: false });
+  const bytesIn = async (client: RespClient): Promise<Buffer> =>
+    Buffer.from((await client.raw('GET', 'own')).replace(/^.*\r\n/, '').slice(0, -2), 'latin1');
+  for (let added = 0; added < 300_000; ) {
+    const length = 1 + Math.ceil(added / 8);
+    const elements = Array.from({ length }, () => `${seed}:${added++}`.padEnd(added % 40, 'x'));
+    await both.expectSameReplies([['pfadd', 'own', ...elements]]);
+    // Redis has not yet stored the count in its value.
+    const [ours, theirs] = [await bytesIn(both.orlop), await bytesIn(both.reference)];
+    await both.orlop.call('SET', 'other', theirs);
+    await both.reference.call('SET', 'other', ours);
+    await both.expectSameReplies([
+      ['pfcount', 'own'],
+      ['pfcount', 'other'],
+      ['pfcount', 'other', 'absent'],
+      ['pfadd', 'other', ...elements.slice(0, 50)],
+      ['pfadd', 'other', 'a', 'b', 'c'],
+      ['pfmerge', 'other', 'own'],
+      ['pfcount', 'other'],
+    ]);
+  }
+  await both.expectSameReplies([['get', 'own']]);
+
+  // These strings have several pages.
+  const random = seededRandom(seed);
+  for (let n = 0; n < 40; n++) {
+    const bit = (): number => random.below(2 ** 22);
+    const beforePage = 2 ** (12 + random.below(10)) - random.below(64);
+    await both.expectSameReplies([
+      ['setbit', 'bits', bit(), 1],
+      ['bitfield', 'bits', 'incrby', 'i64', beforePage, -n, 'get', 'u63', beforePage - 9],
+      ['bitfield_ro', 'bits', 'get', 'i64', beforePage + 1],
+      ['bitop', 'not', 'inverse', 'bits'],
+      ['bitpos', 'bits', 1, bit(), -1, 'bit'],
+      ['bitpos', 'inverse', 0, bit(), bit(), 'bit'],
+      ['bitop', 'one', 'mixed', 'bits', 'inverse', 'own'],
+      ['digest', 'mixed'],
+    ]);
+  }
+});
+
 describe('a node with a disk tier', () => {
   const temp = useTempDir();
   const POOLS = COMMANDS / 300;
@@ -165,9 +209,12 @@ describe('a node with a disk tier', () => {
       set: (key) => ['sadd', key, members()],
       zset: (key) => ['zadd', key, members().map((it) => [draw.between(-8, 8), it])],
     };
-    return KEY_TYPES.flatMap((type) =>
+    const fills = KEY_TYPES.flatMap((type) =>
       draw.keys.filter((key) => key.startsWith(draw.tag + type)).map(commands[type]),
-    ).map(flatten);
+    );
+    const sketch = randomHyperLogLog(draw.random);
+    if (sketch.length >= 300) fills.push(['set', draw.keyFor('hll'), sketch]);
+    return fills.map(flatten);
   }
 
   it('replies like Redis to commands whose values are on disk', async () => {

@@ -1,4 +1,4 @@
-/** Compares `cjson` and `cmsgpack` with those of Redis, on random documents and damaged ones. */
+/** Compares `cjson`, `cmsgpack` and `struct` with those of Redis, on random and damaged input. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
@@ -21,6 +21,20 @@ const TABLES = `
   local t = {}
   for _, step in ipairs(cjson.decode(ARGV[1])) do t[step[1]] = step[2] end
   return {select(2, pcall(cjson.encode, t)), cmsgpack.pack(t), t}`;
+/** Takes a format, a position and values. It unpacks what it has packed, and other bytes. */
+const STRUCTS = `
+  local args = cjson.decode(ARGV[1])
+  local format, position = table.remove(args, 1), table.remove(args, 1)
+  local function show(...)
+    local shown = {...}
+    for i, it in ipairs(shown) do
+      if type(it) == 'number' then shown[i] = it ~= it and 'nan' or string.format('%.17g', it) end
+    end
+    return shown
+  end
+  local ok, packed = pcall(struct.pack, format, unpack(args))
+  return {packed, show(pcall(struct.size, format)), show(pcall(struct.unpack, format, packed)),
+    show(pcall(struct.unpack, format, '\\3\\255\\128' .. packed .. '\\0', position))}`;
 
 const ODD_NUMBERS = `-0 0.0001 0.00009 99999999999999 99999999999999.5 100000000000000 1e400 1. -.5
   .5 +1 + - 007 1e 1e+ 1.2.3 0x 0x1F -0x.8p1 0x1.8 inf -Infinity infin NaN nan(1) -nan 5e-324
@@ -78,6 +92,24 @@ function steps(): string {
   return JSON.stringify(draw.some(() => (draw.chance(0.3) ? [key()] : [key(), key()]), 0, 30));
 }
 
+function structure(): string {
+  const integer = () => draw.pick([-1, 1]) * (2 ** draw.between(0, 65) - draw.pick([0, 1, 0.5]));
+  const text = () => draw.pick(['', 'a', 'abc', '2', 'a\0b', 7]);
+  const kinds: (() => [string, ...unknown[]])[] = [
+    () => [draw.pick([...'bBhHiIlLTfd']), integer()],
+    () => [draw.pick([...'bBhHiIlLTfd']), draw.chance(0.9) ? draw.between(-9, 300) / 2 : text()],
+    // Redis extends the sign of a wider integer from the wrong bit.
+    () => [draw.pick([`i${draw.between(0, 8)}`, `I${draw.between(0, 33)}`]), integer()],
+    () => [draw.pick(['s', 'c', 'c2', 'c0']), text()],
+    () => [`${draw.pick([...'BhLd'])}c0`, 3, 'abc'],
+    () => [draw.pick(['<', '>', '>', ' ', 'x', '!', '!2', '!4', '!16'])],
+  ];
+  const bad = ['z', '!3', '!0', 'b2', '\0', 'c9999999999', 'i'];
+  const fields = draw.some(() => (draw.chance(0.02) ? [draw.pick(bad)] : draw.pick(kinds)()), 0, 6);
+  const values = fields.flatMap((field) => field.slice(1));
+  return JSON.stringify([fields.map(([code]) => code).join(''), draw.between(0, 4), ...values]);
+}
+
 /** Longer than the buffers of the libraries, and at last long enough to grow Lua's heap. */
 function large(): string {
   const text = `"${draw.pick(['ab', 'a\\n', '\\u0001']).repeat(draw.between(8000, 70_000))}"`;
@@ -97,6 +129,7 @@ it.each([
   ['damaged documents', ROUND_TRIPS, 2000, damaged],
   ['large documents', ROUND_TRIPS, 8, large],
   ['tables with holes', TABLES, 1000, steps],
+  ['structures', STRUCTS, 3000, structure],
 ] as const)('converts %s as Redis does', async (_name, script, count, make) => {
   const client = await RespClient.connect(redis.port, 2);
   for (let n = 0; n < count * effort; n++) {

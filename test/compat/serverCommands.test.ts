@@ -18,12 +18,15 @@ beforeAll(async () => {
 
 afterAll(() => Promise.all([orlop?.stop('SIGKILL'), redis?.stop()]));
 
+/** DELIFEQ is Valkey's. */
+const isInRedis = (name: string): boolean => name !== 'delifeq';
+
 it('describes each of its commands with the arity, flags and key positions of Redis', async () => {
   const [ours, theirs] = [
     await RespClient.connect(orlop.respPort),
     await RespClient.connect(redis.port),
   ];
-  const names = (await ours.call('COMMAND', 'LIST')) as string[];
+  const names = ((await ours.call('COMMAND', 'LIST')) as string[]).filter(isInRedis);
   const describe = async (client: RespClient): Promise<string[]> => {
     const rows = (await client.call('COMMAND', 'INFO', ...names)) as (RespValue[] | null)[];
     await client.close();
@@ -178,7 +181,9 @@ async function statisticsOf(client: RespClient): Promise<string[]> {
 }
 
 it('reports the statistics that Redis reports for the same commands', async () => {
-  const cases = REDIS_CASES.map((one, n) => withKeys(one, `${n}:`));
+  const cases = REDIS_CASES.filter(({ name }) => isInRedis(name)).map((one, n) =>
+    withKeys(one, `${n}:`),
+  );
   const commands = [
     ...cases.flatMap(({ setup, words }) => [...setup, words]),
     ...`nothing; set s a; multi; incr s; get s; exec; multi; hlen h; discard; evalsha a 0

@@ -13,8 +13,13 @@ const GROUPS = ['string', 'hash', 'list', 'set', 'sorted-set'];
 /** Reading a value of this many elements exceeds the budget. */
 const ELEMENTS = 90_000;
 /** They need only the type or the expiry of a key that exists, and has no expiry. */
-const METADATA_ONLY =
-  'setnx msetnx touch type ttl pttl expiretime pexpiretime persist memory|usage'.split(' ');
+const METADATA_ONLY = `setnx msetnx touch type ttl pttl expiretime pexpiretime persist memory|usage
+  object|encoding`.split(/\s+/);
+/** A bit that stays as it is, or is found at once, costs nothing. */
+const WHOLE_BITMAP: Readonly<Record<string, (string | number)[]>> = {
+  setbit: ['setbit', 'string', 0, 1],
+  bitpos: ['bitpos', 'zeros', 1],
+};
 const LOOP = 'for i = 1, 1e6 do end';
 
 /** The server commands whose work depends on stored data, with arguments that exceed the budget. */
@@ -32,7 +37,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
     watch unwatch script|exists script|flush script|help script|kill pubsub|help cluster|keyslot
     cluster|myid role client|reply flushall flushdb wait`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
-    command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
+    object|help command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     client|kill slowlog|reset config|set config|resetstat
     cluster|nodes cluster|shards cluster|slots`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
@@ -68,6 +73,7 @@ beforeAll(async () => {
     for (const { raw } of await root.pipeline([fillCommand(group, group, ELEMENTS), long]))
       expect(raw).toMatch(/^[+:]/);
   }
+  expect(await root.call('SETBIT', 'zeros', 24_000_000, 1)).toBe(0);
   const keys = Array.from({ length: 3000 }, (_, n) => `page:${'x'.repeat(900)}:${n}`);
   expect(await root.call('MSET', ...keys.flatMap((key) => [key, 'v']))).toBe('OK');
 });
@@ -80,15 +86,17 @@ afterAll(async () => {
 it('refuses every command that reads the data, and changes nothing', async () => {
   /** They replace the value without reading it, or need only its length or its expiry. */
   const unread = `get set setex psetex mset msetex del delex unlink exists incr decr incrby decrby
-    incrbyfloat increx strlen getbit expire pexpire expireat pexpireat hlen llen scard zcard`;
+    incrbyfloat increx strlen getbit expire pexpire expireat pexpireat hlen llen scard zcard
+    delifeq bitfield_ro`;
   const sizes = () => root.pipeline(GROUPS.map((key) => ['MEMORY', 'USAGE', key]));
   const before = await sizes();
   for (const { name, group } of KEYSPACE_COMMANDS) {
     if ([...unread.split(/\s+/), ...METADATA_ONLY].includes(name)) continue;
+    // A HyperLogLog has at most 12 KiB.
+    if (group === 'hyperloglog') continue;
     const key = GROUPS.includes(group) ? group : 'string';
     let reply = '';
-    // A bit that stays as it is costs nothing.
-    const lists = name === 'setbit' ? [[name, key, 0, 1]] : argumentListsOf(name, key);
+    const lists = name in WHOLE_BITMAP ? [WHOLE_BITMAP[name] ?? []] : argumentListsOf(name, key);
     for (const words of lists) {
       // A destination is replaced without being read.
       if (name.endsWith('store') && words[1] === key) continue;

@@ -29,6 +29,7 @@ const FIXTURES: Readonly<Record<string, string>> = {
   list: 'rpush K 1 N 3',
   set: 'sadd K 1',
   'sorted-set': 'zadd K N 1',
+  hyperloglog: 'pfadd K N',
 };
 /** `K` is the next key. Other commands get keys where their row has them, and 1 elsewhere. */
 const ARGUMENTS: Readonly<Record<string, string>> = {
@@ -36,6 +37,10 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   msetnx: 'K 1 K 1',
   msetex: '2 K 1 K 1',
   'memory|usage': 'K',
+  'object|encoding': 'K',
+  bitop: 'XOR K K K',
+  bitfield: 'K INCRBY u8 0 1',
+  pfadd: 'K 9',
   hgetdel: 'K FIELDS 1 1',
   zrangebylex: 'K - +',
   zrevrangebylex: 'K + -',

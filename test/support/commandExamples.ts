@@ -7,6 +7,7 @@ export function fillCommand(group: string, key: string, elements: number): strin
   if (group === 'set') return ['sadd', key, ...names];
   if (group === 'hash') return ['hset', key, ...names.flatMap((name) => [name, '1'])];
   if (group === 'sorted-set') return ['zadd', key, ...names.flatMap((name) => ['1', name])];
+  if (group === 'hyperloglog') return ['pfadd', key, ...names];
   return ['set', key, names.join()];
 }
 
@@ -16,7 +17,7 @@ const OPERANDS = [
   ...['K 1 absent', 'K absent 1', 'K 0 absent', 'K - +', 'K + -', 'K -inf +inf', 'K +inf -inf'],
   ...['K other', 'K other absent', 'other K', 'other K 0 -1', 'other 1 K', '1 K', '1 K absent'],
   ...['K other RIGHT LEFT', '1 K RIGHT', '1 K MAX', 'K BEFORE absent 1', 'K FIELDS 1 absent'],
-  'K 1 1',
+  ...['K 1 1', 'K GET u8 0', 'K INCRBY u8 0 1', 'NOT other K', 'ONE K other K'],
 ].map((text) => text.split(' '));
 
 /** Command lines for a row's name, of which some have the wrong arity or syntax. */

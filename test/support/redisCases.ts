@@ -13,12 +13,14 @@ const FILLS = {
   list: 'rpush K a b',
   set: 'sadd K a b',
   zset: 'zadd K 1 a 2 b',
+  hyperloglog: 'pfadd K a',
 };
 
 /** These look up `K` and `J`. */
 const WITH_LOOKUPS: Lines = {
   string: `get K, set K 1 get, getset K 1, getdel K, getex K, getex K ex 99, getex K persist,
-    delex K ifeq 10,
+    delex K ifeq 10, bitpos K 1, bitop or D K J, bitfield K get u8 0, bitfield_ro K get u8 0,
+    object encoding K,
     digest K, mget K, mget K J K, strlen K, getrange K 0 1, substr K 0 1, getbit K 1, bitcount K,
     exists K, exists K J, touch K J, type K, copy K D, ttl K, pttl K, expiretime K, pexpiretime K`,
   hash: `hget K a, hget K absent, hmget K a b, hexists K absent, hstrlen K a, hlen K, hgetall K,
@@ -32,11 +34,13 @@ const WITH_LOOKUPS: Lines = {
     zrangebylex K - +, zrevrangebylex K + -, zrangestore D K 0 -1, zcount K 0 9, zlexcount K - +,
     zunion 2 K J, zunionstore D 2 K J, zinter 2 K J, zinterstore D 2 K J, zdiff 2 K J,
     zdiffstore D 2 K J, zintercard 2 K J`,
+  hyperloglog: 'pfcount K, pfcount K J, pfmerge K J',
 };
 
 const WITHOUT_LOOKUPS: Lines = {
   string: `set K 1, set K 1 nx, set K 1 keepttl, setnx K 1, setex K 99 1,
     psetex K 99000 1, delex K, mset K 1 J 1, msetnx K 1 J 1, msetex 2 K 1 J 1,
+    delifeq K 10, bitfield K set u8 0 1,
     append K 1, setrange K 0 1, incr K, decr K, incrby K 2, decrby K 2, incrbyfloat K 0.5,
     increx K, setbit K 1 1, del K, del K J, unlink K J, rename K D, renamenx K D, memory usage K,
     expire K 99, expire K 99 gt, pexpire K 99000, expireat K T, pexpireat K T000, persist K`,
@@ -47,6 +51,7 @@ const WITHOUT_LOOKUPS: Lines = {
   set: 'sadd K c, srem K a, smove K D a, spop K',
   zset: `zadd K 3 c, zincrby K 1 a, zrem K a, zpopmin K, zpopmax K, zmpop 2 K J min,
     zremrangebyrank K 0 0, zremrangebyscore K 0 1, zremrangebylex K - +`,
+  hyperloglog: 'pfadd K a, pfadd K b',
 };
 
 export interface RedisCase {
@@ -66,7 +71,7 @@ function* casesOf(lines: Lines, hasLookups: boolean): Generator<RedisCase> {
   for (const [type, text] of Object.entries(lines) as [KeyType, string][]) {
     for (const line of text.split(/,\s+/)) {
       const words = line.replace('T', inAnHour).split(' ');
-      const name = words[0] === 'memory' ? 'memory|usage' : (words[0] as string);
+      const name = words.slice(0, /^(memory|object) /.test(line) ? 2 : 1).join('|');
       const sources = words.filter(isSource);
       const fill = (as: KeyType): string[][] =>
         [...new Set(sources)].map((key) => FILLS[as].replace('K', key).split(' '));

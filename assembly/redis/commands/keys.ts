@@ -1,5 +1,7 @@
 /** The commands on keys of any type. */
 import { DATABASES } from "../../base/database";
+import { parseNumber } from "../../base/decimal";
+import { packedBytesMax } from "../../base/layout";
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
 import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../arguments";
 import { database } from "../context";
@@ -15,6 +17,9 @@ import {
 
 export const NO_SUCH_KEY = "ERR no such key";
 const MOVES: u32 = WRITES | AS_SET | AS_DELETE;
+const INTEGER_BYTES_MAX: u32 = 20;
+/** The longest string that Redis documents as `embstr`. */
+const EMBEDDED_BYTES_MAX: u32 = 44;
 
 function del(): void {
   let deleted: u32 = 0;
@@ -46,6 +51,25 @@ function typeName(): string {
 
 function replyType(): void {
   appendText(open(1, READ) ? typeName() : "+none\r\n");
+}
+
+/** The name of the encoding in Redis that is closest to the open key's: packed, or a tree. */
+function encodingName(): string {
+  const isPacked = length() <= packedBytesMax;
+  switch (kind & TYPE_MASK) {
+    case TYPE_HASH:
+    case TYPE_SET: return isPacked ? "$8\r\nlistpack\r\n" : "$9\r\nhashtable\r\n";
+    case TYPE_LIST: return isPacked ? "$8\r\nlistpack\r\n" : "$9\r\nquicklist\r\n";
+    case TYPE_SORTED_SET: return isPacked ? "$8\r\nlistpack\r\n" : "$8\r\nskiplist\r\n";
+  }
+  if ((kind & TYPE_MASK) != 0 || length() > EMBEDDED_BYTES_MAX) return "$3\r\nraw\r\n";
+  const isInteger = length() <= INTEGER_BYTES_MAX && parseNumber(value(), length());
+  return isInteger ? "$3\r\nint\r\n" : "$6\r\nembstr\r\n";
+}
+
+function objectEncoding(): void {
+  if (open(2, READ)) appendText(encodingName());
+  else replyNull();
 }
 
 /** Copies the first key, which exists, to the second. Returns false if that exists and stays. */
@@ -118,6 +142,9 @@ export function addKeyCommands(): void {
   command("touch", -2, READS, ALL_KEYS, countExisting,
     "Counts the keys that exist, and marks them as used.", "TOUCH string");
   command("type", 2, READS, ONE_KEY, replyType, "Returns a key's type.", "TYPE string");
+  command("object|encoding", 3, READS, SECOND_IS_KEY, objectEncoding,
+    "Returns the name of the Redis encoding that is closest to a value's.",
+    "OBJECT ENCODING string");
   command("rename", 3, MOVES, TWO_KEYS, rename, "Renames a key.",
     "RENAME string other; RENAME other string");
   command("renamenx", 3, MOVES, TWO_KEYS, () => replyInteger(i64(move(false))),

@@ -187,9 +187,17 @@ function delEx(): void {
     if (comparison == 0) fail("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     isRemoved = satisfies(comparison, 3);
   }
+  removeIf(isRemoved);
+}
+
+function removeIf(isRemoved: bool): void {
   if (isRemoved) remove();
   else if (!exists) removeIfEvicted();
   replyInteger(i64(isRemoved));
+}
+
+function delIfEq(): void {
+  removeIf(open(1, READ) && satisfies(IFEQ, 2));
 }
 
 function digest(): void {
@@ -297,6 +305,8 @@ export function addStringCommands(): void {
   command("delex", -2, WRITES | LOOKS_UP | AS_DELETE, ONE_KEY, delEx,
     "Deletes a key, optionally depending on its value or digest.",
     "DELEX string IFEQ value; SET string value");
+  command("delifeq", 3, WRITES | AS_DELETE, ONE_KEY, delIfEq,
+    "Deletes a key if it has a given value.", "DELIFEQ string value; SET string value");
   command("digest", 2, READS, ONE_KEY, digest, "Returns the XXH3 hash of a string.",
     "DIGEST string");
   command("mget", -2, READS, ALL_KEYS, mget, "Returns several strings.",

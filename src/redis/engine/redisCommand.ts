@@ -7,6 +7,7 @@ export type Arguments = readonly Buffer[];
 export type CommandGroup =
   | 'string'
   | 'bitmap'
+  | 'hyperloglog'
   | 'generic'
   | 'hash'
   | 'list'

@@ -94,8 +94,9 @@ const COMMANDS = new Map<string, KeylessCommand>([
 export function runKeyless(host: ScriptHost, args: Arguments, isReadOnly: boolean): Reply {
   const name = commandNameOf(args[0]);
   const command = COMMANDS.get(name);
-  // MEMORY is a known command even without its subcommand.
-  if (command ? !fitsArity(command, args.length) : name === 'memory' && args.length === 1)
+  // MEMORY and OBJECT are known commands even without a subcommand.
+  const isParent = name === 'memory' || name === 'object';
+  if (command ? !fitsArity(command, args.length) : isParent && args.length === 1)
     throw new ReplyError(WRONG_ARITY);
   if (NOT_ALLOWED.has(name))
     throw new ReplyError('ERR This Redis command is not allowed from script');

@@ -20,6 +20,7 @@ import { openRedisLibrary, type Run } from './redisLibrary.js';
 import { BYTECODE_MARK, openSandbox } from './sandbox.js';
 import { CallAborted, type ScriptHost } from './scriptHost.js';
 import { MAX_SCRIPT_BYTES, parseScript, sha1Of } from './scriptSource.js';
+import { openStructLibrary } from './structLibrary.js';
 
 /** Beyond any, the instance is replaced, and scripts are compiled again when they next run. */
 const MAX_COMPILED_SCRIPTS = 2000;
@@ -74,6 +75,7 @@ class Interpreter {
       cjson: openJsonLibrary,
       cmsgpack: openMessagePackLibrary,
       bit: openBitLibrary,
+      struct: openStructLibrary,
     };
     openSandbox(vm, libraries, random.below(2 ** 31));
     vm.pushFunction(() => this.#recordErrorPosition());

@@ -5,7 +5,8 @@
  * - so may those of a scan, if collections can be trees;
  * - of random elements, only the number and the types are compared;
  * - a score may have fewer digits, because Redis does not always find the shortest form;
- * - MEMORY USAGE measures each server's own layout;
+ * - MEMORY USAGE measures each server's own layout, and OBJECT ENCODING names it;
+ * - DELIFEQ is Valkey's, so Redis gets DELEX, which has other words for its errors;
  * - times may differ by as much as the two servers ran the command apart.
  */
 import type { RespCommand, RespFrame } from '../../support/respClient.js';
@@ -22,6 +23,13 @@ const UNORDERED: Readonly<Record<string, number>> = {
   hvals: 1,
   hgetall: 2,
 };
+/** The encodings of each type. */
+const ENCODINGS = [
+  ['int', 'embstr', 'raw'],
+  ['listpack', 'quicklist'],
+  ['listpack', 'intset', 'hashtable'],
+  ['listpack', 'skiplist'],
+];
 const RANDOM = ['spop', 'srandmember', 'zrandmember', 'hrandfield'];
 /** The unit of the reply in milliseconds. */
 const TIMES: Readonly<Record<string, number>> = {
@@ -78,11 +86,29 @@ function hasSameScores(actual: RespFrame, expected: RespFrame): boolean {
   );
 }
 
+const nameAt = (command: RespCommand): number =>
+  RELAY_SCRIPTS.includes(String(command[1])) ? 3 + Number(command[2]) : 0;
+
 /** The name of the command that produces the reply, which a script may only relay. */
 export function nameOf(command: RespCommand): string {
-  const isRelayed = RELAY_SCRIPTS.includes(String(command[1]));
-  return String(command[isRelayed ? 3 + Number(command[2]) : 0]).toLowerCase();
+  return String(command[nameAt(command)]).toLowerCase();
 }
+
+/** The command that does the same in Redis. */
+export function forRedis(command: RespCommand): RespCommand {
+  if (nameOf(command) !== 'delifeq') return command;
+  const args = command.slice(nameAt(command) + 1);
+  const valid = args.length === 2 ? args.toSpliced(1, 0, 'IFEQ') : [];
+  return [...command.slice(0, nameAt(command)), 'DELEX', ...valid];
+}
+
+const asInValkey = (reply: string): string =>
+  reply
+    .replace("'delex'", "'delifeq'")
+    .replace(
+      /ERR Key should .*/,
+      'WRONGTYPE Operation against a key holding the wrong kind of value',
+    );
 
 /** Takes the replies of one connection in order. */
 export class Comparison {
@@ -103,6 +129,11 @@ export class Comparison {
     if (name === 'exec') return this.#isTransactionEqual(actual, expected);
     if (RANDOM.includes(name)) return shapeOf(actual) === shapeOf(expected);
     if (name === 'memory') return actual.type === ':' && expected.type === ':';
+    if (name === 'delifeq') return actual.raw === asInValkey(expected.raw);
+    if (name === 'object')
+      return ENCODINGS.some((names) =>
+        [actual, expected].every((it) => names.includes(`${it.text}`)),
+      );
     if (this.#hasTrees && (name === 'hscan' || name === 'zscan')) {
       const stride = command.includes('NOVALUES') ? 1 : 2;
       return hasSameScores(sortedPage(actual, stride), sortedPage(expected, stride));

@@ -52,7 +52,11 @@ export class Draw {
     ];
     const size = this.pick([2, 4, 4, 4, 8, 16]);
     this.tag = tag;
-    this.#keys = new Map([...KEY_TYPES.map((type) => pool(type, size)), pool('lex', 2)]);
+    this.#keys = new Map([
+      ...KEY_TYPES.map((type) => pool(type, size)),
+      pool('lex', 2),
+      pool('hll', 3),
+    ]);
   }
 
   chance(probability: number): boolean {
@@ -94,7 +98,7 @@ export class Draw {
   }
 
   /** Always a key that is meant for `type`. The members of a `lex` key have equal scores. */
-  keyFor(type: KeyType | 'lex'): string {
+  keyFor(type: KeyType | 'lex' | 'hll'): string {
     return this.pick(this.#keys.get(type) as readonly string[]);
   }
 

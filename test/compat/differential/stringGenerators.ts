@@ -65,7 +65,6 @@ const entries = (draw: Draw): Nested[] => draw.several(() => keyAndValue(draw));
 const anyKey: Generator = (draw) => [draw.key()];
 const anyKeys: Generator = (draw) => draw.several(() => draw.key());
 const range: Generator = (draw) => [key(draw), draw.integer(), draw.integer()];
-const bitOffset = (draw: Draw): Nested => (draw.chance(0.05) ? 2 ** 32 : draw.smallInteger(-1, 70));
 const delta: Generator = (draw) => [key(draw), draw.integer()];
 
 function set(draw: Draw): Nested[] {
@@ -127,6 +126,7 @@ export const STRING_GENERATORS: Generators = {
   getdel: oneKey,
   getex: (draw) => [key(draw), options(draw, [expiry(draw), 'PERSIST'], [expiry(draw), 'NX'])],
   delex: (draw) => [key(draw), draw.options([comparison(draw)], 0.8)],
+  delifeq: keyAndValue,
   digest: oneKey,
   mget: (draw) => draw.several(() => key(draw)),
   mset: entries,
@@ -142,18 +142,6 @@ export const STRING_GENERATORS: Generators = {
     draw.element(),
   ],
 
-  setbit: (draw) => [key(draw), bitOffset(draw), draw.pick([0, 1, 1, 1, 2, -1])],
-  getbit: (draw) => [key(draw), bitOffset(draw)],
-  bitcount: (draw) =>
-    draw.chance(0.2)
-      ? [key(draw)]
-      : [
-          key(draw),
-          draw.integer(-30, 30),
-          draw.integer(-30, 30),
-          draw.options(['BIT', 'byte'], 0.4),
-        ],
-
   incr: oneKey,
   decr: oneKey,
   incrby: delta,
@@ -166,6 +154,7 @@ export const STRING_GENERATORS: Generators = {
   exists: anyKeys,
   touch: anyKeys,
   type: anyKey,
+  'object|encoding': anyKey,
   rename: twoKeys,
   renamenx: twoKeys,
   copy: (draw) => [

@@ -2,6 +2,7 @@
 import { keyspaceCommandOf } from '../../../src/redis/engine/commandTable.js';
 import { hasValidArity, keysOf } from '../../../src/redis/engine/redisCommand.js';
 import type { RespCommand } from '../../support/respClient.js';
+import { BIT_GENERATORS, setHyperLogLog } from './bitGenerators.js';
 import { type Draw, flatten, type Generator, type Generators, LargeDraw } from './draw.js';
 import { HASH_GENERATORS, LIST_GENERATORS } from './hashAndListGenerators.js';
 import { SET_GENERATORS } from './setGenerators.js';
@@ -9,6 +10,7 @@ import { afterRelativeExpiry, STRING_GENERATORS } from './stringGenerators.js';
 
 const GENERATORS: Generators = {
   ...STRING_GENERATORS,
+  ...BIT_GENERATORS,
   ...HASH_GENERATORS,
   ...LIST_GENERATORS,
   ...SET_GENERATORS,
@@ -42,6 +44,7 @@ function keysIn(command: RespCommand): readonly Uint8Array[] {
 export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   // Keys that have got another type would otherwise keep it for long.
   if (draw.chance(0.02)) return [['del', draw.key()]];
+  if (draw.chance(0.002)) return [setHyperLogLog(draw)];
   if (draw instanceof LargeDraw && draw.chance(0.15)) return [draw.fill()];
   const name = draw.pick(draw.chance(0.2) ? FILLERS : NAMES);
   const generate = GENERATORS[name] as Generator;
@@ -57,6 +60,7 @@ export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   const [, key = junkOf(draw)] = command;
   if (name === 'spop') return [command, ['scard', key], ['del', key]];
   if (name === 'expire' || name === 'pexpire') return [command, ...afterRelativeExpiry(key)];
+  if (name === 'pfmerge') return [command, ['pfcount', key], ['ttl', key]];
   // Redis stores keys whose time has passed, and MEMORY USAGE finds them until they are read.
   const reads = name === 'msetex' ? keysIn(command).map((it) => ['exists', it]) : [];
   return [command, ...reads, ...(command.includes(junkOf(draw)) ? [['del', junkOf(draw)]] : [])];

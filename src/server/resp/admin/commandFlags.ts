@@ -8,7 +8,8 @@ const words = (text: string): string[] => text.split(/\s+/);
 
 /** The names of the server commands by their flags. `parent|*` stands for the other subcommands. */
 const SERVER_FLAGS: Readonly<Record<string, string>> = {
-  'loading stale': 'info command command|* cluster|* client|help pubsub|help script|help',
+  'loading stale':
+    'info command command|* cluster|* client|help pubsub|help script|help object|help',
   'loading stale fast': 'readonly readwrite echo select time',
   'noscript loading stale': 'client|* acl|whoami',
   'noscript loading stale fast no_auth allow_busy': 'auth hello quit reset',
@@ -43,7 +44,7 @@ const BY_NAME = new Map(
 const SLOW = new Set(
   words(`del copy rename memory|usage set setex psetex mset msetnx msetex getrange setrange substr
     setbit bitcount hgetall hkeys hvals lindex linsert lmove lpos lrem lset ltrim rpoplpush
-    smembers`),
+    smembers bitpos bitop bitfield pfcount pfmerge object|encoding`),
 );
 const SLOW_FAMILIES = /range|rand|scan|mpop|inter|union|diff/;
 

@@ -1,4 +1,4 @@
-/** COMMAND and its subcommands, which describe the command table. */
+/** COMMAND and its subcommands, and OBJECT HELP, which describe the command table. */
 
 import {
   map,
@@ -31,6 +31,11 @@ type Table = ReadonlyMap<string, DescribedCommand>;
 
 /** Bounds the reply to a request that repeats a name. */
 const MAX_NAMES = 1024;
+/** The error for an unknown subcommand refers to this. */
+const OBJECT_HELP = [
+  "OBJECT ENCODING: Returns the name of the Redis encoding that is closest to a value's.",
+  'OBJECT FREQ, IDLETIME and REFCOUNT are not supported: Orlop keeps no such numbers for a key.',
+];
 
 /** The commands that the port runs, sorted by name. A server command takes precedence. */
 export function describeCommands(serverCommands: readonly DescribedCommand[]): DescribedCommand[] {
@@ -160,5 +165,6 @@ export function introspectionCommands(
     row('command|list', -2, 'Lists the names of the commands.', listNames),
     row('command|docs', -2, 'Returns the summary and group of commands.', listDocs),
     row('command|getkeys', -3, 'Returns the keys of a command line.', getKeys),
+    row('object|help', 2, 'Lists the subcommands.', () => OBJECT_HELP.map(status)),
   ];
 }

@@ -8,6 +8,7 @@ import { ROWS } from '../../../../src/redis/engine/commandTable.js';
 import { fitsArity, type KeyspaceCommand } from '../../../../src/redis/engine/redisCommand.js';
 import { compareElements, pack } from '../../../support/collections.js';
 import type { Element } from '../../../support/elements.js';
+import { randomHyperLogLog } from '../../../support/hyperLogLogs.js';
 
 /** Each character stands for one byte. */
 export type Command = string[];
@@ -20,7 +21,7 @@ const TYPES = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET];
 export const KEYS: ReadonlyMap<string, number> = new Map([
   ['string', 0], ['string2', 0], ['number', 0], ['other', TYPE_LIST], ['list', TYPE_LIST],
   ['hash', TYPE_HASH], ['set', TYPE_SET], ['set2', TYPE_SET], ['zset', TYPE_SORTED_SET],
-  ['zset2', TYPE_SORTED_SET], ['names', TYPE_SORTED_SET],
+  ['zset2', TYPE_SORTED_SET], ['names', TYPE_SORTED_SET], ['visitors', 0], ['visitors2', 0],
 ]);
 export const KEY_NAMES = [...KEYS.keys()];
 /** No role may use it. */
@@ -31,7 +32,7 @@ const SOURCES = readdirSync(SOURCES_AT)
   .sort()
   .map((name) => readFileSync(new URL(name, SOURCES_AT), 'utf8'));
 const optionsIn = (source: string): string[] =>
-  (source.match(/(?<=")[A-Z][A-Z ]+(?=")/g) ?? []).flatMap((words) => words.trim().split(' '));
+  (source.match(/(?<=")[A-Z][A-Z\d ]+(?=")/g) ?? []).flatMap((words) => words.trim().split(' '));
 /** Read from the source, so that a new option is fuzzed too. */
 const OPTIONS = SOURCES.flatMap(optionsIn);
 const OPTIONS_OF_ROW = ROWS.map(({ name }) => {
@@ -71,7 +72,7 @@ export class Inputs {
   readonly #damages: boolean;
   malformedValues = 0;
 
-  /** Only with `damages` does `storedValue` return malformed collections. */
+  /** Only with `damages` does `storedValue` return malformed values. */
   constructor(random: Random, maxValueBytes: number, damages: boolean) {
     this.#random = random;
     this.#maxValueBytes = maxValueBytes;
@@ -116,6 +117,9 @@ export class Inputs {
   #like(word: string, row: KeyspaceCommand): string {
     if (KEYS.has(word)) return this.#key();
     if (/^-?\d/.test(word)) return this.#number();
+    // The type and the offset of a bit field.
+    if (/^[iu]\d/.test(word)) return this.pick(['i', 'u']) + this.#random.below(67);
+    if (word.startsWith('#')) return this.pick(['#', '']) + this.#number();
     return /^[A-Z]+$/.test(word) ? this.#option(row) : this.#text();
   }
 
@@ -201,7 +205,17 @@ export class Inputs {
     const encoding = this.oneIn(12) ? this.pick([0, ...TYPES]) : (KEYS.get(key) ?? 0);
     if (encoding !== 0)
       return { encoding, value: this.#collection(encoding, this.#damages && this.oneIn(2)) };
+    if (key.startsWith('visitors')) return { encoding, value: this.#hyperLogLog() };
     return { encoding, value: bytesOf(key === 'number' ? this.#number() : this.#text()) };
+  }
+
+  #hyperLogLog(): Buffer {
+    const value = randomHyperLogLog(this.#random);
+    if (!this.#damages || this.oneIn(2)) return value;
+    this.malformedValues++;
+    // Most damage to the header would hide the rest.
+    const at = this.oneIn(5) ? 0 : 16;
+    return Buffer.concat([value.subarray(0, at), this.#damage(value.subarray(at))]);
   }
 
   #collection(type: number, isMalformed: boolean): Buffer {

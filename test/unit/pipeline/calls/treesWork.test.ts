@@ -29,6 +29,7 @@ const EXAMPLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'hlen hgetall hkeys hvals': 'k',
     'hrandfield hscan': 'k 2',
     'del unlink exists touch type ttl pttl expiretime pexpiretime persist': 'k',
+    'object|encoding': 'k',
     'expire pexpire': 'k 5000',
     'expireat pexpireat': 'k 4000000000000',
     'rename renamenx copy': 'k other',
@@ -74,7 +75,8 @@ const EXAMPLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 const ROWS = Object.entries(EXAMPLES).flatMap(([group, examples]) =>
   Object.entries(examples).flatMap(([names, operands]) =>
     names.split(' ').map((name) => {
-      return { group, name, line: `${name} ${operands.replace(/\bE\b/g, 'element:2500')}` };
+      const line = `${name.replace('|', ' ')} ${operands.replace(/\bE\b/g, 'element:2500')}`;
+      return { group, name, line };
     }),
   ),
 );

@@ -11,6 +11,7 @@ import {
   TYPE_SIBLINGS,
   TYPE_SORTED_SET,
 } from '../../../../src/protocol/wire.js';
+import { fillCommand } from '../../../support/commandExamples.js';
 import { decodeElements, packStrings as pack } from '../../../support/packedElements.js';
 import { checkProperty } from '../../../support/seed.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
@@ -171,4 +172,29 @@ it.each([
   expect(run(`${scan} k 0 MATCH ${'a'.repeat(1025)}`)).toEqual(
     error('ERR the pattern is longer than 1024 bytes'),
   );
+});
+
+it('names the encoding of a value by its type and size', () => {
+  const keyspace = new TestKeyspace();
+  const encodingAfter = (command: string[]) => {
+    keyspace.reply('del k', command);
+    return keyspace.run('object encoding k');
+  };
+  const strings = ['-12', '012', 'x'.repeat(44), 'x'.repeat(45)].map((text) => ['set', 'k', text]);
+  expect(strings.map(encodingAfter)).toEqual(['int', 'embstr', 'embstr', 'raw']);
+  const encodingsOf = (elements: number) =>
+    ['list', 'hash', 'set', 'sorted-set'].map((it) =>
+      encodingAfter(fillCommand(it, 'k', elements)),
+    );
+  expect(encodingsOf(3)).toEqual(['listpack', 'listpack', 'listpack', 'listpack']);
+  expect(encodingsOf(1000)).toEqual(['quicklist', 'hashtable', 'hashtable', 'skiplist']);
+});
+
+it('saturates and bounds bit fields where the arithmetic of Redis overflows', () => {
+  const keyspace = new TestKeyspace();
+  const lowest = `bitfield k overflow sat set i8 0 ${-(2n ** 63n)} get i8 0`;
+  expect(keyspace.run(lowest)).toEqual([0, -128]);
+  expect(keyspace.reply(`bitfield k get u8 #${2n ** 61n}`)).toMatch(/^-ERR bit offset is not/);
+  expect(keyspace.reply('bitfield k set u8 0 1 set i64 4294967295 1')).toMatch(/^-ERR string exc/);
+  expect(keyspace.run('bitfield_ro k get i8 0 get i64 4294967295')).toEqual([-128, 0]);
 });

@@ -171,6 +171,8 @@ describe('limits', () => {
     "for i = 1, 5000 do redis.sha1hex('') end",
     "cjson.decode('[' .. ('1,'):rep(20000) .. '1]')",
     "cmsgpack.unpack(('a'):rep(7000))",
+    "struct.size((' '):rep(1e5))",
+    "local s = ('a'):rep(1e5) .. '\\0' for i = 1, 200 do struct.unpack('s', s) end",
     `${MATRIX} return cmsgpack.pack(rows)`,
     `${MATRIX} return rows`,
     `${MATRIX} return cjson.encode(rows)`,
@@ -192,6 +194,7 @@ describe('limits', () => {
     'local t = {} for i = 1, 100 do t[i] = ARGV[1] end return t',
     "local t = {} for i = 1, 100 do t[i] = ARGV[1] end redis.pcall('del', unpack(t))",
     'local t = {} for i = 1, 100 do t[i] = ARGV[1] end cmsgpack.pack(t)',
+    "local t = {} for i = 1, 100 do t[i] = ARGV[1] end struct.pack(('s'):rep(100), unpack(t))",
     'local t = {} for i = 1, 11 do t[i] = ARGV[1] end cjson.encode(t)',
   ])('bounds the memory of %s', (script) => {
     expect(() => run(script, { values: [Buffer.alloc(2 ** 20)] })).toThrow(

@@ -30,7 +30,7 @@ it.each([
   ['subscribe', 'subscribe psubscribe ssubscribe pubsub|channels pubsub|numsub'],
   ['get', 'get hget getex watch'],
   ['incr', 'incr decrby incrbyfloat increx'],
-  ['delete', 'del unlink getdel delex rename renamenx'],
+  ['delete', 'del unlink getdel delex delifeq rename renamenx'],
   ['touch', 'expire pexpireat persist getex'],
 ])('denying %s denies %s', async (native, names) => {
   const principal = await adminWithout(native);
