@@ -116,7 +116,7 @@ it('does not charge a command for a value that it does not use', async () => {
   for (const name of METADATA_ONLY) {
     const words = name.endsWith('setnx') ? [name, 'list', 'v'] : [...name.split('|'), 'list'];
     const replies = await limited.pipeline([['MULTI'], words, ['EXEC']]);
-    expect(replies.at(-1)?.raw, name).toMatch(/^\*1\r\n[+:]/);
+    expect(replies.at(-1)?.raw, name).toMatch(/^\*1\r\n([+:]|\$9\r\nquicklist)/);
   }
 });
 

@@ -124,7 +124,7 @@ function writeField(): void {
   replyInteger(operation == SET ? previous : next);
 }
 
-/** As in Redis, the string grows to hold each field that is named for a write, even a failed one. */
+/** As in Redis, the string grows to hold the field of each write, even of one that fails. */
 function bitField(): void {
   let replies: u32 = 0;
   let writtenBits: u64 = 0;

@@ -1,6 +1,6 @@
 /**
- * The `struct` table of scripts, which converts between Lua values and C structures. The formats are
- * those of Redis' "Lua API reference", with the sizes of a 64-bit little-endian machine.
+ * The `struct` table of scripts, which converts between Lua values and C structures. The formats
+ * are those of Redis' "Lua API reference", with the sizes of a 64-bit little-endian machine.
  */
 import { COST, chargeWork } from '../../base/workBudget.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
@@ -89,12 +89,16 @@ class Format {
   }
 }
 
+/** A number beyond 64 bits gets the result that C has on x86-64. */
+function toInteger(value: number): number {
+  return value >= 2 ** 64 ? 0 : value >= -(2 ** 63) ? Math.trunc(value) : 2 ** 63;
+}
+
 function packNumber(out: FrameWriter, format: Format, value: number): void {
   if (format.code === 'f') numberView.setFloat32(0, value, true);
   else if (format.code === 'd') numberView.setFloat64(0, value, true);
   else {
-    // A number beyond 64 bits gets the result that C has on x86-64.
-    const integer = value >= 2 ** 64 ? 0 : value >= -(2 ** 63) ? Math.trunc(value) : 2 ** 63;
+    const integer = toInteger(value);
     numberView.setUint32(0, integer, true);
     numberView.setUint32(4, Math.floor(integer / 2 ** 32), true);
   }
@@ -140,7 +144,7 @@ function unpackNumber({ heap }: LuaVm, format: Format, at: number): number {
 function takeSize(vm: LuaVm, results: number): number {
   if (results === 0 || !vm.c.lua_isnumber(vm.state, -1))
     vm.raise("format 'c0' needs a previous size");
-  const size = Math.trunc(vm.numberAt(-1));
+  const size = toInteger(vm.numberAt(-1));
   vm.pop();
   return size;
 }

@@ -165,6 +165,9 @@ export function introspectionCommands(
     row('command|list', -2, 'Lists the names of the commands.', listNames),
     row('command|docs', -2, 'Returns the summary and group of commands.', listDocs),
     row('command|getkeys', -3, 'Returns the keys of a command line.', getKeys),
-    row('object|help', 2, 'Lists the subcommands.', () => OBJECT_HELP.map(status)),
+    {
+      ...row('object|help', 2, 'Lists the subcommands.', () => OBJECT_HELP.map(status)),
+      group: 'generic',
+    },
   ];
 }

@@ -1,4 +1,4 @@
-/** The behavior of HyperLogLogs that `test/compat/differential.test.ts` cannot compare with Redis. */
+/** The behavior of HyperLogLogs that the comparison with Redis cannot check. */
 import { expect, it } from 'vitest';
 import { denseValue, sparseValue } from '../../../support/hyperLogLogs.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
