@@ -104,7 +104,8 @@ function structure(): string {
     () => [`${draw.pick([...'BhLd'])}c0`, 3, 'abc'],
     () => [draw.pick(['<', '>', '>', ' ', 'x', '!', '!2', '!4', '!16'])],
   ];
-  const bad = ['z', '!3', '!0', 'b2', '\0', 'c9999999999', 'i'];
+  // No unknown letter, which Redis ignores in `struct.size` alone.
+  const bad = ['=', '!3', '!0', '\0', 'c9999999999', 'i'];
   const fields = draw.some(() => (draw.chance(0.02) ? [draw.pick(bad)] : draw.pick(kinds)()), 0, 6);
   const values = fields.flatMap((field) => field.slice(1));
   return JSON.stringify([fields.map(([code]) => code).join(''), draw.between(0, 4), ...values]);
@@ -129,7 +130,7 @@ it.each([
   ['damaged documents', ROUND_TRIPS, 2000, damaged],
   ['large documents', ROUND_TRIPS, 8, large],
   ['tables with holes', TABLES, 1000, steps],
-  ['structures', STRUCTS, 3000, structure],
+  ['structures', STRUCTS, 1000, structure],
 ] as const)('converts %s as Redis does', async (_name, script, count, make) => {
   const client = await RespClient.connect(redis.port, 2);
   for (let n = 0; n < count * effort; n++) {

@@ -37,9 +37,9 @@ const BOUNDED: Readonly<Record<string, string>> = {
     watch unwatch script|exists script|flush script|help script|kill pubsub|help cluster|keyslot
     cluster|myid role client|reply flushall flushdb wait`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
-    object|help command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
+    command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
     client|kill slowlog|reset config|set config|resetstat
-    cluster|nodes cluster|shards cluster|slots`,
+    cluster|nodes cluster|shards cluster|slots object|help`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, in fair turns': 'dbsize randomkey',
   'the budget of a CALL': 'exec evalsha evalsha_ro',
