@@ -1,5 +1,6 @@
 /** Turns a cycle of commands into load on a server. */
 import { seededRandom } from '../../src/base/random.js';
+import type { Binary } from '../lib/binaries.js';
 import { Connection, encodeCommands } from './connection.js';
 import { type Cycle, createFixtures, expand, fixturesOf, type Words } from './examples.js';
 
@@ -10,6 +11,7 @@ export type Defer = (undo: () => unknown) => void;
 
 /** The server under load. */
 export interface Target {
+  readonly binary?: Binary;
   readonly port: number;
   /** In a cluster, the keys of a cycle get a hash tag, since some commands need one slot. */
   readonly isCluster: boolean;

@@ -42,6 +42,12 @@ function example(text: string, shape?: Partial<Shape>): Workload {
   return cycleWorkload(parseExample(text), shape);
 }
 
+/** DELIFEQ is Valkey's, so Redis gets its own command for the same task. */
+function rowExample(text: string): Workload {
+  const forRedis = text.replace(/DELIFEQ (\w+)/, 'DELEX $1 IFEQ');
+  return (target, defer) => example(target.binary?.id === 'redis' ? forRedis : text)(target, defer);
+}
+
 function script(source: string, args: string): Workload {
   return async (target, defer) => {
     const sha = await (await openClient(target, defer)).scriptLoad(source);
@@ -135,7 +141,7 @@ function otherWorkloads(scannedKeys: number): Record<string, Workload> {
 export function allWorkloads(scannedKeys: number): NamedWorkload[] {
   const examples = KEYSPACE_COMMANDS.map((row) => ({
     name: `${titleOf(row.name)}, depth ${DEFAULT_SHAPE.depth}`,
-    workload: example(row.example),
+    workload: rowExample(row.example),
     isExample: true,
     isCommon: COMMON_COMMANDS.includes(row.name),
   }));
