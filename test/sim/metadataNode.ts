@@ -29,6 +29,8 @@ const SHARDS = 2;
 export interface MetadataNodeOptions extends Partial<MemberOptions>, DynamicBootstrap {
   /** Defaults to the host's disk. */
   readonly store?: HardStateStore;
+  /** The mask of the unsharded databases. */
+  readonly unsharded?: number;
   readonly strategy?: Strategy;
   readonly replaceAfterMs?: number;
   /** The cluster versions of its release. */
@@ -87,6 +89,7 @@ function bootstrapOf({ random, clock }: Host, gossip: Gossip, options: MetadataN
     strategy,
     partitioner: 'hash',
     replicas: 3,
+    unsharded: options.unsharded,
     shards,
     clusterVersion: versions.highest,
   } as const;

@@ -104,6 +104,16 @@ describe.each([0, 1, 2])('through node %i', (n) => {
     expect(await client.call('DBSIZE')).toBe(KEYS.length);
     expect(await scanAll([client])).toEqual(KEYS);
     expect(KEYS).toContain(await client.call('RANDOMKEY'));
+    const replies = await send(
+      client,
+      'MULTI',
+      'MSET a 1 b 2',
+      'KEYS a',
+      'DBSIZE',
+      'EXEC',
+      'DEL a b',
+    );
+    expect(replies.at(-2)).toBe(`*3 +OK *1 $1 a :${KEYS.length + 2}`);
   });
 
   it('the cluster port forwards', async () => {

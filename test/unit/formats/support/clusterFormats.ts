@@ -79,6 +79,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
           clusterVersion: 2,
           target: { ...TOPOLOGY.target, members: [WITH_VERSIONS] },
         },
+        'unsharded databases': { ...TOPOLOGY, target: { ...TOPOLOGY.target, unsharded: 0x8005 } },
         'a migration of ranges': {
           ...TOPOLOGY,
           strategy: 'chain',
@@ -138,6 +139,13 @@ export const CLUSTER_FORMATS: readonly Format[] = [
     samples: samples(encodeStatus, decodeStatus, {
       'a member': { ...STATUS, cluster: CLUSTER, hasSeeds: false, listsAllMembers: true },
       'a new node': { ...STATUS, cluster: undefined, hasSeeds: true, listsAllMembers: false },
+      'unsharded databases': {
+        ...STATUS,
+        cluster: CLUSTER,
+        hasSeeds: true,
+        listsAllMembers: true,
+        unsharded: 0x8005,
+      },
     }),
   },
   {
