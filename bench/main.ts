@@ -60,6 +60,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   console: { run: async (s) => (await import('./server/console.js')).benchConsole(s) },
   rpc: { run: async (s) => (await import('./server/rpc.js')).benchRpc(s) },
   startup: { run: async (s) => (await import('./server/startup.js')).benchStartup(s) },
+  import: { run: async (s) => (await import('./server/import.js')).benchImport(s) },
   collections: { run: async (s) => (await import('./server/collections.js')).benchCollections(s) },
   neighbour: { run: async (s) => (await import('./server/neighbour.js')).benchNeighbour(s) },
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
@@ -119,7 +120,7 @@ function commandLine(): Command {
     .option('--seconds <number>', 'measured time per round and scenario', positiveNumber, 3)
     .option(
       '--only <regex>',
-      'forwarding, collections: run only the workloads with such names',
+      'forwarding, collections, import: run only the workloads with such names',
       (text) => new RegExp(text),
     )
     .option(

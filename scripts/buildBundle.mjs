@@ -47,9 +47,9 @@ const PROGRAMS = [
 /** The pure JavaScript packages that those starts load. They bring their own dependencies. */
 const BUNDLED_PACKAGES = ['commander', 'msgpackr', 'pino', 'ws', 'zod'];
 /** Only the command uses these, so an install gets their code from here and not from npm. */
-const COMMAND_PACKAGES = ['@peculiar/x509', '@redis/client', 'cli-progress', 'cli-table3'];
-/** `ws` and `@redis/client` use these if they are installed. */
-const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate', '@node-rs/xxhash', '@opentelemetry/api'];
+const COMMAND_PACKAGES = ['@peculiar/x509', 'cli-progress', 'cli-table3'];
+/** `ws` uses these if they are installed. */
+const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
 /** The only file that Orlop uses of a package that would install 5 MiB. */
 const LUA = resolve('node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm');
 

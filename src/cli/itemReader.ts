@@ -1,12 +1,14 @@
+import { storedKey } from '../base/databases.js';
+import { connect } from '../client/index.js';
 import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
-import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { errorOfStatus } from '../protocol/errors.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { AnyTypeRead } from '../protocol/storedItems.js';
 import { FLAG_WITH_EXPIRY, FLAG_WITH_META } from '../protocol/wire.js';
 import type { ConnectionOptions } from './connectionFlags.js';
+import { withScheme } from './nodeAddress.js';
 import { RawClient } from './rawClient.js';
 
 export interface Item {
@@ -25,14 +27,28 @@ function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
   return { key, value, fields: { kind: 'put', encoding: response.encoding, version, expiryMs } };
 }
 
-export class ItemReader extends RawClient {
-  readonly #level: ConsistencyLevel | undefined;
-
-  constructor(options: ConnectionOptions, level?: ConsistencyLevel) {
-    super(options);
-    this.#level = level;
+/** Yields the stored keys of `databases` whose names start with `prefix`. */
+export async function* storedKeyPages(
+  { urls, token, tls, timeoutMs }: ConnectionOptions,
+  prefix: string,
+  databases: readonly number[],
+  pageKeys: number,
+): AsyncGenerator<Uint8Array[]> {
+  const page: Uint8Array[] = [];
+  for (const database of databases) {
+    const options = { token, tls, timeoutMs, database, name: 'orlop-cli' };
+    const client = connect(urls.map(withScheme), options);
+    try {
+      for await (const name of client.scanBytes({ prefix, pageSize: 1000 }))
+        if (page.push(storedKey(database, name)) === pageKeys) yield page.splice(0);
+    } finally {
+      await client.close({ drainMs: 1 });
+    }
   }
+  yield page;
+}
 
+export class ItemReader extends RawClient {
   /** Resolves to the items of those stored keys that exist. */
   async read(keys: readonly Uint8Array[]): Promise<Item[]> {
     const results = await Promise.allSettled(keys.map((key) => this.#get(key)));
@@ -50,7 +66,7 @@ export class ItemReader extends RawClient {
     const read = new AnyTypeRead(key, FLAG_WITH_META | FLAG_WITH_EXPIRY);
     const accept = (response: ResponseReader) => read.accept(response) && readItem(key, response);
     for (;;) {
-      const result = await this.send(read.request, accept, this.#level);
+      const result = await this.send(read.request, accept);
       if (result !== false) return result;
     }
   }

@@ -17,11 +17,14 @@ import { withScheme } from './nodeAddress.js';
 export class RawClient {
   readonly #router: Router;
   readonly #timeoutMs: number;
+  readonly #level: ConsistencyLevel | undefined;
 
-  constructor({ url, token, tls, timeoutMs }: ConnectionOptions) {
+  /** `level` is for the requests that name none. */
+  constructor({ url, token, tls, timeoutMs }: ConnectionOptions, level?: ConsistencyLevel) {
     const address = parseAddress(withScheme(url));
     const options = { token, timeoutMs, connectTimeoutMs: timeoutMs, name: 'orlop-cli' };
     this.#timeoutMs = timeoutMs;
+    this.#level = level;
     this.#router = new Router([address.url], resolveOptions(options, address.token), {
       ...systemRuntime,
       openSocket: nodeSockets(tls),
@@ -36,7 +39,7 @@ export class RawClient {
   }
 
   /** The request must be idempotent, because it is sent again after a lost connection. */
-  send<T>(request: Request, read: ReadResult<T>, level?: ConsistencyLevel): Promise<T> {
+  send<T>(request: Request, read: ReadResult<T>, level = this.#level): Promise<T> {
     const policy = { level: levelNumber(level), idempotent: true };
     const nowMs = systemClock.monotonicMs();
     return submitRequest(this.#router, request, read, policy, nowMs, this.#timeoutMs);

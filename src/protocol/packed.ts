@@ -87,6 +87,18 @@ export function jsonElements(type: CollectionType, value: Uint8Array): JsonEleme
   });
 }
 
+/** Each member as Latin-1, with its value, its score, or an empty string. */
+export function packedElements(type: CollectionType, value: Uint8Array) {
+  const packed = asBuffer(value);
+  const elements: [member: string, value: string | number][] = [];
+  for (const cursor = new Cursor(type, packed); cursor.read(); ) {
+    const text = type === 'hash' ? packed.toString('latin1', cursor.valueStart, cursor.next) : '';
+    const member = packed.toString('latin1', cursor.start, cursor.end);
+    elements.push([member, type === 'zset' ? cursor.score : text]);
+  }
+  return elements;
+}
+
 function isSorted(packed: Buffer): boolean {
   let [previous, start, end] = [Number.NEGATIVE_INFINITY, 0, 0];
   for (const cursor = new Cursor('zset', packed); cursor.read(); { start, end } = cursor) {

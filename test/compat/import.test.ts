@@ -1,18 +1,32 @@
 /** `orlop import` from real Redis servers. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { DatabaseMap } from '../../src/cli/import/databaseMap.js';
+import { writeItem } from '../../src/cli/import/itemWriter.js';
+import { DIFFERENT } from '../../src/cli/import/keyCopier.js';
+import { RespConnection, SourceError } from '../../src/cli/import/respConnection.js';
 import { SourceScan } from '../../src/cli/import/sourceScan.js';
+import { RawClient } from '../../src/cli/rawClient.js';
+import type { ReadResult } from '../../src/client/singleCall.js';
+import type { Request } from '../../src/protocol/request.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
 import { type CliOptions, orlop } from '../e2e/support/cli.js';
 import { freePort } from '../e2e/support/ports.js';
 import { SecretFolder } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
+import { TestCluster } from '../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
-import { tempDir } from '../support/tempDir.js';
+import {
+  type ClusterRedis,
+  contentsOf,
+  follow,
+  migrateSlot,
+  RandomWriter,
+  startRedisCluster,
+} from './importSupport.js';
 
 const BINARY = Buffer.from([0xff, 0x00, 0x0d, 0x0a, 0xc3]);
 
@@ -93,6 +107,90 @@ describe('orlop import', () => {
     }
   });
 
+  it('tells a key that it has copied before from one with any other value', async () => {
+    const variants: [original: RespCommand, ...changes: RespCommand[]][] = [
+      [['SET', 41], ['INCR'], ['SETRANGE', 2, 'x']],
+      [
+        ['HSET', 'a', 1, 'b', 2],
+        ['HDEL', 'a'],
+        ['HSET', 'c', 3],
+        ['HINCRBY', 'b', 1],
+      ],
+      [['RPUSH', 'a', 'b'], ['LPOP'], ['LSET', 0, 'b'], ['SET', 'ab']],
+      [
+        ['SADD', 'a', BINARY],
+        ['SREM', 'a'],
+        ['SADD', ''],
+      ],
+      [
+        ['ZADD', '-inf', 'a', 0.1, 'b'],
+        ['ZINCRBY', 1e-9, 'b'],
+        ['ZREM', 'a'],
+      ],
+    ];
+    const on = (key: string, [name = '', ...rest]: RespCommand) => [name, key, ...rest];
+    const changes: RespCommand[] = [];
+    for (const [original, ...others] of variants) {
+      await source.call(...on(`same:${original[0]}`, original));
+      for (const change of others) {
+        await source.call(...on(`changed:${changes.length}`, original));
+        changes.push(on(`changed:${changes.length}`, change));
+      }
+    }
+    await importFrom(redis.url);
+    await target.pipeline(changes);
+    const result = await importFrom(redis.url);
+    const skipped = { 'already in Orlop': variants.length, [DIFFERENT]: changes.length };
+    expect(JSON.parse(result.stdout)).toEqual({ imported: 0, skipped });
+    expect(result.code).toBe(1);
+  });
+
+  it('sends large collections in parts, and leaves no fragment of one that fails', async () => {
+    const flags = ['--resp-port', '0', '--max-value', '512kb', '--max-work', '30000'];
+    const strict = await startServer({ flags });
+    onTestFinished(async () => void (await strict.stop()));
+    const names = Array.from({ length: 20_001 }, (_, at) => `m${at}`);
+    await source.pipeline([
+      ['ZADD', 'zset', ...names.flatMap((name, at) => [at % 50, name])],
+      ['HSET', 'hash', ...names.flatMap((name, at) => [name, at])],
+      ['SADD', 'set', ...names],
+      ['RPUSH', 'list', ...names],
+      ['HSET', 'wide', ...names.slice(0, 9).flatMap((name) => [name.padEnd(45_000), name])],
+      ['RPUSH', 'too-long', ...names.map((name) => name.padEnd(40))],
+      ['EXPIRE', 'list', 1000],
+    ]);
+    const result = await orlop(['import', redis.url, '--url', strict.url, '--timeout', '30s']);
+    expect([result.code, result.stdout]).toEqual([1, 'imported 5 keys\nskipped 1 too large\n']);
+    await source.call('DEL', 'too-long');
+    expect(await contentsOf([strict.respPort])).toEqual(await contentsOf([redis.port]));
+  });
+
+  it('can send each part twice, and notices a key that vanishes between parts', async () => {
+    let afterPart = async (): Promise<unknown> => undefined;
+    class Repeating extends RawClient {
+      override async send<T>(request: Request, read: ReadResult<T>): Promise<T> {
+        await super.send(request, read);
+        return super.send(request, read).finally(afterPart);
+      }
+    }
+    const connection = { url: node.url, urls: [node.url], token: undefined, tls: undefined };
+    const client = new Repeating({ ...connection, timeoutMs: 30_000 });
+    onTestFinished(() => client.close());
+    const words = Array.from({ length: 5000 }, (_, at) => String(at));
+    const value = words.map((word) => Buffer.from(word));
+    const item = { type: 'list', value, ttlMs: Infinity, hasExpiringFields: false };
+    const write = () =>
+      writeItem(client, 0, Buffer.from('list'), item, { ttl: Infinity, ifAbsent: false });
+    await write();
+    expect(await target.call('LRANGE', 'list', 0, -1)).toEqual(words);
+    afterPart = () => {
+      afterPart = async () => undefined;
+      return target.call('LPOP', 'list', 2000);
+    };
+    await expect(write()).rejects.toThrow('between its parts');
+    expect(await target.call('EXISTS', 'list')).toBe(0);
+  });
+
   it('counts and names what it skips, and exits with 1', async () => {
     await source.pipeline([
       ['SET', 'fine', 1],
@@ -130,8 +228,8 @@ describe('orlop import', () => {
     await target.call('SET', 'user:1', 'new');
     await target.call('RPUSH', 'user:list', 'new');
     const kept = await importFrom(`${redis.url}/2`, ['--match', 'user:*', '--map', '2:0']);
-    expect(JSON.parse(kept.stdout)).toEqual({ imported: 1, skipped: { 'already in Orlop': 2 } });
-    expect(kept.code).toBe(0);
+    expect(JSON.parse(kept.stdout)).toEqual({ imported: 1, skipped: { [DIFFERENT]: 2 } });
+    expect(kept.code).toBe(1);
     expect(await target.call('MGET', 'user:1', 'user:2', 'other')).toEqual(['new', 'old', null]);
     await importFrom(`${redis.url}/2`, ['--replace', '--map', '2:0']);
     expect(await target.call('MGET', 'user:1', 'other')).toEqual(['old', 'old']);
@@ -181,6 +279,7 @@ describe('orlop import', () => {
     await source.pipeline([
       ['CONFIG', 'REWRITE'],
       ['EVAL', 'return 1', 0],
+      ['CONFIG', 'SET', 'notify-keyspace-events', 'Ex'],
       ['XADD', 'events', '*', 'a', 1],
       ['XADD', 'events', '*', 'a', 2],
       ['HSET', 'hash', 'a', 1],
@@ -190,6 +289,7 @@ describe('orlop import', () => {
       ['SELECT', 0],
     ]);
     const result = await check('--json', '--max-value', '256kb');
+    await source.call('CONFIG', 'SET', 'notify-keyspace-events', '');
     const { problems, warnings } = JSON.parse(result.stdout);
     expect(problems).toEqual([
       'the command XADD is not supported (2 calls)',
@@ -202,6 +302,7 @@ describe('orlop import', () => {
     expect(warnings).toEqual([
       'the administrative command CONFIG REWRITE is not supported (1 call)',
       expect.stringMatching(/^the source has run EVAL: .* --unsharded-databases$/),
+      'Redis sends keyspace notifications; start Orlop with --notify-keyspace-events xE',
     ]);
     expect(result.code).toBe(1);
     expect(await source.call('INFO', 'commandstats')).not.toMatch(/cmdstat_(get|smembers):/);
@@ -270,26 +371,31 @@ describe('orlop import', () => {
     expect(result.code).toBe(3);
   });
 
-  it('reads all masters of a Redis Cluster, also while a slot migrates', async () => {
-    const directory = tempDir();
-    const masters: { server: RedisServer; client: RespClient; busPort: number }[] = [];
-    onTestFinished(async () => {
-      await Promise.all(masters.map(({ server }) => server.stop()));
+  it('parses replies that arrive byte by byte, and refuses another protocol', async () => {
+    const text =
+      '*3\r\n$4\r\n\r\n\r\n\r\n*2\r\n:-12\r\n*0\r\n$-1\r\n-ERR no\r\n+OK\r\n$0\r\n\r\nHTTP/1.1\r\n';
+    const slow = createServer({ noDelay: true }, (socket) => {
+      socket
+        .on('error', () => undefined)
+        .once('data', async () => {
+          for (const byte of text) await sleep(1, socket.write(byte));
+        });
     });
-    for (const at of [0, 1]) {
-      const busPort = await freePort();
-      const server = await startRedis([
-        ...['--cluster-enabled', 'yes', '--cluster-port', `${busPort}`],
-        ...['--cluster-config-file', join(directory, `${at}.conf`)],
-      ]);
-      const client = await RespClient.connect(server.port);
-      await client.call('CLUSTER', 'ADDSLOTSRANGE', at * 8192, at * 8192 + 8191);
-      for (const other of masters)
-        await client.call('CLUSTER', 'MEET', '127.0.0.1', other.server.port, other.busPort);
-      masters.push({ server, client, busPort });
-    }
+    await once(slow.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void slow.close());
+    const url = new URL(`redis://127.0.0.1:${(slow.address() as AddressInfo).port}`);
+    const options = { url, password: undefined, ca: undefined, timeoutMs: 30_000 };
+    const connection = new RespConnection(options);
+    await connection.opened;
+    const [four, fifth] = [connection.send([['A'], ['B'], ['C'], ['D']]), connection.send([['E']])];
+    await expect(fifth).rejects.toThrow('not in the Redis protocol');
+    const nested = [Buffer.from('\r\n\r\n'), [-12, []], null];
+    expect(await four).toEqual([nested, new SourceError('B', 'ERR no'), 'OK', Buffer.alloc(0)]);
+  });
+
+  it('reads all masters of a Redis Cluster, also while a slot migrates', async () => {
+    const masters = await startRedisCluster();
     for (const { client } of masters) {
-      await expect.poll(() => client.call('CLUSTER', 'INFO')).toContain('cluster_state:ok');
       // Each master stores its own half, and answers MOVED for the rest.
       await client.pipeline(Array.from({ length: 100 }, (_, at) => ['SADD', `key:${at}`, at]));
     }
@@ -330,5 +436,131 @@ describe('orlop import', () => {
       '{b}2': '2',
     });
     expect(scan.isComplete).toBe(true);
+  });
+});
+
+describe('orlop import --follow', () => {
+  const SAFE = /^safe to switch: backlog \d+ keys/m;
+  const EQUAL = { skipped: {}, different: 0 };
+
+  it('ends with equal contents under random writes, a flush, a swap and lost connections', async () => {
+    const rules = ['+@read', '+select', '+info', '+ping', '+client|id', '+client|tracking'];
+    const subscribe = ['+subscribe', '&__redis__:invalidate'];
+    await source.call('ACL', 'SETUSER', 'follower', 'on', '>secret', '~*', ...rules, ...subscribe);
+    await target.pipeline([
+      ['SELECT', 9],
+      ['SET', 'key:1', 'of another application'],
+      ['SELECT', 0],
+    ]);
+    const writer = await RandomWriter.connect([redis.port], [0, 1, 20]);
+    await writer.write(1000);
+    writer.start();
+    const url = `redis://follower:secret@127.0.0.1:${redis.port}`;
+    const run = follow(url, node.url, ['--map', '20:2']);
+    await run.next(SAFE);
+    const events: [RespCommand, RegExp][] = [
+      [['FLUSHDB'], /flushed/],
+      [['SWAPDB', 1, 20], /swapped/],
+      [['CLIENT', 'KILL', 'TYPE', 'pubsub'], /copying all keys again/],
+      [['CLIENT', 'KILL', 'USER', 'follower'], /copying all keys again/],
+    ];
+    for (const [command, message] of events) {
+      await source.call(...command);
+      await run.next(message);
+      await run.next(SAFE);
+      await writer.write(200);
+    }
+    // A database gets its first keys.
+    writer.databases.push(3);
+    await writer.write(500);
+    await writer.stop();
+    const { code, summary, stderr } = await run.stop();
+    expect([code, summary], `${writer.seed}\n${stderr}`).toMatchObject([0, EQUAL]);
+    expect(summary.compared).toBeGreaterThan(50);
+    const expected = await contentsOf([redis.port], [0, 1, 20, 3]);
+    expect(await contentsOf([node.respPort], [0, 1, 2, 3]), writer.seed).toEqual(expected);
+    expect(await contentsOf([node.respPort], [9])).toHaveLength(1);
+  });
+
+  it('follows a Redis Cluster into a cluster, through resharding and a failover', async () => {
+    const [masters, cluster] = await Promise.all([
+      startRedisCluster(true),
+      TestCluster.start(['--resp-port', '0']),
+    ]);
+    const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
+    const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
+    await writer.write(500);
+    writer.start();
+    const run = follow(first.server.url, cluster.at(0).url, ['--replace']);
+    await run.next(SAFE);
+    await migrateSlot('{a}', second, first);
+    await writer.write(300);
+    await expect.poll(() => replica.client.call('INFO', 'replication')).toContain('status:up');
+    // The server that the URL names is gone for good.
+    await first.server.stop();
+    await replica.client.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
+    await run.next(/copying all keys again/);
+    await run.next(SAFE);
+    await writer.write(500);
+    await writer.stop();
+    const { code, summary, stderr } = await run.stop();
+    expect([code, summary], `${writer.seed}\n${stderr}`).toMatchObject([0, EQUAL]);
+    const expected = await contentsOf([second.server.port, replica.server.port]);
+    expect(expected.length).toBeGreaterThan(20);
+    expect(await contentsOf([cluster.at(1).respPort]), writer.seed).toEqual(expected);
+  });
+
+  it('deletes older keys only with --replace, and only those that match', async () => {
+    await source.call('MSET', 'app:1', 'new', 'other:1', 'new');
+    await target.call('MSET', 'app:1', 'old', 'app:2', 'old', 'other:2', 'old');
+    const refused = await importFrom(redis.url, ['--follow', '--match', 'app:?']);
+    expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('--replace')]);
+    const run = follow(redis.url, node.url, ['--match', 'app:?', '--replace']);
+    await run.next(SAFE);
+    await source.call('MSET', 'app:3', 'new', 'app:33', 'new', 'other:2', 'new');
+    expect((await run.stop()).code).toBe(0);
+    const keys = ['app:1', 'app:2', 'app:3', 'app:33', 'other:1', 'other:2'];
+    expect(await target.call('MGET', ...keys)).toEqual(['new', null, 'new', null, null, 'old']);
+  });
+
+  it('reports the keys that are lost at the end, and the differences in its sample', async () => {
+    await source.call('MSET', 'grows', 1, 'shrinks', 'x'.repeat(300_000), 'value', 1, 'ttl', 1);
+    await source.call('SET', 'missing', 1);
+    const run = follow(redis.url, node.url);
+    await run.next(/^caught up: .*skipped 1 too large/m);
+    await source.call('SET', 'shrinks', 1);
+    await run.next(SAFE);
+    await source.call('SET', 'grows', 'x'.repeat(300_000));
+    await expect.poll(() => target.call('EXISTS', 'grows')).toBe(0);
+    await target.pipeline([
+      ['MSET', 'value', 2, 'extra', 1],
+      ['EXPIRE', 'ttl', 1000],
+      ['DEL', 'missing'],
+    ]);
+    const { code, summary } = await run.stop();
+    expect([code, summary]).toMatchObject([1, { skipped: { 'too large': 1 }, different: 5 }]);
+  });
+
+  it.each([[['PEXPIRE', 'session', 1]], [['SET', 'session', 'late']], [['FLUSHALL']]])(
+    'ends at %j in Redis, and keeps what writers have already written to Orlop',
+    async (command) => {
+      await source.call('MSET', 'session', 'old', 'other', 'old');
+      const run = follow(redis.url, node.url);
+      await run.next(SAFE);
+      await target.call('SET', 'session', 'new');
+      await source.call(...command);
+      const { code, stderr } = await run.result;
+      expect([code, stderr]).toEqual([1, expect.stringContaining('has written session')]);
+      expect(await target.call('MGET', 'session', 'other')).toEqual(['new', 'old']);
+    },
+  );
+
+  it('exits with 1 if it is stopped while it cannot follow', async () => {
+    const run = follow(redis.url, node.url);
+    await run.next(SAFE);
+    await source.call('REPLICAOF', '127.0.0.1', await freePort());
+    onTestFinished(async () => void (await source.call('REPLICAOF', 'NO', 'ONE')));
+    await run.next(/is a replica/);
+    expect((await run.stop()).code).toBe(1);
   });
 });

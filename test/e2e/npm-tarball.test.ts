@@ -64,7 +64,7 @@ describe('the tarball', () => {
 
   it('has the licenses of the packages that it bundles', () => {
     const licenses = read('build/bundle/LICENSES.txt');
-    expect(licenses).toMatch(/^@redis\/client .*\n\nMIT License/m);
+    expect(licenses).toMatch(/^cli-progress .*\n\nThe MIT License/m);
     expect(licenses).toContain('Lua.org, PUC-Rio');
     expect(read('build/console/licenses.txt')).toContain('react');
   });

@@ -4,18 +4,21 @@ import { InputError } from '../../base/errors.js';
 import { DEFAULT_MAX_VALUE_BYTES } from '../../base/frameLimit.js';
 import { formatSizeExactly, parseSize } from '../../base/sizes.js';
 import { readFile } from '../../config/readFile.js';
+import { MAX_PATTERN_BYTES } from '../../redis/engine/glob.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { print, type Shell, warn } from '../context.js';
 import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { escapeControls, jsonText } from '../formatValue.js';
 import { DatabaseMap } from '../import/databaseMap.js';
-import { isLoss, KeyCopier } from '../import/keyCopier.js';
+import { type Comparison, Follower } from '../import/follower.js';
+import { isLoss, KeyCopier, tally } from '../import/keyCopier.js';
+import { Mirror } from '../import/mirror.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { parseSourceUrl } from '../import/redisSource.js';
 import { type Page, SourceScan } from '../import/sourceScan.js';
 import { summaryText } from '../import/summary.js';
-import { RawClient } from '../rawClient.js';
+import { ItemReader } from '../itemReader.js';
 
 interface ImportFlags extends ConnectionFlags {
   readonly match: string;
@@ -24,6 +27,7 @@ interface ImportFlags extends ConnectionFlags {
   readonly maxSize: string;
   readonly sourceTlsCa?: string;
   readonly listSkipped?: boolean;
+  readonly follow?: boolean;
   readonly check?: boolean;
   readonly maxValue?: string;
 }
@@ -31,6 +35,7 @@ interface ImportFlags extends ConnectionFlags {
 const EXAMPLES = `
 Examples:
   orlop import redis://redis.internal:6379 --check
+  orlop import redis://redis.internal:6379 --follow
   orlop import redis://redis.internal:6379 --map 20:3,21:none
   orlop import redis://redis.internal/2 --match 'session:*' --url cache-1:7700
   REDISCLI_AUTH=secret orlop import rediss://reader@redis.internal:6380
@@ -38,10 +43,15 @@ Examples:
 Strings, hashes, lists, sets and sorted sets are copied with their TTLs, from all databases or from
 the one in the URL. If the source is a node of a Redis Cluster, all masters are read. Redis is never
 written to. Keys that Orlop already has are kept, so an interrupted import can be run again. The
-exit code is 1 if a key may not have been copied, or if --check finds a problem.`;
+exit code is 1 if a key may not have been copied, or if --check finds a problem.
+
+With --follow, changed keys are copied or deleted until Ctrl-C or SIGTERM. Once it says "safe to
+switch", stop the writers, press Ctrl-C, and if it exits with 0, start them on Orlop.`;
 
 function skipReporter(flags: ImportFlags, shell: Shell): (key: Buffer, reason: string) => void {
   return (key, reason) => {
+    // A changed name is looked up in every database, so most lookups find nothing.
+    if (flags.follow && !isLoss(reason)) return;
     if (flags.listSkipped) warn(shell, `skipped ${escapeControls(key.toString())}: ${reason}`);
   };
 }
@@ -69,23 +79,61 @@ async function withProgress<T>(
   }
 }
 
+function copyOptions(flags: ImportFlags, shell: Shell) {
+  const { timeoutMs } = resolveConnection(flags, shell);
+  const onSkip = skipReporter(flags, shell);
+  return { replace: flags.replace === true, maxBytes: parseSize(flags.maxSize), timeoutMs, onSkip };
+}
+
 /** Resolves to whether all keys were copied. */
 async function copyKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
-  const maxBytes = parseSize(flags.maxSize);
-  const client = new RawClient(resolveConnection(flags, shell));
+  const options = copyOptions(flags, shell);
+  const client = new ItemReader(resolveConnection(flags, shell));
   try {
     await client.topology();
     const [unplaced] = (await scan.databases()).filter(({ target }) => target === undefined);
     if (unplaced !== undefined) throw new InputError(scan.map.whyUnplaced(unplaced.database));
-    const onSkip = skipReporter(flags, shell);
-    const copier = new KeyCopier(client, { replace: flags.replace === true, maxBytes, onSkip });
+    const [copier, skipped] = [new KeyCopier(client, options), new Map<string, number>()];
     const evicted = await countEvictions(flags, shell, () =>
       withProgress(scan, flags, shell, async (pages) => {
-        for await (const page of pages) await copier.copy(page);
+        for await (const page of pages)
+          for (const reason of (await copier.copy(page)).values()) tally(skipped, reason);
       }),
     );
-    print(shell, summaryText('imported', copier.imported, copier.skipped, evicted, flags.json));
-    return ![...copier.skipped.keys()].some(isLoss);
+    print(shell, summaryText('imported', copier.imported, skipped, evicted, flags.json));
+    return ![...skipped.keys()].some(isLoss);
+  } finally {
+    await client.close();
+  }
+}
+
+/** Resolves to whether Orlop has ended with the contents of Redis. */
+async function followKeys(scan: SourceScan, flags: ImportFlags, shell: Shell): Promise<boolean> {
+  if (Buffer.byteLength(flags.match) > MAX_PATTERN_BYTES)
+    throw new InputError(`with --follow, --match must be at most ${MAX_PATTERN_BYTES} bytes`);
+  const [options, target] = [copyOptions(flags, shell), resolveConnection(flags, shell)];
+  // Each read must see the previous write, and the copy must survive the loss of a node.
+  const client = new ItemReader(target, 'quorum');
+  const mirror = new Mirror(client, options);
+  const stopper = new AbortController();
+  const follower = new Follower(scan, mirror, {
+    target,
+    match: flags.match,
+    replace: options.replace,
+    stop: stopper.signal,
+    warn: (message) => warn(shell, message),
+  });
+  try {
+    await client.topology();
+    // A further signal is ignored, because npx forwards the one that the terminal has sent to both.
+    for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopper.abort());
+    let sample: Comparison | undefined;
+    const evicted = await countEvictions(flags, shell, async () => {
+      sample = await follower.run();
+    });
+    const { copier, skipped } = mirror;
+    print(shell, summaryText('imported', copier.imported, skipped, evicted, flags.json, sample));
+    return sample?.different === 0 && skipped.size === 0 && evicted === 0;
   } finally {
     await client.close();
   }
@@ -123,7 +171,8 @@ async function importKeys(address: string, flags: ImportFlags, shell: Shell): Pr
   const map = new DatabaseMap(url, flags.map ?? []);
   const scan = new SourceScan(options, map, (message) => warn(shell, message));
   try {
-    const isFine = await (flags.check ? checkKeys : copyKeys)(scan, flags, shell);
+    const copy = flags.follow ? followKeys : copyKeys;
+    const isFine = await (flags.check ? checkKeys : copy)(scan, flags, shell);
     shell.exitCode = isFine && scan.isComplete ? EXIT.ok : EXIT.negative;
   } finally {
     await scan.close();
@@ -136,14 +185,15 @@ export function define(command: Command, shell: Shell): void {
   addConnectionFlags(command)
     .description('Copies the keys of a running Redis or Valkey, with their TTLs.')
     .argument('<source>', 'redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS')
-    .addOption(check.conflicts('replace'))
+    .addOption(check.conflicts(['replace', 'follow']))
+    .option('--follow', 'keep copying changes until stopped, for a switch without downtime')
     .option('--match <glob>', 'copy only the keys that match', '*')
     .option(
       '--map <from:to,...>',
       'copy databases into others, or into "none"',
       (text: string, earlier: string[] = []) => [...earlier, ...text.split(',')],
     )
-    .option('--replace', 'overwrite keys that Orlop already has')
+    .option('--replace', 'overwrite keys that Orlop already has; --follow also deletes them')
     .option('--max-size <size>', 'do not read keys that take more memory in Redis', '64mb')
     .option('--max-value <size>', `for --check, the nodes' --max-value; by default ${maxValue}`)
     .option('--source-tls-ca <file>', "PEM file with the authorities of Redis' certificate")

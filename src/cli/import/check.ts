@@ -3,7 +3,7 @@ import { formatSize } from '../../base/sizes.js';
 import { hasCommand } from '../../server/resp/dispatch.js';
 import { escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
-import { EXPIRING_FIELDS, isLoss, reasonOf, reasonToSkip, TOO_LARGE } from './keyCopier.js';
+import { EXPIRING_FIELDS, isLoss, reasonOf, reasonToSkip, TOO_LARGE, tally } from './keyCopier.js';
 import type { KeyInfo } from './redisSource.js';
 import type { Page, SourceScan } from './sourceScan.js';
 
@@ -43,10 +43,6 @@ const NEEDS_ONE_SLOT = new Set(
 const counted = (count: number, noun: string): string =>
   `${count} ${noun}${count === 1 ? '' : 's'}`;
 
-function add(counts: Map<string, number>, name: string, count = 1): void {
-  counts.set(name, (counts.get(name) ?? 0) + count);
-}
-
 class KeyCensus {
   readonly groups = new Map<string, KeyGroup>();
   /** The number of keys that an import would skip, by reason. */
@@ -64,7 +60,7 @@ class KeyCensus {
       return known;
     });
     if (reason === undefined || !isLoss(reason)) return;
-    add(this.skipped, reason);
+    tally(this.skipped, reason);
     this.#options.onSkip(key, reason);
   }
 
@@ -94,7 +90,7 @@ async function checkCommands(scan: SourceScan): Promise<Omit<CheckReport, 'keys'
   const servers = await scan.servers();
   const totals = new Map<string, number>();
   for (const server of servers)
-    for (const [name, calls] of await server.commandCalls()) add(totals, name, calls);
+    for (const [name, calls] of await server.commandCalls()) tally(totals, name, calls);
   const [problems, warnings]: [string[], string[]] = [[], []];
   for (const [name, calls] of [...totals].sort((a, b) => b[1] - a[1])) {
     if (calls === 0 || hasCommand(name) || NOT_FROM_APPLICATIONS.has(name)) continue;
@@ -112,6 +108,9 @@ async function checkCommands(scan: SourceScan): Promise<Omit<CheckReport, 'keys'
         'hash tag, unless you start the nodes with their database in --unsharded-databases',
     );
   }
+  const events = escapeControls((await servers[0]?.keyspaceEvents()) ?? '');
+  const advice = `start Orlop with --notify-keyspace-events ${events}`;
+  if (events !== '') warnings.push(`Redis sends keyspace notifications; ${advice}`);
   return { problems, warnings };
 }
 
@@ -125,7 +124,7 @@ export async function checkSource(
   const census = new KeyCensus(options);
   for (const { database, target, hashesWithExpiringFields: hashes } of await scan.databases()) {
     if (target === undefined) problems.push(scan.map.whyUnplaced(database));
-    if (target !== 'none' && hashes > 0) add(census.skipped, EXPIRING_FIELDS, hashes);
+    if (target !== 'none' && hashes > 0) tally(census.skipped, EXPIRING_FIELDS, hashes);
   }
   for await (const page of pages)
     await Promise.all(page.keys.map((key) => census.count(page, key)));

@@ -1,15 +1,28 @@
 /** Copies keys from Redis to Orlop in batches of bounded size, and counts what it skips. */
 import { systemClock } from '../../base/clock.js';
-import { ForbiddenError, NoSpaceError, TooLargeError } from '../../protocol/errors.js';
+import { storedKey } from '../../base/databases.js';
+import { MIB } from '../../base/sizes.js';
+import { collectionTypeOf } from '../../protocol/collections.js';
+import {
+  CommandError,
+  CorruptError,
+  ForbiddenError,
+  NoSpaceError,
+  TooLargeError,
+  WrongTypeError,
+} from '../../protocol/errors.js';
+import { packedElements } from '../../protocol/packed.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import type { RawClient } from '../rawClient.js';
-import { writeItem } from './itemWriter.js';
-import { isSupportedType, type KeyInfo, SourceError } from './redisSource.js';
+import type { Item, ItemReader } from '../itemReader.js';
+import { readMeta, writeItem } from './itemWriter.js';
+import { isSupportedType, type KeyInfo, type SourceItem } from './redisSource.js';
+import { SourceError } from './respConnection.js';
 import type { Page } from './sourceScan.js';
 
-/** Skips that lose nothing: Orlop has the key already, or Redis no longer has it. */
+/** Skips that lose nothing: Orlop has the value already, or Redis no longer has it. */
 const EXISTS = 'already in Orlop';
 const EXPIRED = 'expired or deleted during the import';
+export const DIFFERENT = 'already in Orlop with another value';
 export const TOO_LARGE = 'too large';
 export const NO_SPACE = 'for which a quota or the memory has no room';
 export const EXPIRING_FIELDS = 'with hash fields that expire';
@@ -19,23 +32,46 @@ const KEY_ERRORS: Readonly<Record<string, string>> = {
   WRONGTYPE: 'changed type during the import',
   MOVED: 'moved to another master during the import',
   ASK: 'moved to another master during the import',
+  ERR: 'refused by Redis',
   NOPERM: 'not readable by the Redis user',
 };
 
 /** Bounds the memory of this process, and the output that Redis buffers for it. */
-const BATCH_BYTES = 4 * 1024 * 1024;
+const BATCH_BYTES = 4 * MIB;
 const BATCH_KEYS = 500;
+/** The writers wait for a comparison, so it leaves out larger keys. */
+const MAX_COMPARED_BYTES = MIB;
 
 export interface CopyOptions {
   readonly replace: boolean;
   /** A key that takes more memory in Redis is not read, because reading it would block Redis. */
   readonly maxBytes: number;
+  /** A write may take that long, so TTLs that differ by less are equal. */
+  readonly timeoutMs: number;
   /** Called for each key that is skipped, with a phrase such as `too large`. */
   readonly onSkip: (key: Buffer, reason: string) => void;
 }
 
 /** Whether a key skipped for `reason` is in Redis but missing from Orlop. */
 export const isLoss = (reason: string): boolean => reason !== EXISTS && reason !== EXPIRED;
+
+export const isStorable = (database: number, key: Buffer): boolean =>
+  key.length > 0 && key.length <= maxNameBytes(database, key);
+
+/** Adds to a count, and drops it at zero. */
+export function tally(counts: Map<string, number>, name: string, count = 1): void {
+  if (counts.set(name, (counts.get(name) ?? 0) + count).get(name) === 0) counts.delete(name);
+}
+
+/** `Promise.all` that fails only after all have ended, so that no write overtakes a later one. */
+export async function settleAll<T>(promises: readonly Promise<T>[]): Promise<T[]> {
+  try {
+    return await Promise.all(promises);
+  } catch (error) {
+    await Promise.allSettled(promises);
+    throw error;
+  }
+}
 
 /** `maxKeys` can only lower the default limit. */
 export function* inBatches<T extends { readonly bytes: number }>(
@@ -64,8 +100,7 @@ export function reasonToSkip(
 ): string | undefined {
   if (type === 'none') return EXPIRED;
   if (!isSupportedType(type)) return `of the unsupported type ${type}`;
-  if (key.length === 0 || key.length > maxNameBytes(database, key))
-    return 'with an empty or too long name';
+  if (!isStorable(database, key)) return 'with an empty or too long name';
   return bytes > maxBytes ? TOO_LARGE : undefined;
 }
 
@@ -74,64 +109,112 @@ export function reasonOf(error: unknown): string | undefined {
   if (error instanceof TooLargeError) return TOO_LARGE;
   if (error instanceof NoSpaceError) return NO_SPACE;
   if (error instanceof ForbiddenError) return 'not writable by the Orlop user';
+  if ([CommandError, CorruptError, WrongTypeError].some((kind) => error instanceof kind))
+    return `refused by Orlop: ${(error as Error).message}`;
   return error instanceof SourceError ? KEY_ERRORS[error.prefix] : undefined;
 }
 
+/** Ignores the order of all elements but those of a list. */
+function isSameValue({ type, value }: SourceItem, stored: Item): boolean {
+  const storedType = collectionTypeOf(stored.fields.encoding);
+  if (type !== (storedType ?? 'string')) return false;
+  if (storedType === undefined) return (value as Buffer).equals(stored.value);
+  const words = (value as readonly Buffer[]).map((word) => word.toString('latin1'));
+  const step = type === 'hash' || type === 'zset' ? 2 : 1;
+  const elements = packedElements(storedType, stored.value);
+  if (elements.length * step !== words.length) return false;
+  if (type === 'list') return elements.every(([element], at) => element === words[at]);
+  const members = new Map(elements);
+  return elements.every((_, index) => {
+    const [first = '', second = ''] = words.slice(index * step, (index + 1) * step);
+    if (type === 'zset') return members.get(second) === Number(first.replace('inf', 'Infinity'));
+    return members.get(first) === second;
+  });
+}
+
+/** Resolves to a reason to skip the key, or to undefined. */
+type Step = (info: KeyInfo) => Promise<string | undefined>;
+
+/** Its methods throw if Redis or Orlop fails for a reason other than one key. */
 export class KeyCopier {
   imported = 0;
-  /** The number of skipped keys, by reason. */
-  readonly skipped = new Map<string, number>();
-  readonly #target: RawClient;
+  /** Also counts the writes that have failed. */
+  writes = 0;
+  readonly #target: ItemReader;
   readonly #options: CopyOptions;
 
-  constructor(target: RawClient, options: CopyOptions) {
+  constructor(target: ItemReader, options: CopyOptions) {
     this.#target = target;
     this.#options = options;
   }
 
-  /** Copies one page of a scan. Throws if Redis or Orlop fails for a reason other than one key. */
-  async copy(page: Page): Promise<void> {
-    const { source, target, keys } = page;
-    const copyable: KeyInfo[] = [];
-    await Promise.all(
-      keys.map((key) =>
-        this.#attempt(key, async () => {
-          const info = await source.describe(key);
-          const reason = reasonToSkip(info, target, this.#options.maxBytes);
-          if (reason === undefined) copyable.push(info);
-          return reason;
-        }),
-      ),
-    );
-    for (const batch of inBatches(copyable))
-      await Promise.all(batch.map((info) => this.#attempt(info.key, () => this.#one(page, info))));
+  /** Resolves to the keys that were skipped, with their reasons. */
+  async copy(page: Page): Promise<Map<Buffer, string>> {
+    const { maxBytes, onSkip } = this.#options;
+    const skipped = await forEachKey(page, maxBytes, (info) => this.#copyKey(page, info));
+    for (const [key, reason] of skipped) onSkip(key, reason);
+    return skipped;
   }
 
-  async #one({ source, target }: Page, info: KeyInfo): Promise<string | undefined> {
+  /** Resolves to the keys that are `DIFFERENT`, or that have a reason not to be compared. */
+  compare(page: Page): Promise<Map<Buffer, string>> {
+    const maxBytes = Math.min(this.#options.maxBytes, MAX_COMPARED_BYTES);
+    return forEachKey(page, maxBytes, async (info) => {
+      const item = await page.source.read(info);
+      if (item?.hasExpiringFields) return EXPIRING_FIELDS;
+      const { ttlMs = 0 } = await readMeta(this.#target, page.target, info.key);
+      const expectedMs = item?.ttlMs ?? 0;
+      if (ttlMs !== expectedMs && Math.abs(ttlMs - expectedMs) > this.#options.timeoutMs)
+        return DIFFERENT;
+      return item && (await this.#hasOtherValue(page, info.key, item)) ? DIFFERENT : undefined;
+    });
+  }
+
+  async #copyKey(page: Page, info: KeyInfo): Promise<string | undefined> {
     const startMs = systemClock.monotonicMs();
-    const item = await source.read(info);
+    const item = await page.source.read(info);
     if (item === undefined) return EXPIRED;
     if (item.hasExpiringFields) return EXPIRING_FIELDS;
     // A relative TTL does not depend on the clocks of Redis and Orlop agreeing.
     const ttl = Math.floor(item.ttlMs - (systemClock.monotonicMs() - startMs));
     if (ttl < 1) return EXPIRED;
     const options = { ttl, ifAbsent: !this.#options.replace };
-    if (!(await writeItem(this.#target, target, info.key, item.value, options))) return EXISTS;
+    this.writes++;
+    // One INCR or HSET in Orlop creates a key that lacks all the rest of its value.
+    if (!(await writeItem(this.#target, page.target, info.key, item, options)))
+      return (await this.#hasOtherValue(page, info.key, item)) ? DIFFERENT : EXISTS;
     this.imported++;
     return undefined;
   }
 
-  /** Runs a step that resolves to a reason to skip the key, or to undefined. */
-  async #attempt(key: Buffer, step: () => Promise<string | undefined>): Promise<void> {
-    let reason: string | undefined;
-    try {
-      reason = await step();
-    } catch (error) {
-      reason = reasonOf(error);
-      if (reason === undefined) throw error;
-    }
-    if (reason === undefined) return;
-    this.skipped.set(reason, (this.skipped.get(reason) ?? 0) + 1);
-    this.#options.onSkip(key, reason);
+  async #hasOtherValue({ target }: Page, key: Buffer, item: SourceItem): Promise<boolean> {
+    const [stored] = await this.#target.read([storedKey(target, key)]);
+    return stored !== undefined && !isSameValue(item, stored);
   }
+}
+
+/** Runs `step` for each key that Orlop can hold, also if Redis lacks it. Collects the reasons. */
+async function forEachKey(page: Page, maxBytes: number, step: Step): Promise<Map<Buffer, string>> {
+  const reasons = new Map<Buffer, string>();
+  const attempt = (key: Buffer, result: Promise<string | undefined>): Promise<unknown> =>
+    result.then(
+      (reason) => reason !== undefined && reasons.set(key, reason),
+      (error) => {
+        const reason = reasonOf(error);
+        if (reason === undefined) throw error;
+        reasons.set(key, reason);
+      },
+    );
+  const infos: KeyInfo[] = [];
+  const select = (info: KeyInfo): string | undefined => {
+    const reason = reasonToSkip(info, page.target, maxBytes);
+    const isAbsent = reason === EXPIRED && isStorable(page.target, info.key);
+    if (reason !== undefined && !isAbsent) return reason;
+    infos.push(info);
+    return undefined;
+  };
+  await Promise.all(page.keys.map((key) => attempt(key, page.source.describe(key).then(select))));
+  for (const batch of inBatches(infos))
+    await settleAll(batch.map((info) => attempt(info.key, step(info))));
+  return reasons;
 }

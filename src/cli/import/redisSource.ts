@@ -1,18 +1,6 @@
 /** Reads one database of a Redis or Valkey server. */
-import { ClientClosedError, createClient, ErrorReply, RESP_TYPES } from '@redis/client';
-import { InputError, messageOf } from '../../base/errors.js';
-import { isIp } from '../../base/hosts.js';
-import { systemTimers, type Timer } from '../../base/timers.js';
-import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
-
-export interface SourceOptions {
-  readonly url: URL;
-  /** Used if the URL has no password. */
-  readonly password: string | undefined;
-  /** PEM, for `rediss://`. */
-  readonly ca: string | undefined;
-  readonly timeoutMs: number;
-}
+import { InputError } from '../../base/errors.js';
+import { type Command, RespConnection, SourceError, type SourceOptions } from './respConnection.js';
 
 export interface KeyInfo {
   readonly key: Buffer;
@@ -31,48 +19,30 @@ export interface DatabaseInfo {
 /** Returns the connection to another server of the cluster, for the same database. */
 export type ConnectTo = (url: URL) => Promise<RedisSource>;
 
-type Command = readonly (string | Buffer)[];
-
 export interface SourceItem {
-  /** A string, or the name and the arguments after the key of a command that creates the value. */
+  /** The reply to TYPE. */
+  readonly type: string;
+  /** A string, or the elements. A field precedes its value, and a score its member. */
   readonly value: Buffer | readonly Buffer[];
   /** Infinity if the key does not expire. */
   readonly ttlMs: number;
   readonly hasExpiringFields: boolean;
 }
 
-/** An error reply of the source, such as NOPERM. */
-export class SourceError extends OrlopError {
-  /** The first word of the reply. */
-  readonly prefix: string;
-  readonly reply: string;
-
-  constructor(command: string, reply: string) {
-    super('SOURCE_REFUSED', `Redis refused ${command}: ${reply}`);
-    this.reply = reply;
-    this.prefix = reply.split(' ', 1)[0] ?? '';
-  }
-}
-
-interface CollectionCommands {
-  /** Reads all elements; with its arguments after the key. */
-  readonly read: readonly string[];
-  readonly add: string;
-}
-
-const COLLECTIONS: ReadonlyMap<string, CollectionCommands> = new Map([
-  ['hash', { read: ['HGETALL'], add: 'HSET' }],
-  ['list', { read: ['LRANGE', '0', '-1'], add: 'RPUSH' }],
-  ['set', { read: ['SMEMBERS'], add: 'SADD' }],
-  ['zset', { read: ['ZRANGE', '0', '-1', 'WITHSCORES'], add: 'ZADD' }],
+/** By type, the command that reads a whole value, with its arguments after the key. */
+const READS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['string', ['GET']],
+  ['hash', ['HGETALL']],
+  ['list', ['LRANGE', '0', '-1']],
+  ['set', ['SMEMBERS']],
+  ['zset', ['ZRANGE', '0', '-1', 'WITHSCORES']],
 ]);
 
-export const isSupportedType = (type: string): boolean =>
-  type === 'string' || COLLECTIONS.has(type);
+export const isSupportedType = (type: string): boolean => READS.has(type);
 
 const SCAN_COUNT = '1000';
 const MAX_REDIRECTS = 5;
-const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
+const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
 const UNKNOWN_COMMAND = /unknown command/i;
 /** The replies to PTTL for a key without expiry, and for a missing key. */
 const [NO_EXPIRY, NO_KEY] = [-1, -2];
@@ -96,8 +66,6 @@ export function parseSourceUrl(text: string): URL {
   throw new InputError('the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss://');
 }
 
-const hostOf = (url: URL): string => url.hostname.replace(/^\[|\]$/g, '');
-
 /** `url` with another server. Redis gives an empty host or `?` for "the same host". */
 export function withAddress(url: URL, host: string, port: number | string): URL {
   const other = new URL(url);
@@ -116,53 +84,38 @@ async function optional<T>(reply: Promise<T>): Promise<T | undefined> {
   }
 }
 
-function createRedisClient({ url, password, ca, timeoutMs }: SourceOptions) {
-  const host = hostOf(url);
-  const socket = {
-    host,
-    port: Number(url.port || 6379),
-    connectTimeout: timeoutMs,
-    reconnectStrategy: false as const,
-  };
-  const secret = decodeURIComponent(url.password) || password;
-  const tls = {
-    tls: true as const,
-    ...(ca && { ca }),
-    ...(isIp(host) ? {} : { servername: host }),
-  };
-  return createClient({
-    // Every version of Redis and every proxy speaks RESP2, and its replies are flat arrays.
-    RESP: 2,
-    socket: url.protocol === 'rediss:' ? { ...socket, ...tls } : socket,
-    ...(url.username && { username: decodeURIComponent(url.username) }),
-    ...(secret && { password: secret }),
-    database: Number(url.pathname.slice(1)),
-    disableClientInfo: true,
-  });
+/** Throws the reply if it is an error. */
+function checked<T>(reply: unknown): T {
+  if (reply instanceof SourceError) throw reply;
+  return reply as T;
 }
+
+const isRedirect = (reply: unknown): reply is SourceError =>
+  reply instanceof SourceError && REDIRECT.test(reply.reply);
 
 /** One server. Its methods throw `SourceError`, or `DisconnectedError` if it stops responding. */
 export class RedisSource {
   readonly #options: SourceOptions;
-  readonly #client: ReturnType<typeof createRedisClient>;
+  readonly #connection: RespConnection;
   readonly #connectTo: ConnectTo;
   #supportsFieldExpiry = true;
-  #pending = 0;
-  #watchdog: Timer | undefined;
-  #hasTimedOut = false;
 
   private constructor(options: SourceOptions, connectTo: ConnectTo) {
     this.#connectTo = connectTo;
     this.#options = options;
-    this.#client = createRedisClient(options);
-    // The pending commands are rejected with the same error.
-    this.#client.on('error', () => undefined);
+    this.#connection = new RespConnection(options);
   }
 
   static async connect(options: SourceOptions, connectTo: ConnectTo): Promise<RedisSource> {
+    const { username, password, pathname } = options.url;
+    const user = username === '' ? [] : [decodeURIComponent(username)];
+    const secret = decodeURIComponent(password) || options.password;
+    const database = Number(pathname.slice(1));
     const source = new RedisSource(options, connectTo);
     try {
-      await source.#track('the connection', source.#client.connect());
+      await source.#connection.opened;
+      if (secret || username) await source.#send(['AUTH', ...user, secret ?? '']);
+      if (database !== 0) await source.#send(['SELECT', String(database)]);
     } catch (error) {
       source.close();
       throw error;
@@ -182,7 +135,7 @@ export class RedisSource {
     } catch (error) {
       if (!(error instanceof SourceError)) throw error;
       // Without this check, a user who may not run CLUSTER would import one shard of many.
-      if ((await optional(this.#info('cluster')))?.includes('cluster_enabled:1')) throw error;
+      if ((await this.#info('cluster')).includes('cluster_enabled:1')) throw error;
       return undefined;
     }
     const owners = new Map<string, URL>();
@@ -230,55 +183,94 @@ export class RedisSource {
     } while (cursor !== '0');
   }
 
+  /** A key may appear twice. */
+  async randomKeys(count: number): Promise<Buffer[]> {
+    const replies = await this.#connection.send(new Array<Command>(count).fill(['RANDOMKEY']));
+    return replies.flatMap((reply) => checked<Buffer | null>(reply) ?? []);
+  }
+
+  /**
+   * Reports the names of changed keys of all databases, or null for a flush. Afterwards the
+   * connection serves only `ping`. Redis limits the output that it buffers for a subscriber.
+   */
+  async track(prefix: string, onChange: (names: Buffer[] | null) => void): Promise<void> {
+    const id = String(await this.#send(['CLIENT', 'ID']));
+    await this.#send(['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id, 'BCAST', 'PREFIX', prefix]);
+    this.#connection.onMessage = (names) => onChange(Array.isArray(names) ? names : null);
+    await this.#send(['SUBSCRIBE', '__redis__:invalidate']);
+  }
+
+  ping(): Promise<unknown> {
+    return this.#send(['PING']);
+  }
+
+  async isReplica(): Promise<boolean> {
+    return /^role:slave/m.test(await this.#info('replication'));
+  }
+
+  /** The setting `notify-keyspace-events`; empty if the server does not tell. */
+  async keyspaceEvents(): Promise<string> {
+    const reply = await optional(this.#send<Buffer[]>(['CONFIG', 'GET', 'notify-keyspace-events']));
+    return String(reply?.[1] ?? '');
+  }
+
   async describe(key: Buffer): Promise<KeyInfo> {
-    const [type, bytes] = await Promise.all([
-      this.#sendForKey<string>(['TYPE', key]),
-      optional(this.#sendForKey<number | null>(['MEMORY', 'USAGE', key])),
+    const [type, bytes] = await this.#sendForKey([
+      ['TYPE', key],
+      ['MEMORY', 'USAGE', key],
     ]);
-    return { key, type, bytes: bytes ?? 0 };
+    return { key, type: checked(type), bytes: typeof bytes === 'number' ? bytes : 0 };
   }
 
-  stringLength({ key }: KeyInfo): Promise<number> {
-    return this.#sendForKey(['STRLEN', key]);
+  async lacks(key: Buffer): Promise<boolean> {
+    const [count] = await this.#sendForKey([['EXISTS', key]]);
+    return !(count instanceof SourceError && count.prefix === 'NOPERM') && checked(count) === 0;
   }
 
-  /** Resolves to undefined if the key no longer exists. */
+  async stringLength({ key }: KeyInfo): Promise<number> {
+    return checked((await this.#sendForKey([['STRLEN', key]]))[0]);
+  }
+
+  /**
+   * Resolves to undefined if the key no longer exists. A collection is read in one command, so
+   * that it is a state that Redis has had.
+   */
   async read({ key, type }: KeyInfo): Promise<SourceItem | undefined> {
-    const collection = COLLECTIONS.get(type);
-    const [name = 'GET', ...rest] = collection?.read ?? [];
-    const [reply, pttl] = await Promise.all([
-      this.#sendForKey<Buffer | Buffer[] | null>([name, key, ...rest]),
-      this.#sendForKey<number>(['PTTL', key]),
+    const [name, ...rest] = READS.get(type) ?? [];
+    if (name === undefined) return undefined;
+    const replies = await this.#sendForKey([
+      [name, key, ...rest],
+      ['PTTL', key],
+      ...(type === 'hash' ? [['OBJECT', 'ENCODING', key]] : []),
     ]);
-    if (reply === null || pttl === NO_KEY) return undefined;
+    const value = checked<Buffer | Buffer[] | null>(replies[0]);
+    const pttl = checked<number>(replies[1]);
+    if (value === null || pttl === NO_KEY) return undefined;
     const ttlMs = pttl === NO_EXPIRY ? Number.POSITIVE_INFINITY : pttl;
-    if (collection === undefined)
-      return { value: reply as Buffer, ttlMs, hasExpiringFields: false };
-    const elements = reply as Buffer[];
-    if (elements.length === 0) return undefined;
-    const hasExpiringFields = type === 'hash' && (await this.#hasExpiringFields(key, elements));
+    if (Buffer.isBuffer(value)) return { type, value, ttlMs, hasExpiringFields: false };
+    if (value.length === 0) return undefined;
+    // A hash leaves this encoding when a field gets a TTL, so most need no HPTTL.
+    const mayExpire = type === 'hash' && String(replies[2]) !== 'listpack';
+    const hasExpiringFields = mayExpire && (await this.#hasExpiringFields(key, value));
     // ZRANGE puts each member before its score, and ZADD takes the score first.
-    if (type === 'zset') elements.reverse();
-    return { value: [Buffer.from(collection.add), ...elements], ttlMs, hasExpiringFields };
+    if (type === 'zset') value.reverse();
+    return { type, value, ttlMs, hasExpiringFields };
   }
 
   close(): void {
-    this.#watchdog?.cancel();
-    if (this.#client.isOpen) this.#client.destroy();
+    this.#connection.close();
   }
 
   /** Fields can expire since Redis 7.4 and Valkey 9. */
   async #hasExpiringFields(key: Buffer, pairs: readonly Buffer[]): Promise<boolean> {
     if (!this.#supportsFieldExpiry) return false;
     const fields = pairs.filter((_, at) => at % 2 === 0);
-    try {
-      const command = ['HPTTL', key, 'FIELDS', String(fields.length), ...fields];
-      return (await this.#sendForKey<number[]>(command)).some((pttl) => pttl >= 0);
-    } catch (error) {
-      if (!(error instanceof SourceError && UNKNOWN_COMMAND.test(error.message))) throw error;
-      this.#supportsFieldExpiry = false;
-      return false;
-    }
+    const command: Command = ['HPTTL', key, 'FIELDS', String(fields.length), ...fields];
+    const [reply] = await this.#sendForKey([command]);
+    if (!(reply instanceof SourceError && UNKNOWN_COMMAND.test(reply.message)))
+      return checked<number[]>(reply).some((pttl) => pttl >= 0);
+    this.#supportsFieldExpiry = false;
+    return false;
   }
 
   async #info(section: string): Promise<string> {
@@ -286,45 +278,17 @@ export class RedisSource {
   }
 
   /** Follows MOVED and ASK, because a key can migrate after the scan has listed it. */
-  async #sendForKey<T>(args: Command, isAsking = false, redirects = 0): Promise<T> {
-    try {
-      if (!isAsking) return await this.#send<T>(args);
-      return (await Promise.all([this.#send(['ASKING']), this.#send<T>(args)]))[1];
-    } catch (error) {
-      const reply = error instanceof SourceError ? error.reply : '';
-      const [, kind, host = '', port = ''] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(reply) ?? [];
-      if (kind === undefined || redirects === MAX_REDIRECTS) throw error;
-      const other = await this.#connectTo(withAddress(this.url, host, port));
-      return other.#sendForKey(args, kind === 'ASK', redirects + 1);
-    }
+  async #sendForKey(commands: Command[], isAsking = false, redirects = 0): Promise<unknown[]> {
+    const sent = isAsking ? commands.flatMap((command) => [['ASKING'], command]) : commands;
+    const replies = await this.#connection.send(sent);
+    const redirect = redirects < MAX_REDIRECTS ? replies.find(isRedirect) : undefined;
+    if (redirect === undefined) return isAsking ? replies.filter((_, at) => at % 2 === 1) : replies;
+    const [, kind, host = '', port = ''] = REDIRECT.exec(redirect.reply) ?? [];
+    const other = await this.#connectTo(withAddress(this.url, host, port));
+    return other.#sendForKey(commands, kind === 'ASK', redirects + 1);
   }
 
-  #send<T>(args: Command): Promise<T> {
-    return this.#track(String(args[0]), this.#client.sendCommand<T>(args, AS_BYTES));
-  }
-
-  #restartWatchdog(): void {
-    this.#watchdog?.cancel();
-    this.#watchdog = systemTimers.after(this.#options.timeoutMs, () => {
-      this.#hasTimedOut = true;
-      this.close();
-    });
-  }
-
-  /** Closes the connection if commands are pending and no reply has arrived within the timeout. */
-  async #track<T>(what: string, reply: Promise<T>): Promise<T> {
-    const { timeoutMs, url } = this.#options;
-    if (this.#pending++ === 0) this.#restartWatchdog();
-    try {
-      return await reply;
-    } catch (error) {
-      if (error instanceof ErrorReply) throw new SourceError(what, error.message);
-      const closed = error instanceof ClientClosedError ? 'connection closed' : messageOf(error);
-      const cause = this.#hasTimedOut ? `no reply within ${timeoutMs} ms` : closed;
-      throw new DisconnectedError(`Redis at ${url.host}: ${cause}`);
-    } finally {
-      if (--this.#pending === 0) this.#watchdog?.cancel();
-      else this.#restartWatchdog();
-    }
+  async #send<T>(command: Command): Promise<T> {
+    return checked((await this.#connection.send([command]))[0]);
   }
 }

@@ -9,16 +9,19 @@ export function summaryText(
   skipped: ReadonlyMap<string, number>,
   evicted: number,
   asJson: boolean | undefined,
+  sample?: { readonly compared: number; readonly different: number },
 ): string {
   if (asJson)
     return jsonText({
       [verb]: count,
       skipped: Object.fromEntries(skipped),
       evicted: evicted || undefined,
+      ...sample,
     });
   const lines = [...skipped].map(([reason, keys]) => `skipped ${keys} ${reason}`);
   return (
     [`${verb} ${count} ${count === 1 ? 'key' : 'keys'}`, ...lines.sort()].join('\n') +
-    evictionsText(evicted)
+    evictionsText(evicted) +
+    (sample ? `\ncompared a sample of ${sample.compared} keys: ${sample.different} differ` : '')
   );
 }

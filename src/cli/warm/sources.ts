@@ -1,7 +1,6 @@
 /** The sources of `orlop warm`: a running cluster, or a backup. */
 
 import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
-import { connect } from '../../client/index.js';
 import { rethrowTagError } from '../../client/tags.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';
@@ -12,7 +11,7 @@ import { textBytes } from '../../protocol/text.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
 import { type BackupFile, readBackup } from '../backup/readBackup.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
-import { type Item, ItemReader } from '../itemReader.js';
+import { type Item, ItemReader, storedKeyPages } from '../itemReader.js';
 
 /** The number of concurrent reads, and so of values in memory. */
 const PAGE_KEYS = 128;
@@ -52,24 +51,15 @@ export function clusterSource(
   prefix: string,
   databases: readonly number[],
 ): Source {
-  const { urls, token, tls, timeoutMs } = options;
   const reader = new ItemReader(options);
   const copiedTags = new Set<string>();
 
   async function* pages(): AsyncGenerator<Uint8Array[]> {
-    const page: Uint8Array[] = [];
-    for (const database of databases) {
-      const client = connect(urls, { token, tls, timeoutMs, database, name: 'orlop-cli' });
-      try {
-        for await (const name of client.scanBytes({ prefix, pageSize: 1000 }))
-          if (page.push(storedKey(database, name)) === PAGE_KEYS) yield page.splice(0);
-      } catch (error) {
-        rethrowSourceError(error);
-      } finally {
-        await client.close({ drainMs: 1 });
-      }
+    try {
+      yield* storedKeyPages(options, prefix, databases, PAGE_KEYS);
+    } catch (error) {
+      rethrowSourceError(error);
     }
-    yield page;
   }
 
   async function readWithTags(keys: readonly Uint8Array[]): Promise<Item[]> {

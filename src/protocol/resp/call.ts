@@ -101,7 +101,11 @@ export function writeCallHead(
 
 /** Returns the value of a CALL in a new buffer. */
 export function encodeCall(call: Call): Uint8Array<ArrayBuffer> {
-  const writer = new FrameWriter(64);
+  const commandBytes = call.commands.reduce(
+    (sum, args) => sum + LENGTH_BYTES + encodedSizeOf(args),
+    0,
+  );
+  const writer = new FrameWriter(valueSizeOf({ watched: call.watched, commandBytes }));
   writeCallHead(writer, call);
   for (const args of call.commands) {
     writer.u32(encodedSizeOf(args));

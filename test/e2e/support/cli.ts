@@ -1,5 +1,5 @@
 /** Runs the `orlop` CLI as a child process and captures its output. */
-import { spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { plainEnvironment } from './server.js';
 
@@ -19,6 +19,8 @@ export interface CliOptions {
   readonly readAfterMs?: number;
   /** Sends SIGINT once stdout matches this pattern. */
   readonly until?: RegExp;
+  /** Gets the process, for a test that talks to it while it runs. */
+  readonly onStart?: (child: ChildProcessWithoutNullStreams) => void;
 }
 
 /** Runs `orlop` with the given arguments and waits for it to exit. */
@@ -26,6 +28,7 @@ export function orlop(args: readonly string[], options: CliOptions = {}): Promis
   const env = { ...plainEnvironment(), ...options.variables };
   const main = packageFile('dist', 'src', 'main.js');
   const child = spawn(process.execPath, [main, ...args], { env, cwd: options.cwd });
+  options.onStart?.(child);
   const out: Buffer[] = [];
   const err: Buffer[] = [];
   child.stdout.on('data', (chunk: Buffer) => {

@@ -29,7 +29,7 @@ const FS_ALLOWED = new RegExp(
 const SOCKETS_ALLOWED = new RegExp(
   [
     '^src/(sockets|server|client|cluster/(transport|discovery))/',
-    '^src/(cli/nodeHttp|security/tlsFiles)\\.ts$',
+    '^src/(cli/nodeHttp|cli/import/respConnection|security/tlsFiles)\\.ts$',
     '^src/node/logging/\\w+Sink\\.ts$',
     '^workers/',
   ].join('|'),

@@ -1,0 +1,252 @@
+/**
+ * `orlop import --follow`. Each master reports the names of changed keys (CLIENT TRACKING BCAST)
+ * from before the scan on, and each such key is read again. A key that changes during its copy is
+ * thus copied once more, and no two copies of a key overlap. A name has no database, so it is
+ * looked up in all of them. Whenever changes may have been missed, the import starts over.
+ */
+import { backoffMs } from '../../base/backoff.js';
+import { systemClock } from '../../base/clock.js';
+import { nameOf } from '../../base/databases.js';
+import { InputError } from '../../base/errors.js';
+import { sleep, systemTimers } from '../../base/timers.js';
+import { OrlopError } from '../../protocol/errors.js';
+import { matchesGlob } from '../../redis/engine/glob.js';
+import { literalPrefixOf } from '../../redis/engine/keyScan.js';
+import type { ConnectionOptions } from '../connectionFlags.js';
+import { escapeControls } from '../formatValue.js';
+import { storedKeyPages } from '../itemReader.js';
+import { Backlog } from './backlog.js';
+import { DIFFERENT } from './keyCopier.js';
+import { ForeignWriteError, type Mirror } from './mirror.js';
+import type { RedisSource } from './redisSource.js';
+import type { Page, SourceScan } from './sourceScan.js';
+
+/** Between two copies of the backlog. It limits how often a large, busy key is read. */
+const PAUSE_MS = 100;
+/** A backlog that takes longer would keep the writers waiting. */
+const SAFE_MS = 1000;
+const STATUS_INTERVAL_MS = 2000;
+const MAX_RETRY_MS = 5000;
+/** Of each database, on either side. */
+const SAMPLE_KEYS = 500;
+
+export interface FollowOptions {
+  readonly target: ConnectionOptions;
+  readonly match: string;
+  /** Whether keys that Orlop already has may be overwritten and deleted. */
+  readonly replace: boolean;
+  /** Asks for the last copy of the backlog. */
+  readonly stop: AbortSignal;
+  readonly warn: (message: string) => void;
+}
+
+export interface Comparison {
+  compared: number;
+  different: number;
+}
+
+const startOver = (reason: string): Error => new OrlopError('CHANGES_MISSED', reason);
+
+export class Follower {
+  readonly #scan: SourceScan;
+  readonly #mirror: Mirror;
+  readonly #options: FollowOptions;
+  readonly #pattern: Buffer;
+  /** The databases that have had keys in Redis, and their targets. No others are touched. */
+  readonly #databases = new Map<number, number>();
+  #backlog = new Backlog();
+  /** Before that, an error is more likely a mistake than a fault, and is not retried. */
+  #hasStarted = false;
+  #failures = 0;
+  #status = { state: '', text: '', atMs: 0 };
+
+  constructor(scan: SourceScan, mirror: Mirror, options: FollowOptions) {
+    this.#scan = scan;
+    this.#mirror = mirror;
+    this.#options = options;
+    this.#pattern = Buffer.from(options.match);
+  }
+
+  /** Runs until it is stopped. Resolves to undefined if the copy is incomplete. */
+  async run(): Promise<Comparison | undefined> {
+    const { stop, warn } = this.#options;
+    while (!stop.aborted) {
+      try {
+        return await this.#follow();
+      } catch (error) {
+        const isForeign = error instanceof ForeignWriteError;
+        if (!isForeign && !(error instanceof OrlopError && this.#hasStarted)) throw error;
+        const ends = isForeign || stop.aborted;
+        warn(`not safe to switch: ${error.message}${ends ? '' : '; copying all keys again'}`);
+        this.#status.state = '';
+        if (ends) return undefined;
+      }
+      await this.#scan.reset();
+      await sleep(systemTimers, backoffMs(this.#failures++, PAUSE_MS, MAX_RETRY_MS));
+    }
+    return undefined;
+  }
+
+  async #follow(): Promise<Comparison> {
+    const [scan, mirror] = [this.#scan, this.#mirror];
+    const backlog = new Backlog();
+    this.#backlog = backlog;
+    const masters = await scan.servers();
+    const fingerprint = await fingerprintOf(masters);
+    await scan.track(masters, literalPrefixOf(this.#pattern), (names) =>
+      backlog.add(names?.filter((name) => matchesGlob(this.#pattern, name)) ?? null),
+    );
+    const total = await this.#claimDatabases();
+    this.#hasStarted = true;
+    mirror.forgetLosses();
+    await this.#pass('checking', this.#targetPages(), (page) => mirror.checkOwn(page));
+    await this.#pass('pruning', this.#targetPages(), (page) => mirror.prune(page));
+    await this.#pass(
+      `copying about ${total} keys`,
+      scan.pages(this.#options.match),
+      async (page) => {
+        if (!this.#databases.has(page.database)) await this.#claimDatabases();
+        await mirror.update(page);
+        if (backlog.isHalfFull) await this.#copyBacklog();
+      },
+    );
+    if (!scan.isComplete) throw startOver('the scan was incomplete');
+    for (let isLast = false; !isLast; ) {
+      await sleep(systemTimers, PAUSE_MS);
+      isLast = this.#options.stop.aborted;
+      if ((await fingerprintOf(await scan.servers())) !== fingerprint)
+        throw startOver('Redis has other masters, or has swapped databases');
+      const backlogText = await this.#copyBacklog();
+      if (backlogText !== undefined) this.#reportCaughtUp(backlogText);
+      this.#failures = 0;
+    }
+    return this.#compareSample();
+  }
+
+  async #pass(state: string, pages: AsyncIterable<Page>, step: (page: Page) => Promise<unknown>) {
+    let done = 0;
+    for await (const page of pages) {
+      if (this.#options.stop.aborted) throw startOver('stopped before all keys were copied');
+      await this.#receiveChanges();
+      await step(page);
+      done += page.keys.length;
+      if (done > 0) this.#report(state, `${done} done, backlog ${this.#backlog.size} keys`);
+    }
+  }
+
+  /** Waits for the names of all writes that Redis has acknowledged. */
+  async #receiveChanges(): Promise<void> {
+    await this.#scan.ping();
+    if (this.#backlog.whyIncomplete !== undefined) throw startOver(this.#backlog.whyIncomplete);
+  }
+
+  /** Resolves to its description, unless it took too long for a switch. */
+  async #copyBacklog(): Promise<string | undefined> {
+    await this.#receiveChanges();
+    const startMs = systemClock.monotonicMs();
+    const names = this.#backlog.takeAll();
+    // Only now, so that it covers the databases of all these names.
+    if (names.length > 0) await this.#claimDatabases();
+    let [tookMs, left] = [0, names.length];
+    for (const [database, target] of this.#databases) {
+      for await (const page of this.#scan.pagesOfNames(names, database, target)) {
+        await this.#mirror.checkOwn(page);
+        await this.#mirror.update(page);
+        tookMs = systemClock.monotonicMs() - startMs;
+        left -= page.keys.length / this.#databases.size;
+        if (tookMs > SAFE_MS)
+          this.#report('catching up', `backlog ${Math.round(left + this.#backlog.size)} keys`);
+      }
+    }
+    return tookMs > SAFE_MS ? undefined : `backlog ${names.length} keys, ${Math.round(tookMs)} ms`;
+  }
+
+  /** Adds the databases that now have keys in Redis. Resolves to the number of all keys. */
+  async #claimDatabases(): Promise<number> {
+    let [total, hasOldKeys] = [0, false];
+    for (const { database, target, keys } of await this.#scan.databases()) {
+      if (target === undefined) throw new InputError(this.#scan.map.whyUnplaced(database));
+      if (target === 'none') continue;
+      total += keys;
+      if (this.#databases.has(database)) continue;
+      hasOldKeys ||= (await this.#firstNames(target)).length > 0;
+      if (hasOldKeys && !this.#options.replace) {
+        const advice = 'add --replace to overwrite them and delete those that Redis lacks';
+        throw new InputError(`database ${target} of Orlop already has keys; ${advice}`);
+      }
+      this.#databases.set(database, target);
+    }
+    if (hasOldKeys && this.#hasStarted) throw startOver('Redis uses another database');
+    return total;
+  }
+
+  async *#targetNames(target: number): AsyncGenerator<Buffer[]> {
+    const prefix = literalPrefixOf(this.#pattern);
+    for await (const keys of storedKeyPages(this.#options.target, prefix, [target], SAMPLE_KEYS)) {
+      const names = keys.map((key) => Buffer.from(nameOf(key)));
+      yield names.filter((name) => matchesGlob(this.#pattern, name));
+    }
+  }
+
+  async #firstNames(target: number): Promise<Buffer[]> {
+    for await (const names of this.#targetNames(target)) if (names.length > 0) return names;
+    return [];
+  }
+
+  async *#targetPages(): AsyncGenerator<Page> {
+    for (const [database, target] of this.#databases)
+      for await (const names of this.#targetNames(target))
+        yield* this.#scan.pagesOfNames(names, database, target);
+  }
+
+  /** Compares keys of either side, and then those that have changed since the last copy. */
+  async #compareSample(): Promise<Comparison> {
+    const result = { compared: 0, different: 0 };
+    const compare = async (names: Buffer[], database: number, target: number, note: string) => {
+      const distinct = new Map(names.map((name) => [name.toString('latin1'), name])).values();
+      for await (const page of this.#scan.pagesOfNames([...distinct], database, target)) {
+        const reasons = await this.#mirror.copier.compare(page);
+        const keys = page.keys.filter((key) => reasons.get(key) === DIFFERENT);
+        result.compared += page.keys.length - reasons.size + keys.length;
+        result.different += keys.length;
+        const first = `${escapeControls(String(keys[0]))} in database ${database}`;
+        if (keys.length > 0) this.#options.warn(`not safe to switch: ${first} ${note}`);
+      }
+    };
+    for (const [database, target] of this.#databases) {
+      const random = await this.#scan.randomKeys(database, SAMPLE_KEYS);
+      const names = random.filter((name) => matchesGlob(this.#pattern, name));
+      await compare([...names, ...(await this.#firstNames(target))], database, target, 'differs');
+    }
+    await this.#receiveChanges();
+    const late = this.#backlog.takeAll().slice(0, SAMPLE_KEYS);
+    for (const [database, target] of this.#databases)
+      await compare(late, database, target, 'has changed: Redis still has writers');
+    return result;
+  }
+
+  #reportCaughtUp(backlog: string): void {
+    const lost = [...this.#mirror.skipped].map(([reason, count]) => `${count} ${reason}`);
+    if (lost.length > 0) this.#report('caught up', `${backlog}; skipped ${lost.join(', ')}`);
+    else this.#report('safe to switch', `${backlog}; stop the writers, then press Ctrl-C`);
+  }
+
+  #report(state: string, text: string): void {
+    const [last, atMs] = [this.#status, systemClock.monotonicMs()];
+    const isDue = text !== last.text && atMs - last.atMs >= STATUS_INTERVAL_MS;
+    if (state === last.state && !isDue) return;
+    this.#status = { state, text, atMs };
+    this.#options.warn(`${state}: ${text}`);
+  }
+}
+
+/** Changes with the events that tracking does not report: a new master, and SWAPDB. */
+async function fingerprintOf(masters: readonly RedisSource[]): Promise<string> {
+  const lines = masters.map(async (master) => {
+    const { host } = master.url;
+    // It may lag by any time, so an empty backlog would prove nothing.
+    if (await master.isReplica()) throw startOver(`${host} is a replica; --follow needs a master`);
+    return `${host} ${(await master.commandCalls()).get('swapdb') ?? 0}`;
+  });
+  return (await Promise.all(lines)).sort().join();
+}
