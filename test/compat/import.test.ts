@@ -166,15 +166,18 @@ describe('orlop import', () => {
   });
 
   it('can send each part twice, and notices a key that vanishes between parts', async () => {
-    let afterPart = async (): Promise<unknown> => undefined;
-    class Repeating extends RawClient {
+    let disturb: 'repeat' | 'evict' | undefined = 'repeat';
+    class Disturbed extends RawClient {
       override async send<T>(request: Request, read: ReadResult<T>): Promise<T> {
-        await super.send(request, read);
-        return super.send(request, read).finally(afterPart);
+        const result = await super.send(request, read);
+        if (disturb === 'repeat') return super.send(request, read);
+        if (disturb === 'evict') await target.call('DEL', 'list');
+        disturb = undefined;
+        return result;
       }
     }
     const connection = { url: node.url, urls: [node.url], token: undefined, tls: undefined };
-    const client = new Repeating({ ...connection, timeoutMs: 30_000 });
+    const client = new Disturbed({ ...connection, timeoutMs: 30_000 });
     onTestFinished(() => client.close());
     const words = Array.from({ length: 5000 }, (_, at) => String(at));
     const value = words.map((word) => Buffer.from(word));
@@ -183,10 +186,7 @@ describe('orlop import', () => {
       writeItem(client, 0, Buffer.from('list'), item, { ttl: Infinity, ifAbsent: false });
     await write();
     expect(await target.call('LRANGE', 'list', 0, -1)).toEqual(words);
-    afterPart = () => {
-      afterPart = async () => undefined;
-      return target.call('LPOP', 'list', 2000);
-    };
+    disturb = 'evict';
     await expect(write()).rejects.toThrow('between its parts');
     expect(await target.call('EXISTS', 'list')).toBe(0);
   });
@@ -443,7 +443,7 @@ describe('orlop import --follow', () => {
   const SAFE = /^safe to switch: backlog \d+ keys/m;
   const EQUAL = { skipped: {}, different: 0 };
 
-  it('ends with equal contents under random writes, a flush, a swap and lost connections', async () => {
+  it('ends equal under random writes, a flush, a swap and lost connections', async () => {
     const rules = ['+@read', '+select', '+info', '+ping', '+client|id', '+client|tracking'];
     const subscribe = ['+subscribe', '&__redis__:invalidate'];
     await source.call('ACL', 'SETUSER', 'follower', 'on', '>secret', '~*', ...rules, ...subscribe);
@@ -491,6 +491,7 @@ describe('orlop import --follow', () => {
     const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
     await writer.write(500);
     writer.start();
+    // The new cluster has keys of its own, which the import must delete.
     const run = follow(first.server.url, cluster.at(0).url, ['--replace']);
     await run.next(SAFE);
     await migrateSlot('{a}', second, first);
@@ -499,6 +500,8 @@ describe('orlop import --follow', () => {
     // The server that the URL names is gone for good.
     await first.server.stop();
     await replica.client.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
+    // Redis would take 15 seconds to mark it as failed.
+    for (const { client } of [second, replica]) await client.call('CLUSTER', 'FORGET', first.id);
     await run.next(/copying all keys again/);
     await run.next(SAFE);
     await writer.write(500);
