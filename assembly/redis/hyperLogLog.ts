@@ -94,6 +94,30 @@ function readRun(at: u32, end: u32, index: u32): u32 {
   return at + 1;
 }
 
+/** The number of runs of one byte at `at`, up to sixteen. They can be read together. */
+@inline
+function shortRuns(at: u32, end: u32): u32 {
+  const longRuns = i8x16.bitmask(i8x16.gt_s(v128.load(at), i8x16.splat(63)));
+  return min<u32>(ctz(longRuns | (1 << 16)), end - at);
+}
+
+/** The registers of so many short runs. */
+@inline
+function lengthOfRuns(at: u32, runs: u32): u32 {
+  const codes = v128.load(at);
+  const masks = v128.bitselect(i8x16.splat(3), i8x16.splat(63), i8x16.lt_s(codes, i8x16.splat(0)));
+  const lanes = i8x16(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
+  const lengths = v128.and(v128.and(codes, masks), i8x16.lt_s(lanes, i8x16.splat(i8(runs))));
+  return runs + sumOf(i16x8.extadd_pairwise_i8x16_u(lengths));
+}
+
+/** Adds up eight numbers of 16 bits, whose sum has no more. */
+@inline
+function sumOf(numbers: v128): u32 {
+  const four = u64(i64x2.extract_lane(numbers, 0) + i64x2.extract_lane(numbers, 1));
+  return u32((four * 0x0001000100010001) >> 48);
+}
+
 /** Writes nothing for a length of 0. Returns the end. */
 function writeRun(to: u32, rank: u32, length: u32): u32 {
   if (length == 0) return to;
@@ -146,11 +170,16 @@ function raiseSparse(index: u32, rank: u32): bool {
   const end = beginRuns();
   let at = sketchAt + HEADER_BYTES;
   let first: u32 = 0;
-  let next = readRun(at, end, first);
-  while (first + runLength <= index) {
-    first += runLength;
-    at = next;
+  let next = at;
+  for (; ; first += runLength, at = next) {
+    const runs = shortRuns(at, end);
+    const skipped = lengthOfRuns(at, runs);
+    if (first + skipped <= index) {
+      first += skipped;
+      at += runs;
+    }
     next = readRun(at, end, first);
+    if (first + runLength > index) break;
   }
   if (runRank >= rank) return false;
   if (rank > SPARSE_RANK_MAX || sketchBytes + SPLIT_GROWTH_MAX > SPARSE_BYTES_MAX) {
@@ -278,9 +307,7 @@ function countWithRank(registers: u32, rank: u32): u32 {
     const b = i8x16.add(i8x16.eq(v128.load(at, 32), wanted), i8x16.eq(v128.load(at, 48), wanted));
     counts = i16x8.sub(counts, i16x8.extadd_pairwise_i8x16_s(i8x16.add(a, b)));
   }
-  const sums = i32x4.extadd_pairwise_i16x8_u(counts);
-  const pair = u64(i64x2.extract_lane(sums, 0) + i64x2.extract_lane(sums, 1));
-  return u32(pair + (pair >> 32));
+  return sumOf(counts);
 }
 
 /** Estimates the number of elements. Each rank is half as common as the one before it. */
@@ -307,10 +334,21 @@ function recount(): i64 {
   const histogram = newHistogram();
   const end = beginRuns();
   let at = sketchAt + HEADER_BYTES;
-  for (let index: u32 = 0; index < REGISTERS || at < end; index += runLength) {
-    at = readRun(at, end, index);
+  let zeros = REGISTERS;
+  for (let index: u32 = 0; index != REGISTERS || at < end; index += runLength) {
+    // The last run is left to `readRun`, which checks the total.
+    const runs = shortRuns(at, max<u32>(at, end - 1));
+    index += lengthOfRuns(at, runs);
+    for (let rest = i8x16.bitmask(v128.load(at)) & ((1 << runs) - 1); rest != 0; rest &= rest - 1) {
+      const code = u32(load<u8>(at + ctz(rest)));
+      tally(histogram, (code >> 2) - 31, (code & 3) + 1);
+      zeros -= (code & 3) + 1;
+    }
+    at = readRun(at + runs, end, index);
     tally(histogram, runRank, runLength);
+    if (runRank != 0) zeros -= runLength;
   }
+  store<u32>(histogram, zeros);
   return estimate(histogram);
 }
 

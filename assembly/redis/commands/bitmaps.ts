@@ -119,6 +119,15 @@ function bitPos(): void {
   replyInteger(found <= last ? found : isAfterEnd ? bits : -1);
 }
 
+/** Whether 64 bytes consist of one word. */
+@inline
+function isUniform(at: u32, word: u64): bool {
+  const all = i64x2.splat(word);
+  const low = v128.or(v128.xor(v128.load(at), all), v128.xor(v128.load(at, 16), all));
+  const high = v128.or(v128.xor(v128.load(at, 32), all), v128.xor(v128.load(at, 48), all));
+  return !v128.any_true(v128.or(low, high));
+}
+
 /** Returns an offset above `last` if there is none. It reads only as many pages as it needs. */
 function findBit(bit: u64, first: i64, last: i64): i64 {
   const other = bit - 1;
@@ -129,7 +138,7 @@ function findBit(bit: u64, first: i64, last: i64): i64 {
     charge(1 + (bytes >> 9));
     const at = valuePart(from, bytes);
     for (let n: u32 = 0; n < bytes; n += 8, mask = u64.MAX_VALUE) {
-      if (load<u64>(at + n) == other) continue;
+      for (; n + 64 < bytes && isUniform(at + n, other); n += 64) mask = u64.MAX_VALUE;
       const skipped = u32(clz(bswap<u64>(load<u64>(at + n) ^ other) & mask));
       // The last word may reach beyond the page.
       if (skipped >> 3 < min<u32>(8, bytes - n)) return 8 * i64(from + n) + skipped;
