@@ -240,7 +240,7 @@ export class Inputs {
   }
 
   #damage(value: Buffer): Buffer {
-    const at = this.#random.below(this.oneIn(3) ? 5 : value.length);
+    const at = this.#random.below(Math.min(this.oneIn(3) ? 5 : Infinity, value.length));
     const roll = this.#random.below(6);
     if (roll === 0) return value.subarray(0, at);
     if (roll === 1) return Buffer.from(this.#random.bytes(this.pick([4, 12, 200, 5000])));
