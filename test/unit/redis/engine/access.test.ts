@@ -54,3 +54,15 @@ it('no write replies differently for different values, scores or expiry times', 
     ['+OK\r\n', '-FORBIDDEN\r\n'],
   );
 });
+
+it.each([
+  'bitop not open secret',
+  'pfmerge open secret',
+  'bitfield secret set u8 0 1',
+  'delifeq secret 1',
+])('%s needs the permission to read', (line) => {
+  keyspace.limits = { read: ['open'] };
+  expect(keyspace.reply(line)).toBe('-FORBIDDEN\r\n');
+  keyspace.limits = { read: ['open', 'secret'] };
+  expect(keyspace.reply(line, 'del secret')).not.toContain('-');
+});

@@ -76,6 +76,11 @@ describe.each([1, 3])('the engine on %i arenas', (arenas) => {
       expect(call(move, AMPLE_WORK, MODE.EXCLUSIVE)).toContain(element);
       expect(call(['RPUSH', `list ${key}`, element])).toMatch(/^-ERR the value exceeds/);
     }
+    const bitOp = ['BITOP', 'ONE', 'e', 'a', 'b', 'c'];
+    expect(call(bitOp.with(1, 'AND'), AMPLE_WORK, MODE.EXCLUSIVE)).toBe(`:${VALUE_BYTES}\r\n`);
+    expect(call(['BITPOS', 'e', '1'])).toBe(`:${8 * VALUE_BYTES - 7}\r\n`);
+    expect(call(bitOp, AMPLE_WORK, MODE.EXCLUSIVE)).toBe(`:${VALUE_BYTES}\r\n`);
+    expect(call(['BITPOS', 'e', '1'])).toBe(':-1\r\n');
     expect(call(['MGET', 'a', 'b', 'c', 'd', 'a'])).toMatch(/^-ERR the reply would be too large/);
     driver.audit();
   });
