@@ -47,6 +47,7 @@ export {
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
   PACKED_BYTES_MAX, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES,
   H_RECENCY_QUANTUM, H_WORKSPACES_AT, H_LARGE_STAGE_BYTES, STATIC_END, H_SLOT_KEYS_AT,
+  H_EVENT_CLASSES,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -98,6 +99,7 @@ export {
 } from "./memory/treeNode";
 export { ELEMENT_BYTES_MAX } from "./collection/build";
 export { highestVersion, versionOfClear } from "./memory/version";
+export { EVENTS_EXPIRED, EXPIRY_RANGES } from "./table/events";
 export { WATERMARK_SLOTS } from "./table/evictionWatermark";
 export {
   setFeedConsumers, feedFreeBytes, FEED_FRONT_BYTES, RECORD_FILLER, RECORD_PUT, RECORD_REMOVE,
@@ -118,7 +120,9 @@ export {
 } from "./policy/regions";
 export { CHECKPOINT_IDLE_MS } from "./eviction/checkpoint";
 export { CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES } from "./eviction/cleanerBatch";
-export { changeCount, hasUnsweptClear, sweep, sweepLines, sweptExpiry } from "./eviction/sweep";
+export {
+  changeCount, hasUnsweptClear, sweep, sweepDue, sweepLines, sweptExpiry,
+} from "./eviction/sweep";
 export {
   pendingReadsAt, PENDING_READS_MAX, PENDING_READS_AT, PENDING_READ_BYTES, PENDING_READ_REQUEST,
   PENDING_READ_LOCATION, PENDING_READ_VERSION, PENDING_READ_EXPIRY, PENDING_READ_LENGTH,

@@ -16,6 +16,7 @@
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
  *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
  *   slot keys  4 per database and key slot, if they are counted: see `keyCounts.ts`
+ *   due times  8 per range of the table, if there can be events: see `events.ts`
  *   workspaces one per lane, and the large stage: see `redis/workspace.ts`
  *   samples    the ring of `keySample.ts`, at the end of the memory
  *
@@ -143,6 +144,8 @@ export const H_READ_ONLY_STATUS: u32 = 772;
 export const H_GATE: u32 = 776;
 /** The share of the keys that is sampled, times 2^31. Written by the host. */
 export const H_SAMPLE_LIMIT: u32 = 780;
+/** The classes of keyspace events that are on: see `events.ts`. Written by the host. */
+export const H_EVENT_CLASSES: u32 = 784;
 export const H_PAGE_BYTES_SMALL: u32 = 832;
 export const H_PAGE_BYTES_MAIN: u32 = 840;
 export const H_LANES_ATTACHED: u32 = 896;

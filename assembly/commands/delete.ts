@@ -10,6 +10,7 @@ import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, raiseFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { removeEntry } from "../table/entry";
+import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import {
   dropRecord, isFeedEnabled, isReplicating, prepareRemoval, publishRecord,
 } from "../table/feed";
@@ -51,6 +52,7 @@ export function remove(hash: u64): u32 {
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;
     count(old == 0 ? COUNTER_DELETE_MISS : COUNTER_DELETE_OK);
+    if (old != 0) notifyWrite(EVENTS_GENERIC, "del", keyAt, keyLength);
     if (old == 0) respondStatus(STATUS_NOT_FOUND);
     else respondWrite(STATUS_OK, old, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
     return DONE;

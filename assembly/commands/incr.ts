@@ -3,13 +3,13 @@ import { COUNTER_INCR_ERROR, COUNTER_INCR_MISS, COUNTER_INCR_OK, count } from ".
 import { NUMBER_TEXT_MAX, parseNumber, parsed, sumOverflows, writeNumber } from "../base/decimal";
 import { L_TEXT, laneAt } from "../base/layout";
 import {
-  ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META,
-  STATUS_NOT_A_NUMBER, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_OVERFLOW,
-  STATUS_WRONG_TYPE,
+  ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META, STATUS_NOT_A_NUMBER,
+  STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/item";
 import { isPaged, valueLength } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
+import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
 import { DEFERRED, DONE } from "./outcome";
 import { expiryMs, field, has, keyAt, keyLength } from "./request";
 import { respondStatus, respondValue } from "./response";
@@ -45,6 +45,8 @@ export function incr(hash: u64): u32 {
     if (result == OVER_QUOTA) return reject(STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_INCR_OK);
+    notifyWrite(EVENTS_STRING, "incrby", keyAt, keyLength);
+    if (current == 0 && expiry != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);
     respondValue(STATUS_OK, written, has(FLAG_WITH_META));
     return DONE;
   }

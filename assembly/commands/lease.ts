@@ -15,12 +15,14 @@ import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } fro
 import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { nowMs, versionOfFill } from "../memory/version";
+import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import { isReplicating } from "../table/feed";
 import { rejectWith, rejectWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { respond, respondStatus, respondValue } from "./response";
+import { notifySet } from "./set";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present,
   write,
@@ -51,6 +53,7 @@ export function lease(hash: u64): u32 {
     if (result == NO_MEMORY) return DEFERRED;
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
+    if (current != 0) notifyWrite(EVENTS_GENERIC, "del", keyAt, keyLength);
     return respondLease(STATUS_OK, version, leaseMs);
   }
 }
@@ -86,6 +89,7 @@ export function fill(hash: u64): u32 {
     if (result == OVER_QUOTA) return rejectWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
+    if (!isEmpty) notifySet();
     respondStatus(STATUS_OK);
     return DONE;
   }

@@ -6,6 +6,7 @@ import {
 } from "../base/wire";
 import { ITEM_LOCATED, itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
+import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
 import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
@@ -43,9 +44,16 @@ export function set(hash: u64): u32 {
     if (result == OVER_QUOTA) return rejectWith(COUNTER_SET_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_SET_OK);
+    notifySet();
     respondWrite(STATUS_OK, written, has(FLAG_WITH_META), has(FLAG_RETURN_OLD) ? old : 0);
     return DONE;
   }
+}
+
+/** Reports that the request has stored a value. */
+export function notifySet(): void {
+  notifyWrite(EVENTS_STRING, "set", keyAt, keyLength);
+  if (expiryMs() != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);
 }
 
 function reject(status: u32, old: u32): u32 {

@@ -3,8 +3,10 @@ import { COUNTER_TOUCH_ERROR, COUNTER_TOUCH_MISS, COUNTER_TOUCH_OK, count } from
 import {
   FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_NO_SPACE, STATUS_OK,
 } from "../base/wire";
+import { itemExpiryMs } from "../memory/item";
 import { isStub } from "../memory/stub";
 import { versionOfTouch } from "../memory/version";
+import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import { checkConditions, rejectWith, rejectWrongType, returnsWrongType } from "./condition";
 import { DEFERRED, DONE } from "./outcome";
 import { awaitValue } from "./pendingReads";
@@ -37,6 +39,8 @@ export function touch(hash: u64): u32 {
     if (result == OVER_QUOTA) return rejectWith(COUNTER_TOUCH_ERROR, STATUS_NO_SPACE);
     if (result != WRITTEN) continue;
     count(COUNTER_TOUCH_OK);
+    if (expiryMs() != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);
+    else if (itemExpiryMs(current) != 0) notifyWrite(EVENTS_GENERIC, "persist", keyAt, keyLength);
     respondWrite(STATUS_OK, written, has(FLAG_WITH_META), returned);
     return DONE;
   }

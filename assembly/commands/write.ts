@@ -15,13 +15,14 @@ import {
   releasePendingPages,
 } from "../memory/pendingItem";
 import {
-  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota,
-  newValueCharge, storedValueCharge, usesQuota, valueCharge,
+  ITEM_CHARGE, countRefusal, exceedsQuota, isPersistent, mayExceedQuota, newValueCharge,
+  storedValueCharge, usesQuota, valueCharge,
 } from "../memory/quota";
 import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { replaceEntry } from "../table/entry";
+import { indexExpiry } from "../table/events";
 import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";
 import {
   entryItem, findAtHint, findForWrite, foundAt, foundEntry, wasAbsent,
@@ -30,10 +31,10 @@ import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
 import { poolOfRank, stateOfRank } from "../policy/usage";
-import { abortUpdate, beginUpdate, addedBytes, openedSegments } from "../collection/treeUpdate";
 import {
   buildHead, cursorOfHead, discardHead, openTree, swapHead, treeCount, treeLength, treeNodeBytes,
 } from "../collection/tree";
+import { abortUpdate, addedBytes, beginUpdate, openedSegments } from "../collection/treeUpdate";
 import { enforceItemLimit } from "../eviction/itemLimit";
 import { beginQuotaSweep, isQuotaSweepPaused, sweepForQuota } from "../eviction/sweep";
 import { insertItem, wasChainFull } from "./insert";
@@ -171,6 +172,7 @@ export function write(
   if (outcome != WRITTEN) return outcome;
   if (pending && itemsMax != 0) onAdded();
   written = item;
+  indexExpiry(hash, item);
   onWritten(hash, current == 0);
   return WRITTEN;
 }
@@ -235,6 +237,7 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
   }
   publishRecord();
   written = item;
+  indexExpiry(hash, item);
   onWritten(hash, false);
   return WRITTEN;
 }
@@ -288,6 +291,7 @@ function publishHead(hash: u64, head: u32, operationsAt: u32, operationBytes: u3
   // Charging the whole tree would seal a segment every few edits.
   chargeCursor(cursorOfHead(), u32(max<i32>(addedBytes, 0)));
   written = head;
+  indexExpiry(hash, head);
   onWritten(hash, false);
   return WRITTEN;
 }

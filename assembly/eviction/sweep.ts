@@ -29,6 +29,7 @@ import { isStub } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersion, clearVersionOf, nowMs, readClearVersion, setClock } from "../memory/version";
 import { removeDead, removeEntry, replaceEntry } from "../table/entry";
+import { bucketsPerRange, dueTimeAt, lowerDueTime } from "../table/events";
 import { readFeedConsumers } from "../table/feed";
 import {
   BUCKET_LINK, ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf,
@@ -122,13 +123,33 @@ export function sweep(now: f64, lines: u32): u32 {
   return removed;
 }
 
+/** Sweeps those of `count` ranges from `first` on that are due (`events.ts`), at time `now`. */
+export function sweepDue(now: f64, first: u32, count: u32): void {
+  setClock(u64(now));
+  for (let range = first; range < first + count; range++) {
+    if (atomic.load<u64>(dueTimeAt(range)) > nowMs) continue;
+    atomic.store<u64>(dueTimeAt(range), u64.MAX_VALUE);
+    earliestExpiry = u64.MAX_VALUE;
+    pin();
+    readClearVersion();
+    const from = min<u32>(range * bucketsPerRange(), tableBuckets);
+    sweepBuckets(from, min<u32>(from + bucketsPerRange(), tableBuckets), true);
+    // This includes the removed items, so one that another thread has just moved is not missed.
+    if (earliestExpiry != u64.MAX_VALUE) lowerDueTime(range, earliestExpiry + 1);
+  }
+  unpin();
+}
+
 /**
  * Sweeps the next of `blocks` blocks; returns the number of items removed or replaced by
  * tombstones.
  */
 function sweepBlock(blocks: u32, leaveTombstones: bool): u32 {
   const from = atomic.add<u32>(H_SWEEP_CURSOR, 1) % blocks * BLOCK_BUCKETS;
-  const to = min<u32>(from + BLOCK_BUCKETS, tableBuckets);
+  return sweepBuckets(from, min<u32>(from + BLOCK_BUCKETS, tableBuckets), leaveTombstones);
+}
+
+function sweepBuckets(from: u32, to: u32, leaveTombstones: bool): u32 {
   let removed: u32 = 0;
   prefetchItems(from, to);
   for (let n = from; n < to; n++) {

@@ -18,6 +18,7 @@ import {
 } from "../commands/request";
 import { finish, stores } from "../redis/commit";
 import { hasMode, setMode, setWord, startBudget, word, workspace } from "../redis/context";
+import { publishEvents } from "../redis/events";
 import { beginCommand, hits, misses } from "../redis/keyspace";
 import {
   OUTCOME_DONE, OUTCOME_FAILED, OUTCOME_MORE, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA, OUTCOME_STATUS,
@@ -149,7 +150,9 @@ function runCommand(work: u32): u32 {
   beginTransaction();
   beginCommand(hasSeveralKeys());
   runRow();
-  return entries == 0 ? OUTCOME_DONE : finish((rowFlags & GROWS) == 0);
+  const outcome = entries == 0 ? OUTCOME_DONE : finish((rowFlags & GROWS) == 0);
+  if (outcome == OUTCOME_DONE) publishEvents();
+  return outcome;
 }
 
 /** Puts the header in front of the reply, or in its place. Returns MORE or UNCHANGED. */

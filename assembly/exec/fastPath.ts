@@ -25,11 +25,12 @@ import {
 } from "../memory/item";
 import { isCleared, isExpired } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
-import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
 import { isLargeCollection } from "../memory/packed";
+import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
 import { mayExceedQuota } from "../memory/quota";
 import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { accountSimpleReplace } from "../table/entry";
+import { EVENTS_ALL, hasEvents } from "../table/events";
 import { publishRecord } from "../table/feed";
 import {
   entryItem, entryOf, find, isCommitted, loadEntry, setLookupHint, swapEntry, wasAbsent,
@@ -38,6 +39,7 @@ import {
   initialPolicyState, onHit, onWritten, policyStateAfter, poolAfter, poolForNew,
 } from "../policy/policy";
 import { KIND_MAX, isPastDeadline } from "../commands/dispatch";
+import { summarize, summarizeMiss } from "../commands/messageSummary";
 import {
   deadlineAt, flagsAt, idAt, isValidTtl, keyAtOf, keyLengthOf, kindAt, opcodeAt, readRequest,
   requestSize, simpleOpcodeAt,
@@ -45,7 +47,6 @@ import {
 import {
   currentMessage, outboxFull, respondTo, respondValue, respondWrite, setConnection,
 } from "../commands/response";
-import { summarize, summarizeMiss } from "../commands/messageSummary";
 import { WRITTEN, abortWrite, checkFits, prepare, publish } from "../commands/write";
 import {
   BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH,
@@ -113,7 +114,7 @@ export function runFastGets(slot: u32, end: u32): u32 {
 @inline
 export function fastLengthMax(): i32 {
   const lengthMax = min<u32>(simpleLengthMax(), valueBytesMax);
-  if (readOnlyStatus != STATUS_OK || itemsMax != 0) return -1;
+  if (readOnlyStatus != STATUS_OK || itemsMax != 0 || hasEvents(EVENTS_ALL)) return -1;
   return checkFits(ITEM_SHORT_KEY_MAX, lengthMax) == STATUS_OK ? i32(lengthMax) : -1;
 }
 

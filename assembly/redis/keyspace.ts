@@ -1,7 +1,7 @@
 /**
  * All that a command may do with keys: select or open one, read it, and `put`, `edit`, `expire` or
  * `remove` it. A command keeps no state, and may be repeated. It writes last, and checks before its
- * first write whatever could refuse a later one.
+ * first write whatever could refuse a later one. Each write raises its event (`events.ts`).
  *
  * A lone command on one key works on the store itself. Any other works on the stage
  * (`transaction.ts`). For a key of another arena, each call is passed on to that arena's instance.
@@ -27,13 +27,14 @@ import { isInStage, releaseTemporary } from "../memory/stage";
 import { isStub, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
+import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
 import { evictionWatermark } from "../table/evictionWatermark";
 import { onHit } from "../policy/policy";
 import {
   elementCount, isTreeOpen, openCollection, openEmpty, openValue, packedLength,
 } from "../collection/collection";
 import {
-  added, limitLength, operationCount, readOperations, removed,
+  added, isChanged, limitLength, operationCount, readOperations, removed,
 } from "../collection/operations";
 import { passCost } from "../collection/packedCollection";
 import { scratchEnd } from "../commands/collectionAccess";
@@ -45,6 +46,7 @@ import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from
 import {
   charge, chargeBytes, database, hasMode, interrupt, startBudget, temporary, word, workspace,
 } from "./context";
+import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
 import { isInScope, valueBytesLimit } from "./limits";
 import {
   OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, OUTCOME_STATUS, REFUSAL_KEY,
@@ -122,6 +124,7 @@ let lastLookup: u32 = 0;
 export function beginCommand(usesStage: bool): void {
   releaseTemporary();
   beginWrite();
+  resetEventName();
   isStaging = usesStage;
   isLookedUp = false;
   hits = misses = lastLookup = 0;
@@ -337,8 +340,19 @@ export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
   if (bytes > valueBytesLimit()) failTooLarge();
   // Their contexts are valid for one key only.
   if (valueKind == TYPE_SIBLINGS) fail(WRONG_TYPE);
-  if (expiry - 1 < nowMs) remove();
-  else putValue(valueKind, at, bytes, min<u64>(expiry, nowMs + TTL_MS_MAX));
+  if (expiry - 1 < nowMs) {
+    remove();
+    return;
+  }
+  putValue(valueKind, at, bytes, min<u64>(expiry, nowMs + TTL_MS_MAX));
+  if (raisesEvents(EVENTS_ALL)) notifyChange(argument, valueKind, false);
+}
+
+/** Raises the event for an expiry that the command has given the selected key, or 0 for none. */
+@inline
+export function notifyExpiry(expiry: u64): void {
+  if (!raisesEvents(EVENTS_GENERIC) || expiry - 1 < nowMs) return;
+  notify(argument, EVENTS_GENERIC, expiry == 0 ? "persist" : "expire");
 }
 
 function putValue(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
@@ -365,6 +379,7 @@ export function expire(expiry: u64): void {
   if (kind == TYPE_SIBLINGS) fail(WRONG_TYPE);
   if (expiry - 1 < nowMs) remove();
   else setExpiry(min<u64>(expiry, nowMs + TTL_MS_MAX));
+  notifyExpiry(expiry);
 }
 
 function setExpiry(expiry: u64): void {
@@ -384,7 +399,16 @@ function setExpiry(expiry: u64): void {
 /** An absent key is removed too: after an eviction, the log or a peer may still have it. */
 export function remove(): void {
   beginWriting();
+  const isReported = raisesEvents(EVENTS_GENERIC) && open(argument, AGAIN);
   removeValue();
+  if (isReported) notify(argument, EVENTS_GENERIC, "del");
+}
+
+/** Removes all elements of the open collection, which has some, and so its key. */
+export function removeElements(): void {
+  beginWriting();
+  removeValue();
+  if (raisesEvents(EVENTS_ALL)) notifyChange(argument, kind, true);
 }
 
 function removeValue(): void {
@@ -420,12 +444,15 @@ export function edit(type: u32, at: u32, bytes: u32): void {
   beginWriting();
   if (foreignArena < 0) {
     editValue(type, at, bytes);
-    return;
+  } else {
+    ask(EDIT, type, at, bytes, 0);
+    addedCount = word(W_FOREIGN + FOREIGN_ADDED);
+    removedCount = word(W_FOREIGN + FOREIGN_REMOVED);
+    editedCount = word(W_FOREIGN + FOREIGN_COUNT);
   }
-  ask(EDIT, type, at, bytes, 0);
-  addedCount = word(W_FOREIGN + FOREIGN_ADDED);
-  removedCount = word(W_FOREIGN + FOREIGN_REMOVED);
-  editedCount = word(W_FOREIGN + FOREIGN_COUNT);
+  if (!raisesEvents(EVENTS_ALL)) return;
+  const hasChanged = foreignArena < 0 ? isChanged : addedCount + removedCount != 0;
+  if (hasChanged) notifyChange(argument, type, editedCount == 0);
 }
 
 function editValue(type: u32, at: u32, bytes: u32): void {

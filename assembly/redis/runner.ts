@@ -14,6 +14,7 @@ import { EXPECT_KEY, JOIN, PREFETCH_EXPECTED, arenaOfName, linked } from "./aren
 import {
   allocated, charge, database, hasMode, setMode, setWord, startBudget, word, workspace,
 } from "./context";
+import { publishEvents } from "./events";
 import { beginCommand, hashArgument, hits, isStaging, misses } from "./keyspace";
 import { refusalOfCommand } from "./limits";
 import {
@@ -186,10 +187,13 @@ export function runAlone(work: u32): u32 {
   beginTransaction();
   beginCommand(hasSeveralKeys());
   runRow();
-  if (!isStaging) return OUTCOME_DONE;
-  const outcome = finishAll((rowFlags & GROWS) == 0);
-  forgetAll();
-  return outcome;
+  if (isStaging) {
+    const outcome = finishAll((rowFlags & GROWS) == 0);
+    forgetAll();
+    if (outcome != OUTCOME_DONE) return outcome;
+  }
+  publishEvents();
+  return OUTCOME_DONE;
 }
 
 export function begin(mode: u32, now: f64): void {

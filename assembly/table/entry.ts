@@ -24,6 +24,7 @@ import { POOL_MAIN, addDead, segmentWord, wordPool } from "../memory/segment";
 import { accountStubInsert, accountStubRemove, isStub } from "../memory/stub";
 import { headNodeBytes, isTree, markSeen, retireTree } from "../memory/treeNode";
 import { raiseFloor } from "../memory/version";
+import { EVENTS_EXPIRED, hasEvents, notifyRemoval } from "./events";
 import { raiseWatermark } from "./evictionWatermark";
 import { countInSlot } from "./keyCounts";
 import { joinRegion, leaveRegion } from "./regionCounts";
@@ -149,6 +150,10 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
     return false;
   }
   countExpiredOrCleared(old);
+  // An item that only changes its form, such as to a stub, is still there.
+  if (hasEvents(EVENTS_EXPIRED) && isExpired(old)) {
+    if (isTombstone(item) || itemVersion(item) != itemVersion(old)) notifyRemoval(old);
+  }
   if (isSimple(old) && isSimple(item)) {
     accountSimpleReplace(old, item, itemLength(item), policyState);
     return true;
@@ -169,7 +174,10 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
 @inline
 export function removeEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   raiseWatermark(entryItem(entry));
-  return dropEntry(at, entry, hash, version);
+  if (!dropEntry(at, entry, hash, version)) return false;
+  // Only a delete has a version of its own, and its command reports it.
+  if (version == itemVersion(entryItem(entry))) notifyRemoval(entryItem(entry));
+  return true;
 }
 
 /** Like `removeEntry`, without raising the eviction watermark. */

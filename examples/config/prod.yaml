@@ -222,6 +222,9 @@ drain-timeout: 5s
 # Requests that take at least this long enter the slow log (orlop slowlog).
 slowlog-threshold: 10ms
 
+# Publishes keyspace events, as in Redis: Ex for expired keys, KEA for all. Off by default.
+# notify-keyspace-events: Ex
+
 # Web pages of these origins may use the REST API (CORS). Off by default.
 # cors-origins: https://app.example.com,https://admin.example.com
 

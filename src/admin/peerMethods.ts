@@ -19,7 +19,7 @@ export interface PeerMethods {
     args: { readonly change: SettingsChange; readonly origin: Origin };
     result: { readonly refusal: string };
   };
-  /** See `RunningSettings.unsaved`. */
+  /** See `RunningSettings.unsaved`. It also has `notify-keyspace-events` if set at run time. */
   unsavedSettings: { args: null; result: Readonly<Record<string, string>> };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };

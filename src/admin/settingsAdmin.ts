@@ -30,6 +30,7 @@ export interface SettingsAdminDeps {
 type NodeOutcome = SettingsOutcome['nodes'][number];
 type SettingsRpc = Pick<PeerRpc, 'serve' | 'call'>;
 
+const EVENTS = 'notify-keyspace-events';
 const EXPECTED = 'expected {"settings": {NAME: VALUE, …}}, and optionally "node"';
 
 /** Throws `StatusError` for a request that no node would accept. */
@@ -70,7 +71,7 @@ export class SettingsAdmin {
   start(rpc: SettingsRpc | undefined): void {
     this.#rpc = rpc;
     rpc?.serve('changeSettings', ({ change, origin }) => this.#changeHere(change, origin));
-    rpc?.serve('unsavedSettings', () => this.#current.unsaved);
+    rpc?.serve('unsavedSettings', () => ({ ...this.#current.unsaved, ...this.#runTimeEvents }));
     this.#onStart();
     const compare = (): void => this.#compareWithPeers();
     this.#deps.view.onTopology(compare);
@@ -95,6 +96,9 @@ export class SettingsAdmin {
       return;
     }
     if (unsaved.quota) await this.#adoptQuota(peer, unsaved.quota);
+    // Its keys would have no events, and the client that has asked for them will not ask again.
+    if (unsaved[EVENTS] !== undefined && this.#runTimeEvents === undefined)
+      await this.#changeHere({ [EVENTS]: unsaved[EVENTS] }, UNKNOWN_ORIGIN);
     const lacking = this.#current
       .describe()
       .filter(({ name, value }) => (unsaved[name] ?? value) !== value)
@@ -104,6 +108,12 @@ export class SettingsAdmin {
       { peer, settings: Object.fromEntries(lacking) },
       'a peer has settings from run time that this node lacks; repeat orlop config set',
     );
+  }
+
+  get #runTimeEvents(): Record<string, string> | undefined {
+    const { settings, keyspaceEvents } = this.#current.config;
+    const isSet = settings.some(({ name, origin }) => name === EVENTS && origin.kind === 'runtime');
+    return isSet ? { [EVENTS]: keyspaceEvents } : undefined;
   }
 
   /** Without any quota, this node would evict the keys that its peers protect. */

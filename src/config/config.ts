@@ -336,6 +336,8 @@ export interface Config {
   readonly drainMs: number;
   /** Requests that take at least this long enter the slow log. */
   readonly slowlogThresholdMs: number;
+  /** The letters of `notify-keyspace-events`. */
+  readonly keyspaceEvents: string;
   /** The origins whose pages may use the HTTP API. */
   readonly corsOrigins?: readonly string[] | undefined;
   readonly logLevel: LogLevel;

@@ -241,6 +241,7 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     threadTimeoutMs: values['thread-timeout'],
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],
+    keyspaceEvents: values['notify-keyspace-events'],
     corsOrigins: values['cors-origins']?.split(','),
     logLevel: values['log-level'],
     logFormat: values['log-format'],

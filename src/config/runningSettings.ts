@@ -137,6 +137,7 @@ export class RunningSettings {
     return {
       consistency: cluster.consistency,
       'max-value': formatSizeExactly(maxValueBytes),
+      'notify-keyspace-events': this.config.keyspaceEvents || 'none',
       quota: quota.join(',') || 'none',
     };
   }

@@ -32,6 +32,7 @@ import {
   textField,
   tierField,
 } from './fields.js';
+import { KEYSPACE_EVENTS, KEYSPACE_EVENTS_RULE, normalizeEvents } from './keyspaceEvents.js';
 import { logOutputSettings } from './logSettings.js';
 import { remoteSettings } from './remoteSettings.js';
 import { securitySettings } from './securitySettings.js';
@@ -314,6 +315,14 @@ const limits = {
     help: 'requests that take at least this long enter the slow log',
     isDynamic: true,
   } satisfies Setting<number>,
+  'notify-keyspace-events': {
+    schema: textField(KEYSPACE_EVENTS, KEYSPACE_EVENTS_RULE).transform(normalizeEvents),
+    defaultValue: () => '',
+    format: String,
+    placeholder: 'letters',
+    help: 'the keyspace events to publish, as in Redis: Ex for expired keys, KEA for all',
+    isDynamic: true,
+  } satisfies Setting<string>,
 };
 
 const log = {

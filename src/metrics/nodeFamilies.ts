@@ -85,6 +85,16 @@ function storeFamilies(snapshot: Snapshot): Family[] {
   ];
 }
 
+function eventFamilies({ store }: MetricSources): Family[] {
+  const { queued = 0, dropped = 0 } = store.events?.stats ?? {};
+  const raised = 'Keyspace events queued, with expiries and evictions that another owner reports';
+  const lost = 'Keyspace events dropped because the queue was full or the channel name too long';
+  return [
+    scalar('counter', 'orlop_keyspace_events_total', raised, queued),
+    scalar('counter', 'orlop_keyspace_events_dropped_total', lost, dropped),
+  ];
+}
+
 function keyFamilies({ keys, keyspaceShare }: Snapshot): Family[] {
   const share = 'The share of all partitions, from 0 to 1, of which this node holds a copy';
   return [
@@ -349,6 +359,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...requestFamilies(snapshot.requests),
     ...storeFamilies(snapshot),
     ...serverFamilies(snapshot),
+    ...eventFamilies(sources),
     ...curveFamilies(sources),
     ...dataLogFamilies(snapshot),
     ...diskFamilies(snapshot),

@@ -16,6 +16,8 @@ export interface Drainable {
 export interface DrainDeps {
   readonly clock: Clock;
   readonly threads: readonly (Drainable | undefined)[];
+  /** Publishes the keyspace events that only this node can. */
+  readonly notifier?: { drain(drainMs: number): Promise<void> };
   /** Flushes pending replication to other nodes. */
   readonly replicator: { drain(drainMs: number): Promise<void> } | undefined;
   readonly cluster: Pick<ClusterNode, 'stepDown' | 'leave'> | undefined;
@@ -28,7 +30,7 @@ const MIN_REPLICATION_DRAIN_MS = 1_000;
 
 /** Hands the keys over and drains clients within `drainMs`, leaves, and then drains peers. */
 export async function drainNode(
-  { clock, threads, replicator, cluster }: DrainDeps,
+  { clock, threads, notifier, replicator, cluster }: DrainDeps,
   drainMs: number,
 ): Promise<void> {
   const deadlineMs = clock.monotonicMs() + drainMs;
@@ -38,6 +40,7 @@ export async function drainNode(
     Promise.all(threads.map((thread) => thread?.drain(remainingMs(MIN_DRAIN_MS), scope)));
   if (cluster !== undefined) await new Promise<void>((done) => cluster.stepDown(drainMs, done));
   await drain('clients');
+  await notifier?.drain(remainingMs(MIN_DRAIN_MS));
   // The peers may reject this node's writes once it has left.
   await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));
   if (cluster !== undefined) await new Promise<void>((done) => cluster.leave(done));

@@ -46,6 +46,7 @@ import {
 import type { Listener } from '../server/listeners/listener.js';
 import { ServerThread } from '../server/serverThread.js';
 import { Broker } from '../services/pubsub/broker.js';
+import { KeyspaceNotifier } from '../services/pubsub/keyspaceNotifier.js';
 import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { HitRatioEstimator } from '../store/curve/estimator.js';
@@ -208,6 +209,7 @@ class RunningNode implements Node {
   #replicator: Replicator | undefined;
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
+  readonly #events: KeyspaceNotifier;
   readonly #estimator: HitRatioEstimator | undefined;
   readonly #adminService: AdminService;
   readonly #diagnostics: DiagnosticsService;
@@ -270,8 +272,9 @@ class RunningNode implements Node {
     this.#changeRecorder = new ChangeRecorder({ ...systemRuntime, store, ring: this.#changeRing });
     this.#thread = this.#createThread();
     this.#security.onChange((policy) => this.#thread.guard(() => this.#thread.setPolicy(policy)));
-    const onFailure = (error: unknown): void => this.#thread.fail(error);
-    this.#sweeper = new Sweeper(this.#lane, this.#clock, this.#timers, onFailure);
+    const [thread, lane] = [this.#thread, this.#lane];
+    this.#sweeper = new Sweeper(lane, this.#clock, this.#timers, (error) => thread.fail(error));
+    this.#events = new KeyspaceNotifier({ ...systemRuntime, thread, lane, view: this.#view });
     this.#settings = this.#createSettings();
     this.#estimator = this.#createEstimator();
     this.#diagnostics = this.#createDiagnostics();
@@ -347,6 +350,7 @@ class RunningNode implements Node {
       security: this.#security,
       thread: this.#thread,
       threads: this.threads,
+      notifier: this.#events,
       supervisor: this.#supervisor,
       dataLog: this.#dataLog,
       cluster: this.#cluster,
@@ -427,6 +431,7 @@ class RunningNode implements Node {
     await this.#listen();
     // The default name has the port, which may have been 0 until now.
     this.#logging.node = expectedNodeName(this.#config, this.port);
+    this.#events.configure(this.#config.keyspaceEvents);
     this.#sweeper.start();
     this.#estimator?.start();
     await this.#join();
@@ -656,9 +661,9 @@ class RunningNode implements Node {
     this.#listener?.stop();
     this.#ports?.stop();
     await this.#strong.handOver();
-    const [cluster, replicator] = [this.#cluster, this.#replicator];
+    const [cluster, replicator, notifier] = [this.#cluster, this.#replicator, this.#events];
     const threads = [this.#thread, this.#supervisor];
-    await drainNode({ clock: this.#clock, threads, replicator, cluster }, drainMs);
+    await drainNode({ clock: this.#clock, threads, notifier, replicator, cluster }, drainMs);
     await cluster?.close();
     await sleep(this.#timers, LINGER_MS);
     await this.destroy();
@@ -671,6 +676,7 @@ class RunningNode implements Node {
     process.off('SIGUSR2', this.#injectFailure);
     this.#tls?.stop();
     this.#sweeper.stop();
+    this.#events.stop();
     this.#estimator?.stop();
     this.#changeRecorder.stop();
     this.#diagnostics.stop();

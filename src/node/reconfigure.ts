@@ -8,6 +8,7 @@ import { openFilesMax } from '../config/machine.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { limitsOf } from '../pipeline/limits.js';
 import type { ServerThread } from '../server/serverThread.js';
+import type { KeyspaceNotifier } from '../services/pubsub/keyspaceNotifier.js';
 import type { NodeSecurity } from './nodeSecurity.js';
 import { checkConnectionLimit } from './startupChecks.js';
 import type { Supervisor } from './supervisor.js';
@@ -19,6 +20,7 @@ export interface NodeParts {
   readonly thread: ServerThread;
   /** The number of I/O threads. */
   readonly threads: number;
+  readonly notifier: KeyspaceNotifier;
   readonly supervisor: Supervisor | undefined;
   readonly dataLog: DataLog | undefined;
   readonly cluster: ClusterNode | undefined;
@@ -37,6 +39,7 @@ export async function reconfigure(parts: NodeParts, next: Config, previous: Conf
   security.configure(next);
 
   log.level = next.logLevel;
+  parts.notifier.configure(next.keyspaceEvents);
   if (hasNewQuotas) store.setQuotas(quotas);
   if (dataLog !== undefined) dataLog.walState.fsync = next.fsync;
   if (cluster !== undefined) {

@@ -38,5 +38,5 @@ export function storeOptions(config: Config, threads: number): StoreOptions {
   // Only DBSIZE in a cluster needs these counts, which cost each insert and removal a CRC.
   const { resp, 'resp-cluster': respCluster } = config.protocolPorts ?? {};
   const countsSlots = config.cluster.gossipEnabled && (resp ?? respCluster) !== undefined;
-  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds, countsSlots };
+  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds, countsSlots, hasEvents: true };
 }

@@ -30,6 +30,8 @@ export interface Message {
   readonly payload: Uint8Array;
   /** The `ENCODING_…` of the payload. */
   readonly encoding: number;
+  /** On a node: whether it was published on another. */
+  readonly isFromPeer?: boolean;
 }
 
 const FIXED_BYTES = 6;

@@ -164,9 +164,8 @@ export class CallLimits {
     return access === 'read' ? this.readable : this.#writable;
   }
 
-  /** A channel is checked like a key of database 0. */
-  checkChannel(channel: Uint8Array): Refusal | undefined {
-    if (!includes(this.#writable, channel, 0)) return NO_CHANNEL_ACCESS;
+  checkChannel(channel: Uint8Array, message: Uint8Array): Refusal | undefined {
+    if (!this.#writable.includesChannel(channel, message)) return NO_CHANNEL_ACCESS;
     return channel.length > this.#data.maxKeyBytes ? KEY_TOO_LONG : undefined;
   }
 

@@ -200,8 +200,12 @@ export class Privileges {
     const isInDatabase = !namesChannel && request.namespace === 0;
     const database = isInDatabase ? databaseOf(frame, keyAt, valueAt) : 0;
     const nameAt = isInDatabase ? keyAt + prefixLength(frame, keyAt, valueAt) : keyAt;
-    if (!this.#scopeFor(command, flags).includesName(database, viewOf(frame), nameAt, valueAt))
-      return 'role';
+    const scope = this.#scopeFor(command, flags);
+    const message = opcode === OP_PUBLISH ? frame.subarray(valueAt, end) : undefined;
+    const isInScope = namesChannel
+      ? scope.includesChannel(frame.subarray(keyAt, valueAt), message)
+      : scope.includesName(database, viewOf(frame), nameAt, valueAt);
+    if (!isInScope) return 'role';
     const isTooLarge =
       valueAt - nameAt > this.#maxKeyBytes ||
       (command.value && end - valueAt > this.#maxValueBytes);

@@ -8,9 +8,11 @@ import {
   nameOf,
   PREFIX_BYTES,
   PREFIX_MARK,
+  storedKey,
 } from '../base/databases.js';
 import { viewOf } from '../protocol/bytes.js';
 import { CATEGORIES, type Category } from '../protocol/commands.js';
+import { parseEventChannel } from '../protocol/eventChannels.js';
 
 export interface Grant {
   readonly allow: readonly Category[];
@@ -115,6 +117,17 @@ export class KeyScope {
       if (startsWith(bytes, at, view, length)) return true;
     }
     return false;
+  }
+
+  /**
+   * Whether it has a channel. That of a keyspace event counts as the event's key, and any other as
+   * a key of database 0. Without the `message` that names the key, any key of the database will do.
+   */
+  includesChannel(channel: Uint8Array, message?: Uint8Array): boolean {
+    if (this.hasAllKeys) return true;
+    const { database, key = message } = parseEventChannel(channel) ?? { database: 0, key: channel };
+    if (key === undefined) return this.hasKeysUnder(storedKey(database, new Uint8Array()));
+    return this.includesName(database, viewOf(key), 0, key.length);
   }
 
   /** Whether it has any key of the database of the stored `prefix` that starts with it. */

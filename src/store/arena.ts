@@ -13,6 +13,7 @@ import { type FeedConsumer, FeedReader } from './feedReader.js';
 import {
   type ArenaGeometry,
   computeGeometry,
+  EXPIRY_RANGES,
   type GeometryOptions,
   workspacesAt,
 } from './geometry.js';
@@ -153,6 +154,14 @@ export class Arena {
     this.quotas.replace(quotas);
     // An item may have been written and evicted meanwhile.
     raiseWatermarks();
+  }
+
+  /** Takes a mask of the core's `EVENTS_…` bits. The arena must have `hasEvents`. */
+  setEventClasses(classes: number): void {
+    Atomics.store(this.headerWord('H_EVENT_CLASSES'), 0, classes);
+    // Earlier writes may not have lowered the due times, so all ranges become due.
+    const end = workspacesAt(this.geometry) / 8;
+    this.#counters.fill(0n, end - EXPIRY_RANGES, end);
   }
 
   /** A view of the u32 in the arena's header at the exported offset `name`. */

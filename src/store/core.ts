@@ -1,4 +1,5 @@
 /** The typed interface of the WebAssembly core. */
+import type { EventWriter } from './eventQueue.js';
 import { instantiate, type WasmMemory, type WasmModule } from './wasm.js';
 
 /**
@@ -62,6 +63,7 @@ export interface CoreFunctions {
   pendingEnd(): number;
   skipPending(): void;
   sweep(nowMs: number, lines: number): number;
+  sweepDue(nowMs: number, first: number, count: number): void;
   sweepLines(): number;
   sweptExpiry(): number;
   changeCount(): number;
@@ -132,6 +134,8 @@ export interface Core {
   readonly functions: CoreFunctions;
   /** Must be set before a Redis command runs. */
   host: CoreHost | undefined;
+  /** Receives the keyspace events of `assembly/table/events.ts`. */
+  events: EventWriter | undefined;
   /** The value of an exported constant, such as `OP_GET`. Throws if there is none. */
   constant(name: string): number;
   constantNames(): string[];
@@ -148,6 +152,8 @@ const LINKED = [
   'takeStep',
 ];
 
+type EventArguments = [number, number, number, number, number, number];
+
 interface FunctionTable {
   /** Returns the previous length. */
   grow(entries: number): number;
@@ -158,20 +164,35 @@ function hasValue(global: unknown): global is { readonly value: number } {
   return typeof global === 'object' && global !== null && 'value' in global;
 }
 
+/** Reads an AssemblyScript string, which is UTF-16 and follows its size in bytes. */
+export function stringIn(memory: Buffer, at: number): string {
+  return memory.toString('utf16le', at, at + memory.readUInt32LE(at - 4));
+}
+
 /** Creates a core instance over `memory`. A thread needs one for each lane it holds. */
 export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
   const host = (): CoreHost => core.host as CoreHost;
-  const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory, {
+  const commandImports: CoreHost = {
     unwind: () => host().unwind(),
     spill: (bytes) => host().spill(bytes),
     fetch: (keyAt, keyLength, version, to, length) =>
       host().fetch(keyAt, keyLength, version, to, length),
     isLocal: (at, length) => host().isLocal(at, length),
     digest: (at, length) => host().digest(at, length),
-  } satisfies CoreHost);
+  };
+  const { buffer } = memory;
+  const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory, {
+    ...commandImports,
+    addEvent: (...[nameAt, database, at, length, removedMs, isStaged]: EventArguments) => {
+      const key = new Uint8Array(buffer, at >>> 0, length);
+      core.events?.add({ nameAt, database, key, removedMs }, isStaged !== 0);
+    },
+    commitEvents: () => core.events?.commit(),
+  });
   const core: Core = {
     functions: exported,
     host: undefined,
+    events: undefined,
     constant(name) {
       const global = exported[name];
       if (!hasValue(global)) throw new Error(`the core exports no constant ${name}; rebuild it`);

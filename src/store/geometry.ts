@@ -48,6 +48,9 @@ const EVICTION_WATERMARK_BYTES = 8 * SLOTS;
 /** See `assembly/table/keyCounts.ts`. */
 const SLOT_KEYS_BYTES = 4 * DATABASES * SLOTS;
 
+/** See `assembly/table/events.ts`. Each range has a u64. */
+export const EXPIRY_RANGES = 2 ** 15;
+
 /** The read notices of one lane; allocated only if feeds are enabled. */
 export const NOTICE_BUFFER_BYTES = 128 * KIB;
 
@@ -88,6 +91,8 @@ export interface GeometryOptions {
   readonly keysOnlyFeeds?: boolean | undefined;
   /** Counts the keys of each slot, for `Lane.countKeys`. Only with feeds. */
   readonly countsSlots?: boolean | undefined;
+  /** Whether keyspace events can be turned on. */
+  readonly hasEvents?: boolean | undefined;
 }
 
 /** Sizes that do not depend on `memoryBytes`. */
@@ -117,7 +122,10 @@ function checkInteger(name: string, value: number, min: number, max: number): vo
 }
 
 function checkOptions(
-  options: Record<Exclude<keyof GeometryOptions, 'keysOnlyFeeds' | 'countsSlots'>, number>,
+  options: Record<
+    Exclude<keyof GeometryOptions, 'keysOnlyFeeds' | 'countsSlots' | 'hasEvents'>,
+    number
+  >,
 ): void {
   checkInteger('the number of lanes', options.lanes, 1, LANES_MAX);
   checkInteger('the maximum value size', options.maxValueBytes, 1, MAX_VALUE_BYTES_MAX);
@@ -142,7 +150,9 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const largeStageBytes = largeStageBytesFor(maxValueBytes);
   const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStageBytes;
   const slotBytes = options.countsSlots ? SLOT_KEYS_BYTES : 0;
-  const overheadBytes = bufferBytes + peerBytes + slotBytes + engineBytes + CONTROL_BYTES;
+  const dueBytes = options.hasEvents ? 8 * EXPIRY_RANGES : 0;
+  const overheadBytes =
+    bufferBytes + peerBytes + slotBytes + dueBytes + engineBytes + CONTROL_BYTES;
   const buffers = { inboxBytes, outboxBytes, feedBytes, largeStageBytes };
   return { maxValueBytes, maxFrameBytes, ...buffers, overheadBytes };
 }

@@ -436,6 +436,11 @@ export class Lane implements StoreLane {
     return this.#guard(() => this.#core.sweep(nowMs, lines) >>> 0);
   }
 
+  /** Like `sweep`, for those of `count` ranges that are due: see `assembly/table/events.ts`. */
+  sweepDue(nowMs: number, first: number, count: number): void {
+    this.#guard(() => this.#core.sweepDue(nowMs, first, count));
+  }
+
   /** Number of table lines in one full sweep. */
   sweepLines(): number {
     return this.#core.sweepLines() >>> 0;

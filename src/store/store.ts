@@ -9,6 +9,8 @@ import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
 import { slotOf } from '../base/slot.js';
 import { Arena, type ArenaHandle, type ArenaOptions, HASH_KEY_BYTES } from './arena.js';
+import { stringIn } from './core.js';
+import { EventQueue, EventWriter } from './eventQueue.js';
 import type { FeedConsumer, FeedReader } from './feedReader.js';
 import type { ArenaGeometry } from './geometry.js';
 import type { StoreLane } from './lane.js';
@@ -29,19 +31,23 @@ export interface StoreOptions extends ArenaOptions {
 export interface StoreHandle {
   readonly runId: string;
   readonly arenas: readonly ArenaHandle[];
+  readonly events?: SharedArrayBuffer | undefined;
 }
 
 export class Store {
   /** Random id of this store instance, 16 hex digits. Scan cursors are valid for one run id. */
   readonly runId: string;
   readonly arenas: readonly Arena[];
+  /** Only with `hasEvents`. */
+  readonly events: EventQueue | undefined;
   readonly #first: Arena;
 
-  private constructor(runId: string, arenas: readonly Arena[]) {
+  private constructor(runId: string, arenas: readonly Arena[], events: EventQueue | undefined) {
     const [first] = arenas;
     if (first === undefined) throw new Error('a store needs at least one arena');
     this.runId = runId;
     this.arenas = arenas;
+    this.events = events;
     this.#first = first;
   }
 
@@ -57,18 +63,21 @@ export class Store {
     const arenas = shares.map((share) =>
       forOneArena(shares.length, share.memoryBytes, () => Arena.create({ ...common, ...share })),
     );
+    const events = options.hasEvents ? new EventQueue(options.lanes) : undefined;
     // Never use the seeded generator here: two stores would get the same run id.
-    return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas);
+    return new Store(Buffer.from(systemRandom.bytes(RUN_ID_BYTES)).toString('hex'), arenas, events);
   }
 
   /** Attaches to a store created on another thread. */
   static attach(handle: StoreHandle): Store {
     const arenas = handle.arenas.map((arena) => Arena.attach(arena));
-    return new Store(handle.runId, arenas);
+    const events = handle.events && new EventQueue(arenas[0]?.geometry.lanes ?? 0, handle.events);
+    return new Store(handle.runId, arenas, events);
   }
 
   get handle(): StoreHandle {
-    return { runId: this.runId, arenas: this.arenas.map(({ handle }) => handle) };
+    const arenas = this.arenas.map(({ handle }) => handle);
+    return { runId: this.runId, arenas, events: this.events?.buffer };
   }
 
   /** The geometry of one arena; all arenas have the same. */
@@ -83,9 +92,22 @@ export class Store {
 
   /** Opens lane `index` for this thread. The caller must ensure no other thread holds it. */
   openLane(index: number): StoreLane {
-    return this.arenas.length === 1
-      ? this.#first.openLane(index)
-      : new SplitLane(this.arenas, index);
+    const lane =
+      this.arenas.length === 1 ? this.#first.openLane(index) : new SplitLane(this.arenas, index);
+    const writer = this.events && new EventWriter(this.events, index);
+    for (const { core } of lane.arenaLanes) core.events = writer;
+    return lane;
+  }
+
+  /** See `Arena.setEventClasses`. */
+  setEventClasses(classes: number): void {
+    for (const arena of this.arenas) arena.setEventClasses(classes);
+  }
+
+  /** A string of the core's static data, such as the name of an event. */
+  stringAt(at: number): string {
+    const { buffer } = this.#first.handle.memory;
+    return stringIn(Buffer.from(buffer, 0, this.constant('STATIC_END')), at);
   }
 
   /**

@@ -8,7 +8,7 @@
  * holds for the keys of which it becomes the master (`masters.ts`).
  */
 
-import { Masters, RANK } from './masters.js';
+import { Masters, masterAmong, RANK } from './masters.js';
 import { partitionOf } from './partition.js';
 import { ownersOf, type Placement, placementOf } from './placement.js';
 import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
@@ -291,6 +291,18 @@ export class ClusterView {
   /** Whether this node is the master of a key, and needs no hand-over for it. */
   canServeAsMaster(key: Uint8Array): boolean {
     return this.#masters.canServe(this.#self, key);
+  }
+
+  /**
+   * Returns a test for the keys of which this node is the master or primary now, whatever changes
+   * later. Without a topology, those are all keys.
+   */
+  masteredKeys(): (key: Uint8Array) => boolean {
+    const [holders, ranks, down, self] = [this.#holders, this.#ranks, this.#down, this.#self];
+    if (holders === undefined) return () => true;
+    if (this.hasPrimaries) return (key) => holders.chain(holders.partitionOf(key))[0]?.id === self;
+    const rankOf = (id: string): number => rankIn(ranks, down, id);
+    return (key) => masterAmong(holders.of(holders.partitionOf(key)), rankOf)?.id === self;
   }
 
   /** See `Masters.predecessorsOf`. */

@@ -1,4 +1,4 @@
-/** Sends the same random commands to Orlop and to Redis 8.8, and compares every reply. */
+/** Sends the same random commands to Orlop and to Redis 8.8, and compares replies and events. */
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
@@ -27,6 +27,7 @@ import {
   LargeDraw,
   type Nested,
 } from './differential/draw.js';
+import { hasSameEvents, subscribeToEvents } from './differential/events.js';
 import { drawCommands } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
@@ -64,6 +65,8 @@ interface Run {
   readonly hasTrees: boolean;
   /** With NOLOOP, the response to a call also lists its writes. */
   readonly isTracking?: boolean;
+  /** Whether keyspace events are on, and are compared too. */
+  readonly hasEvents?: boolean;
   /** In a cluster, the hash tags start with this number, which is unique to the run. */
   readonly tag?: string;
   /** On a single node, the keys start with this number, which is unique to the connection. */
@@ -71,12 +74,16 @@ interface Run {
 }
 
 /** One connection to Orlop, and one to a Redis of its own. */
-async function connectBoth(port: number, { version, hasTrees, isTracking }: Omit<Run, 'count'>) {
+async function connectBoth(port: number, run: Omit<Run, 'count'>) {
+  const { version, hasTrees, isTracking, hasEvents } = run;
   const redis = await startRedis(COMPACT);
   onTestFinished(() => redis.stop());
   const orlop = await RespClient.connect(port, version);
   onTestFinished(() => orlop.close());
   const reference = await RespClient.connect(redis.port, version);
+  const takers = hasEvents
+    ? await Promise.all([subscribeToEvents(port, orlop), subscribeToEvents(redis.port, reference)])
+    : undefined;
   if (isTracking) expect(await orlop.call('CLIENT', 'TRACKING', 'ON', 'NOLOOP')).toBe('OK');
   const comparison = new Comparison(hasTrees);
   /** The names of the commands that have succeeded. */
@@ -99,25 +106,38 @@ async function connectBoth(port: number, { version, hasTrees, isTracking }: Omit
     }
     sent += commands.length;
   };
-  return { expectSameReplies, succeeded, orlop, reference };
+  /** For commands whose keys all have `tag`. */
+  const expectSameEffects = async (commands: RespCommand[], tag: string): Promise<void> => {
+    await expectSameReplies(takers ? commands.filter(hasSameEvents) : commands);
+    if (takers === undefined) return;
+    const [actual, expected] = await Promise.all([
+      takers[0](tag, (command) => repliesOf(orlop, [command])),
+      takers[1](tag, (command) => repliesOf(reference, [command])),
+    ]);
+    if (actual.join() === expected.join()) return;
+    const at = Math.max(0, expected.findIndex((event, n) => event !== actual[n]) - 4);
+    const keys = expected.slice(at, at + 8).map((event) => event.replace(/^__keyevent\S* /, ''));
+    const related = commands.filter((command) => keys.some((key) => command.includes(key)));
+    const message = [...related.map(show), replayLine(FILE)].join('\n');
+    expect(actual.slice(at, at + 12), message).toEqual(expected.slice(at, at + 12));
+  };
+  return { expectSameReplies, expectSameEffects, succeeded, orlop, reference };
 }
 
 /** Returns the names of the commands that have succeeded. */
 async function compare(port: number, run: Run): Promise<Set<string>> {
   const { version, count, hasTrees, tag, prefix } = run;
-  const { expectSameReplies, succeeded } = await connectBoth(port, run);
+  const { expectSameEffects, succeeded } = await connectBoth(port, run);
   const random = seededRandom(seed + version + Number(tag ?? prefix ?? 0));
   const draw = new (hasTrees ? LargeDraw : Draw)(random);
   for (let sent = 0; sent < count; ) {
     const renews = sent === 0 || draw.chance(0.1);
     // Abandoned keys would fill the node, which would then evict others.
-    const commands: RespCommand[] = renews && sent > 0 ? [['del', ...draw.keys]] : [];
+    if (renews && sent > 0) await expectSameEffects([['del', ...draw.keys]], draw.tag);
     // Another tag also means another master, which may be the node of the connection.
     if (renews) draw.renewKeys(tag ? `{${tag}.${sent}}` : prefix && `${prefix}.`);
-    commands.push(
-      ...drawCommands(draw, draw.between(1, tag ? MAX_CLUSTER_PIPELINE : MAX_PIPELINE)),
-    );
-    await expectSameReplies(commands);
+    const commands = drawCommands(draw, draw.between(1, tag ? MAX_CLUSTER_PIPELINE : MAX_PIPELINE));
+    await expectSameEffects(commands, draw.tag);
     sent += commands.length;
   }
   return succeeded;
@@ -131,8 +151,8 @@ async function startNode(...flags: string[]): Promise<TestServer> {
 
 it.each([
   { version: 2, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3 },
+  { version: 3, sizes: 'small', count: COMMANDS, hasEvents: true },
+  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3, hasEvents: true },
 ] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
   const node = await startNode();
   const succeeded = await compare(node.respPort, { ...run, hasTrees: run.sizes !== 'small' });
@@ -144,8 +164,8 @@ it.each([1, 3])('replies like Redis on two threads at once, with %i arenas', asy
   const { respPort } = await startNode('--threads', '2', '--arenas', `${arenas}`);
   const runs: Run[] = [
     { version: 2, hasTrees: false, count: COMMANDS / 6 },
-    { version: 3, hasTrees: false, count: COMMANDS / 6 },
-    { version: 3, hasTrees: true, count: COMMANDS / 15 },
+    { version: 3, hasTrees: false, count: COMMANDS / 6, hasEvents: arenas > 1 },
+    { version: 3, hasTrees: true, count: COMMANDS / 15, hasEvents: arenas > 1 },
   ];
   await Promise.all(runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })));
 });
@@ -275,7 +295,7 @@ describe('a cluster', () => {
     const headers = { 'content-type': 'application/json' };
     const changed = await fetch(`${httpUrl}/v1/settings`, { method: 'POST', headers, body });
     expect(changed.status).toBe(200);
-    const common = { version: 3, isTracking } as const;
+    const common = { version: 3, isTracking, hasEvents: true } as const;
     await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
     await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
   });

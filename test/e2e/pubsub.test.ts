@@ -1,4 +1,4 @@
-/** Pub/sub and `call` with the native client, raw frames and RESP, on node processes. */
+/** Pub/sub, keyspace events and `call` with the native client, raw frames and RESP, on node processes. */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
 import { STATUS } from '../../src/protocol/status.js';
@@ -7,6 +7,7 @@ import { plainValue, RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { RawSocket } from './support/rawSocket.js';
+import { respClusterPortOf } from './support/respPorts.js';
 import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -17,22 +18,24 @@ const cleanups: (() => unknown)[] = [];
 const folder = new SecretFolder();
 /** All tests share these. The last test on each kills a thread or a node. */
 let server: TestServer;
-/** Its third node has no Redis port. */
+/** Each key has two copies. The third node has no Redis port. */
 let cluster: TestCluster;
 
 /** The user `ann` may read only `prefix` and `end`. */
 function writeUsers(prefix: string): string {
-  const roles = { some: [{ allow: ['read'], prefixes: [prefix, 'end'] }] };
-  return folder.write('users.yaml', usersFile({ ann: ['some'], bob: ['writer'] }, roles));
+  const roles = { some: [{ allow: ['read'], prefixes: [prefix, 'end'], databases: [0, 2] }] };
+  const users = { ann: ['some'], bob: ['writer'], root: ['admin'] };
+  return folder.write('users.yaml', usersFile(users, roles));
 }
 
 beforeAll(async () => {
   const limits = ['--max-value', '1mb', '--max-backpressure', '2mb'];
   const flags = [...RESP_PORT, ...limits, '--threads', '2', '--users-file', writeUsers('a:')];
-  const clusterKey = ['--cluster-key', 'ab'.repeat(32)];
+  const common = ['--cluster-key', 'ab'.repeat(32), '--replicas', '2'];
+  const ports = [...RESP_PORT, '--resp-cluster-port', '0'];
   [server, cluster] = await Promise.all([
     startServer({ flags, environment: { ORLOP_FAULT_INJECTION: '1' } }),
-    TestCluster.start((name) => [...clusterKey, ...(name === 'c' ? [] : RESP_PORT)]),
+    TestCluster.start((name) => [...common, ...(name === 'c' ? [] : ports)]),
   ]);
 });
 
@@ -88,6 +91,48 @@ it('disconnects a subscriber that does not read, and limits subscriptions', asyn
   expect(sent).toBeGreaterThan(10);
   expect(sent).toBeLessThan(500);
   await expect.poll(() => fast.messages.length).toBe(sent);
+});
+
+const EVENTS = 'notify-keyspace-events';
+
+/** Subscribes to a pattern, and collects the channel and text of each message. */
+async function collect(client: RespClient, pattern: string): Promise<string[]> {
+  const messages: string[] = [];
+  await client.call('PSUBSCRIBE', pattern);
+  const readAll = async (): Promise<void> => {
+    for (;;) messages.push((plainValue(await client.read()) as string[]).slice(2).join(' '));
+  };
+  readAll().catch(() => {});
+  return messages;
+}
+
+it('reports the events of a key only to those who may read it', async () => {
+  const root = await respClientOf(server, 'AUTH', keyOf('root'));
+  const logInAnn = () => respClientOf(server, 'AUTH', keyOf('ann'));
+  expect(await root.call('CONFIG', 'SET', EVENTS, 'EK$')).toBe('OK');
+  cleanups.push(() => root.call('CONFIG', 'SET', EVENTS, ''));
+  const [ann, native] = [await logInAnn(), clientOf(server, { token: keyOf('ann') })];
+  for (const channel of ['__keyspace@0__:b:1', '__keyspace@1__:a:1', '__keyevent@1__:set']) {
+    expect(await ann.raw('SUBSCRIBE', channel)).toMatch(/^-NOPERM/);
+    await expect(listen(native, channel)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  }
+  await ann.call('SUBSCRIBE', '__keyevent@2__:set');
+  const all = await collect(await logInAnn(), '*');
+  const keys = await listen(native, '__keyevent@0__:set');
+  for (const database of [0, 1, 2]) {
+    await root.call('SELECT', database);
+    await root.call('MSET', 'b:1', 0, 'a:1', 0);
+  }
+  await clientOf(server, BOB).set('end', 0);
+  await expect
+    .poll(() => all)
+    .toEqual([
+      ...['__keyspace@0__:a:1 set', '__keyevent@0__:set a:1'],
+      ...['__keyspace@2__:a:1 set', '__keyevent@2__:set a:1'],
+      ...['__keyspace@0__:end set', '__keyevent@0__:set end'],
+    ]);
+  await expect.poll(() => keys.messages.map(String)).toEqual(['a:1', 'end']);
+  expect(plainValue(await ann.read())).toEqual(['message', '__keyevent@2__:set', 'a:1']);
 });
 
 it('treats a channel like a key, also through a pattern and after a reload', async () => {
@@ -193,6 +238,35 @@ it('runs Redis commands from the client and the command line, without a Redis po
   expect(wrong.code).toBeGreaterThan(1);
 });
 
+const EVENT_KEYS = Array.from({ length: 60 }, (_, n) => `event:${n}`);
+const eventsOf = (...names: string[]): string[] =>
+  names.flatMap((name) => EVENT_KEYS.map((key) => `__keyevent@0__:${name} ${key}`)).sort();
+
+it('reports each event once on a plain port, and on the cluster port of one node', async () => {
+  const writer = await respClientOf(cluster.at(0), 'CONFIG', 'SET', EVENTS, 'Egx$');
+  const pattern = '__keyevent@0__:*';
+  const plain: string[][] = [];
+  const local: string[][] = [];
+  for (const node of [cluster.at(0), cluster.at(1)]) {
+    plain.push(await collect(await respClientOf(node, 'PING'), pattern));
+    const onClusterPort = { ...node, respPort: respClusterPortOf(node) };
+    local.push(await collect(await respClientOf(onClusterPort, 'PING'), pattern));
+  }
+  await writer.pipeline(EVENT_KEYS.map((key) => ['INCR', key]));
+  for (const key of EVENT_KEYS) await cluster.put(2, key, 'x', 'all');
+  await writer.pipeline(EVENT_KEYS.map((key) => ['PEXPIRE', key, 1]));
+  const expected = eventsOf('incrby', 'set', 'expire', 'expired');
+  for (const events of plain) await expect.poll(() => events.toSorted()).toEqual(expected);
+  // By the time these have expired, the other owners have swept the earlier keys too.
+  await writer.pipeline(EVENT_KEYS.map((key) => ['SET', key, 1, 'PX', 600]));
+  expected.push(...eventsOf('set', 'expire', 'expired'));
+  for (const events of plain) await expect.poll(() => events.toSorted()).toEqual(expected.sort());
+  const expired = local.flat().filter((event) => event.includes(':expired'));
+  const masters = local.map((events) => new Set(events.filter((it) => expired.includes(it))));
+  expect(masters.map(({ size }) => size > 0)).toEqual([true, true]);
+  expect(new Set(expired).size).toBe(masters.reduce((sum, { size }) => sum + size, 0));
+});
+
 it('delivers on three nodes, and subscribes again when a node fails and restarts', async () => {
   const clients = [0, 1, 2].map((n) => clientOf(cluster.at(n)));
   const listeners = await Promise.all(clients.map((client) => listen(client, 'news')));
@@ -202,10 +276,19 @@ it('delivers on three nodes, and subscribes again when a node fails and restarts
     Promise.all([publisher.set('k', value, { level: 'quorum' }), publisher.publish('news', value)]);
   await Promise.all(NUMBERS.map(send));
   for (const { messages } of listeners) await expect.poll(() => messages).toEqual(NUMBERS);
+  const writer = await respClientOf(cluster.at(0), 'CONFIG', 'SET', EVENTS, 'Ex');
+  const events = await collect(await respClientOf(cluster.at(0), 'PING'), '__keyevent@0__:*');
+  const expectExpiries = async (): Promise<void> => {
+    events.length = 0;
+    await writer.pipeline(EVENT_KEYS.map((key) => ['SET', key, 1, 'PX', 100]));
+    await expect.poll(() => events.toSorted()).toEqual(eventsOf('expired'));
+  };
   await cluster.at(1).stop('SIGKILL');
   await expect.poll(() => listeners[1]?.resubscribed).toBe(1);
   await publisher.publish('news', 'later');
   for (const { messages } of listeners) await expect.poll(() => messages.at(-1)).toBe('later');
+  for (const key of EVENT_KEYS) await expect.poll(() => writer.call('EXISTS', key)).toBe(0);
+  await expectExpiries();
   await cluster.launch(1);
   const subscriber = await respClientOf(cluster.at(1), 'SUBSCRIBE', 'back');
   await expect.poll(() => publisher.publish('back', 'in')).toBe(1);
@@ -213,4 +296,9 @@ it('delivers on three nodes, and subscribes again when a node fails and restarts
   const restarted = clientOf(cluster.at(1));
   await expect.poll(() => restarted.publish('news', 'out')).toBe(listeners.length);
   for (const { messages } of listeners) await expect.poll(() => messages.at(-1)).toBe('out');
+  // The restarted node adopts the setting, and reports its keys again.
+  await cluster.waitUntilRecovered();
+  const admin = await respClientOf(cluster.at(1), 'PING');
+  await expect.poll(() => admin.call('CONFIG', 'GET', EVENTS)).toEqual([EVENTS, 'xE']);
+  await expectExpiries();
 });

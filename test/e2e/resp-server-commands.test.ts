@@ -146,8 +146,8 @@ it('does not pretend to have the features that the docs call unsupported', async
     HSETEX, FUNCTION, FCALL, MOVE, SWAPDB, CONFIG REWRITE, ACL SETUSER, SAVE, REPLICAOF, MONITOR`;
   for (const name of names.split(/,\s+/))
     expect(await root.raw(...name.split(' '), 'a', 'b'), name).toMatch(/^-ERR unknown /);
-  const events = 'notify-keyspace-events';
-  expect(await root.call('CONFIG', 'GET', events)).toEqual([events, '']);
+  for (const letter of 'mnocSTIV')
+    expect(await root.raw('CONFIG', 'SET', 'notify-keyspace-events', letter)).toMatch(/^-ERR /);
 });
 
 it('describes its commands', async () => {

@@ -170,6 +170,19 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
         return (await isLogged()) || isLogged();
       }),
   ],
+  'notify-keyspace-events': [
+    'E$',
+    () =>
+      onEach(async (client) => {
+        const countEvents = async () =>
+          /^orlop_keyspace_events_total (\d+)/m.exec(
+            (await request(a, TOKEN, '/metrics')).text,
+          )?.[1];
+        const before = await countEvents();
+        await client.call('SET', 'key', nextKey++);
+        return (await countEvents()) !== before;
+      }),
+  ],
   'cors-origins': [
     ORIGIN,
     async () => {
@@ -229,7 +242,8 @@ it("takes Redis' names in CONFIG SET, for an administrator, all or none", async 
   await expect.poll(() => auditLines(a)).toContainEqual(audited);
   for (const [name, value, reason] of [
     ['maxmemory', '1gb', 'memory cannot change without a restart'],
-    ['notify-keyspace-events', 'Ex', 'cannot be changed'],
+    ['databases', '4', 'cannot be changed'],
+    ['notify-keyspace-events', 'Em', 'must consist of the letters'],
     ['nosuch', '1', 'Unknown option'],
     ['quota', '1=1gb', '60 % of memory'],
     ['fsync', 'never', 'duplicate'],

@@ -138,6 +138,13 @@ export class TestKeyspace {
     return `-${statusName(result)}\r\n`;
   }
 
+  /** A command as a script passes it to its host. */
+  encode(command: string): FrameWriter {
+    const writer = new FrameWriter();
+    writer.data(encodeCommand(wordsOf(command)));
+    return writer;
+  }
+
   /** Runs `task` on the host of a script, and stores its writes unless it throws. */
   transact<T>(task: (host: Attempt) => T): T {
     const call = this.prepare([]);

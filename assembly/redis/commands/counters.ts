@@ -5,11 +5,12 @@ import {
   NOT_AN_INTEGER, NOT_A_FLOAT, SYNTAX_ERROR, integerArgument, integerIn, optionBit,
 } from "../arguments";
 import { workspace } from "../context";
+import { nameEvent } from "../events";
 import {
   LONG_DOUBLE_TEXT_MAX, LongDouble, PARSED, add, isInfinite, isLess, largestFinite, negate,
   parseLongDouble, parseResult, writeLongDouble, zero,
 } from "../floats";
-import { READ, exists, expiryMs, kind, length, put, value } from "../keyspace";
+import { READ, exists, expiryMs, kind, length, notifyExpiry, put, value } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyDoubleText, replyInteger } from "../reply";
 import { AS_INCR, GROWS, ONE_KEY, WRITES, command } from "../table";
@@ -78,13 +79,14 @@ function storedFloat(): LongDouble {
 }
 
 /** The encoding is that of the native INCR, so that it does not matter which of them ran. */
-function putText(bytes: u32, expiry: u64): void {
+function putText(event: string, bytes: u32, expiry: u64): void {
+  nameEvent(event);
   put(ENCODING_UTF8, workspace + W_TEXT, bytes, expiry);
 }
 
 function increment(delta: i64): void {
   const sum = addIntegers(storedInteger(), delta);
-  putText(writeNumber(workspace + W_TEXT, sum), expiryMs);
+  putText("incrby", writeNumber(workspace + W_TEXT, sum), expiryMs);
   replyInteger(sum);
 }
 
@@ -97,7 +99,7 @@ function decrBy(): void {
 function incrByFloat(): void {
   const bytes = addFloats(storedFloat(), floatArgument(2));
   replyBulk(workspace + W_TEXT, bytes);
-  putText(bytes, expiryMs);
+  putText("incrbyfloat", bytes, expiryMs);
 }
 
 function integerDelta(): i64 {
@@ -138,10 +140,12 @@ function givenExpiry(): u64 {
   return 0;
 }
 
-/** The expiry of the open key after INCREX. */
-function nextExpiry(given: u64): u64 {
+/** Stores the result of INCREX, with the expiry that its options select. */
+function putResult(event: string, bytes: u32, given: u64): void {
   const kept: u64 = options & PERSIST ? 0 : expiryMs;
-  return given == 0 || ((options & ENX) != 0 && kept != 0) ? kept : given;
+  const isKept = given == 0 || ((options & ENX) != 0 && kept != 0);
+  putText(event, bytes, isKept ? kept : given);
+  if (!isKept || kept != expiryMs) notifyExpiry(given);
 }
 
 function incrExInteger(): void {
@@ -161,7 +165,7 @@ function incrExInteger(): void {
   } else {
     const appliedOverflows = ((result ^ previous) & (result ^ (result - previous))) < 0;
     if (appliedOverflows) fail("ERR applied increment would overflow");
-    putText(writeNumber(workspace + W_TEXT, result), nextExpiry(given));
+    putResult("incrby", writeNumber(workspace + W_TEXT, result), given);
   }
   replyArray(2);
   replyInteger(result);
@@ -191,7 +195,7 @@ function incrExFloat(): void {
   replyArray(2);
   replyFloat(result);
   replyFloat(applied);
-  if (isApplied) putText(writeLongDouble(workspace + W_TEXT, result), nextExpiry(given));
+  if (isApplied) putResult("incrbyfloat", writeLongDouble(workspace + W_TEXT, result), given);
 }
 
 function incrEx(): void {

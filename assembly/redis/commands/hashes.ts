@@ -9,6 +9,7 @@ import {
   fieldValueAt, fieldValueLength, findArgument, openElements, openTyped, readRank, recordOfArgument,
   removeArguments, replyCount, replyFieldValue, replyMember,
 } from "../elements";
+import { nameEvent } from "../events";
 import { isInfinite, zero } from "../floats";
 import { READ, WRITE, addedCount, exists, removeIfEvicted } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
@@ -36,6 +37,7 @@ function findField(access: u32): bool {
 function setFields(): u32 {
   if (argumentCount & 1) failArity();
   openTyped(1, TYPE_HASH, WRITE);
+  nameEvent("hset");
   beginOperations();
   for (let n: u32 = 2; n < argumentCount; n += 2) {
     addPut(n);
@@ -52,6 +54,7 @@ function hmset(): void {
 
 function hsetNx(): void {
   const isNew = !findField(WRITE);
+  nameEvent("hset");
   if (isNew) setField(argumentAt(3), argumentLength(3));
   replyInteger(i64(isNew));
 }
@@ -98,6 +101,7 @@ function hgetDel(): void {
       replyNull();
     }
   }
+  nameEvent("hdel");
   if (exists) applyEdit();
   else removeIfEvicted();
 }

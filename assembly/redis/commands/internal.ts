@@ -13,6 +13,7 @@ import {
   addElement, beginPacked, beginReading, chargeElements, findArgument, openElements, read, readRank,
   replyPacked,
 } from "../elements";
+import { silenceWrites } from "../events";
 import {
   AGAIN, READ, WRITE, WRONG_TYPE, expiryMs, hasValueOnDisk, kind, length, open, put, selectKey,
   version,
@@ -71,6 +72,8 @@ function restore(): void {
   beginReading(type);
   if (type == TYPE_SORTED_SET && !isSorted()) fail(CORRUPT);
   selectKey(1, WRITE);
+  // A restore has no events for strings either, which it merges.
+  silenceWrites();
   put(type, argumentAt(4), argumentLength(4), expiry);
   replyOk();
 }

@@ -3,8 +3,10 @@ import { DATABASES } from "../../base/database";
 import { parseNumber } from "../../base/decimal";
 import { packedBytesMax } from "../../base/layout";
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET } from "../../base/wire";
+import { EVENTS_GENERIC } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../arguments";
 import { database } from "../context";
+import { notify, silenceWrites } from "../events";
 import {
   AGAIN, READ, WRITE, expiryMs, footprint, kind, length, open, put, remove, selectKey, value,
 } from "../keyspace";
@@ -79,6 +81,7 @@ function copyKey(replaces: bool): bool {
   const at = value();
   const bytes = length();
   selectKey(2, WRITE);
+  silenceWrites();
   put(kind, at, bytes, expiryMs);
   return true;
 }
@@ -91,6 +94,8 @@ function move(replaces: bool): bool {
   if (!copyKey(replaces)) return false;
   selectKey(1, WRITE);
   remove();
+  notify(1, EVENTS_GENERIC, "rename_from");
+  notify(2, EVENTS_GENERIC, "rename_to");
   return true;
 }
 
@@ -118,7 +123,9 @@ function copy(): void {
   }
   if (target != database()) fail("ERR Copying to another database is not supported");
   if (areSameArguments(1, 2)) fail("ERR source and destination objects are the same");
-  replyInteger(i64(open(1, READ) && copyKey(replaces)));
+  const isCopied = open(1, READ) && copyKey(replaces);
+  if (isCopied) notify(2, EVENTS_GENERIC, "copy_to");
+  replyInteger(i64(isCopied));
 }
 
 /** SAMPLES is checked but not needed: the size of a collection is known. */

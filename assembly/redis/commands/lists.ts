@@ -3,6 +3,7 @@ import {
   EDIT_DROP_LEFT, EDIT_DROP_RIGHT, EDIT_PUSH_LEFT, EDIT_PUSH_RIGHT, EDIT_SET, TYPE_LIST,
 } from "../../base/wire";
 import { memberAt, memberLength } from "../../memory/packed";
+import { EVENTS_LIST } from "../../table/events";
 import { elementCount } from "../../collection/collection";
 import {
   SYNTAX_ERROR, areSameArguments, atMost, choice, equalsArgument, integerArgument, integerAtLeast,
@@ -14,8 +15,9 @@ import {
   beginReading, chargeElements, openElements, openTyped, putPacked, readRank, replyCount,
   replyMember, replyMembers,
 } from "../elements";
+import { nameEvent, notify } from "../events";
 import {
-  AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeIfEvicted, selectKey,
+  AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeElements, removeIfEvicted, selectKey,
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import {
@@ -41,7 +43,16 @@ function addDrop(end: u32, count: u32): void {
   addNumber(count);
 }
 
+function pushEvent(end: u32): string {
+  return end == LEFT ? "lpush" : "rpush";
+}
+
+function popEvent(end: u32): string {
+  return end == LEFT ? "lpop" : "rpop";
+}
+
 function drop(end: u32, count: u32): void {
+  nameEvent(popEvent(end));
   beginOperations();
   addDrop(end, count);
   applyEdit();
@@ -57,6 +68,7 @@ function push(end: u32, creates: bool): void {
     addPush(end);
     addArgument(n);
   }
+  nameEvent(pushEvent(end));
   applyEdit();
   replyInteger(editedCount);
 }
@@ -112,11 +124,18 @@ function move(from: u32, to: u32): void {
   // Pushing first keeps a list of one element from being removed, and from losing its expiry.
   if (isRotation && from != to) addDrop(from, 1);
   selectKey(1, WRITE);
-  if (isRotation && from == to) return;
-  // The target is first, because it can be refused as too large.
-  openTyped(2, TYPE_LIST, WRITE);
-  applyEdit();
-  if (isRotation) return;
+  nameEvent(pushEvent(to));
+  if (isRotation && from == to) {
+    notify(1, EVENTS_LIST, pushEvent(to));
+  } else {
+    // The target is first, because it can be refused as too large.
+    openTyped(2, TYPE_LIST, WRITE);
+    applyEdit();
+  }
+  if (isRotation) {
+    notify(1, EVENTS_LIST, popEvent(from));
+    return;
+  }
   openTyped(1, TYPE_LIST, AGAIN);
   drop(from, 1);
 }
@@ -182,6 +201,8 @@ function ltrim(): void {
   beginOperations();
   addDrop(RIGHT, elementCount() - rangeTo);
   addDrop(LEFT, rangeFrom);
+  // Redis reports an LTRIM even if it removes nothing.
+  if (exists && rangeTo - rangeFrom == elementCount()) notify(1, EVENTS_LIST, "ltrim");
   if (exists) applyEdit();
   else removeIfEvicted();
   replyOk();
@@ -209,7 +230,8 @@ function lrem(): void {
     if (isCandidate && kept-- <= 0) removed++;
     else addElement(element);
   }
-  if (removed != 0) putPacked(1, TYPE_LIST, size - removed, expiryMs);
+  if (removed != 0 && removed == size) removeElements();
+  else if (removed != 0) putPacked(1, TYPE_LIST, size - removed, expiryMs);
   else if (!exists) removeIfEvicted();
   replyInteger(removed);
 }

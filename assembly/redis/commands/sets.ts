@@ -1,11 +1,13 @@
 /** The commands on the members of sets. */
 import { EDIT_PUT, EDIT_REMOVE, TYPE_SET } from "../../base/wire";
+import { EVENTS_SET } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerAtLeast } from "../arguments";
 import {
   addArgument, addCode, addPut, addRemoval, applyEdit, beginOperations, findArgument, openElements,
   openTyped, removeArguments, replyCount, replyMember, replyMembers,
 } from "../elements";
-import { AGAIN, READ, WRITE, addedCount, exists, remove, selectKey } from "../keyspace";
+import { nameEvent, notify, silenceWrites } from "../events";
+import { AGAIN, READ, WRITE, addedCount, exists, removeElements, selectKey } from "../keyspace";
 import { argumentCount } from "../parser";
 import { fail, replyArray, replyInteger, replyNull, replySet } from "../reply";
 import { ADDS, ONE_KEY, READS, REMOVES, TWO_KEYS, beginGroup, command } from "../table";
@@ -33,8 +35,12 @@ function smove(): void {
   if (isMember && !areSameArguments(1, 2)) {
     selectKey(1, WRITE);
     // The destination is written first: if it would grow too large, the member is not lost.
+    silenceWrites();
     editMember(2, AGAIN, EDIT_PUT);
+    const isAdded = addedCount != 0;
+    nameEvent("srem");
     editMember(1, AGAIN, EDIT_REMOVE);
+    if (isAdded) notify(2, EVENTS_SET, "sadd");
   }
   replyInteger(i64(isMember));
 }
@@ -52,7 +58,7 @@ function spop(): void {
     replyMember();
     if (count < size) addRemoval();
   }
-  if (count != 0 && count == size) remove();
+  if (count != 0 && count == size) removeElements();
   else applyEdit();
 }
 

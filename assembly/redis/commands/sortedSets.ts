@@ -13,7 +13,8 @@ import {
   findArgument, openElements, openTyped, readRank, recordOfArgument, removeArguments, replyCount,
   replyMember,
 } from "../elements";
-import { READ, WRITE, addedCount, remove } from "../keyspace";
+import { nameEvent } from "../events";
+import { READ, WRITE, addedCount, removeElements } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import {
   fail, replyArray, replyBulk, replyDouble, replyInteger, replyNull, replyNullArray, replyPairs,
@@ -98,6 +99,7 @@ function addConditionally(options: u32, from: u32): void {
     store<f64>(known, score);
     addEntry(score, n + 1);
   }
+  if (options & INCR) nameEvent("zincr");
   applyEdit();
   if ((options & INCR) == 0) replyInteger(counted);
   else if (isNaN(score)) replyNull();
@@ -144,7 +146,7 @@ export function replyEntries(from: u32, count: u32, isReversed: bool, nests: boo
 /** Removes `count` members of the open sorted set, from the rank `from` on. */
 export function removeRanks(from: u32, count: u32): void {
   if (count != 0 && count == elementCount()) {
-    remove();
+    removeElements();
     return;
   }
   chargeElements(count);
@@ -160,6 +162,7 @@ function popEntries(count: u32, isMax: bool, nests: bool): void {
   const from = isMax ? elementCount() - count : 0;
   replyEntries(from, count, isMax, nests);
   beginReading(TYPE_SORTED_SET);
+  nameEvent(isMax ? "zpopmax" : "zpopmin");
   removeRanks(from, count);
 }
 

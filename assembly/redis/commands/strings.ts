@@ -1,14 +1,17 @@
 /** The commands on strings, except counters. A plain item of any encoding reads as its bytes. */
 import { copyVectors } from "../../base/bytes";
 import { ENCODING_RAW, TYPE_MASK } from "../../base/wire";
+import { nowMs } from "../../memory/version";
+import { EVENTS_GENERIC } from "../../table/events";
 import { scratchAt } from "../../commands/response";
 import {
   SYNTAX_ERROR, equalsArgument, integerArgument, integerAtLeast, optionBit,
 } from "../arguments";
 import { chargeBytes, workspace } from "../context";
+import { nameEvent, notify } from "../events";
 import {
-  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, kind, length, open, put, remove,
-  removeIfEvicted, replyValue, selectKey, value, valuePart,
+  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, kind, length, notifyExpiry, open, put,
+  remove, removeIfEvicted, replyValue, selectKey, value, valuePart,
 } from "../keyspace";
 import { valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
@@ -67,6 +70,7 @@ export function editableString(bytes: u32): u32 {
 }
 
 function putArgument(n: u32, expiry: u64): void {
+  nameEvent("set");
   put(ENCODING_RAW, argumentAt(n), argumentLength(n), expiry);
 }
 
@@ -149,6 +153,7 @@ function set(): void {
     isSet = satisfies(options, operand);
   }
   if (isSet) setString(1, 2, expiry);
+  if (isSet && expiry != 0) notifyExpiry(expiry);
   if (options & GET) return;
   if (isSet) replyOk();
   else replyNull();
@@ -158,6 +163,7 @@ function setExpiring(unit: u32): void {
   const expiry = parseExpiry(2, unit);
   selectKey(1, WRITE);
   putArgument(3, expiry);
+  notifyExpiry(expiry);
   replyOk();
 }
 
@@ -222,7 +228,11 @@ function setAll(from: u32, end: u32): bool {
     checkLength(argumentLength(n + 1));
     selectKey(n, WRITE);
   }
-  for (let n = from; n < end; n += 2) setString(n, n + 1, expiry);
+  for (let n = from; n < end; n += 2) {
+    // Unlike SET, MSETEX reports the expiry first.
+    if (expiry > nowMs) notify(n, EVENTS_GENERIC, "expire");
+    setString(n, n + 1, expiry);
+  }
   return true;
 }
 

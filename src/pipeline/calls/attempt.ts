@@ -374,7 +374,7 @@ export class Attempt implements ScriptHost, TransactionHost {
   publish(channel: Buffer, payload: Buffer, isSharded: boolean): number {
     const { publisher, maxValueBytes, engine } = this.#deps;
     const { maxBytes } = engine;
-    const refusal = this.limits?.checkChannel(channel);
+    const refusal = this.limits?.checkChannel(channel, payload);
     if (refusal !== undefined) throw new ReplyError(this.#keep(refusal).text);
     const valueBytesMax = Math.min(maxValueBytes, this.limits?.maxValueBytes ?? maxValueBytes);
     if (channel.length > MAX_KEY_BYTES || payload.length > valueBytesMax)

@@ -78,6 +78,7 @@ export class CoreCalls {
         load(inbox, frame, at, at + length);
         if (limits !== undefined) workspace.loadLimits(limits);
       }
+      workspace.lane.core.events?.discard();
       try {
         const waitedMs = nowMs - arrivalMs;
         outcome = core.runCalls(done, length, mode, work, limitsBytes, waitedMs, nowMs);

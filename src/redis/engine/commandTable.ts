@@ -1,4 +1,5 @@
 /** The rows of the core's command table (`assembly/redis/table.ts`). */
+import { stringIn } from '../../store/core.js';
 import { NameTable } from './nameTable.js';
 import type { Arguments, CommandGroup, KeySpec, KeyspaceCommand } from './redisCommand.js';
 import { constant, constants, tableCore, tableMemory } from './tableCore.js';
@@ -13,10 +14,8 @@ export function nativeFlagsOf(names: readonly string[]): number {
   return known.reduce((flags, name) => flags | constant(`AS_${name.toUpperCase()}`), 0);
 }
 
-/** An AssemblyScript string is UTF-16, and follows its size in bytes. */
 function stringAt(pointerAt: number): string {
-  const at = tableMemory.readUInt32LE(pointerAt);
-  const text = tableMemory.toString('utf16le', at, at + tableMemory.readUInt32LE(at - 4));
+  const text = stringIn(tableMemory, tableMemory.readUInt32LE(pointerAt));
   // V8 interns the name of a property, and then compares it by its address.
   return Object.keys({ [text]: true })[0] as string;
 }

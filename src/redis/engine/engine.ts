@@ -134,6 +134,7 @@ export class Engine {
    */
   serve(at: number, end: number, mode: number, work: number, nowMs: number): number {
     const serving = this.current;
+    serving.lane.core.events?.discard();
     try {
       return serving.core.serve(at, end, mode, work, nowMs);
     } catch (thrown) {
@@ -150,6 +151,7 @@ export class Engine {
     this.#host = host;
     this.#mode = host.limits === undefined ? mode : mode | MODE.LIMITS;
     if (host.limits !== undefined) this.loadLimits(host.limits);
+    this.current.lane.core.events?.discard();
     this.current.core.begin(this.#mode, nowMs);
   }
 
@@ -211,7 +213,9 @@ export class Engine {
    */
   commit(hasSlack: boolean): number {
     try {
-      return this.current.core.finishAll(hasSlack);
+      const outcome = this.current.core.finishAll(hasSlack);
+      if (outcome === DONE) this.current.lane.core.events?.commit();
+      return outcome;
     } catch (thrown) {
       return this.current.recover(thrown);
     }

@@ -5,6 +5,7 @@
 
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
+import { parseEventChannel } from '../../protocol/eventChannels.js';
 import { type Message, readReceivers } from '../../protocol/pubsub.js';
 import { error, push, type Reply, ReplyError, status } from '../../protocol/resp/reply.js';
 import { encodeReply, ReplyWriter } from '../../protocol/resp/replyWriter.js';
@@ -87,6 +88,9 @@ function subscriberOf(client: RespClient): Subscriber {
     principal: () => client.principal,
     isCountedLocally: () => CLUSTER_CLIENT_NAME.test(client.name),
     send: (message, pattern) => {
+      // As in Redis Cluster, a cluster client gets the events of each node from that node.
+      const isElsewhere = client.host.kind === 'clusterPort' && message.isFromPeer;
+      if (isElsewhere && parseEventChannel(message.channel) !== undefined) return;
       // A deferred message can outlast the subscriptions, and would then be taken for a reply.
       if (client.subscriptionCount > 0) send(client, message, pattern);
     },

@@ -43,13 +43,19 @@ class Batch {
     if (!this.#reader.next()) return false;
     const { opcode, flags, encoding, keyAt, valueAt, end } = this.#reader;
     const channel = this.#frame.subarray(keyAt, valueAt);
+    const isFromPeer = (flags & FLAG_FROM_PEER) !== 0;
     if (opcode === OP_PUBLISH) {
       const payload = this.#frame.subarray(valueAt, end);
-      const message = { channel, isSharded: (flags & FLAG_SHARDED) !== 0, payload, encoding };
+      const message = {
+        channel,
+        isSharded: (flags & FLAG_SHARDED) !== 0,
+        payload,
+        encoding,
+        isFromPeer,
+      };
       this.#counts.push(subscriptions.deliver(message, this.#onDeferred));
     } else {
-      const isForPeer = (flags & FLAG_FROM_PEER) !== 0;
-      this.#counts.push(subscriptions.count(kindOf(flags), nameOf(channel), isForPeer));
+      this.#counts.push(subscriptions.count(kindOf(flags), nameOf(channel), isFromPeer));
     }
     return true;
   }

@@ -90,10 +90,10 @@ export class PatternMatcher {
     if (this.patterns.size === 0 && !this.#hasTurn) this.#onIdle();
   }
 
-  /** Whether any of its subscribers may read the channel. If not, no pattern is looked at. */
-  mayRead(channel: Uint8Array): boolean {
+  /** Whether any of its subscribers may read the message. If not, no pattern is looked at. */
+  mayRead({ channel, payload }: Message): boolean {
     for (const subscriber of this.subscribers.keys())
-      if (mayRead(subscriber.principal(), channel)) return true;
+      if (mayRead(subscriber.principal(), channel, payload)) return true;
     return false;
   }
 

@@ -23,7 +23,13 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_SHARDED, OP_CHANNELS, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
+import {
+  FLAG_SHARDED,
+  OP_CHANNELS,
+  REQUEST_FLAGS_AT,
+  REQUEST_OPCODE_AT,
+  SIZE_AT,
+} from '../../protocol/wire.js';
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { type KeyPrefix, KeyScope } from '../../security/roles.js';
@@ -157,12 +163,16 @@ export class PubSub {
   }
 
   /**
-   * Sends a frame of PUBLISH requests, which is copied; one from a peer stays on this node. Calls
-   * back with the count of each, possibly at once. A node that fails or is late adds nothing.
+   * Sends a frame of PUBLISH requests, which is copied; one from a peer is marked as such, and stays
+   * on this node. Calls back with the count of each, possibly at once. A node that fails or is late
+   * adds nothing.
    */
   publish(frame: Uint8Array, callback: (counts: number[]) => void, isFromPeer = false): void {
     const counts: number[] = [];
-    for (let at = 0; at < frame.length; at += u32At(frame, at + SIZE_AT)) counts.push(0);
+    for (let at = 0; at < frame.length; at += u32At(frame, at + SIZE_AT)) {
+      counts.push(0);
+      if (isFromPeer) (frame[at + REQUEST_FLAGS_AT + 1] as number) |= FLAG_FROM_PEER >> 8;
+    }
     let remaining = 1;
     const done = (): void => {
       if (--remaining === 0) callback(counts);

@@ -7,7 +7,7 @@ import { STATUS } from '../../protocol/status.js';
 // The flags of a CHANNELS request. Without any, it counts the subscriptions to its key.
 /** Lists the names that match the key, which is a glob. */
 export const FLAG_LIST = 1 << 10;
-/** The query comes from another node. */
+/** The query comes from another node. Within a node, a PUBLISH can have it too. */
 export const FLAG_FROM_PEER = 1 << 11;
 /** Starts a lease on the receiver's filter, and is answered when that is revoked or has ended. */
 export const FLAG_LEASE = 1 << 12;

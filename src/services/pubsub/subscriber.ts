@@ -1,5 +1,4 @@
 /** A connection with subscriptions, on any protocol. */
-import { viewOf } from '../../protocol/bytes.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
@@ -17,11 +16,15 @@ export interface Subscriber {
 
 const SUBSCRIBE = { name: 'subscribe', category: 'read' } as const;
 
-export function mayRead(principal: Principal | undefined, channel: Uint8Array): boolean {
+/** Without a `payload`, whether it may subscribe to the channel. */
+export function mayRead(
+  principal: Principal | undefined,
+  channel: Uint8Array,
+  payload?: Uint8Array,
+): boolean {
   if (!(principal instanceof ClientPrincipal)) return principal !== undefined;
   if (principal.privileges.checkOperation(SUBSCRIBE) !== undefined) return false;
-  const { readable } = principal.privileges;
-  return readable.hasAllKeys || readable.includes(viewOf(channel), 0, channel.length);
+  return principal.privileges.readable.includesChannel(channel, payload);
 }
 
 /** Sends a message to the subscribers that may read it, and returns their number. */
@@ -32,7 +35,7 @@ export function sendToAll(
 ): number {
   let count = 0;
   for (const subscriber of subscribers) {
-    if (!mayRead(subscriber.principal(), message.channel)) continue;
+    if (!mayRead(subscriber.principal(), message.channel, message.payload)) continue;
     subscriber.send(message, pattern);
     count++;
   }

@@ -3,7 +3,6 @@
 import { SharedPool } from '../../base/sharedPool.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { COUNTER, type ThreadCounters } from '../../pipeline/counters.js';
-import { viewOf } from '../../protocol/bytes.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { FLAG_PATTERN, FLAG_SHARDED, MAX_KEY_BYTES } from '../../protocol/wire.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../redis/engine/glob.js';
@@ -177,7 +176,7 @@ export class Subscriptions {
     const waiting = new Map<string | null | undefined, Set<Subscriber>>();
     let copy: Message | undefined;
     for (const [user, matcher] of this.#matchers) {
-      if (!matcher.mayRead(channel)) continue;
+      if (!matcher.mayRead(message)) continue;
       const send = matcher.matchNow(message);
       if (send !== undefined) sends.push(send);
       else if (matcher.reserve(message)) {
@@ -219,7 +218,7 @@ export class Subscriptions {
     const check = (name: string, subscribers: Set<Subscriber>): void => {
       chargeWork(2 * COST.object + name.length * COST.byte + subscribers.size * COST.step);
       const bytes = Buffer.from(name, 'latin1');
-      if (!scope.includes(viewOf(bytes), 0, bytes.length) || !matchesGlob(glob, bytes)) return;
+      if (!scope.includesChannel(bytes) || !matchesGlob(glob, bytes)) return;
       if (isForPeer && countForPeer(subscribers) === 0) return;
       // A name is copied between threads and nodes, and merged.
       chargeObjects(1);

@@ -16,6 +16,8 @@ import type { RespClient, ServerCommand } from '../serverCommand.js';
 import { maxmemoryPolicyOf } from './info.js';
 import { fetchDiagnostic } from './mainThreadRequests.js';
 
+const EVENTS = 'notify-keyspace-events';
+
 /** A parameter of Redis that stands for a setting. Without a function, the text is the same. */
 interface Alias {
   readonly setting: SettingName;
@@ -72,7 +74,6 @@ function fixedParameters(client: RespClient): Record<string, string | number> {
   return {
     databases: DATABASES,
     'maxmemory-policy': maxmemoryPolicyOf(client),
-    'notify-keyspace-events': '',
     save: '',
     'slowlog-max-len': SLOW_LOG_ENTRIES,
   };
@@ -126,9 +127,16 @@ function parseSettings(client: RespClient, args: Arguments): Record<string, stri
 
 async function setConfig(client: RespClient, args: Arguments): Promise<Reply> {
   const { thread } = client.host;
-  const request = { settings: parseSettings(client, args), node: thread.view.self || STANDALONE };
+  const settings = parseSettings(client, args);
+  const change = (request: object) =>
+    thread.handleAdmin('changeSettings', { request, origin: originOf(client.principal) });
   try {
-    await thread.handleAdmin('changeSettings', { request, origin: originOf(client.principal) });
+    await change({ settings, node: thread.view.self || STANDALONE });
+    if (settings[EVENTS] === undefined || !thread.view.hasPeers) return OK;
+    // A client takes this node for the only server, but each node raises the events of its keys.
+    const { nodes } = await change({ settings: { [EVENTS]: settings[EVENTS] } });
+    const failed = nodes.find(({ outcome }) => outcome !== 'changed' && outcome !== 'down');
+    if (failed !== undefined) throw new Error(`${EVENTS} on ${failed.node}: ${failed.reason}`);
   } catch (error) {
     throw failure(messageOf(error));
   }
