@@ -69,22 +69,18 @@ export class EventQueue {
     return lane * (RING_BYTES + SPARE_BYTES) + position;
   }
 
-  #usedBytes(lane: number): number {
+  usedBytes(lane: number): number {
     const head = headOf(lane);
     return (Atomics.load(this.#words, head) - Atomics.load(this.#words, head + 1)) | 0;
   }
 
   get isEmpty(): boolean {
-    return this.#lanes.every((lane) => this.#usedBytes(lane) === 0);
-  }
-
-  isHalfFull(lane: number): boolean {
-    return this.#usedBytes(lane) > RING_BYTES / 2;
+    return this.#lanes.every((lane) => this.usedBytes(lane) === 0);
   }
 
   /** Only the lane's thread may call it. */
   append(lane: number, { nameAt, database, key, removedMs }: KeyspaceEvent): void {
-    if (this.#usedBytes(lane) + recordBytes(key.length) > RING_BYTES) {
+    if (this.usedBytes(lane) + recordBytes(key.length) > RING_BYTES) {
       this.countDrop();
       return;
     }
@@ -102,13 +98,13 @@ export class EventQueue {
   take(visit: (event: KeyspaceEvent) => boolean): void {
     // An event with a later ticket may follow one that is in a ring which looks empty now.
     const end = Atomics.load(this.#words, TICKET);
-    const lanes = this.#lanes.filter((lane) => this.#usedBytes(lane) > 0);
+    const lanes = this.#lanes.filter((lane) => this.usedBytes(lane) > 0);
     const view = this.#view;
     for (let wantsMore = true; wantsMore; ) {
       let [oldest, at, maxAge] = [-1, 0, 0];
       for (const lane of lanes) {
         const first = this.#offsetOf(lane, headOf(lane) + 1);
-        const age = this.#usedBytes(lane) > 0 ? (end - view.getInt32(first, true)) | 0 : 0;
+        const age = this.usedBytes(lane) > 0 ? (end - view.getInt32(first, true)) | 0 : 0;
         if (age > maxAge) [oldest, at, maxAge] = [lane, first, age];
       }
       if (oldest < 0) return;
@@ -148,6 +144,11 @@ export class EventWriter {
     this.#lane = lane;
   }
 
+  /** Sweeping waits while this is true, so that it does not outrun the publishing of its events. */
+  get isBacklogged(): boolean {
+    return this.#queue.usedBytes(this.#lane) > RING_BYTES / 2;
+  }
+
   add(event: KeyspaceEvent, isStaged: boolean): void {
     if (!isStaged) {
       this.#queue.append(this.#lane, event);
@@ -155,7 +156,7 @@ export class EventWriter {
     }
     this.#stagedBytes += recordBytes(event.key.length);
     if (this.#stagedBytes > RING_BYTES) this.#excess++;
-    else this.#staged.push({ ...event, key: event.key.slice() });
+    else this.#staged.push({ ...event, key: Buffer.from(event.key) });
   }
 
   commit(): void {

@@ -41,9 +41,10 @@ export interface KeyspaceNotifierDeps {
 const PERIOD_MS = 50;
 const RANGES_PER_PERIOD = EXPIRY_RANGES / 8;
 const RANGES_PER_STEP = 64;
-/** Sweeping and publishing take at most this long at a time, and pause as long. */
+/** The longest sweep without a pause, and the length of a pause. */
 const SLICE_MS = 1;
 const FRAME_BYTES = 64 * KIB;
+const MESSAGE_OVERHEAD_BYTES = 48;
 /** Beyond this, events wait in their rings until the subscribers' nodes have responded. */
 const MAX_UNCONFIRMED_BYTES = MIB;
 const MAX_TERMS = 64;
@@ -98,8 +99,7 @@ export class KeyspaceNotifier {
   readonly #sweep = (): void => {
     const { lane, clock } = this.#deps;
     const endMs = clock.monotonicMs() + SLICE_MS;
-    // The sweep must not outrun the publishing of its own events.
-    let mayContinue = !this.#queue.isHalfFull(lane.index);
+    let mayContinue = !lane.arenaLanes[0]?.core.events?.isBacklogged;
     while (mayContinue) {
       const from = this.#sweptRanges % EXPIRY_RANGES;
       for (const part of lane.arenaLanes) part.sweepDue(clock.nowMs(), from, RANGES_PER_STEP);
@@ -116,27 +116,31 @@ export class KeyspaceNotifier {
       this.#queue.awaitEvent(this.#poll);
       return;
     }
-    const mayPublish = this.#unconfirmedBytes < MAX_UNCONFIRMED_BYTES;
-    if (mayPublish) thread.guard(this.#publishFrame);
-    // The pause lets events accumulate into one frame.
-    if (mayPublish && this.#frame.at >= FRAME_BYTES) timers.soon(this.#poll);
-    else timers.after(SLICE_MS, this.#poll).unref();
+    thread.guard(() => {
+      // The pause lets events accumulate into one frame.
+      if (this.#unconfirmedBytes < MAX_UNCONFIRMED_BYTES && this.#publishFrame())
+        timers.soon(this.#poll);
+      else timers.after(SLICE_MS, this.#poll).unref();
+    });
   };
 
-  readonly #publishFrame = (): void => {
+  /** Returns true if it has stopped at the limit of a frame. */
+  #publishFrame(): boolean {
     const frame = this.#frame;
-    frame.clear(2 * FRAME_BYTES);
+    frame.clear(4 * FRAME_BYTES);
+    let room = FRAME_BYTES;
     this.#queue.take((event) => {
       if (this.#isOwn(event)) this.#encode(event);
-      return frame.at < FRAME_BYTES;
+      room -= MESSAGE_OVERHEAD_BYTES + event.key.length;
+      return room > 0;
     });
     const bytes = frame.at;
-    if (bytes === 0) return;
     this.#unconfirmedBytes += bytes;
     this.#deps.thread.pubSub.publish(frame.frame(), () => {
       this.#unconfirmedBytes -= bytes;
     });
-  };
+    return room <= 0;
+  }
 
   #isOwn({ removedMs, database, key }: KeyspaceEvent): boolean {
     if (removedMs === 0) return true;

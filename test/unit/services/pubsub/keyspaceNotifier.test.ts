@@ -2,6 +2,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { KeyspaceNotifier } from '../../../../src/services/pubsub/keyspaceNotifier.js';
+import { RING_BYTES } from '../../../../src/store/eventQueue.js';
+import { Sweeper } from '../../../../src/store/sweeper.js';
 import { RANK } from '../../../../src/topology/masters.js';
 import type { Strategy } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -100,6 +102,20 @@ test('events wait while too many are unconfirmed, and a drain waits for them', a
   await publishAll();
   await expect.poll(() => publishAll().then(() => isDrained)).toBe(true);
   expect(messages).toEqual(keys.map((key) => `__keyspace@0__:${key} set`));
+});
+
+test('sweeping waits for the publishing of its events, so that none is dropped', async () => {
+  const timers = new ManualTimers();
+  const { rig, messages, publishAll } = startNode(timers, 'Ex');
+  const sweeper = new Sweeper(rig.lane, timers, timers, (error) => expect.unreachable(`${error}`));
+  const count = Math.ceil((1.5 * RING_BYTES) / 1000);
+  for (let n = 0; n < count; n++) rig.set(`${n}`.padEnd(1000), '', { ttlMs: 1 });
+  // The notifier cannot wake up during this loop.
+  for (let n = 0; n < 100; n++) {
+    timers.advance(10);
+    sweeper.slice();
+  }
+  await expect.poll(() => publishAll().then(() => messages.length), { interval: 1 }).toBe(count);
 });
 
 test('a key that is too long for a channel is reported only as a message', async () => {
