@@ -19,7 +19,7 @@ const NAMED_BY_ROW: u32 = 0;
 const SILENT: u32 = 1;
 
 /** One of the two constants, or the address of a string. */
-let eventName: u32 = NAMED_BY_ROW;
+let eventName: u32 = 0;
 let hasStagedEvents: bool = false;
 
 @inline

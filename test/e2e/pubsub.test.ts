@@ -1,4 +1,4 @@
-/** Pub/sub, keyspace events and `call` with the native client, raw frames and RESP, on node processes. */
+/** Pub/sub, keyspace events and `call` with native and Redis clients, on node processes. */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
 import { STATUS } from '../../src/protocol/status.js';

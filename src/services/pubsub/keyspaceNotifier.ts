@@ -99,8 +99,7 @@ export class KeyspaceNotifier {
   readonly #sweep = (): void => {
     const { lane, clock } = this.#deps;
     const endMs = clock.monotonicMs() + SLICE_MS;
-    let mayContinue = !lane.arenaLanes[0]?.core.events?.isBacklogged;
-    while (mayContinue) {
+    for (let mayContinue = true; mayContinue && !lane.arenaLanes[0]?.core.events?.isBacklogged; ) {
       const from = this.#sweptRanges % EXPIRY_RANGES;
       for (const part of lane.arenaLanes) part.sweepDue(clock.nowMs(), from, RANGES_PER_STEP);
       this.#sweptRanges += RANGES_PER_STEP;

@@ -1,4 +1,4 @@
-/** The keyspace events that the core raises. Those of each Redis command are compared with Redis. */
+/** The keyspace events that the core raises. The differential test covers each command. */
 import { expect, test } from 'vitest';
 import { storedKey } from '../../../src/base/databases.js';
 import { POLICIES } from '../../../src/config/config.js';

@@ -1,6 +1,7 @@
 /** Drives the engine as a connection and a CALL do, and checks what must hold after every call. */
 import assert from 'node:assert/strict';
 import { DEFAULT_WORK_LIMITS } from '../../../../src/base/workBudget.js';
+import { eventClassesOf } from '../../../../src/config/keyspaceEvents.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { Engine, type TransactionHost } from '../../../../src/redis/engine/engine.js';
 import { constant } from '../../../../src/redis/engine/tableCore.js';
@@ -52,6 +53,7 @@ export class Driver {
   constructor(options: Partial<StoreOptions>, limits?: CallLimits, stageBytes = 8 * MIB) {
     this.rig = new Rig({ ...options, lanes: LANE + 2 });
     const { store } = this.rig;
+    if (options.hasEvents) store.setEventClasses(eventClassesOf('EA'));
     const lane = store.openLane(LANE);
     this.engine = Engine.of(lane, store.geometry, {
       ...DEFAULT_WORK_LIMITS,

@@ -85,7 +85,8 @@ export class Round {
     this.#database = this.#inputs.pick([0, 0, 1, 15]);
     // A small stage makes each allocation fail at some time.
     const stageBytes = this.#inputs.pick([8 * MIB, 1024, 4096, 32_768]) + 8 * random.below(64);
-    this.#driver = new Driver(options, this.#hasLimits ? this.#limits() : undefined, stageBytes);
+    const limits = this.#hasLimits ? this.#limits() : undefined;
+    this.#driver = new Driver({ ...options, hasEvents: seed % 4 < 2 }, limits, stageBytes);
     const { store } = this.#driver.rig;
     if (options.feedBytes) store.publish(true);
     this.#feeds = options.feedBytes ? [0, 1].flatMap((lane) => store.openFeeds(lane)) : [];
