@@ -35,6 +35,25 @@ it('describes each of its commands with the arity, flags and key positions of Re
   expect(await describe(ours)).toEqual(await describe(theirs));
 });
 
+it('reports the letters of notify-keyspace-events as Redis does', async () => {
+  const name = 'notify-keyspace-events';
+  const texts = ['KEA', 'Egx', 'xx', 'K', 'adtexzhsl$EK', 'Kg$lshzxetd', 'Kg$lshzxetda', 'X', ''];
+  const [ours, theirs] = await Promise.all(
+    [orlop.respPort, redis.port].map(async (port) => {
+      const client = await RespClient.connect(port);
+      const replies = await client.pipeline(
+        texts.flatMap((text) => [
+          ['CONFIG', 'SET', name, text],
+          ['CONFIG', 'GET', name],
+        ]),
+      );
+      await client.close();
+      return replies.map(({ type, raw }) => (type === '-' ? type : raw));
+    }),
+  );
+  expect(ours).toEqual(theirs);
+});
+
 const RELAY = 'EVAL return(redis.pcall(unpack(ARGV))) 0';
 const COMMANDS = `FLUSHALL; RANDOMKEY; SET k 1; RANDOMKEY; RANDOMKEY; MULTI; RANDOMKEY; EXEC
 CLIENT REPLY x; CLIENT REPLY SKIP; INCR k; INCR k; CLIENT REPLY SKIP; CLIENT REPLY SKIP; NOTHING

@@ -4,6 +4,7 @@ import { ENCODING_RAW } from "../../base/wire";
 import { scratchAt } from "../../commands/response";
 import { SYNTAX_ERROR, choice, integerArgument, wordIndex } from "../arguments";
 import { charge } from "../context";
+import { nameEvent, silenceWrites } from "../events";
 import { READ, WRITE, expiryMs, length, put, selectKey, valuePart } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { beginError, fail, replyArray, replyInteger, replyNull, throwError } from "../reply";
@@ -120,6 +121,7 @@ function writeField(): void {
     // As in Redis, the operand of SET is unsigned if the field is.
     next = operand < 0 && (isSigned || operation != SET) ? lowest : wrapped(~lowest);
   }
+  nameEvent("setbit");
   changeField(previous, next);
   replyInteger(operation == SET ? previous : next);
 }
@@ -143,6 +145,8 @@ function bitField(): void {
   isEdited = false;
   if (bytes > length()) beginEditing();
   overflowMode = WRAP;
+  // As in Redis, there is no event if all writes fail, even if the string grows.
+  silenceWrites();
   replyArray(replies);
   for (let n: u32 = 2; n < argumentCount; ) {
     n = parseOperation(n);

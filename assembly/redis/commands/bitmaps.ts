@@ -4,6 +4,7 @@ import { ENCODING_RAW } from "../../base/wire";
 import { scratchAt } from "../../commands/response";
 import { SYNTAX_ERROR, choice, integerArgument, integerIn } from "../arguments";
 import { charge, chargeBytes, temporary } from "../context";
+import { nameEvent } from "../events";
 import {
   AGAIN, READ, WRITE, expiryMs, length, open, put, remove, selectKey, value, valuePart,
 } from "../keyspace";
@@ -192,6 +193,7 @@ function bitOp(): void {
     combine(operator >= DIFF && n != FIRST_SOURCE ? OR : operator, result, source, seen, bytes);
   }
   selectKey(2, WRITE);
+  nameEvent("set");
   if (bytes == 0) remove();
   else put(ENCODING_RAW, result, bytes, 0);
   replyInteger(bytes);

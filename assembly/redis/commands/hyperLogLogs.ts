@@ -1,5 +1,6 @@
 /** The commands on HyperLogLogs, which are strings in the format of `../hyperLogLog.ts`. */
 import { ENCODING_RAW } from "../../base/wire";
+import { nameEvent } from "../events";
 import {
   addElement, countRegisters, countSketch, mergeInto, newRegisters, openEmptySketch, openSketch,
   packDense, packSparse, sketchAt, sketchBytes, storeCount,
@@ -21,6 +22,7 @@ function openHyperLogLog(n: u32, access: u32): bool {
 
 function putSketch(): void {
   storeCount();
+  nameEvent("pfadd");
   put(ENCODING_RAW, sketchAt, sketchBytes, expiryMs);
 }
 
