@@ -65,8 +65,8 @@ interface Run {
   readonly hasTrees: boolean;
   /** With NOLOOP, the response to a call also lists its writes. */
   readonly isTracking?: boolean;
-  /** Whether keyspace events are on, and are compared too. */
-  readonly hasEvents?: boolean;
+  /** With a value for `notify-keyspace-events`, the events are compared too. */
+  readonly events?: string | false;
   /** In a cluster, the hash tags start with this number, which is unique to the run. */
   readonly tag?: string;
   /** On a single node, the keys start with this number, which is unique to the connection. */
@@ -75,14 +75,17 @@ interface Run {
 
 /** One connection to Orlop, and one to a Redis of its own. */
 async function connectBoth(port: number, run: Omit<Run, 'count'>) {
-  const { version, hasTrees, isTracking, hasEvents } = run;
+  const { version, hasTrees, isTracking, events } = run;
   const redis = await startRedis(COMPACT);
   onTestFinished(() => redis.stop());
   const orlop = await RespClient.connect(port, version);
   onTestFinished(() => orlop.close());
   const reference = await RespClient.connect(redis.port, version);
-  const takers = hasEvents
-    ? await Promise.all([subscribeToEvents(port, orlop), subscribeToEvents(redis.port, reference)])
+  const takers = events
+    ? await Promise.all([
+        subscribeToEvents(port, orlop, events),
+        subscribeToEvents(redis.port, reference, events),
+      ])
     : undefined;
   if (isTracking) expect(await orlop.call('CLIENT', 'TRACKING', 'ON', 'NOLOOP')).toBe('OK');
   const comparison = new Comparison(hasTrees);
@@ -151,8 +154,8 @@ async function startNode(...flags: string[]): Promise<TestServer> {
 
 it.each([
   { version: 2, sizes: 'small', count: COMMANDS },
-  { version: 3, sizes: 'small', count: COMMANDS, hasEvents: true },
-  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3, hasEvents: true },
+  { version: 3, sizes: 'small', count: COMMANDS, events: 'EA' },
+  { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3, events: 'EA' },
 ] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
   const node = await startNode();
   const succeeded = await compare(node.respPort, { ...run, hasTrees: run.sizes !== 'small' });
@@ -164,8 +167,8 @@ it.each([1, 3])('replies like Redis on two threads at once, with %i arenas', asy
   const { respPort } = await startNode('--threads', '2', '--arenas', `${arenas}`);
   const runs: Run[] = [
     { version: 2, hasTrees: false, count: COMMANDS / 6 },
-    { version: 3, hasTrees: false, count: COMMANDS / 6, hasEvents: arenas > 1 },
-    { version: 3, hasTrees: true, count: COMMANDS / 15, hasEvents: arenas > 1 },
+    { version: 3, hasTrees: false, count: COMMANDS / 6, events: arenas > 1 && 'KEA' },
+    { version: 3, hasTrees: true, count: COMMANDS / 15, events: arenas > 1 && 'KEA' },
   ];
   await Promise.all(runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })));
 });
@@ -295,7 +298,9 @@ describe('a cluster', () => {
     const headers = { 'content-type': 'application/json' };
     const changed = await fetch(`${httpUrl}/v1/settings`, { method: 'POST', headers, body });
     expect(changed.status).toBe(200);
-    const common = { version: 3, isTracking, hasEvents: true } as const;
+    // The last runs have them, since they stay on.
+    const events = n >= runs.length - 2 && 'KEA';
+    const common = { version: 3, isTracking, events } as const;
     await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
     await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
   });

@@ -1,4 +1,4 @@
-/** Collects the keyspace events of one server, on both kinds of channel. */
+/** Collects the keyspace events of one server. */
 import { expect, onTestFinished } from 'vitest';
 import { RespClient, type RespCommand } from '../../support/respClient.js';
 import { nameOf } from './comparison.js';
@@ -14,11 +14,11 @@ export function hasSameEvents(command: RespCommand): boolean {
 }
 
 /**
- * Turns all events on. The result takes those so far whose keys have `tag`: it writes one more such
- * key through `client`, and reads up to its event.
+ * Turns events on; `letters` must have E and $. The result takes those so far whose keys have
+ * `tag`: it writes one more such key through `client`, and reads up to its event.
  */
-export async function subscribeToEvents(port: number, client: RespClient) {
-  expect(await client.call('CONFIG', 'SET', 'notify-keyspace-events', 'KEA')).toBe('OK');
+export async function subscribeToEvents(port: number, client: RespClient, letters: string) {
+  expect(await client.call('CONFIG', 'SET', 'notify-keyspace-events', letters)).toBe('OK');
   const subscriber = await RespClient.connect(port);
   onTestFinished(() => subscriber.close());
   await subscriber.call('PSUBSCRIBE', '__key*');
