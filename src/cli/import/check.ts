@@ -1,5 +1,6 @@
 /** `orlop import --check`: reports what would not work on Orlop, without reading any value. */
 import { formatSize } from '../../base/sizes.js';
+import { normalizeEvents } from '../../config/keyspaceEvents.js';
 import { hasCommand } from '../../server/resp/dispatch.js';
 import { escapeControls } from '../formatValue.js';
 import { formatTable } from '../table.js';
@@ -109,7 +110,7 @@ async function checkCommands(scan: SourceScan): Promise<Omit<CheckReport, 'keys'
     );
   }
   const events = escapeControls((await servers[0]?.keyspaceEvents()) ?? '');
-  const advice = `start Orlop with --notify-keyspace-events ${events}`;
+  const advice = `start Orlop with --notify-keyspace-events ${normalizeEvents(events)}`;
   if (events !== '') warnings.push(`Redis sends keyspace notifications; ${advice}`);
   return { problems, warnings };
 }
