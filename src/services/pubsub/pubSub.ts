@@ -163,9 +163,9 @@ export class PubSub {
   }
 
   /**
-   * Sends a frame of PUBLISH requests, which is copied; one from a peer is marked as such, and stays
-   * on this node. Calls back with the count of each, possibly at once. A node that fails or is
-   * late adds nothing.
+   * Sends a frame of PUBLISH requests, which is copied; one from a peer is marked as such, and
+   * stays on this node. Calls back with the count of each, possibly at once. A node that fails or
+   * is late adds nothing.
    */
   publish(frame: Uint8Array, callback: (counts: number[]) => void, isFromPeer = false): void {
     const counts: number[] = [];
