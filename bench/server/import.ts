@@ -2,7 +2,8 @@
  * The CPU time per key of `orlop import` and of the node that it fills, beside each `--baseline`.
  * The builds alternate, and each import starts a new process and a new node.
  */
-import { execFileSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { createClient } from 'redis';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
@@ -21,6 +22,8 @@ const WORKLOADS = {
   'hashes of 10 fields': "for f = 1, 10 do redis.call('HSET', key, 'field:' .. f, n * f) end",
 };
 
+type Build = Binary & { readonly flags?: readonly string[] };
+
 interface Cost {
   readonly importerUs: number;
   readonly nodeUs: number;
@@ -34,15 +37,25 @@ async function fill(url: string, write: string, keys: number): Promise<void> {
   client.destroy();
 }
 
-async function measure({ path }: Binary, url: string, keys: number, settings: Settings) {
+/** With `--follow`, it is stopped as soon as it has copied all keys. */
+async function runImport(node: string, args: readonly string[]): Promise<string> {
+  const result = promisify(execFile)(node, args);
+  result.child.stderr?.on('data', (text: string) => {
+    if (text.includes('safe to switch')) result.child.kill('SIGINT');
+  });
+  return (await result).stdout;
+}
+
+async function measure({ path, flags = [] }: Build, url: string, keys: number, settings: Settings) {
   const { threads, node } = settings;
   const server = await Server.start('orlop', { path, threads, node, memoryMb: MEMORY_MB });
   try {
     const main = path ?? packageFile('dist', 'src', 'main.js');
     const args = [main, 'import', url, '--url', `127.0.0.1:${server.port}`, '--timeout', '60s'];
     const [importerBefore, nodeBefore] = [cpuSecondsOfChildren(), cpuSecondsOf(server.pid)];
-    const output = execFileSync(node ?? process.execPath, args, { encoding: 'utf8' }).trim();
-    if (output !== `imported ${keys} keys`) throw new Error(`orlop import printed "${output}"`);
+    const output = await runImport(node ?? process.execPath, [...args, ...flags]);
+    if (!output.startsWith(`imported ${keys} keys\n`))
+      throw new Error(`orlop import printed "${output}"`);
     return {
       importerUs: ((cpuSecondsOfChildren() - importerBefore) * 1e6) / keys,
       nodeUs: ((cpuSecondsOf(server.pid) - nodeBefore) * 1e6) / keys,
@@ -61,7 +74,8 @@ export async function benchImport(settings: Settings): Promise<Row[]> {
   const keys = Math.ceil(settings.keys * SHARE);
   const source = await Server.start('redis', { path: redis.path, threads: 1, memoryMb: MEMORY_MB });
   const url = `redis://127.0.0.1:${source.port}`;
-  const binaries = [ORLOP, ...settings.baseline.map(baselineAt)];
+  const following = { ...ORLOP, name: 'Orlop with --follow', flags: ['--follow'] };
+  const binaries: Build[] = [ORLOP, following, ...settings.baseline.map(baselineAt)];
   const [rows, lines]: [Row[], string[][]] = [[], []];
   try {
     for (const [workload, write] of Object.entries(WORKLOADS)) {
@@ -76,16 +90,20 @@ export async function benchImport(settings: Settings): Promise<Row[]> {
         const parts = (['importerUs', 'nodeUs'] as const).map((part) =>
           median(costs.map((cost) => cost[part])),
         );
-        const ratio = medianRatio(totalsOf(sides[0]?.costs ?? []), totalsOf(costs));
+        const ratio = medianRatio(totalsOf(costs), totalsOf(sides.at(-1)?.costs ?? []));
         lines.push([workload, binary.name, ...[...parts, totalUs].map(usText), ratio.toFixed(2)]);
-        const row = cpuRow(binary.id, `import ${workload}`, totalUs * 1000);
+        const row = cpuRow(
+          binary.id,
+          ['import', ...(binary.flags ?? []), workload].join(' '),
+          totalUs * 1000,
+        );
         rows.push({ ...row, server: binary.name });
       }
     }
   } finally {
     await source.stop();
   }
-  const header = ['CPU µs per key', 'build', 'importer', 'node', 'both', 'Orlop ÷ this'];
+  const header = ['CPU µs per key', 'build', 'importer', 'node', 'both', '÷ the last'];
   settings.print(table(header, lines));
   return rows;
 }

@@ -17,8 +17,10 @@ import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 import type { SourceItem } from './redisSource.js';
 
-/** Of a part. It stays far below a node's budget of work, and below the smallest usual frame. */
-const PART_WORDS = 2000;
+/** A part stays far below a node's budget of work. The first takes most collections at once. */
+const FIRST_PART_ELEMENTS = 1000;
+/** Beyond `FEW_OPERATIONS` of `assembly/redis/commit.ts`, each part would rewrite all others. */
+const PART_ELEMENTS = 250;
 const PART_BYTES = 128 * KIB;
 
 /** By type: the commands that add and count elements, and the number of words in an element. */
@@ -44,7 +46,8 @@ function readLastReply(response: ResponseReader): string | undefined {
 
 /** The end of the part that begins at `start`. */
 function partEnd(words: readonly Buffer[], start: number, elementWords: number): number {
-  const limit = Math.min(words.length, start + PART_WORDS);
+  const elements = start === 0 ? FIRST_PART_ELEMENTS : PART_ELEMENTS;
+  const limit = Math.min(words.length, start + elements * elementWords);
   let end = start;
   for (let bytes = 0; end < limit && (bytes < PART_BYTES || end % elementWords !== 0); end++)
     bytes += words[end]?.length ?? 0;
