@@ -7,6 +7,7 @@
 import { databaseOf, prefixLength } from '../base/databases.js';
 import { ProtocolError } from './errors.js';
 import type { FrameWriter } from './frameWriter.js';
+import type { ResponseReader } from './responseReader.js';
 import { readText } from './text.js';
 
 /** A write of a value, or of its expiry. */
@@ -23,6 +24,7 @@ export const CHANGE_READ = 5;
 export const CHANGE_KEY_LENGTH_AT = 1;
 export const CHANGE_VERSION_AT = 3;
 export const CHANGE_HEADER_BYTES = 11;
+const LIST_SIZE_BYTES = 8;
 
 /** Limits on the watches of one connection. Every change is compared with every prefix. */
 export const MAX_WATCHED = { prefixes: 256, keys: 100_000 };
@@ -98,6 +100,14 @@ export class ChangeReader {
     for (let n = 0; n < prefix.length; n++) if (bytes[keyAt + n] !== prefix[n]) return false;
     return true;
   }
+}
+
+/** Removes the list of keys from the body of the response to a call with `WITH_META`. */
+export function takeUsedKeys(response: ResponseReader): ChangeReader {
+  const end = response.bodyEnd - LIST_SIZE_BYTES;
+  response.bodyEnd = end - response.view.getUint32(end, true);
+  if (response.bodyEnd < response.bodyAt) throw new ProtocolError('malformed list of keys');
+  return new ChangeReader(response.bytes.subarray(response.bodyEnd, end));
 }
 
 /** One character per byte, so that binary keys can be keys of a `Map`. */

@@ -1,7 +1,8 @@
 /** Writes an imported value with its TTL. All but a large collection take one atomic request. */
 import { systemClock } from '../../base/clock.js';
-import { databaseOf, nameOf } from '../../base/databases.js';
+import { databaseOf, higherVersion, nameOf } from '../../base/databases.js';
 import { KIB } from '../../base/sizes.js';
+import { takeUsedKeys } from '../../protocol/changes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { CommandError, errorOfStatus } from '../../protocol/errors.js';
 import { delRequest, metaRequest, setRequest } from '../../protocol/requestBuilders.js';
@@ -12,7 +13,7 @@ import { STATUS } from '../../protocol/status.js';
 import { restoreCollectionRequest } from '../../protocol/storedItems.js';
 import { readText } from '../../protocol/text.js';
 import { PackedValue } from '../../protocol/value.js';
-import { OP_CALL } from '../../protocol/wire.js';
+import { FLAG_WITH_META, OP_CALL } from '../../protocol/wire.js';
 import type { Item } from '../itemReader.js';
 import type { RawClient } from '../rawClient.js';
 import type { SourceItem } from './redisSource.js';
@@ -60,18 +61,20 @@ interface WriteOptions {
   readonly ifAbsent: boolean;
 }
 
-/** Resolves to false if `ifAbsent` prevented the write. */
+/** Resolves to the version of the key, or to undefined if `ifAbsent` prevented the write. */
 export function writeItem(
   client: RawClient,
   database: number,
   key: Buffer,
   item: SourceItem,
   options: WriteOptions,
-): Promise<boolean> {
+): Promise<bigint | undefined> {
   if (!Buffer.isBuffer(item.value)) return writeCollection(client, database, key, item, options);
-  const request = setRequest(key, item.value, options, false);
+  const request = setRequest(key, item.value, options, true);
   request.database = database;
-  return client.send(request, readApplied);
+  return client.send(request, (response) =>
+    readApplied(response) ? (response.version() ?? 0n) : undefined,
+  );
 }
 
 /** Every part can be sent twice. If one fails, the key is deleted, so that no fragment stays. */
@@ -81,7 +84,7 @@ async function writeCollection(
   key: Buffer,
   { type, value }: SourceItem,
   { ttl, ifAbsent }: WriteOptions,
-): Promise<boolean> {
+): Promise<bigint | undefined> {
   const words = value as readonly Buffer[];
   const [add, count, elementWords] = COMMANDS[type as keyof typeof COMMANDS];
   const expiryMs = systemClock.monotonicMs() + ttl;
@@ -90,6 +93,12 @@ async function writeCollection(
     key,
     ...numbers.map((number) => Buffer.from(String(number))),
   ];
+  let version = 0n;
+  const read = (response: ResponseReader): string | undefined => {
+    const used = response.status === STATUS.OK ? takeUsedKeys(response) : undefined;
+    while (used?.next()) version = higherVersion(version, used.version());
+    return readLastReply(response);
+  };
   for (let start = 0, end = 0; start < words.length; start = end) {
     end = partEnd(words, start, elementWords);
     const commands = [command(add).concat(words.slice(start, end))];
@@ -103,9 +112,9 @@ async function writeCollection(
     const watched = ifAbsent && start === 0 ? [{ key, version: 0n }] : [];
     const call = encodeCall({ version: 2, commands, watched });
     try {
-      const request = { id: 0, opcode: OP_CALL, database, key, value: call };
-      const reply = await client.send(request, readLastReply);
-      if (reply === undefined) return false;
+      const request = { id: 0, opcode: OP_CALL, flags: FLAG_WITH_META, database, key, value: call };
+      const reply = await client.send(request, read);
+      if (reply === undefined) return undefined;
       const hasExpired = systemClock.monotonicMs() >= expiryMs;
       if (isCounted && reply !== `:${end / elementWords}` && !hasExpired)
         throw new CommandError('the key was evicted or changed between its parts');
@@ -114,7 +123,7 @@ async function writeCollection(
       throw error;
     }
   }
-  return true;
+  return version;
 }
 
 export function deleteItem(client: RawClient, database: number, key: Buffer): Promise<boolean> {

@@ -1,6 +1,6 @@
 /** Copies keys from Redis to Orlop in batches of bounded size, and counts what it skips. */
 import { systemClock } from '../../base/clock.js';
-import { storedKey } from '../../base/databases.js';
+import { higherVersion, storedKey } from '../../base/databases.js';
 import { MIB } from '../../base/sizes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import {
@@ -138,8 +138,9 @@ type Step = (info: KeyInfo) => Promise<string | undefined>;
 /** Its methods throw if Redis or Orlop fails for a reason other than one key. */
 export class KeyCopier {
   imported = 0;
-  /** Also counts the writes that have failed. */
-  writes = 0;
+  /** The highest version that it has written; 0n if that is unknown. */
+  version = 0n;
+  #hasFailedWrite = false;
   readonly #target: ItemReader;
   readonly #options: CopyOptions;
 
@@ -151,7 +152,12 @@ export class KeyCopier {
   /** Resolves to the keys that were skipped, with their reasons. */
   async copy(page: Page): Promise<Map<Buffer, string>> {
     const { maxBytes, onSkip } = this.#options;
-    const skipped = await forEachKey(page, maxBytes, (info) => this.#copyKey(page, info));
+    const skipped = await forEachKey(page, maxBytes, (info) => this.#copyKey(page, info)).finally(
+      () => {
+        if (this.#hasFailedWrite) this.version = 0n;
+        this.#hasFailedWrite = false;
+      },
+    );
     for (const [key, reason] of skipped) onSkip(key, reason);
     return skipped;
   }
@@ -179,10 +185,18 @@ export class KeyCopier {
     const ttl = Math.floor(item.ttlMs - (systemClock.monotonicMs() - startMs));
     if (ttl < 1) return EXPIRED;
     const options = { ttl, ifAbsent: !this.#options.replace };
-    this.writes++;
+    let version: bigint | undefined;
+    try {
+      version = await writeItem(this.#target, page.target, info.key, item, options);
+    } catch (error) {
+      // It may have been applied, with a version that this process never learns.
+      this.#hasFailedWrite ||= reasonOf(error) === undefined;
+      throw error;
+    }
     // One INCR or HSET in Orlop creates a key that lacks all the rest of its value.
-    if (!(await writeItem(this.#target, page.target, info.key, item, options)))
+    if (version === undefined)
       return (await this.#hasOtherValue(page, info.key, item)) ? DIFFERENT : EXISTS;
+    this.version = higherVersion(this.version, version);
     this.imported++;
     return undefined;
   }

@@ -6,7 +6,6 @@
  * then has nothing more to copy, so such a key is recognized by a version above that of the last
  * copy.
  */
-import { higherVersion } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { ForbiddenError } from '../../protocol/errors.js';
 import { escapeControls } from '../formatValue.js';
@@ -27,8 +26,6 @@ export class Mirror {
   /** The reasons by database and name. */
   readonly #losses = new Map<string, string>();
   readonly #target: ItemReader;
-  /** The highest version that this import has written; 0n if that is unknown. */
-  #version = 0n;
 
   constructor(target: ItemReader, options: Omit<CopyOptions, 'replace'>) {
     this.#target = target;
@@ -43,17 +40,7 @@ export class Mirror {
 
   /** Copies each key, or deletes it if Redis lacks it or it cannot be copied. */
   async update(page: Page): Promise<void> {
-    const { writes } = this.copier;
-    let skipped: ReadonlyMap<Buffer, string>;
-    try {
-      skipped = await this.copier.copy(page);
-      const copied = page.keys.filter((key) => !skipped.has(key));
-      for (const version of await settleAll(copied.map((key) => this.#versionOf(page, key))))
-        this.#version = higherVersion(this.#version, version ?? 0n);
-    } catch (error) {
-      if (this.copier.writes !== writes) this.#version = 0n;
-      throw error;
-    }
+    const skipped = await this.copier.copy(page);
     for (const key of page.keys) this.#recordLoss(page, key, skipped.get(key));
     await this.#delete(page, [...skipped.keys()]);
   }
@@ -68,7 +55,7 @@ export class Mirror {
   /** Resolves to the keys that Orlop has. Throws if another client has written one of them. */
   async checkOwn(page: Page, keys = page.keys): Promise<Buffer[]> {
     const versions = await Promise.all(keys.map((key) => this.#versionOf(page, key)));
-    const highest = this.#version;
+    const highest = this.copier.version;
     const foreign = keys.find((_, at) => highest > 0n && (versions[at] ?? 0n) > highest);
     if (foreign === undefined) return keys.filter((_, at) => versions[at] !== undefined);
     const key = `${escapeControls(String(foreign))} in database ${page.target}`;

@@ -4,8 +4,13 @@
  * node responds first. A change waits for the calls in progress, because it may be one of theirs.
  * Beyond the limits on memory, it counts as another client's.
  */
-import { binaryName, CHANGE_DELETE, CHANGE_READ, ChangeReader } from '../../../protocol/changes.js';
-import { ProtocolError } from '../../../protocol/errors.js';
+import {
+  binaryName,
+  CHANGE_DELETE,
+  CHANGE_READ,
+  type ChangeReader,
+  takeUsedKeys,
+} from '../../../protocol/changes.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';
 import type { CallObserver } from '../respSession.js';
@@ -26,7 +31,6 @@ interface Call {
 
 const MAX_BYTES = 512 * 1024;
 const OVERHEAD_BYTES = 96;
-const LENGTH_BYTES = 8;
 
 const identityOf = ({ kind, key, version }: Change): string => `${kind} ${version} ${key}`;
 const deleteOf = (key: string): string => `- ${key}`;
@@ -114,10 +118,7 @@ export class OwnCalls implements CallObserver {
 
 /** Removes the list from the body. */
 function takeList(response: ResponseReader): Change[] {
-  const end = response.bodyEnd - LENGTH_BYTES;
-  response.bodyEnd = end - response.view.getUint32(end, true);
-  if (response.bodyEnd < response.bodyAt) throw new ProtocolError('malformed list of keys');
-  const reader = new ChangeReader(response.bytes.subarray(response.bodyEnd, end));
+  const reader = takeUsedKeys(response);
   const used: Change[] = [];
   while (reader.next()) used.push(changeOf(reader));
   return used;
