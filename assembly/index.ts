@@ -47,7 +47,7 @@ export {
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
   PACKED_BYTES_MAX, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES,
   H_RECENCY_QUANTUM, H_WORKSPACES_AT, H_LARGE_STAGE_BYTES, STATIC_END, H_SLOT_KEYS_AT,
-  H_EVENT_CLASSES,
+  H_EVENT_CLASSES, WORKSPACE_BYTES, H_WAITING_LANES, H_WAITER_TICKET,
 } from "./base/layout";
 export {
   COMMAND_GET, COMMAND_SET, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_INCR, COMMAND_MERGE,
@@ -105,6 +105,9 @@ export {
   setFeedConsumers, feedFreeBytes, FEED_FRONT_BYTES, RECORD_FILLER, RECORD_PUT, RECORD_REMOVE,
   RECORD_CLEAR, RECORD_PURGE, RECORD_EDIT, EDIT_HEADER_BYTES, ORIGIN_CHECKPOINT,
 } from "./table/feed";
+export {
+  WAITED_KEYS_MAX, WAITERS_KEY, waitersAt, openWaiters, updateWaiters, takeSignal, takeTicket,
+} from "./table/waiters";
 export { REGION_SHIFT } from "./table/regionCounts";
 export {
   ENTRIES_PER_BUCKET, BUCKET_LINK, ENTRY_BYTES, ENTRY_TAG_SHIFT, ENTRY_TENTATIVE,
@@ -135,7 +138,7 @@ export * from "./redis/outcome";
 export * from "./redis/workspace";
 export {
   WRITES, LOOKS_UP, GROWS, IS_INTERNAL, AS_GET, AS_SET, AS_DELETE, AS_TOUCH, AS_INCR, ROW_FLAGS,
-  ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE,
+  ROW_ARITY, ROW_KEYS, ROW_NAME, ROW_GROUP, ROW_SUMMARY, ROW_EXAMPLE, BLOCKS,
 } from "./redis/table";
 export { attachWorkspace } from "./redis/commandList";
 export { skipArguments, serve, runForwarded, recover, recoverFrom } from "./redis/serve";

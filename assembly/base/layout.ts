@@ -37,6 +37,9 @@ export const SEGMENT_HEADER_BYTES: u32 = 64;
 export const PAGES_PER_SEGMENT: u32 = 16;
 export const PAGES_PER_SEGMENT_SHIFT: u32 = 4;
 export const BUFFER_ALIGN: u32 = 64;
+/** See `redis/workspace.ts`. A workspace ends with the table of `waiters.ts`. */
+export const WORKSPACE_BYTES: u32 = 7 << 20;
+export const WAITERS_BYTES: u32 = 1 << 20;
 
 /** The low bits of a version: see `version.ts`. */
 export const VERSION_COUNTER_BITS: u64 = 22;
@@ -146,6 +149,9 @@ export const H_GATE: u32 = 776;
 export const H_SAMPLE_LIMIT: u32 = 780;
 /** The classes of keyspace events that are on: see `events.ts`. Written by the host. */
 export const H_EVENT_CLASSES: u32 = 784;
+/** A bit for each lane that has waiters, in a u64, and their next ticket: see `waiters.ts`. */
+export const H_WAITING_LANES: u32 = 3840;
+export const H_WAITER_TICKET: u32 = 3904;
 export const H_PAGE_BYTES_SMALL: u32 = 832;
 export const H_PAGE_BYTES_MAIN: u32 = 840;
 export const H_LANES_ATTACHED: u32 = 896;

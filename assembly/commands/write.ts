@@ -7,9 +7,10 @@ import { itemsMax, valueBytesMax } from "../base/layout";
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import {
-  ITEM_MERGED, ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, itemKind,
+  ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind,
 } from "../memory/item";
 import { isAlive, valueLength } from "../memory/itemStatus";
+import { isCollection } from "../memory/packed";
 import {
   FITS, KEY_TOO_LONG, buildCopy, buildItem, discardPending, fitsArena, needSegments,
   releasePendingPages,
@@ -27,6 +28,7 @@ import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from ".
 import {
   entryItem, findAtHint, findForWrite, foundAt, foundEntry, wasAbsent,
 } from "../table/table";
+import { signalWaiters } from "../table/waiters";
 import {
   initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit, poolForNew,
 } from "../policy/policy";
@@ -174,7 +176,14 @@ export function write(
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, current == 0);
+  if (isCollection(kind) && !hadType(kind)) signalWaiters(hash, kind);
   return WRITTEN;
+}
+
+/** Whether all threads have found the key with this type. Their clocks may differ on an expiry. */
+@inline
+function hadType(kind: u32): bool {
+  return current != 0 && itemKind(current) == kind && itemExpiryMs(current) == 0;
 }
 
 /** Publishes a pending item and its record: replaces `entry` at `at`, or inserts if `at` is 0. */

@@ -38,14 +38,16 @@ import {
 } from "../redis/table";
 import { beginTransaction, entries, pause, resume } from "../redis/transaction";
 import {
-  MODE_CLUSTER, MODE_RANGES, MODE_RESP3, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS, W_AT,
-  W_DETAIL, W_REPLY_BYTES, W_WORK,
+  MODE_BLOCKS, MODE_CLUSTER, MODE_RANGES, MODE_RESP3, SEVERAL_SLOTS, W_ARENA, W_ARENAS, W_ARGUMENTS,
+  W_AT, W_DETAIL, W_REPLY_BYTES, W_WORK,
 } from "../redis/workspace";
 import { BATCH_SIZE, STRIDE_ITEM, hashBatch, prefetchBatch, slotAt } from "./batch";
 import { SLOT_KEY, SLOT_KEY_LENGTH, SLOT_STRIDE } from "./slot";
 
 /** The RESP version, the number of watched keys, and the length of the command. */
 const HEAD_BYTES: u32 = 9;
+/** A bit in the byte of the version. */
+const MAY_BLOCK: u32 = 0x80;
 const BEFORE_REPLY_BYTES: u32 = RESPONSE_HEADER_BYTES + FIELD_BYTES;
 
 /** The first request without a response, and the size of the responses before it. */
@@ -75,7 +77,9 @@ export function runCalls(
     readRequest(position);
     const head = findHead(limitsBytes);
     if (head == 0 || (deadlineMs() != 0 && waitedMs > i32(deadlineMs()))) break;
-    setMode(mode | databaseOf(keyAt, keyLength) | (load<u8>(head) == 3 ? MODE_RESP3 : 0));
+    const options = (load<u8>(head) & 1 ? MODE_RESP3 : 0)
+      | (load<u8>(head) & MAY_BLOCK ? MODE_BLOCKS : 0);
+    setMode(mode | databaseOf(keyAt, keyLength) | options);
     let outcome = admit(head + HEAD_BYTES, valueAt + valueLength);
     if (outcome == OUTCOME_DONE) outcome = runCommand(work);
     if (outcome == OUTCOME_DONE) outcome = respond(STATUS_OK);
@@ -114,7 +118,7 @@ function findHead(limitsBytes: u32): u32 {
     skipped += 4 + originBytes;
   }
   const head = valueAt + skipped;
-  if (u32(load<u8>(head)) - 2 > 1 || load<u32>(head, 1) != 0) return 0;
+  if ((u32(load<u8>(head)) & ~MAY_BLOCK) - 2 > 1 || load<u32>(head, 1) != 0) return 0;
   return load<u32>(head, 5) == valueLength - skipped - HEAD_BYTES ? head : 0;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Recovers the lane of a thread that has exited. The lane is unpinned, its taken pages, nodes and
  * prepared feed record are resolved against the table, its active segments are sealed, the segment
- * it was cleaning is put back, and the gate is opened if it held it.
+ * it was cleaning is put back, the gate is opened if it held it, and its waiters are forgotten.
  */
 import {
   H_LANES_ATTACHED, L_ATTACHED, PAGES_PER_SEGMENT, laneBlock, pageShift, segments,
@@ -28,6 +28,7 @@ import { recoverFeed } from "../table/feed";
 import {
   entryItem, find, findItem, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
+import { recoverWaiters } from "../table/waiters";
 import { abandonCleaning } from "../eviction/cleaner";
 import { recoverNodes } from "../eviction/nodeCleaner";
 import { recoverMove } from "./shrink";
@@ -47,6 +48,7 @@ export function recoverLane(n: u32, now: f64): void {
   for (let s: u32 = 0; s < segments; s++) releaseSegment(segmentHeader(s), n);
   unpinLane(n);
   openGate(n);
+  recoverWaiters(n);
   if (atomic.xchg<u32>(laneBlock(n), 0, L_ATTACHED) != 0) atomic.sub<u32>(H_LANES_ATTACHED, 1);
   unpin();
 }

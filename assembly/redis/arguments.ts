@@ -111,10 +111,10 @@ export let popKeysEnd: u32 = 0;
 export let popSide: u32 = 0;
 export let popCount: i64 = 0;
 
-/** `numkeys key… SIDE [COUNT count]`, the arguments of LMPOP and ZMPOP. */
-export function parseMultiPop(sides: string): void {
-  const keys = integerAtLeast(1, 1, "ERR numkeys should be greater than 0");
-  popKeysEnd = 2 + atMost(keys, argumentCount);
+/** `numkeys key… SIDE [COUNT count]` from argument `n` on, as in LMPOP and ZMPOP. */
+export function parseMultiPop(n: u32, sides: string): void {
+  const keys = integerAtLeast(n, 1, "ERR numkeys should be greater than 0");
+  popKeysEnd = n + 1 + atMost(keys, argumentCount);
   popSide = choice(popKeysEnd, sides);
   const hasCount = isWord(popKeysEnd + 1, "COUNT") && popKeysEnd + 2 < argumentCount;
   popCount = hasCount ? integerAtLeast(popKeysEnd + 2, 1, "ERR count should be greater than 0") : 1;

@@ -5,13 +5,11 @@
  * `longjmp`. The host then calls `recover`. No change of the store may be in progress meanwhile.
  */
 import { DATABASES } from "../base/database";
-import { H_LARGE_STAGE_BYTES, H_WORKSPACES_AT, lane, lanes } from "../base/layout";
+import { H_LARGE_STAGE_BYTES, H_WORKSPACES_AT, WORKSPACE_BYTES, lane, lanes } from "../base/layout";
 import { chargeBudget, resetBudget, spent } from "../base/workBudget";
 import { allocateTemporary, openStage } from "../memory/stage";
 import { OUTCOME_OVER_BUDGET, OUTCOME_STAGE_FULL } from "./outcome";
-import {
-  MODE_EXCLUSIVE, STAGE_BYTES, WORKSPACE_BYTES, W_DETAIL, W_STAGE, W_STAGE_BYTES_MAX,
-} from "./workspace";
+import { MODE_EXCLUSIVE, STAGE_BYTES, W_DETAIL, W_STAGE, W_STAGE_BYTES_MAX } from "./workspace";
 
 /** Never returns. */
 @external("env", "unwind")

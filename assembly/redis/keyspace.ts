@@ -29,6 +29,7 @@ import { isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
 import { evictionWatermark } from "../table/evictionWatermark";
+import { countWaiters } from "../table/waiters";
 import { onHit } from "../policy/policy";
 import {
   elementCount, isTreeOpen, openCollection, openEmpty, openValue, packedLength,
@@ -62,8 +63,8 @@ import {
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
-  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, KEY_ABSENT, KEY_IN_MEMORY,
-  KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
+  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, KEY_ABSENT,
+  KEY_IN_MEMORY, KEY_ON_DISK, MODE_LIMITS, W_ARENA, W_ARENAS, W_FOREIGN,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -104,6 +105,7 @@ export let editedCount: u32 = 0;
 export let hits: u32 = 0;
 export let misses: u32 = 0;
 export let isStaging: bool = false;
+export let isBlocked: bool = false;
 
 /** The selected key, in its stored form. */
 let argument: u32 = 0;
@@ -126,8 +128,13 @@ export function beginCommand(usesStage: bool): void {
   beginWrite();
   resetEventName();
   isStaging = usesStage;
-  isLookedUp = false;
+  isLookedUp = isBlocked = false;
   hits = misses = lastLookup = 0;
+}
+
+/** The command has found nothing to take, and is to wait for its keys. */
+export function block(): void {
+  isBlocked = true;
 }
 
 /** For a command that has run in another arena. */
@@ -244,6 +251,11 @@ export function statedSize(): u32 {
   if (foreignArena >= 0 && word(W_FOREIGN + FOREIGN_STATE) == KEY_ON_DISK) value();
   if (foreignArena >= 0) return word(W_FOREIGN + FOREIGN_COUNT);
   return item == 0 ? 0 : statedCount(residentItem());
+}
+
+/** The number of blocked commands that wait for an element of the open key. */
+export function waiterCount(): u32 {
+  return foreignArena < 0 ? countWaiters(hash, kind) : word(W_FOREIGN + FOREIGN_WAITERS);
 }
 
 /** The memory that the open key occupies. It exists, and is the command's only key. */
@@ -535,6 +547,7 @@ function describe(response: u32, needsValue: bool): void {
   const state = !exists ? KEY_ABSENT : isStub(item) ? KEY_ON_DISK : KEY_IN_MEMORY;
   store<u32>(response, state, FOREIGN_STATE);
   store<u32>(response, kind, FOREIGN_KIND);
+  store<u32>(response, waiterCount(), FOREIGN_WAITERS);
   store<u64>(response, expiryMs, FOREIGN_EXPIRY);
   store<u32>(response, length(), FOREIGN_LENGTH);
   store<u32>(response, state == KEY_IN_MEMORY ? statedCount(item) : 0, FOREIGN_COUNT);

@@ -44,6 +44,8 @@ export const OUTCOME_OVER_BUDGET: u32 = 20;
 export const OUTCOME_STATUS: u32 = 21;
 /** A CALL above level `one` has ended without a write for its replicas. The detail is its id. */
 export const OUTCOME_UNCHANGED: u32 = 22;
+/** A blocking command has found nothing to take, and has had no effect. */
+export const OUTCOME_BLOCKED: u32 = 23;
 
 /** The role grants the category of the command for no key. */
 export const REFUSAL_CATEGORY: u32 = 1;

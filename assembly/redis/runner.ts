@@ -15,11 +15,12 @@ import {
   allocated, charge, database, hasMode, setMode, setWord, startBudget, word, workspace,
 } from "./context";
 import { publishEvents } from "./events";
-import { beginCommand, hashArgument, hits, isStaging, misses } from "./keyspace";
+import { beginCommand, hashArgument, hits, isBlocked, isStaging, misses } from "./keyspace";
 import { refusalOfCommand } from "./limits";
 import {
-  OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA, OUTCOME_OTHER_NODE,
-  OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN, OUTCOME_WAIT, OUTCOME_WRONG_ARITY,
+  OUTCOME_BLOCKED, OUTCOME_DONE, OUTCOME_MALFORMED, OUTCOME_NOT_NOW, OUTCOME_OTHER_ARENA,
+  OUTCOME_OTHER_NODE, OUTCOME_REFUSED, OUTCOME_SCRIPT, OUTCOME_UNKNOWN, OUTCOME_WAIT,
+  OUTCOME_WRONG_ARITY,
 } from "./outcome";
 import {
   ARGUMENT_BYTES, argumentAt, argumentCount, argumentHash, argumentLength, parseCommand, parsedEnd,
@@ -187,6 +188,10 @@ export function runAlone(work: u32): u32 {
   beginTransaction();
   beginCommand(hasSeveralKeys());
   runRow();
+  if (isBlocked) {
+    forgetAll();
+    return OUTCOME_BLOCKED;
+  }
   if (isStaging) {
     const outcome = finishAll((rowFlags & GROWS) == 0);
     forgetAll();

@@ -21,6 +21,8 @@ export const GROWS: u32 = 4;
 export const IS_SCRIPT: u32 = 8;
 /** Only a CALL may have it. */
 export const IS_INTERNAL: u32 = 16;
+/** It waits for an element if it finds none. */
+export const BLOCKS: u32 = 128;
 /** The native commands whose denial by the firewall denies it too. */
 export const AS_GET: u32 = 1 << 8;
 export const AS_SET: u32 = 1 << 9;
@@ -39,10 +41,12 @@ export const SECOND_IS_KEY: u32 = 0x010202;
 export const TWO_KEYS: u32 = 0x010201;
 export const ALL_KEYS: u32 = 0x01ff01;
 export const KEYS_FROM_SECOND: u32 = 0x01ff02;
+export const KEYS_AND_TIMEOUT: u32 = 0x01fe01;
 export const KEYS_WITH_VALUES: u32 = 0x02ff01;
 export const COUNTED_KEYS: u32 = 0x01010000;
 export const COUNTED_KEYS_WITH_VALUES: u32 = 0x01020000;
 export const SCRIPT_KEYS: u32 = 0x02010000;
+export const TIMEOUT_AND_COUNTED_KEYS: u32 = SCRIPT_KEYS;
 export const DESTINATION_AND_COUNTED_KEYS: u32 = 0x02010001;
 
 const NAME_BYTES: u32 = 24;

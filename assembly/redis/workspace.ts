@@ -82,7 +82,8 @@ export const SLOT_RELAYED: u32 = 2;
  * The response to a request for a key of this arena, from a command that runs in another.
  *
  *   0 data u32 | 4 its length u32 | 8 kind u32 | 12 state of the key u32 | 16 expiry u64
- *   24 length u32 | 28 count u32 | 32 added u32 | 36 removed u32 | 64 the request's stored key
+ *   24 length u32 | 28 count u32 | 32 added u32 | 36 removed u32 | 40 waiters u32
+ *   64 the request's stored key
  */
 export const W_FOREIGN: u32 = 64 << 10;
 export const FOREIGN_DATA_AT: u32 = 0;
@@ -94,6 +95,7 @@ export const FOREIGN_LENGTH: u32 = 24;
 export const FOREIGN_COUNT: u32 = 28;
 export const FOREIGN_ADDED: u32 = 32;
 export const FOREIGN_REMOVED: u32 = 36;
+export const FOREIGN_WAITERS: u32 = 40;
 export const FOREIGN_KEY: u32 = 64;
 export const KEY_ABSENT: u32 = 0;
 export const KEY_IN_MEMORY: u32 = 1;
@@ -110,7 +112,8 @@ export const W_INPUT: u32 = 1 << 20;
 export const INPUT_BYTES: u32 = 1020 << 10;
 export const W_STAGE: u32 = 2 << 20;
 export const STAGE_BYTES: u32 = 4092 << 10;
-export const WORKSPACE_BYTES: u32 = 6 << 20;
+/** The last WAITERS_BYTES of WORKSPACE_BYTES; see `table/waiters.ts`. */
+export const W_WAITERS: u32 = 6 << 20;
 
 /** The bits of a mode. The lowest four are the database. */
 export const MODE_RESP3: u32 = 1 << 4;
@@ -126,5 +129,7 @@ export const MODE_SAMPLE: u32 = 1 << 10;
 export const MODE_ALONE: u32 = 1 << 11;
 /** The host is in the exclusive section. */
 export const MODE_EXCLUSIVE: u32 = 1 << 12;
+/** A blocking command may wait: it is neither in a transaction, nor has it been given its turn. */
+export const MODE_BLOCKS: u32 = 1 << 14;
 /** Keys of one slot can have different owners. */
 export const MODE_RANGES: u32 = 1 << 15;

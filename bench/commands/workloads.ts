@@ -75,6 +75,29 @@ const reconnecting: Workload = async (target, defer) => {
   return closedLoop(new Array(DEFAULT_SHAPE.connections).fill(call));
 };
 
+/**
+ * An operation is a push and the blocking pop that it ends. The PING in front of each pop is
+ * answered after the pop has been read, so that the push is certain to find a waiter.
+ */
+const waking: Workload = async (target, defer) => {
+  const callers: (() => Promise<void>)[] = [];
+  for (let n = 0; n < DEFAULT_SHAPE.connections; n++) {
+    const [waiter, pusher] = [
+      await Connection.open(target.port),
+      await Connection.open(target.port),
+    ];
+    defer(() => waiter.close());
+    defer(() => pusher.close());
+    const wait = encodeCommands([['PING'], ['BRPOP', `queue:${n}`, '5']]);
+    const push = encodeCommands([['LPUSH', `queue:${n}`, VALUE]]);
+    callers.push(async () => {
+      await waiter.send(wait, 1);
+      await Promise.all([waiter.receive(1), pusher.send(push, 1)]);
+    });
+  }
+  return closedLoop(callers);
+};
+
 /** An operation is one call of `count`, which must find all keys. */
 function counting(keys: number, count: (client: Client) => Promise<number>): Workload {
   return async (target, defer) => {
@@ -130,6 +153,7 @@ function otherWorkloads(scannedKeys: number): Record<string, Workload> {
     'MULTI, EXEC': example('MULTI; INCR number; EXPIRE number 3600; EXEC'),
     PING: example('PING'),
     'PUBLISH without subscribers': example('PUBLISH channel value'),
+    'a push that wakes a waiter': waking,
     'connect, GET, close': reconnecting,
     'express-session with connect-redis': sessionRequest,
     'rate-limiter-flexible': limitedRequest,

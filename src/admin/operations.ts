@@ -75,7 +75,7 @@ interface AdminOperations extends ClusterChanges {
   scripts: { args: ScriptRequest; result: string | undefined };
   respScanPlan: { args: null; result: ScanPlan };
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
-  /** The result is the number of connections that were closed. */
+  /** The result is the number of connections that were closed or unblocked. */
   actOnThreads: { args: ThreadAction; result: number };
   respAcks: { args: null; result: AckResult };
   respActivity: { args: null; result: RespActivity & { runId: string; peakBytes: number } };

@@ -16,6 +16,11 @@ export function respFamilies(snapshot: Snapshot): Family[] {
     scalar('gauge', `orlop_resp_${name}`, help, value);
   return [
     labelled('counter', 'orlop_resp_errors_total', 'Redis error replies, by code', 'code', errors),
+    gauge(
+      'blocked_clients',
+      'Connections that wait in a blocking command',
+      snapshot.sums.blockedClients,
+    ),
     gauge('tracking_clients', 'Connections with CLIENT TRACKING', trackingClients),
     gauge('tracking_keys', 'Keys that are tracked, once for each thread', trackedKeys),
     gauge('tracking_items', 'Keys that are tracked, once for each connection', trackedItems),

@@ -401,6 +401,7 @@ export class Supervisor {
     if (open > 0) this.#deps.sharedState.removeConnections(open);
     counters[COUNTER.closed] = opened;
     counters[COUNTER.peerLinks] = 0;
+    counters[COUNTER.blockedClients] = 0;
     this.#deps.sharedState.addSockets(lane, -(counters[COUNTER.sockets] ?? 0));
   }
 

@@ -23,6 +23,12 @@ export interface KillFilter {
   readonly skipsCaller: boolean;
 }
 
+/** Ends the wait of the Redis connection `id`, or of all: with an error, or like a timeout. */
+export interface Unblocking {
+  readonly id?: number;
+  readonly fails: boolean;
+}
+
 /** Names an HTTP client in the slow log. */
 export function labelOf(principal: Principal): string {
   return principal instanceof ClientPrincipal ? `http ${principal.caller.address}` : 'http';
@@ -93,6 +99,11 @@ export abstract class Session {
 
   /** Closes a Redis connection if it matches, and returns whether it did. */
   kill(_filter: KillFilter): boolean {
+    return false;
+  }
+
+  /** Returns whether it is a blocked Redis connection that matches. */
+  unblock(_unblocking: Unblocking): boolean {
     return false;
   }
 

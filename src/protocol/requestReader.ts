@@ -38,6 +38,7 @@ import {
   MAX_MERGE_VERSION,
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
+  OP_AWAIT_TURN,
   OP_CLEAR,
   OP_DELETE,
   OP_FILL,
@@ -249,7 +250,7 @@ export class RequestReader {
     const { opcode, encoding } = this;
     const isType = (encoding & ~TYPE_MASK) === 0 && encoding <= TYPE_SORTED_SET;
     const isTyped =
-      (isType && (opcode === OP_GET || opcode === OP_MERGE)) ||
+      (isType && (opcode === OP_GET || opcode === OP_MERGE || opcode === OP_AWAIT_TURN)) ||
       (encoding === TYPE_TAGGED && TAGGED_OPCODES.includes(opcode));
     const maxEncoding = opcode === OP_CLEAR ? CLEAR_TARGETS - 1 : ENCODING_CUSTOM;
     if (this.reserved !== 0 || (encoding > maxEncoding && !isTyped)) return false;

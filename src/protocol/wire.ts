@@ -124,6 +124,8 @@ export const OP_DUMP_SHARD = 0x37;
 export const OP_FOR_MASTER = 0x38;
 /** Node to node: its value is a request to pass on to the node that its key names. */
 export const OP_INDIRECT = 0x39;
+/** Node to node: keeps the place of a blocked command among the waiters for a key. */
+export const OP_AWAIT_TURN = 0x3a;
 /** Between clusters: asks the receiver to resync from the sender, which has dropped writes. */
 export const OP_RESYNC = 0x48;
 

@@ -40,6 +40,7 @@ import { AccessControl, Refusal, type SecurityState } from '../security/accessCo
 import type { AuditEvent, Rule } from '../security/audit.js';
 import { ClientPrincipal } from '../security/clientPrincipal.js';
 import type { SecurityPolicy } from '../security/securityPolicy.js';
+import { KeyWaits } from '../services/blocking/keyWaits.js';
 import { Broker, type ConnectBroker } from '../services/pubsub/broker.js';
 import { PubSub } from '../services/pubsub/pubSub.js';
 import { PubSubService } from '../services/pubsub/pubSubService.js';
@@ -130,6 +131,7 @@ export class ServerThread implements ExchangeHost {
   readonly forwarder: Forwarder | undefined;
   readonly progress: ReplicationProgress | undefined;
   readonly pubSub: PubSub;
+  readonly waits: KeyWaits;
   readonly #deps: ServerThreadDeps;
   readonly pipeline: Pipeline;
   readonly #connectionDeps: ConnectionDeps;
@@ -169,6 +171,8 @@ export class ServerThread implements ExchangeHost {
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
     this.pubSub = this.#createPubSub();
+    const guard = (work: () => void): void => this.guard(work);
+    this.waits = new KeyWaits({ ...deps, view: cluster, forwarder: this.forwarder, guard });
     this.recorder = new RequestRecorder({
       table: sharedState.requests(lane.index),
       clock,
@@ -263,10 +267,12 @@ export class ServerThread implements ExchangeHost {
     return reports[topic]();
   }
 
-  /** This thread's part of an action. Returns the number of connections that it has closed. */
+  /** This thread's part of an action. Returns the number of connections that it has affected. */
   act(action: ThreadAction): number {
     if (action.kind === 'killClients')
       return [...this.pipeline.sessions].filter((session) => session?.kill(action.filter)).length;
+    if (action.kind === 'unblockClients')
+      return this.pipeline.sessions.filter((session) => session?.unblock(action)).length;
     this.recorder.slowLog.reset();
     return 0;
   }
@@ -365,6 +371,7 @@ export class ServerThread implements ExchangeHost {
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
       publisher: this.pubSub,
+      waitQueues: this.waits.queues,
       changeRing: this.#deps.changeRing,
       callRunner: this.#deps.callRunner,
       onFailure,
@@ -531,6 +538,7 @@ export class ServerThread implements ExchangeHost {
     const { clock, timers } = this.#deps;
     const deadlineMs = clock.monotonicMs() + drainMs;
     this.pubSub.stopLeasing();
+    this.act({ kind: 'unblockClients', fails: false });
     while (!this.#isDrained() && clock.monotonicMs() < deadlineMs)
       await sleep(timers, DRAIN_POLL_MS);
     // Clients take GOING_AWAY as a guarantee that requests without a response were not executed.

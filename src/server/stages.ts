@@ -12,6 +12,8 @@ import { FeedWaker } from '../pipeline/feedWaker.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import { TurnService } from '../services/blocking/turnService.js';
+import type { WaitQueues } from '../services/blocking/waitQueues.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
 import type { ClusterView } from '../topology/view.js';
@@ -26,6 +28,8 @@ export interface StagesDeps extends PipelineDeps {
   readonly isDraining?: (() => boolean) | undefined;
   /** Without it, pub/sub requests get UNSUPPORTED. */
   readonly pubSub?: Service | undefined;
+  /** Without them, the waiters of peers get UNSUPPORTED. */
+  readonly waitQueues?: WaitQueues | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
   readonly changeRing?: SharedArrayBuffer | undefined;
   /** Absent on a node that can never have peers. */
@@ -43,13 +47,15 @@ function addWatching(pipeline: Pipeline, deps: StagesDeps): Service | undefined 
 }
 
 function addServices(pipeline: Pipeline, deps: StagesDeps): void {
-  const { view, cluster } = deps;
+  const { view, cluster, waitQueues } = deps;
+  if (waitQueues) pipeline.use(() => waitQueues);
   const topology = new TopologyService(view);
   const services = [
     topology,
     cluster && tokenService,
     cluster && resyncService(cluster.progress),
     deps.pubSub,
+    waitQueues && new TurnService(waitQueues),
     addWatching(pipeline, deps),
   ];
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));

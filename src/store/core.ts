@@ -96,6 +96,19 @@ export interface CoreFunctions {
   feedPeersTailAt(lane: number): number;
   feedAt(lane: number): number;
   feedBytes(): number;
+  /** For these five, see `assembly/table/waiters.ts`. */
+  waitersAt(lane: number): number;
+  takeTicket(nowMs: number): number;
+  takeSignal(fromSlot: number): number;
+  openWaiters(keyLength: number, type: number): number;
+  /** Returns 0 or 1. */
+  updateWaiters(
+    slot: number,
+    keyLength: number,
+    count: number,
+    ticket: number,
+    nowMs: number,
+  ): number;
   /** From here on, see `assembly/redis/`. */
   attachWorkspace(): number;
   serve(at: number, end: number, mode: number, work: number, nowMs: number): number;

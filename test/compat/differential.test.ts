@@ -28,10 +28,12 @@ import {
   type Nested,
 } from './differential/draw.js';
 import { hasSameEvents, subscribeToEvents } from './differential/events.js';
+import { compareWaiters } from './differential/waiters.js';
 import { drawCommands } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
 const COMMANDS = effort * byTier({ quick: 60_000, nightly: 400_000 });
+const WAITER_STEPS = COMMANDS / 400;
 const MAX_PIPELINE = 400;
 /** Commands of one slot can take a round trip each, which counts towards the later deadlines. */
 const MAX_CLUSTER_PIPELINE = 12;
@@ -41,6 +43,9 @@ const COMPACT = ['hash', 'set', 'zset'].flatMap((type) => [
   `--${type}-max-listpack-value`,
   '65536',
 ]);
+
+/** Redis ends a blocking command at its next tick. */
+const PROMPT_TIMEOUTS = ['--hz', '500'];
 
 function show(command: RespCommand): string {
   const text = (it: RespCommand[number]): string =>
@@ -76,7 +81,7 @@ interface Run {
 /** One connection to Orlop, and one to a Redis of its own. */
 async function connectBoth(port: number, run: Omit<Run, 'count'>) {
   const { version, hasTrees, isTracking, events } = run;
-  const redis = await startRedis(COMPACT);
+  const redis = await startRedis([...COMPACT, ...PROMPT_TIMEOUTS]);
   onTestFinished(() => redis.stop());
   const orlop = await RespClient.connect(port, version);
   onTestFinished(() => orlop.close());
@@ -171,6 +176,7 @@ it.each([1, 3])('replies like Redis on two threads at once, with %i arenas', asy
     { version: 3, hasTrees: true, count: COMMANDS / 15, events: arenas > 1 && 'KEA' },
   ];
   await Promise.all(runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })));
+  await compareWaiters([respPort], WAITER_STEPS, replayLine(FILE));
 });
 
 it('counts like Redis as a HyperLogLog grows, and exchanges its values with Redis', async () => {
@@ -303,5 +309,7 @@ describe('a cluster', () => {
     const common = { version: 3, isTracking, events } as const;
     await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
     await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
+    const ports = cluster.servers.map((server) => server.respPort);
+    if (!isTracking) await compareWaiters(ports, WAITER_STEPS / 3, replayLine(FILE), `${n}2`);
   });
 });

@@ -4,6 +4,7 @@ import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { hashApiKey, hashPassword } from '../../src/security/credentialHashing.js';
+import { block } from '../support/blockedClients.js';
 import { RespClient } from '../support/respClient.js';
 import { makeAuthority, makeCertificate, writeCertificate } from './support/certificates.js';
 import { auditLines, keyOf, SecretFolder } from './support/security.js';
@@ -178,6 +179,28 @@ it('applies a changed role to an open connection, and closes that of a removed u
   const { bob: _, ...others } = USERS;
   writeUsers(others);
   await client.closed;
+});
+
+it('pops for a blocked command only under the role that its user has by then', async () => {
+  const { viewer: _, ...others } = USERS;
+  const users = { ...USERS, root: 'admin', demoted: 'writer', removed: 'writer' };
+  writeUsers(users);
+  await expect.poll(async () => (await open()).call('AUTH', keyOf('root'))).toBe('OK');
+  const root = await openAs('root');
+  expect(await send(await openAs('shop'), 'BLPOP shop:q q 0')).toEqual([NO_KEY_ACCESS]);
+  const demoted = await block(root, await openAs('demoted'), 'BLPOP q 0');
+  const removed = await block(root, await openAs('removed'), 'BLPOP q 0');
+  const limited = await block(root, await openAs('slow'), 'BLPOP q 0');
+  expect(await send(await openAs('alice'), `CLIENT UNBLOCK ${limited.id}`)).toEqual([
+    noPermission('alice', 'client|unblock'),
+  ]);
+  writeUsers({ ...others, root: 'admin', demoted: 'reader' });
+  await expect.poll(async () => (await open()).call('AUTH', keyOf('viewer'))).not.toBe('OK');
+  await root.call('RPUSH', 'q', 'job');
+  expect(await limited.reply).toEqual(['q', 'job']);
+  expect(`${await demoted.reply}`).toContain('NOPERM');
+  await removed.client.closed;
+  writeUsers(USERS);
 });
 
 it('applies the firewall: commands, rates and addresses', async () => {

@@ -26,6 +26,7 @@ import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { FLAG_PEEK, FLAG_WITH_META, OP_GET } from '../../src/protocol/wire.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
+import { KeyWaits } from '../../src/services/blocking/keyWaits.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
 import type { Topology } from '../../src/topology/topology.js';
@@ -108,6 +109,7 @@ export class DataNode implements Process {
   readonly #sweepTimer: Timer;
   readonly #transport: SimTransport;
   readonly #forwarder: Forwarder;
+  readonly #waits: KeyWaits;
   #nextId = 1;
 
   /**
@@ -135,17 +137,18 @@ export class DataNode implements Process {
     simulateWakeups(progress, timers);
     this.#progress = progress;
     view.identify(host.id, INSTANCE_ID);
-    const counters = SharedState.create(2).counters(0);
     this.#transport = new SimTransport(host, progress.runId, this.#serve.bind(this));
     const makeLink = this.#transport.link.bind(this.#transport);
     const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
     this.#forwarder = forwarder;
+    this.#waits = new KeyWaits({ ...shared, lane, view, forwarder, guard: (work) => work() });
     this.#pipeline = buildPipeline({
+      waitQueues: this.#waits.queues,
       lane,
       clock,
       timers,
-      counters,
+      counters: SharedState.create(2).counters(0),
       log: undefined,
       callRunner: CallRunner,
       onFailure: fail,
@@ -177,9 +180,8 @@ export class DataNode implements Process {
     const addressOf = (id: string): string => view.memberOf(id)?.host ?? '';
     if (hasRepair) this.#replicator.repairs.serve(this.#transport.createRpc(addressOf));
     this.#replicator.handover.start(this.#transport.createRpc(addressOf));
-    this.#sweepTimer = timers.every(SWEEP_EVERY_MS, () => {
-      lane.sweep(clock.nowMs(), lane.sweepLines());
-    });
+    const sweep = (): void => void lane.sweep(clock.nowMs(), lane.sweepLines());
+    this.#sweepTimer = timers.every(SWEEP_EVERY_MS, sweep);
     this.#client = new CallbackSession(CLIENT, (all) => this.#dispatchResponses(all));
     this.#pipeline.open(this.#client);
     view.setTopology(topology);
@@ -208,7 +210,7 @@ export class DataNode implements Process {
   /** The parts of a thread that a protocol's connections use. */
   get thread() {
     const { clock, timers } = this.#host;
-    return { pipeline: this.#pipeline, view: this.view, clock, timers };
+    return { pipeline: this.#pipeline, view: this.view, waits: this.#waits, clock, timers };
   }
 
   /** Sends a request as a client of this node. */

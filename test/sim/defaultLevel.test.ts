@@ -55,6 +55,13 @@ const ARGUMENTS: Readonly<Record<string, string>> = {
   lmove: 'K K LEFT RIGHT',
   lmpop: '2 K K LEFT',
   zmpop: '2 K K MIN',
+  blpop: 'K K 1',
+  brpop: 'K K 1',
+  blmove: 'K K LEFT RIGHT 1',
+  blmpop: '1 2 K K LEFT',
+  bzpopmin: 'K K 1',
+  bzpopmax: 'K K 1',
+  bzmpop: '1 2 K K MIN',
 };
 const SCRIPT = 'return redis.call(unpack(ARGV))';
 

@@ -47,6 +47,7 @@ export class RespSocket {
       ...cluster.node(id).thread,
       lane: cluster.node(id).thread.pipeline.engineOptions.lane,
       limits: LIMITS,
+      guard: (work: () => void) => work(),
       counters: SharedState.create(1).counters(0),
       fail: (thrown: unknown) => {
         throw thrown;
@@ -70,10 +71,23 @@ export class RespSocket {
 
   /** Runs the cluster until the reply arrives, and returns it with spaces for line breaks. */
   async send(words: readonly string[]): Promise<string> {
+    this.write(words);
+    return this.read();
+  }
+
+  write(words: readonly string[]): void {
     this.#reply = '';
     this.#socket.emit('data', Buffer.from(encodeCommand(words)));
+  }
+
+  get hasReply(): boolean {
+    return this.#reply !== '';
+  }
+
+  /** Like `send`, for the command that was written last. */
+  async read(): Promise<string> {
     for (let ms = 0; this.#reply === ''; ms++) {
-      if (ms > 10 * SECOND_MS) throw new Error(`${words[0]} got no reply`);
+      if (ms > 10 * SECOND_MS) throw new Error('the command got no reply');
       this.#cluster.world.run(1);
       await setImmediate();
     }

@@ -10,6 +10,7 @@ import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { CLIENT } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
+import { KeyWaits } from '../../src/services/blocking/keyWaits.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
@@ -66,6 +67,7 @@ export class PipelineHarness {
   readonly lane: StoreLane;
   readonly counters: ThreadCounters;
   readonly pipeline: Pipeline;
+  readonly waits: KeyWaits;
   readonly failures: unknown[] = [];
   /** The refusals within calls: rule, command, user and address. */
   readonly refusals: string[] = [];
@@ -89,7 +91,11 @@ export class PipelineHarness {
     this.lane = this.store.openLane(0);
     this.counters = this.shared.counters(0);
     const { lane, timers, counters } = this;
+    const runtime = { clock: timers, timers, random: seededRandom(2) };
+    const guard = (work: () => void): void => work();
+    this.waits = new KeyWaits({ ...runtime, lane, view: this.view, forwarder: undefined, guard });
     this.pipeline = buildPipeline({
+      waitQueues: this.waits.queues,
       view: this.view,
       store: this.store,
       nextDot: dotSource(this.store.runId, SharedState.create(1)),

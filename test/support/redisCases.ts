@@ -47,10 +47,13 @@ const WITHOUT_LOOKUPS: Lines = {
   hash: `hset K b 1, hmset K b 1, hsetnx K a 1, hincrby K a 1, hincrbyfloat K a 0.5, hdel K a,
     hgetdel K fields 1 a`,
   list: `lpush K c, rpush K c, lpushx K c, rpushx K c, lpop K, rpop K 2, lmpop 2 K J left,
-    lmove K D left right, rpoplpush K D, lset K 0 c, linsert K before a c, ltrim K 0 0, lrem K 0 a`,
+    lmove K D left right, rpoplpush K D, lset K 0 c, linsert K before a c, ltrim K 0 0, lrem K 0 a,
+    blpop K J 0.001, brpop K 0.001, blmpop 0.001 2 K J left, blmove K D left right 0.001,
+    brpoplpush K D 0.001`,
   set: 'sadd K c, srem K a, smove K D a, spop K',
   zset: `zadd K 3 c, zincrby K 1 a, zrem K a, zpopmin K, zpopmax K, zmpop 2 K J min,
-    zremrangebyrank K 0 0, zremrangebyscore K 0 1, zremrangebylex K - +`,
+    zremrangebyrank K 0 0, zremrangebyscore K 0 1, zremrangebylex K - +, bzpopmin K J 0.001,
+    bzpopmax K 0.001, bzmpop 0.001 2 K J min`,
   hyperloglog: 'pfadd K a, pfadd K b',
 };
 

@@ -9,6 +9,7 @@ import {
   SYNTAX_ERROR, areSameArguments, atMost, choice, equalsArgument, integerArgument, integerAtLeast,
   negatableInteger, parseMultiPop, popCount, popKeysEnd, popSide, rangeFrom, rangeTo, setIndexRange,
 } from "../arguments";
+import { blockIfAllowed, checkTimeout, openFirstForPop, openForPop } from "../blocking";
 import { temporary } from "../context";
 import {
   addArgument, addCode, addElement, addNumber, applyEdit, beginOperations, beginPacked,
@@ -19,13 +20,13 @@ import { nameEvent, notify } from "../events";
 import {
   AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeElements, removeIfEvicted, selectKey,
 } from "../keyspace";
-import { argumentAt, argumentCount, argumentLength } from "../parser";
+import { argumentCount } from "../parser";
 import {
-  beginError, fail, replyArray, replyBulk, replyInteger, replyNull, replyNullArray, replyOk,
-  throwError,
+  beginError, fail, replyArray, replyInteger, replyNull, replyNullArray, replyOk, throwError,
 } from "../reply";
 import {
-  ADDS, COUNTED_KEYS, ONE_KEY, READS, REMOVES, TWO_KEYS, beginGroup, command, failArity,
+  ADDS, BLOCKS, COUNTED_KEYS, KEYS_AND_TIMEOUT, ONE_KEY, READS, REMOVES, TIMEOUT_AND_COUNTED_KEYS,
+  TWO_KEYS, beginGroup, command, failArity, rowFlags,
 } from "../table";
 import { NO_SUCH_KEY } from "./keys";
 
@@ -95,27 +96,28 @@ function pop(end: u32): void {
   popElements(end, atMost(limit, size));
 }
 
-function lmpop(): void {
-  parseMultiPop(ENDS);
-  for (let n: u32 = 2; n < popKeysEnd; n++) {
-    const count = atMost(popCount, openElements(n, TYPE_LIST, READ));
-    if (count == 0) continue;
-    replyArray(2);
-    replyBulk(argumentAt(n), argumentLength(n));
-    replyArray(count);
-    popElements(popSide, count);
-    return;
-  }
-  replyNullArray();
+function blockingPop(end: u32): void {
+  checkTimeout(argumentCount - 1);
+  if (openFirstForPop(1, argumentCount - 1, TYPE_LIST, 2) != 0) popElements(end, 1);
+}
+
+function multiPop(countAt: u32): void {
+  parseMultiPop(countAt, ENDS);
+  if (countAt == 2) checkTimeout(1);
+  const count = atMost(popCount, openFirstForPop(countAt + 1, popKeysEnd, TYPE_LIST, 2));
+  if (count == 0) return;
+  replyArray(count);
+  popElements(popSide, count);
 }
 
 function move(from: u32, to: u32): void {
-  const size = openElements(1, TYPE_LIST, READ);
-  if (size == 0) {
+  if (rowFlags & BLOCKS) checkTimeout(argumentCount - 1);
+  if (openForPop(1, TYPE_LIST) == 0) {
     replyNull();
+    blockIfAllowed();
     return;
   }
-  const element = readRank(from == LEFT ? 0 : size - 1);
+  const element = readRank(from == LEFT ? 0 : elementCount() - 1);
   const isRotation = areSameArguments(1, 2);
   replyMember();
   beginOperations();
@@ -280,13 +282,26 @@ export function addListCommands(): void {
     "Removes and returns the first elements of a list.", "LPOP list; RPUSH list e0");
   command("rpop", -2, REMOVES, ONE_KEY, () => pop(RIGHT),
     "Removes and returns the last elements of a list.", "RPOP list; LPUSH list e9");
-  command("lmpop", -4, REMOVES, COUNTED_KEYS, lmpop,
+  command("lmpop", -4, REMOVES, COUNTED_KEYS, () => multiPop(1),
     "Pops elements from the first list that exists.", "LMPOP 1 list LEFT; RPUSH list e0");
   command("lmove", 5, ADDS, TWO_KEYS, () => move(choice(3, ENDS), choice(4, ENDS)),
     "Pops an element from one list and pushes it onto another.",
     "LMOVE list other LEFT RIGHT; LMOVE other list LEFT RIGHT");
   command("rpoplpush", 3, ADDS, TWO_KEYS, () => move(RIGHT, LEFT),
     "The same as LMOVE with RIGHT LEFT.", "RPOPLPUSH list other; RPOPLPUSH other list");
+  command("blpop", -3, REMOVES | BLOCKS, KEYS_AND_TIMEOUT, () => blockingPop(LEFT),
+    "Pops the first element of one of several lists, or waits for one.",
+    "BLPOP list 1; RPUSH list e0");
+  command("brpop", -3, REMOVES | BLOCKS, KEYS_AND_TIMEOUT, () => blockingPop(RIGHT),
+    "Pops the last element of one of several lists, or waits for one.",
+    "BRPOP list 1; LPUSH list e9");
+  command("blmpop", -5, REMOVES | BLOCKS, TIMEOUT_AND_COUNTED_KEYS, () => multiPop(2),
+    "Like LMPOP, and waits for an element.", "BLMPOP 1 1 list LEFT; RPUSH list e0");
+  command("blmove", 6, ADDS | BLOCKS, TWO_KEYS, () => move(choice(3, ENDS), choice(4, ENDS)),
+    "Like LMOVE, and waits for an element.",
+    "BLMOVE list other LEFT RIGHT 1; BLMOVE other list LEFT RIGHT 1");
+  command("brpoplpush", 4, ADDS | BLOCKS, TWO_KEYS, () => move(RIGHT, LEFT),
+    "The same as BLMOVE with RIGHT LEFT.", "BRPOPLPUSH list other 1; BRPOPLPUSH other list 1");
   command("llen", 2, READS, ONE_KEY, () => replyCount(TYPE_LIST), "Returns the length of a list.",
     "LLEN list");
   command("lindex", 3, READS, ONE_KEY, lindex, "Returns the element at an index.", "LINDEX list 5");

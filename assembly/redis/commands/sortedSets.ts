@@ -6,6 +6,7 @@ import {
   SYNTAX_ERROR, atMost, choice, doubleArgument, integerAtLeast, optionBit, parseMultiPop, popCount,
   popKeysEnd, popSide,
 } from "../arguments";
+import { checkTimeout, openFirstForPop } from "../blocking";
 import { hasMode, temporary } from "../context";
 import { isAdded, newDictionary } from "../dictionary";
 import {
@@ -17,10 +18,11 @@ import { nameEvent } from "../events";
 import { READ, WRITE, addedCount, removeElements } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import {
-  fail, replyArray, replyBulk, replyDouble, replyInteger, replyNull, replyNullArray, replyPairs,
+  fail, replyArray, replyDouble, replyInteger, replyNull, replyNullArray, replyPairs,
 } from "../reply";
 import {
-  ADDS, COUNTED_KEYS, ONE_KEY, READS, REMOVES, beginGroup, command, failArity,
+  ADDS, BLOCKS, COUNTED_KEYS, KEYS_AND_TIMEOUT, ONE_KEY, READS, REMOVES, TIMEOUT_AND_COUNTED_KEYS,
+  beginGroup, command, failArity,
 } from "../table";
 import { MODE_RESP3 } from "../workspace";
 import { replyRandom, scanElements } from "./sampling";
@@ -176,18 +178,18 @@ function pop(isMax: bool): void {
   popEntries(count, isMax, hasCount && hasMode(MODE_RESP3));
 }
 
-function zmpop(): void {
-  parseMultiPop("MIN MAX");
-  for (let n: u32 = 2; n < popKeysEnd; n++) {
-    const count = atMost(popCount, openElements(n, TYPE_SORTED_SET, READ));
-    if (count == 0) continue;
-    replyArray(2);
-    replyBulk(argumentAt(n), argumentLength(n));
-    replyArray(count);
-    popEntries(count, popSide == 1, true);
-    return;
-  }
-  replyNullArray();
+function blockingPop(isMax: bool): void {
+  checkTimeout(argumentCount - 1);
+  if (openFirstForPop(1, argumentCount - 1, TYPE_SORTED_SET, 3) != 0) popEntries(1, isMax, false);
+}
+
+function multiPop(countAt: u32): void {
+  parseMultiPop(countAt, "MIN MAX");
+  if (countAt == 2) checkTimeout(1);
+  const count = atMost(popCount, openFirstForPop(countAt + 1, popKeysEnd, TYPE_SORTED_SET, 2));
+  if (count == 0) return;
+  replyArray(count);
+  popEntries(count, popSide == 1, true);
 }
 
 export function addSortedSetCommands(): void {
@@ -212,9 +214,17 @@ export function addSortedSetCommands(): void {
     "Removes and returns the members with the lowest scores.", "ZPOPMIN zset; ZADD zset 0 m0");
   command("zpopmax", -2, REMOVES, ONE_KEY, () => pop(true),
     "Removes and returns the members with the highest scores.", "ZPOPMAX zset; ZADD zset 9 m9");
-  command("zmpop", -4, REMOVES, COUNTED_KEYS, zmpop,
+  command("zmpop", -4, REMOVES, COUNTED_KEYS, () => multiPop(1),
     "Pops members from the first of several sorted sets that exists.",
     "ZMPOP 1 zset MIN; ZADD zset 0 m0");
+  command("bzpopmin", -3, REMOVES | BLOCKS, KEYS_AND_TIMEOUT, () => blockingPop(false),
+    "Pops the lowest member of one of several sorted sets, or waits for one.",
+    "BZPOPMIN zset 1; ZADD zset 0 m0");
+  command("bzpopmax", -3, REMOVES | BLOCKS, KEYS_AND_TIMEOUT, () => blockingPop(true),
+    "Pops the highest member of one of several sorted sets, or waits for one.",
+    "BZPOPMAX zset 1; ZADD zset 9 m9");
+  command("bzmpop", -5, REMOVES | BLOCKS, TIMEOUT_AND_COUNTED_KEYS, () => multiPop(2),
+    "Like ZMPOP, and waits for a member.", "BZMPOP 1 1 zset MIN; ZADD zset 0 m0");
   command("zrandmember", -2, READS, ONE_KEY, () => replyRandom(TYPE_SORTED_SET, "WITHSCORES"),
     "Returns random members.", "ZRANDMEMBER zset");
   command("zscan", -3, READS, ONE_KEY, () => scanElements(TYPE_SORTED_SET),

@@ -1,7 +1,7 @@
 /** The requests behind the diagnostic routes, and the reports of threads and nodes. */
 
 import type { HotKey } from '../../pipeline/hotKeys.js';
-import type { KillFilter } from '../../pipeline/session.js';
+import type { KillFilter, Unblocking } from '../../pipeline/session.js';
 import type { SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/diagnostics.js';
 import type { KeyPrefix } from '../../security/roles.js';
@@ -70,4 +70,5 @@ export type InspectThreads = <Topic extends ThreadTopic>(
 /** A change that each server thread makes to its own state. */
 export type ThreadAction =
   | { readonly kind: 'killClients'; readonly filter: KillFilter }
+  | ({ readonly kind: 'unblockClients' } & Unblocking)
   | { readonly kind: 'resetSlowLog' };

@@ -13,7 +13,7 @@ import { requestFrame } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_FOR_MASTER, OP_INDIRECT } from '../../protocol/wire.js';
+import { OP_AWAIT_TURN, OP_FOR_MASTER, OP_INDIRECT } from '../../protocol/wire.js';
 import { RANK } from '../../topology/masters.js';
 import { type Member, membersOf } from '../../topology/topology.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
@@ -64,8 +64,9 @@ export function handleIndirect(
   const { id } = reader;
   const bytes = reader.value();
   const inner = new RequestReader(bytes);
-  const isValid = inner.next() && inner.end === bytes.length && isRouted(inner.opcode);
+  const isWhole = inner.next() && inner.end === bytes.length;
   const { opcode, deadlineMs } = inner;
+  const isValid = isWhole && (isRouted(opcode) || opcode === OP_AWAIT_TURN);
   const reject = (status: number): void =>
     deliver(session, responseMessage({ id, opcode, status }));
   const target = view.memberOf(Buffer.from(reader.key()).toString('latin1'));

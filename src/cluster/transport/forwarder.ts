@@ -18,7 +18,7 @@ import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { responseMessage } from '../../protocol/response.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { ID_AT, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
+import { ID_AT, OP_AWAIT_TURN, REQUEST_OPCODE_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { PeerCredentials } from './peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from './peerLink.js';
@@ -51,8 +51,8 @@ interface PeerConnection {
   readonly link: Link;
   /** The frame being built. Finished frames wait in `waiting` until the link is up. */
   readonly frame: FrameWriter;
-  /** Whether the last request was for pub/sub, so that another such may follow in its frame. */
-  endsWithPubSub: boolean;
+  /** Whether the last request was for a service, so that another such may follow in its frame. */
+  endsWithService: boolean;
   /** The prefix of the last request. A prefix covers all requests of its frame. */
   prefix: Uint8Array | undefined;
   waiting: Uint8Array[];
@@ -179,10 +179,10 @@ export class Forwarder {
   ): boolean {
     const { frame } = peer;
     const length = bytes + (prefix?.length ?? 0);
-    const isPubSubRequest = isPubSub(opcode);
-    const needsOwnFrame = prefix !== peer.prefix || (isPubSubRequest && !peer.endsWithPubSub);
+    const isForService = isPubSub(opcode) || opcode === OP_AWAIT_TURN;
+    const needsOwnFrame = prefix !== peer.prefix || (isForService && !peer.endsWithService);
     if (needsOwnFrame || frame.at + length > FRAME_BYTES) this.#finishFrame(peer);
-    peer.endsWithPubSub = isPubSubRequest;
+    peer.endsWithService = isForService;
     peer.prefix = prefix;
     const heldBytes = peer.waitingBytes + frame.at;
     const shareBytes = (this.#deps.maxBufferedBytes ?? Number.POSITIVE_INFINITY) / this.#peers.size;
@@ -244,7 +244,7 @@ export class Forwarder {
         onResponses: (responses) => this.#onResponses(peer, responses),
       }),
       frame: new FrameWriter(),
-      endsWithPubSub: false,
+      endsWithService: false,
       prefix: undefined,
       waiting: [],
       waitingBytes: 0,

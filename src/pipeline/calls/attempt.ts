@@ -240,7 +240,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
     if (reader.script !== undefined) return this.#runScript(reader, output, reader.script);
-    const writes = this.#call.mayWrite ? MODE.WRITES : 0;
+    const writes = this.#call.mayWrite ? MODE.WRITES | (reader.mayBlock ? MODE.BLOCKS : 0) : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
     const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode, reader.view);
     if (outcome === DONE || outcome === FAILED)

@@ -3,6 +3,7 @@
  * request's key is the first key of the commands; it decides which node runs them.
  *
  *   value     [limits] | RESP version u8 | number of watched keys u32 | watched keys | commands
+ *   version   2 or 3, plus 128 if a blocking command is to leave elements to those that wait
  *   limits    0 u8 | length u32 | JSON | origin, added by the receiving node
  *   origin    length u32 | JSON: the user and the address, for the audit log
  *   watched   version u64 | length u32 | key
@@ -52,6 +53,8 @@ export interface DecodedCall<Bytes extends Uint8Array> extends Call {
 /** A call whose commands are written separately, and take `commandBytes`. */
 export interface CallHead extends Omit<Call, 'commands'> {
   readonly commandBytes: number;
+  /** Its blocking command has not been given a turn, and will wait if it gets nothing. */
+  readonly mayBlock?: boolean;
 }
 
 /** The offsets of the limits (`security/callLimits.ts`) and of the origin in a CALL's value. */
@@ -69,6 +72,7 @@ export const NOT_WATCHING = [] as const;
 export const NOTHING_STORED = '; nothing was stored';
 
 const LIMITS_TAG = 0;
+const MAY_BLOCK = 0x80;
 const LENGTH_BYTES = 4;
 const VERSION_BYTES = 8;
 const HITS_BEFORE_BODY = 8;
@@ -89,9 +93,9 @@ export function valueSizeOf({ watched, commandBytes }: Omit<CallHead, 'version'>
 /** Appends the part of a CALL's value that precedes its commands. */
 export function writeCallHead(
   writer: FrameWriter,
-  { version, watched }: Omit<Call, 'commands'>,
+  { version, watched, mayBlock }: Omit<CallHead, 'commandBytes'>,
 ): void {
-  writer.u8(version);
+  writer.u8(mayBlock ? version | MAY_BLOCK : version);
   writer.u32(watched.length);
   for (const { key, version } of watched) {
     writer.bigU64(version);
@@ -169,6 +173,7 @@ export class CallReader<Bytes extends Uint8Array> {
   commandAt = 0;
   commandEnd = 0;
   readonly version: RespVersion;
+  readonly mayBlock: boolean;
   readonly watched: DecodedCall<Bytes>['watched'];
   /** Known once `next` has returned false. */
   isMalformed: boolean;
@@ -177,7 +182,8 @@ export class CallReader<Bytes extends Uint8Array> {
 
   constructor(bytes: Bytes, at: number, end: number) {
     const versionAt = decodeLimits(bytes, at, end)?.end ?? at;
-    const version = bytes[versionAt];
+    const version = (bytes[versionAt] as number) & ~MAY_BLOCK;
+    this.mayBlock = version !== bytes[versionAt];
     this.bytes = bytes;
     this.version = version === 3 ? 3 : 2;
     this.isMalformed = version !== this.version;

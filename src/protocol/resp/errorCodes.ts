@@ -14,6 +14,7 @@ export const ERROR_CODES = [
   'OOM',
   'OTHER',
   'TRYAGAIN',
+  'UNBLOCKED',
   'WRONGPASS',
   'WRONGTYPE',
 ] as const;

@@ -64,6 +64,8 @@ export interface KeyspaceCommand extends CommandInfo {
   readonly looksUp: boolean;
   /** Redis refuses it when memory is full. */
   readonly grows: boolean;
+  /** It waits for an element if it finds none, except in a transaction or script. */
+  readonly blocks: boolean;
   /** The Redis port does not accept it. */
   readonly isInternal: boolean;
   /** Its first argument is the SHA-1 of a script. */

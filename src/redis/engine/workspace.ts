@@ -16,12 +16,13 @@ export const OUTCOME = constants('OUTCOME_', [
   'DONE', 'MORE', 'FAILED', 'INCOMPLETE', 'INLINE', 'MALFORMED', 'NEEDS_LOGIN', 'UNKNOWN',
   'WRONG_ARITY', 'REFUSED', 'SCRIPT', 'UNKNOWN_SLOT', 'OTHER_NODE', 'OTHER_ARENA', 'NOT_NOW',
   'CONFLICT', 'CLEANED', 'WAIT', 'ON_DISK', 'STAGE_FULL', 'OVER_BUDGET', 'STATUS', 'UNCHANGED',
+  'BLOCKED',
 ]);
 
 // biome-ignore format: a table
 export const MODE = constants('MODE_', [
   'RESP3', 'READS', 'WRITES', 'CLUSTER', 'LIMITS', 'ANONYMOUS', 'SAMPLE', 'ALONE', 'EXCLUSIVE',
-  'RANGES',
+  'RANGES', 'BLOCKS',
 ]);
 
 // biome-ignore format: a table

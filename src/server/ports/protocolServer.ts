@@ -24,7 +24,7 @@ type ThreadServices = Pick<
   ServerThread,
   | ('pipeline' | 'limits' | 'clock' | 'timers' | 'isDraining' | 'guard' | 'fail' | 'count')
   | ('counters' | 'lane' | 'sharedState' | 'access' | 'view' | 'progress' | 'pubSub')
-  | ('handleAdmin' | 'forwarder' | 'followChanges' | 'recorder')
+  | ('handleAdmin' | 'forwarder' | 'followChanges' | 'recorder' | 'waits')
 >;
 
 /** Carries messages between the node's threads, which are named by their lanes. */

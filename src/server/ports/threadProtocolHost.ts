@@ -31,6 +31,7 @@ export class ThreadProtocolHost implements ProtocolHost {
   readonly view;
   readonly progress;
   readonly pubSub;
+  readonly waits;
   readonly handleAdmin;
   readonly forwarder;
   readonly followChanges;
@@ -51,6 +52,7 @@ export class ThreadProtocolHost implements ProtocolHost {
     this.view = thread.view;
     this.progress = thread.progress;
     this.pubSub = thread.pubSub;
+    this.waits = thread.waits;
     this.handleAdmin = thread.handleAdmin;
     this.forwarder = thread.forwarder;
     this.followChanges = thread.followChanges;

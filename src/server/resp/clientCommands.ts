@@ -11,6 +11,7 @@ import {
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
 import { argument, keyword, parseAtLeast, parseInteger } from '../../redis/engine/arguments.js';
 import type { Arguments } from '../../redis/engine/redisCommand.js';
+import { userOf } from '../../security/clientPrincipal.js';
 import { fetchDiagnostic } from './admin/mainThreadRequests.js';
 import type { ConnectionCommand, ConnectionState } from './connectionState.js';
 import { type Outcome, SeveralReplies } from './serverCommand.js';
@@ -96,6 +97,22 @@ function parseKillFilter(callerId: number, args: Arguments): KillFilter {
   return { ...filter, fields: [...fields.values()] };
 }
 
+export function matchesKillFilter(client: ConnectionState, filter: KillFilter): boolean {
+  const { fields, type, minAgeMs = 0, callerId, skipsCaller } = filter;
+  const { id, socket } = client;
+  if (id === callerId && skipsCaller) return false;
+  if (type !== undefined && type !== (client.subscriptionCount > 0 ? 'PUBSUB' : 'NORMAL'))
+    return false;
+  if (client.host.thread.clock.monotonicMs() - client.openedMs < minAgeMs) return false;
+  const own = [
+    `id=${id}`,
+    `user=${userOf(client.principal)}`,
+    `addr=${socket.remoteAddress}:${socket.remotePort}`,
+    `laddr=${socket.localAddress}:${socket.localPort}`,
+  ];
+  return fields.every((field) => own.includes(field));
+}
+
 /** The old form, with only an address, does not count. */
 async function kill({ id, host }: ConnectionState, args: Arguments): Promise<Reply> {
   const filter = parseKillFilter(id, args);
@@ -103,6 +120,18 @@ async function kill({ id, host }: ConnectionState, args: Arguments): Promise<Rep
   if (args.length > 3) return count;
   if (count === 0) throw new ReplyError('ERR No such client');
   return OK;
+}
+
+async function unblock({ host }: ConnectionState, args: Arguments): Promise<Reply> {
+  if (args.length > 4)
+    throw new ReplyError(
+      `ERR unknown subcommand or wrong number of arguments for '${args[1]}'. Try CLIENT HELP.`,
+    );
+  const reason = args.length === 4 ? keyword(args[3]) : 'TIMEOUT';
+  if (reason !== 'TIMEOUT' && reason !== 'ERROR')
+    throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
+  const [id, fails] = [parseInteger(argument(args, 2)), reason === 'ERROR'];
+  return host.thread.handleAdmin('actOnThreads', { kind: 'unblockClients', id, fails });
 }
 
 function setReplyMode({ replies }: ConnectionState, args: Arguments): Outcome {
@@ -155,6 +184,15 @@ export const CLIENT_COMMANDS: readonly ConnectionCommand[] = [
     countsAs: ['clients'],
     summary: "Closes the node's Redis connections that match a filter.",
     run: kill,
+  },
+  {
+    ...TRAITS,
+    name: 'client|unblock',
+    arity: -3,
+    category: 'admin',
+    countsAs: ['clients'],
+    summary: "Ends the wait of one of the node's connections in a blocking command.",
+    run: unblock,
   },
   {
     ...TRAITS,

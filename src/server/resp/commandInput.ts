@@ -46,7 +46,7 @@ const EMPTY = new Uint8Array(0);
 
 // V8 folds the constants of this module, but loads and checks an imported one at each use.
 const { DONE, MORE, FAILED, INCOMPLETE, INLINE, MALFORMED, NEEDS_LOGIN } = OUTCOME;
-const { UNKNOWN, REFUSED } = OUTCOME;
+const { UNKNOWN, REFUSED, BLOCKED } = OUTCOME;
 const RUNS = MODE.READS | MODE.WRITES;
 
 /** Not zeroed, and not part of a pool that it would keep alive. */
@@ -217,6 +217,7 @@ export class CommandInput {
     current.keyAt = (workspace.word(W.KEY_AT) - shift) | 0;
     current.keyEnd = current.keyAt + workspace.word(W.KEY_LENGTH);
     current.slot = workspace.word(W.SLOT);
+    current.isBlocked = outcome === BLOCKED;
     current.refusal = outcome === REFUSED ? REFUSALS[workspace.word(W.DETAIL)] : undefined;
     return outcome;
   }

@@ -50,6 +50,23 @@ export interface Tracking {
   flush(): void;
 }
 
+/** The blocking command that holds up a connection. */
+export interface Blocking {
+  /** It has tried its keys, and waits for them. */
+  readonly isBlocked: boolean;
+  readonly memoryBytes: number;
+  /** Takes its next step, if one is due. Only in a pass over the connection's input. */
+  advance(): void;
+  /** Ends the wait: with an error, or as its timeout would. */
+  release(fails: boolean): void;
+  /** Gives up its places, without a reply. */
+  end(): void;
+}
+
+/** The commands of an HTTP request do not wait, like those of a transaction. */
+export const mayBlock = ({ refusedCommands }: ConnectionState): boolean =>
+  refusedCommands === undefined;
+
 export interface ConnectionState extends RespClient {
   readonly session: RespSession;
   readonly replies: ReplyQueue;
@@ -64,6 +81,10 @@ export interface ConnectionState extends RespClient {
   };
   transaction: Transaction;
   tracking: Tracking | undefined;
+  /** No later command starts while it is set. */
+  blocking: Blocking | undefined;
+  /** The client has ended its side, or the node is closing the connection. */
+  readonly isLeaving: boolean;
   /** Increases whenever all input so far has been started, so a pipeline is within one batch. */
   readonly batch: number;
   /** Parts of replies that are being collected. */
@@ -84,6 +105,8 @@ export interface ConnectionState extends RespClient {
   afterEarlierCommands(start: () => void): void;
   /** Later commands wait until `work` has resolved. It must not reject. */
   holdUntil(work: Promise<void>): void;
+  /** Makes a pass over the input before any further I/O, but not during the call. */
+  resume(): void;
   /** Sends a reserved reply. */
   complete(sequence: number, outcome: Outcome): void;
   reset(): void;

@@ -12,7 +12,7 @@ import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
 import { CLIENT, UNAUTHENTICATED } from '../../security/principal.js';
 import type { ServeOptions } from './commandInput.js';
-import type { ConnectionState } from './connectionState.js';
+import { type ConnectionState, mayBlock } from './connectionState.js';
 import type { Routed } from './parsedCommand.js';
 
 /** About a millisecond, in the core's units. Costlier commands wait for a fair turn. */
@@ -107,6 +107,7 @@ export class DirectAccess implements ServeOptions {
       (client.version === 3 ? MODE.RESP3 : 0) |
       (isQueuing || client.host.hasPeers ? MODE.CLUSTER : 0) |
       (hasRole ? MODE.LIMITS : 0) |
+      (mayBlock(client) ? MODE.BLOCKS : 0) |
       (principal === UNAUTHENTICATED ? MODE.ANONYMOUS : this.#isSampling ? MODE.SAMPLE : 0);
   }
 

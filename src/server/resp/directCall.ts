@@ -30,6 +30,7 @@ export class DirectCall extends Call implements Commands {
   commandEnd = 0;
   script: Script | undefined;
   readonly isMalformed = false;
+  readonly mayBlock = false;
   readonly version: RespVersion;
   readonly watched: readonly WatchedKey[];
   readonly #commands: readonly KeyedCommand[];

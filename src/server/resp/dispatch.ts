@@ -15,7 +15,13 @@ import { type Arguments, arityError, fitsArity } from '../../redis/engine/redisC
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { checkClusterSupport } from './admin/clusterCommands.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
-import { type ConnectionCommand, type ConnectionState, Transaction } from './connectionState.js';
+import { BlockingCommand } from './blockingCommand.js';
+import {
+  type ConnectionCommand,
+  type ConnectionState,
+  mayBlock,
+  Transaction,
+} from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
 import { errorReplyOf, NO_AUTH } from './errorReplies.js';
 import { inTurn } from './inTurn.js';
@@ -157,8 +163,8 @@ function startKeyed(client: ConnectionState, parsed: KeyedCommand): void {
     // Cluster clients look for the redirect in the reply to the command, and not in that to EXEC.
     if (client.redirect !== undefined) routingKeyOf(client, [parsed]);
     reply(client, queueCommand(client, parsed.copy(), count, parsed.size));
-  } else if (command.group !== 'scripting' || tryPrepareScript(client, parsed))
-    send(client, parsed);
+  } else if (command.blocks && mayBlock(client)) BlockingCommand.start(client, parsed);
+  else if (command.group !== 'scripting' || tryPrepareScript(client, parsed)) send(client, parsed);
   else {
     const script = parsed.copy();
     const sent = prepareScript(client, script).then(() => send(client, script));

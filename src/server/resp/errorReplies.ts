@@ -41,6 +41,12 @@ const ERROR_CODES: Readonly<Partial<Record<string, string>>> = {
   DISK_FAILED: 'MISCONF',
 } satisfies Partial<Record<StatusName, string>>;
 
+/** Whether a request with this status has had no effect, and may succeed if it is repeated. */
+export function hasNotRun(status: number): boolean {
+  const code = ERROR_CODES[statusName(status)];
+  return code === 'TRYAGAIN' || code === 'CLUSTERDOWN';
+}
+
 /** The text of the error reply for a `STATUS` code. */
 export function statusErrorText(status: number, message = statusOf(status)?.message): string {
   const name = statusName(status);

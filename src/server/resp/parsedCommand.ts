@@ -48,6 +48,8 @@ export class ParsedCommand implements Routed {
   slot = NO_SLOT;
   /** Why the limits of its user refuse it, if they do. */
   refusal: (typeof REFUSALS)[number];
+  /** The core has run this blocking command, and it has found nothing. */
+  isBlocked = false;
   /** Of a script, once it is known. */
   source: Buffer | undefined;
   /** In a CALL, these replace the arguments before `#restAt`. */

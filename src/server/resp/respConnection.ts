@@ -10,13 +10,13 @@
  */
 
 import type { Socket } from 'node:net';
-import { coalesce } from '../../base/coalesce.js';
+import { coalesce, microtasks } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import type { AttemptDeps } from '../../pipeline/calls/attempt.js';
 import { COUNTER, increment } from '../../pipeline/counters.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
-import type { KillFilter } from '../../pipeline/session.js';
+import type { KillFilter, Unblocking } from '../../pipeline/session.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
@@ -30,9 +30,15 @@ import { DirectSocket } from '../../sockets/directSocket.js';
 import type { ClientConnection } from '../ports/clientConnection.js';
 import type { ProtocolConnection } from '../ports/connectionSet.js';
 import type { ProtocolHost } from '../ports/protocolServer.js';
+import { matchesKillFilter } from './clientCommands.js';
 import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
-import { type ConnectionState, type Tracking, Transaction } from './connectionState.js';
+import {
+  type Blocking,
+  type ConnectionState,
+  type Tracking,
+  Transaction,
+} from './connectionState.js';
 import { DirectAccess } from './directAccess.js';
 import { hasRoomForPublish, isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
@@ -87,6 +93,8 @@ export class RespConnection
   refusedCommands: ReadonlySet<string> | undefined;
   transaction = new Transaction();
   tracking: Tracking | undefined;
+  blocking: Blocking | undefined;
+  readonly resume = coalesce(microtasks, () => this.#process());
   batch = 0;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
@@ -187,7 +195,16 @@ export class RespConnection
   }
 
   get isIdle(): boolean {
-    return this.replies.length === 0 && this.replies.unsentBytes === 0;
+    return this.#hasReplied && this.replies.unsentBytes === 0;
+  }
+
+  get #hasReplied(): boolean {
+    return this.replies.length === 0 && this.blocking === undefined;
+  }
+
+  get isLeaving(): boolean {
+    const hasGone = this.#hasInputEnded || this.socket.destroyed;
+    return hasGone || this.#isClosing || this.#thread.isDraining;
   }
 
   get label(): string {
@@ -196,8 +213,8 @@ export class RespConnection
 
   get memoryBytes(): number {
     const commandBytes = this.#argumentBytes + this.transaction.memoryBytes;
-    const trackingBytes = this.tracking?.memoryBytes ?? 0;
-    return this.#input.memoryBytes + commandBytes + this.collectedBytes + trackingBytes;
+    const stateBytes = (this.tracking?.memoryBytes ?? 0) + (this.blocking?.memoryBytes ?? 0);
+    return this.#input.memoryBytes + commandBytes + this.collectedBytes + stateBytes;
   }
 
   get info(): string {
@@ -206,7 +223,10 @@ export class RespConnection
     const { unreadBytes, memoryBytes } = this.#input;
     const secondsSince = (timeMs: number): number =>
       Math.floor((this.#thread.clock.monotonicMs() - timeMs) / 1000);
-    const flags = (this.subscriptionCount > 0 ? 'P' : '') + (transaction.queued ? 'x' : '');
+    const flags =
+      (this.subscriptionCount > 0 ? 'P' : '') +
+      (transaction.queued ? 'x' : '') +
+      (this.blocking?.isBlocked ? 'b' : '');
     return [
       `id=${this.id} addr=${socket.remoteAddress}:${socket.remotePort}`,
       `laddr=${socket.localAddress}:${socket.localPort} name=${this.name}`,
@@ -239,23 +259,17 @@ export class RespConnection
     };
   }
 
-  kill({ fields, type, minAgeMs = 0, callerId, skipsCaller }: KillFilter): boolean {
-    const isCaller = this.id === callerId;
-    if (isCaller && skipsCaller) return false;
-    if (type !== undefined && type !== (this.subscriptionCount > 0 ? 'PUBSUB' : 'NORMAL'))
-      return false;
-    if (this.#thread.clock.monotonicMs() - this.openedMs < minAgeMs) return false;
-    const { socket } = this;
-    const own = [
-      `id=${this.id}`,
-      `user=${userOf(this.principal)}`,
-      `addr=${socket.remoteAddress}:${socket.remotePort}`,
-      `laddr=${socket.localAddress}:${socket.localPort}`,
-    ];
-    if (!fields.every((field) => own.includes(field))) return false;
+  kill(filter: KillFilter): boolean {
+    if (!matchesKillFilter(this, filter)) return false;
     // The caller still gets its reply.
-    if (isCaller) this.close();
+    if (this.id === filter.callerId) this.close();
     else this.destroy();
+    return true;
+  }
+
+  unblock({ id = this.id, fails }: Unblocking): boolean {
+    if (!this.blocking?.isBlocked || id !== this.id) return false;
+    this.blocking.release(fails);
     return true;
   }
 
@@ -303,7 +317,7 @@ export class RespConnection
     if (this.#holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
     else this.sendReplies();
     this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
-    if (!this.#isClosing || this.replies.length > 0 || this.#holds > 0) return;
+    if (!this.#isClosing || !this.#hasReplied || this.#holds > 0) return;
     this.socket.end();
     // The client may keep its side open, and must not count as a subscriber meanwhile.
     this.#callResetListeners();
@@ -315,11 +329,15 @@ export class RespConnection
     return this.#isOneRead && !this.#isStalled;
   }
 
-  /** Some clients send a whole pipeline before they read, so unread replies allow more input. */
+  /**
+   * Some clients send a whole pipeline before they read, so unread replies allow more input. So
+   * does a blocked command, because a socket that is not read does not report its end.
+   */
   #hasEnoughInput(): boolean {
     const isWriting = this.#token !== undefined && this.socket.writableLength > 0;
     const { maxPipelinedBytes } = this.#thread.limits;
-    return this.#input.unreadBytes >= (isWriting ? maxPipelinedBytes : READ_AHEAD_BYTES);
+    const readsOn = isWriting || this.blocking?.isBlocked === true;
+    return this.#input.unreadBytes >= (readsOn ? maxPipelinedBytes : READ_AHEAD_BYTES);
   }
 
   #setPaused(isPaused: boolean): void {
@@ -332,7 +350,8 @@ export class RespConnection
   #startCommands(): void {
     this.#isStalled = true;
     this.#refreshLogin();
-    if (this.#isClosing || this.#holds > 0 || this.#thread.isDraining) return;
+    if (this.blocking !== undefined && this.#holds === 0) this.#advance(this.blocking);
+    if (this.#isClosing || this.#holds > 0 || this.#thread.isDraining || this.blocking) return;
     const waiting = this.#waiting;
     if (waiting !== undefined) {
       if (this.replies.length > 0) return;
@@ -344,6 +363,12 @@ export class RespConnection
     if (!this.#canStartCommand(MAX_UNANSWERED_COMMANDS)) return;
     this.#isStalled = false;
     if (this.#input.unreadBytes === 0) this.batch++;
+  }
+
+  #advance(blocking: Blocking): void {
+    this.access.begin();
+    this.access.update();
+    blocking.advance();
   }
 
   /** Returns true if it has run out of input. */
@@ -486,7 +511,7 @@ export class RespConnection
   #canStartCommand(maxUnanswered: number): boolean {
     const { replies, session } = this;
     if (this.#isClosing || this.#holds > 0 || this.#waiting !== undefined) return false;
-    if (replies.length + session.callbackCount >= maxUnanswered) return false;
+    if (this.blocking || replies.length + session.callbackCount >= maxUnanswered) return false;
     if (session.queuedBytes >= MAX_QUEUED_BYTES) return false;
     const { maxBackpressureBytes } = this.#thread.limits;
     const maxBytes = this.#token === undefined ? MAX_HANDSHAKE_UNREAD_BYTES : maxBackpressureBytes;
@@ -656,6 +681,8 @@ export class RespConnection
 
   destroy(): void {
     this.#isClosing = true;
+    this.blocking?.end();
+    this.blocking = undefined;
     this.#recorder.onClosed();
     this.session.close();
     this.socket.destroy();

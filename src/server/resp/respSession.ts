@@ -2,7 +2,7 @@
 
 import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
-import { type KillFilter, Session } from '../../pipeline/session.js';
+import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import type { ClientDescription } from '../../protocol/diagnostics.js';
 import { ProtocolError } from '../../protocol/errors.js';
@@ -47,6 +47,7 @@ export interface SessionOwner {
   readonly memoryBytes: number;
   describe(nowMs: number): ClientDescription;
   kill(filter: KillFilter): boolean;
+  unblock(unblocking: Unblocking): boolean;
   /** Replies were added, or the session may take requests again. Must not submit any. */
   onProgress(): void;
   destroy(): void;
@@ -103,6 +104,10 @@ export class RespSession extends Session {
 
   override kill(filter: KillFilter): boolean {
     return this.#owner.kill(filter);
+  }
+
+  override unblock(unblocking: Unblocking): boolean {
+    return this.#owner.unblock(unblocking);
   }
 
   override commandNameOf(id: number): string | undefined {

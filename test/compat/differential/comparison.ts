@@ -138,7 +138,7 @@ export class Comparison {
       const stride = command.includes('NOVALUES') ? 1 : 2;
       return hasSameScores(sortedPage(actual, stride), sortedPage(expected, stride));
     }
-    if (name.startsWith('z')) return hasSameScores(actual, expected);
+    if (/^b?z/.test(name)) return hasSameScores(actual, expected);
     const [stride, unitMs] = [UNORDERED[name], TIMES[name]];
     if (stride !== undefined) return sorted(actual, stride) === sorted(expected, stride);
     if (unitMs === undefined || ![actual, expected].every(({ raw }) => /^:\d/.test(raw)))

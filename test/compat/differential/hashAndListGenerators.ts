@@ -53,6 +53,31 @@ const push: Generator = (draw) => [list(draw), draw.some(() => item(draw), 1, 6)
 const pop: Generator = (draw) => [list(draw), draw.options([draw.integer(-1, 4)], 0.5)];
 const range: Generator = (draw) => [list(draw), draw.integer(), draw.integer()];
 
+const lists = (draw: Draw): string[] => draw.some(() => draw.key('list'), 1, 3);
+const lmpop: Generator = (draw) => [
+  draw.counted(lists(draw)),
+  end(draw),
+  draw.some(() => ['COUNT', draw.integer(0, 3)], 0, draw.chance(0.1) ? 2 : 1),
+];
+
+/** A millisecond at most, or invalid. */
+export function timeout(draw: Draw): string {
+  if (draw.chance(0.85)) return draw.pick(['0.001', '.0001', '1e-3', '0x1p-10', '0x.004']);
+  return draw.pick([
+    '-1',
+    '-0.002',
+    '-inf',
+    'inf',
+    'nan',
+    '',
+    ' 1',
+    '1s',
+    '1e16',
+    '1e400',
+    '1e5000',
+  ]);
+}
+
 export const LIST_GENERATORS: Generators = {
   lpush: push,
   rpush: push,
@@ -60,11 +85,12 @@ export const LIST_GENERATORS: Generators = {
   rpushx: push,
   lpop: pop,
   rpop: pop,
-  lmpop: (draw) => [
-    draw.counted(draw.some(() => draw.key('list'), 1, 3)),
-    end(draw),
-    draw.some(() => ['COUNT', draw.integer(0, 3)], 0, draw.chance(0.1) ? 2 : 1),
-  ],
+  lmpop,
+  blpop: (draw) => [lists(draw), timeout(draw)],
+  brpop: (draw) => [lists(draw), timeout(draw)],
+  blmpop: (draw) => [timeout(draw), lmpop(draw)],
+  blmove: (draw) => [list(draw), list(draw), end(draw), end(draw), timeout(draw)],
+  brpoplpush: (draw) => [list(draw), list(draw), timeout(draw)],
   lmove: (draw) => [list(draw), list(draw), end(draw), end(draw)],
   rpoplpush: (draw) => [list(draw), list(draw)],
   llen: list,

@@ -1,5 +1,6 @@
 /** Random commands on sets and sorted sets. */
 import type { Draw, Generator, Generators, Nested } from './draw.js';
+import { timeout } from './hashAndListGenerators.js';
 
 /** Lexicographical ranges are defined only if all scores are equal, so they have their own keys. */
 const lexKey = (draw: Draw): string => draw.keyFor('lex');
@@ -80,6 +81,12 @@ const cardLimit = (draw: Draw): Nested => draw.options([['LIMIT', draw.integer(-
 const zrank: Generator = (draw) => [draw.key('zset'), draw.element(), draw.options(['WITHSCORE'])];
 const zpop: Generator = (draw) => [draw.key('zset'), draw.options([draw.integer(-1, 3)], 0.5)];
 
+const zmpop: Generator = (draw) => [
+  draw.counted(scoredKeys(draw)),
+  draw.pick(['MIN', 'max']),
+  draw.some(() => ['COUNT', draw.integer(0, 3)], 0, draw.chance(0.1) ? 2 : 1),
+];
+
 export const SET_GENERATORS: Generators = {
   sadd: (draw) => [draw.key('set'), members(draw, 10)],
   srem: (draw) => [draw.key('set'), members(draw)],
@@ -109,11 +116,10 @@ export const SET_GENERATORS: Generators = {
   zrevrank: zrank,
   zpopmin: zpop,
   zpopmax: zpop,
-  zmpop: (draw) => [
-    draw.counted(scoredKeys(draw)),
-    draw.pick(['MIN', 'max']),
-    draw.some(() => ['COUNT', draw.integer(0, 3)], 0, draw.chance(0.1) ? 2 : 1),
-  ],
+  zmpop,
+  bzpopmin: (draw) => [scoredKeys(draw), timeout(draw)],
+  bzpopmax: (draw) => [scoredKeys(draw), timeout(draw)],
+  bzmpop: (draw) => [timeout(draw), zmpop(draw)],
   zrandmember: (draw) => [
     draw.key('zset'),
     draw.options([[draw.sampleSize(), draw.options(['WITHSCORES'], 0.5)]], 0.8),

@@ -47,6 +47,8 @@ export function drawCommand(draw: Draw): [RespCommand, ...RespCommand[]] {
   if (draw.chance(0.002)) return [setHyperLogLog(draw)];
   if (draw instanceof LargeDraw && draw.chance(0.15)) return [draw.fill()];
   const name = draw.pick(draw.chance(0.2) ? FILLERS : NAMES);
+  // One that finds nothing takes milliseconds.
+  if (/^b[lrz]/.test(name) && draw.chance(0.7)) return drawCommand(draw);
   const generate = GENERATORS[name] as Generator;
   const spelled = draw.chance(0.5) ? name.toUpperCase() : name;
   const valid = flatten([spelled.split('|'), generate(draw)]);

@@ -46,7 +46,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/cluster/repair'],
   ['src/cluster/rebalance'],
   ['src/cluster/coordinator', 'src/cluster/remote'],
-  ['src/services/pubsub', 'src/services/watch'],
+  ['src/services/blocking', 'src/services/pubsub', 'src/services/watch'],
   ['src/cluster'],
   ['src/metrics'],
   ['src/admin'],

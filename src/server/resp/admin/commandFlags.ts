@@ -17,7 +17,7 @@ const SERVER_FLAGS: Readonly<Record<string, string>> = {
   'noscript loading stale fast': 'role',
   'noscript loading stale skip_slowlog': 'exec',
   'admin loading stale': 'slowlog|*',
-  'admin noscript loading stale': 'client|list client|kill config|*',
+  'admin noscript loading stale': 'client|list client|kill client|unblock config|*',
   'pubsub loading stale': 'pubsub|*',
   'pubsub loading stale fast': 'publish spublish',
   'pubsub noscript loading stale': 'unsubscribe punsubscribe sunsubscribe',
@@ -44,16 +44,19 @@ const BY_NAME = new Map(
 const SLOW = new Set(
   words(`del copy rename memory|usage set setex psetex mset msetnx msetex getrange setrange substr
     setbit bitcount hgetall hkeys hvals lindex linsert lmove lpos lrem lset ltrim rpoplpush
-    smembers bitpos bitop bitfield pfcount pfmerge object|encoding`),
+    smembers bitpos bitop bitfield pfcount pfmerge object|encoding blpop brpop blmove brpoplpush`),
 );
 const SLOW_FAMILIES = /range|rand|scan|mpop|inter|union|diff/;
 
-export function flagsOf(command: CommandInfo & { keys?: KeySpec; grows?: boolean }): string[] {
-  const { name, category, keys, grows } = command;
+export function flagsOf(
+  command: CommandInfo & { keys?: KeySpec; grows?: boolean; blocks?: boolean },
+): string[] {
+  const { name, category, keys, grows, blocks } = command;
   const listed = BY_NAME.get(name) ?? BY_NAME.get(name.replace(/\|.*/, '|*'));
   if (listed !== undefined || keys === undefined) return listed ?? [];
   const flags = [category === 'read' ? 'readonly' : 'write'];
   if (grows) flags.push('denyoom');
+  if (blocks) flags.push('blocking');
   if (!SLOW.has(name) && !SLOW_FAMILIES.test(name)) flags.push('fast');
   if ('countAt' in keys) flags.push('movablekeys');
   return flags;

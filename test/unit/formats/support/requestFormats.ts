@@ -2,6 +2,7 @@
  * The native protocol: its numbers, a request for each opcode, and the bodies that are not plain
  * values. The vectors in `docs/internals/protocol.md` cover the framing and the common responses.
  */
+
 import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator/peerRequests.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
@@ -30,6 +31,7 @@ import { STATUS } from '../../../../src/protocol/status.js';
 import { transactionRequest } from '../../../../src/protocol/transactionBuilder.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { type CallLimitsData, forwardedUserOf } from '../../../../src/security/callLimits.js';
+import { turnRequest } from '../../../../src/services/blocking/turnService.js';
 import {
   bitOf,
   FILTER_BYTES,
@@ -174,6 +176,11 @@ const PEER_REQUESTS: Samples = {
       [wire.OP_INDIRECT, bytesOf('a')],
       [wire.OP_INCR, key],
     ],
+  },
+  OP_AWAIT_TURN: {
+    write: () => turnRequest(7, { key, type: wire.TYPE_LIST, ticket: 2 ** 50 }, false),
+    read: keyOf,
+    meaning: [wire.OP_AWAIT_TURN, key],
   },
   OP_RESYNC: {
     write: () => resyncRequest('west', 'a'),

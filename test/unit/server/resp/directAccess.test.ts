@@ -48,9 +48,11 @@ function examplesOf(id: (row: number) => string, skipped = RANDOM) {
   });
 }
 
+/** The first number of a blocking command. */
+const TIMEOUT = /(?<=^B[LRZ]\D*) 1\b/;
 /** Each row's own command, with `K` for its first key and `L`, a string, for any other. */
 const FORMS = examplesOf(() => 'K').map(({ commands: [line = ''] }) =>
-  line.replace(/\w+:K/, '{}').replace(/\w+:K/g, 'L').replace('{}', 'K'),
+  line.replace(/\w+:K/, '{}').replace(/\w+:K/g, 'L').replace('{}', 'K').replace(TIMEOUT, ' 0.001'),
 );
 
 const native =

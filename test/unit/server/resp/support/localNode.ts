@@ -63,6 +63,7 @@ export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHa
   }, 1);
   onTestFinished(() => {
     clearInterval(ticks);
+    harness.waits.queues.stop();
     expect(harness.failures).toEqual([]);
   });
   return harness;
@@ -76,7 +77,11 @@ export async function connect(node: PipelineHarness, options: Options = {}) {
   const limits = { ...sizes, maxValueBytes: 1024, ...options.limits } as Limits;
   const fail = (thrown: unknown) => node.failures.push(thrown);
   const services = { pipeline, timers, clock: timers, counters, view, lane, limits, fail };
-  const thread = services as unknown as ProtocolHost;
+  const thread = {
+    ...services,
+    waits: node.waits,
+    guard: node.waits.deps.guard,
+  } as unknown as ProtocolHost;
   const commandSeries = new CommandSeries(node.recorder, PORT_COMMANDS);
   const host = {
     thread,
