@@ -112,6 +112,7 @@ export class PipelineHarness {
         this.refusals.push(`${rule} ${action} ${user} ${address}`),
       publisher: {
         canPublish: true,
+        mayHaveOnNode: (channel) => !Buffer.from(channel).includes('unheard'),
         countOnNode: async () => 7,
         publish: (frame) => {
           const request = new RequestReader(frame);

@@ -110,6 +110,8 @@ export class Attempt implements ScriptHost, TransactionHost {
   /** With the name of the command. */
   readonly refusals: { readonly rule: Rule; readonly name: string }[] = [];
   readonly messages: ScriptMessage[] = [];
+  /** A PUBLISH has returned 0 for a channel that may have subscribers. */
+  #needsCount = false;
   isReadOnly = true;
   /** After `disk`: the stored key whose value is missing. */
   keyOnDisk: Buffer | undefined;
@@ -155,7 +157,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     try {
       const result = this.#budget.run(() => this.#runCommands(output));
       if (result !== STATUS.OK) return result;
-      if (this.messages.length > 0 && call.subscribers === undefined) return 'count';
+      if (this.#needsCount) return 'count';
       const outcome = engine.commit(!this.#grows);
       if (outcome !== DONE) return this.#resultOf(outcome);
       isStored = true;
@@ -388,6 +390,8 @@ export class Attempt implements ScriptHost, TransactionHost {
     this.#messageBytes += MESSAGE_OVERHEAD_BYTES + bytes;
     const message = { channel: Buffer.from(channel), payload: Buffer.from(payload), isSharded };
     this.messages.push(message);
+    if (this.#call.subscribers === undefined)
+      this.#needsCount ||= publisher.mayHaveOnNode(channel, isSharded);
     return this.#call.subscribers?.get(topicOf(message)) ?? 0;
   }
 

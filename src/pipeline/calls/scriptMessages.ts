@@ -1,7 +1,7 @@
 /**
  * The messages that a script publishes. They are buffered like its writes, and sent once those are
- * stored. PUBLISH returns a count that only other threads know, so the first attempt that has
- * messages is discarded, and the call is repeated once their subscribers have been counted.
+ * stored. PUBLISH returns a count that only other threads know. So if a message may have subscribers
+ * on the node, the attempt is discarded, and the call is repeated once they have been counted.
  */
 import { ignore } from '../../base/ignore.js';
 import { mapKeyOf } from '../../base/mapKey.js';
@@ -11,6 +11,8 @@ import { FLAG_SHARDED, OP_PUBLISH } from '../../protocol/wire.js';
 /** The thread's part of pub/sub. */
 export interface Publisher {
   readonly canPublish: boolean;
+  /** False only if a channel has no subscriber on this node. */
+  mayHaveOnNode(channel: Uint8Array, isSharded: boolean): boolean;
   /** Answered after the earlier messages have reached the threads, which slows their publishers. */
   countOnNode(channel: Uint8Array, isSharded: boolean): Promise<number>;
   publish(request: Uint8Array, callback: () => void): void;

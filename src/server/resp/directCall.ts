@@ -7,6 +7,7 @@ import { isInMask } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
 import { Attempt } from '../../pipeline/calls/attempt.js';
 import { Call, type Commands, type Script } from '../../pipeline/calls/preparedCall.js';
+import { sendMessages } from '../../pipeline/calls/scriptMessages.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { RespVersion } from '../../protocol/resp/reply.js';
@@ -66,6 +67,8 @@ export class DirectCall extends Call implements Commands {
     access.onCalled(attempt.usedWork);
     if (result === STATUS.OUTCOME_UNKNOWN) throw new StatusError(result);
     if (result !== STATUS.OK) return undefined;
+    const { publisher } = host.attemptDeps;
+    if (publisher !== undefined) sendMessages(publisher, attempt.messages);
     const { principal } = session;
     for (const { rule, name } of attempt.refusals) {
       if (rule === 'work') host.thread.pipeline.recordOverBudget(principal, name);

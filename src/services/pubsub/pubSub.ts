@@ -26,6 +26,7 @@ import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_SHARDED,
   OP_CHANNELS,
+  OP_PUBLISH,
   REQUEST_FLAGS_AT,
   REQUEST_OPCODE_AT,
   SIZE_AT,
@@ -212,6 +213,15 @@ export class PubSub {
     // A listing waits for a turn, and must not delay a batch.
     if (queryFlagsOf(request) & FLAG_LIST) this.#send(Uint8Array.from(request), onResults);
     else this.#addToBatch(request, 1, onResults);
+  }
+
+  /** False only if a channel has no subscriber on this node. */
+  mayHaveOnNode(key: Uint8Array, isSharded: boolean): boolean {
+    const flags = isSharded ? FLAG_SHARDED : 0;
+    const frame = requestFrame({ id: 0, opcode: OP_PUBLISH, flags, key });
+    const request = new RequestReader(frame);
+    request.next();
+    return this.#broker.interest.accepts(frame, request);
   }
 
   /** The number of subscribers of a channel on this node. */

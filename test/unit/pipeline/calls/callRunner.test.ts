@@ -386,6 +386,13 @@ describe('a script', () => {
     expect(f.run(call('mget k j'))).toEqual(['*2 $1 1 $1 1']);
   });
 
+  test('is not repeated to count the subscribers of a channel that can have none', async () => {
+    const f = await Fixture.start();
+    expect(await evaluate(f, "return redis.call('publish', 'unheard', 'a')")).toBe(':0');
+    expect(await evaluate(f, `redis.call('publish', 'unheard', 'b') return ${PUBLISH}`)).toBe(':7');
+    expect(f.messages).toEqual(['unheard a', 'unheard b', 'news a']);
+  });
+
   test('publishes before its own error, but not if nothing is stored or permitted', async () => {
     const f = await Fixture.start();
     const as = async (scope: { prefixes?: string[] }, firewall = {}) =>
