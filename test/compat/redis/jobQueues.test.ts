@@ -94,7 +94,8 @@ async function floodCache(): Promise<void> {
     Number(/evicted_keys:(\d+)/.exec(await client.info('stats'))?.[1]);
   for (let n = 0; Math.min(...(await Promise.all(clients.map(evicted)))) < 1024; ) {
     const sets = Array.from({ length: 100 }, () => clients[0]?.set(`page:${n++}`, value));
-    await Promise.all(sets);
+    // On a busy machine, some may be refused with TRYAGAIN.
+    await Promise.allSettled(sets);
   }
   for (const client of clients) client.disconnect();
 }
