@@ -1,7 +1,7 @@
 /**
  * The messages that a script publishes. They are buffered like its writes, and sent once those are
- * stored. PUBLISH returns a count that only other threads know. So if a message may have subscribers
- * on the node, the attempt is discarded, and the call is repeated once they have been counted.
+ * stored. PUBLISH returns a count that only other threads know. So if a message may have
+ * subscribers on the node, the attempt is discarded, and repeated once they have been counted.
  */
 import { ignore } from '../../base/ignore.js';
 import { mapKeyOf } from '../../base/mapKey.js';

@@ -13,7 +13,7 @@ export type Urls = readonly [producer: string, worker: string];
 
 const FOLDER = fileURLToPath(new URL('queues', import.meta.url));
 
-/** A queue that is disconnected when the test ends. Its errors and stalled jobs go to `problems`. */
+/** A queue that is closed when the test ends. Its errors and stalled jobs go to `problems`. */
 export function openBull(test: TestContext, name: string, url: string, problems: unknown[]) {
   const queue = new Queue<{ n: number }>(name, url);
   queue.on('error', (error) => problems.push(error));
