@@ -270,6 +270,9 @@ describe('orlop import', () => {
     await source.pipeline([
       ['CONFIG', 'RESETSTAT'],
       ['SET', 'large', 'x'.repeat(300_000)],
+      ['BITPOS', 'large', 1],
+      ['PFCOUNT', 'absent'],
+      ['BLPOP', 'absent', 0.001],
       ['SADD', 'long', ...Array.from({ length: 1001 }, (_, at) => at)],
     ]);
     const fine = await check();
