@@ -37,7 +37,7 @@ const SPLIT_GROWTH_MAX: u32 = 3;
 /** The work of a pass over all registers, sixteen at a time. */
 const PASS_COST: u32 = 12;
 /** Counting this many registers one by one takes about as long as a pass. */
-const FEW_REGISTERS: u32 = 512;
+const FEW_REGISTERS: u32 = 256;
 const HASH_SEED: u64 = 0xadc83b19;
 /** 1 / (2 ln 2) */
 const ALPHA: f64 = 0.7213475204444817;
@@ -217,9 +217,12 @@ export function mergeInto(registers: u32): bool {
   let at = sketchAt + HEADER_BYTES;
   if (isDense()) {
     charge(PASS_COST);
-    for (let to = registers; to < registers + REGISTERS; to += 16, at += 12) {
+    let to = registers;
+    // V8 moves vector constants out of a loop only if its test is at the end.
+    do {
       v128.store(to, i8x16.max_u(v128.load(to), widen(v128.load(at))));
-    }
+      at += 12;
+    } while ((to += 16) < registers + REGISTERS);
     return true;
   }
   const end = beginRuns();
@@ -244,7 +247,7 @@ function moved(lanes: v128, from: i32, to: i32): v128 {
 /** Gives a byte to each of the sixteen registers in the first twelve bytes. */
 @inline
 function widen(packed: v128): v128 {
-  const it = i8x16.shuffle(packed, packed, 0, 1, 2, 2, 3, 4, 5, 5, 6, 7, 8, 8, 9, 10, 11, 11);
+  const it = i8x16.swizzle(packed, i8x16(0, 1, 2, 2, 3, 4, 5, 5, 6, 7, 8, 8, 9, 10, 11, 11));
   const low = v128.or(moved(it, 0, 0), moved(it, 6, 8));
   return v128.or(low, v128.or(moved(it, 12, 16), moved(it, 18, 24)));
 }
@@ -254,16 +257,18 @@ function widen(packed: v128): v128 {
 function narrow(bytes: v128): v128 {
   const low = v128.or(moved(bytes, 0, 0), moved(bytes, 8, 6));
   const it = v128.or(low, v128.or(moved(bytes, 16, 12), moved(bytes, 24, 18)));
-  return i8x16.shuffle(it, it, 0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 3, 3, 3, 3);
+  return i8x16.swizzle(it, i8x16(0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 3, 3, 3, 3));
 }
 
 /** Makes `registers` the current value. */
 export function packDense(registers: u32): void {
   charge(PASS_COST);
   let to = scratchAt() + HEADER_BYTES;
-  for (let at = registers; at < registers + REGISTERS; at += 16, to += 12) {
+  let at = registers;
+  do {
     v128.store(to, narrow(v128.load(at)));
-  }
+    to += 12;
+  } while ((at += 16) < registers + REGISTERS);
   finishSketch(DENSE, to);
 }
 
@@ -301,13 +306,20 @@ function countWithRank(registers: u32, rank: u32): u32 {
   charge(PASS_COST >> 2);
   const wanted = i8x16.splat(i8(rank));
   let counts = i16x8.splat(0);
-  for (let at = registers; at < registers + REGISTERS; at += 64) {
+  let at = registers;
+  do {
     // A lane that is equal becomes -1.
     const a = i8x16.add(i8x16.eq(v128.load(at), wanted), i8x16.eq(v128.load(at, 16), wanted));
     const b = i8x16.add(i8x16.eq(v128.load(at, 32), wanted), i8x16.eq(v128.load(at, 48), wanted));
     counts = i16x8.sub(counts, i16x8.extadd_pairwise_i8x16_s(i8x16.add(a, b)));
-  }
+  } while ((at += 64) < registers + REGISTERS);
   return sumOf(counts);
+}
+
+/** A bit for each of sixteen registers. */
+@inline
+function atLeast(at: u32, ranks: v128): u64 {
+  return i8x16.bitmask(i8x16.ge_s(v128.load(at), ranks));
 }
 
 /** Estimates the number of elements. Each rank is half as common as the one before it. */
@@ -321,10 +333,10 @@ export function countRegisters(registers: u32): i64 {
   }
   charge(2 * PASS_COST);
   const least = i8x16.splat(i8(rank));
-  for (let at = registers; at < registers + REGISTERS; at += 16) {
-    for (let rest = i8x16.bitmask(i8x16.ge_s(v128.load(at), least)); rest != 0; rest &= rest - 1) {
-      tally(histogram, load<u8>(at + ctz(rest)), 1);
-    }
+  for (let at = registers; at < registers + REGISTERS; at += 64) {
+    let rest = atLeast(at, least) | (atLeast(at + 16, least) << 16);
+    rest |= (atLeast(at + 32, least) << 32) | (atLeast(at + 48, least) << 48);
+    for (; rest != 0; rest &= rest - 1) tally(histogram, load<u8>(at + u32(ctz(rest))), 1);
   }
   return estimate(histogram);
 }
