@@ -1,5 +1,7 @@
 """django-cacheops. A third argument is the prefix of its keys."""
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import django
 from django.conf import settings
@@ -14,7 +16,7 @@ settings.configure(
 )
 django.setup()
 
-from cacheops import invalidate_model
+from cacheops import cached_as, invalidate_model
 from django.contrib.contenttypes.models import ContentType
 from django.db import connection
 
@@ -37,3 +39,18 @@ ContentType.objects.update(model="updated")
 assert names() == ["saved"]
 invalidate_model(ContentType)
 assert names() == ["updated"]
+
+# One caller computes the value, and the others wait for it with BRPOPLPUSH.
+calls = []
+
+
+@cached_as(ContentType, lock=True)
+def report():
+    calls.append(1)
+    time.sleep(0.3)
+    return "done"
+
+
+with ThreadPoolExecutor() as pool:
+    assert [it.result() for it in [pool.submit(report) for _ in range(3)]] == ["done"] * 3
+assert calls == [1]
