@@ -4,6 +4,7 @@ import { startServer, type TestServer } from '../e2e/support/server.js';
 import { REDIS_CASES, withKeys } from '../support/redisCases.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
+import { subscribeToEvents } from './differential/events.js';
 import { CLIENT_LEFT_OUT, INFO_LEFT_OUT } from './monitoringFields.js';
 
 let orlop: TestServer;
@@ -49,6 +50,28 @@ it('reports the letters of notify-keyspace-events as Redis does', async () => {
       );
       await client.close();
       return replies.map(({ type, raw }) => (type === '-' ? type : raw));
+    }),
+  );
+  expect(ours).toEqual(theirs);
+});
+
+it('reports the events of a blocked command once, when it is served', async () => {
+  const [ours, theirs] = await Promise.all(
+    [orlop.respPort, redis.port].map(async (port) => {
+      const [client, waiter] = [await RespClient.connect(port), await RespClient.connect(port)];
+      const takeEvents = await subscribeToEvents(port, client, 'KEA');
+      const rounds = ['BLPOP b:a b:l 0; RPUSH b:l 1', 'BLMOVE b:l b:a LEFT RIGHT 0; LPUSH b:l 1 2'];
+      for (const round of [...rounds, 'BZMPOP 0 1 b:z MAX; ZADD b:z 1 m']) {
+        const [blocking = [], waking = []] = round.split('; ').map((it) => it.split(' '));
+        const served = waiter.call(...blocking);
+        await expect.poll(() => client.call('INFO', 'clients')).toContain('blocked_clients:1');
+        await client.call(...waking);
+        await served;
+      }
+      const events = await takeEvents('b:', (command) => client.call(...command));
+      await client.call('CONFIG', 'SET', 'notify-keyspace-events', '');
+      await Promise.all([client.close(), waiter.close()]);
+      return events;
     }),
   );
   expect(ours).toEqual(theirs);
