@@ -71,7 +71,8 @@ it('reports the events of a blocked command once, when it is served', async () =
       const events = await takeEvents('b:', (command) => client.call(...command));
       await client.call('CONFIG', 'SET', 'notify-keyspace-events', '');
       await Promise.all([client.close(), waiter.close()]);
-      return events;
+      // The waiter runs on another thread, and may overtake the events of the write that woke it.
+      return events.sort();
     }),
   );
   expect(ours).toEqual(theirs);
