@@ -5,6 +5,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_PATTERN, OP_SUBSCRIBE } from '../../src/protocol/wire.js';
 import { plainValue, RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
+import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { RawSocket } from './support/rawSocket.js';
 import { respClusterPortOf } from './support/respPorts.js';
@@ -278,16 +279,19 @@ it('delivers on three nodes, and subscribes again when a node fails and restarts
   for (const { messages } of listeners) await expect.poll(() => messages).toEqual(NUMBERS);
   const writer = await respClientOf(cluster.at(0), 'CONFIG', 'SET', EVENTS, 'Ex');
   const events = await collect(await respClientOf(cluster.at(0), 'PING'), '__keyevent@0__:*');
-  const expectExpiries = async (): Promise<void> => {
-    events.length = 0;
-    await writer.pipeline(EVENT_KEYS.map((key) => ['SET', key, 1, 'PX', 100]));
-    await expect.poll(() => events.toSorted()).toEqual(eventsOf('expired'));
+  let rounds = 0;
+  const runRound = async (): Promise<void> => {
+    const suffix = `/${rounds++}`;
+    await writer.pipeline(EVENT_KEYS.map((key) => ['SET', key + suffix, 1, 'PX', 100]));
+    const ofRound = () => events.filter((it) => it.endsWith(suffix)).map((it) => it.split('/')[0]);
+    await expect.poll(() => ofRound().sort(), { timeout: 5000 }).toEqual(eventsOf('expired'));
   };
+  // A round during which a key changes its master may lose that key's event.
+  const expectExpiries = () => waitFor(runRound);
   await cluster.at(1).stop('SIGKILL');
   await expect.poll(() => listeners[1]?.resubscribed).toBe(1);
   await publisher.publish('news', 'later');
   for (const { messages } of listeners) await expect.poll(() => messages.at(-1)).toBe('later');
-  for (const key of EVENT_KEYS) await expect.poll(() => writer.call('EXISTS', key)).toBe(0);
   await expectExpiries();
   await cluster.launch(1);
   const subscriber = await respClientOf(cluster.at(1), 'SUBSCRIBE', 'back');
