@@ -94,16 +94,10 @@ export class Connection {
 
   /** Sends `count` commands in one write, and waits for their replies. One call at a time. */
   send(requests: Buffer, count: number): Promise<void> {
-    const replies = this.receive(count);
-    this.#socket.write(requests, this.#failOnError);
-    return replies;
-  }
-
-  /** Waits for `count` further replies, none of which may have arrived. */
-  receive(count: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#repliesLeft = count;
       this.#waiting = { resolve, reject };
+      this.#socket.write(requests, this.#failOnError);
     });
   }
 

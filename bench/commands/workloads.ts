@@ -1,5 +1,6 @@
 /** The rows of the benchmark: every data command, and then other sizes, depths and uses. */
 
+import { ignore } from '../../src/base/ignore.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { Connection, encodeCommands } from './connection.js';
 import { parseExample, VALUE } from './examples.js';
@@ -23,6 +24,7 @@ export interface NamedWorkload {
 }
 
 const KIB = 1024;
+const WORKERS_PER_LIST = 4;
 const COMMON_COMMANDS = ['get', 'set', 'incr', 'mget', 'mset', 'hset', 'hgetall', 'zadd'];
 const COMMANDS_AT_OTHER_DEPTHS = ['get', 'set', 'hset', 'hgetall'];
 const COMMON_OTHERS = ['GET, depth 1', 'SET, depth 1', 'EVALSHA of a rate limiter', 'MULTI, EXEC'];
@@ -76,23 +78,32 @@ const reconnecting: Workload = async (target, defer) => {
 };
 
 /**
- * An operation is a push and the blocking pop that it ends. The PING in front of each pop is
- * answered after the pop has been read, so that the push is certain to find a waiter.
+ * An operation is a push and the blocking pop that it ends. Each list has several workers, so that
+ * a push finds a waiter even while the last one to be woken has not asked again.
  */
 const waking: Workload = async (target, defer) => {
-  const callers: (() => Promise<void>)[] = [];
+  const open = async (): Promise<Connection> => {
+    const connection = await Connection.open(target.port);
+    defer(() => connection.close());
+    return connection;
+  };
+  const callers: (() => Promise<unknown>)[] = [];
   for (let n = 0; n < DEFAULT_SHAPE.connections; n++) {
-    const [waiter, pusher] = [
-      await Connection.open(target.port),
-      await Connection.open(target.port),
-    ];
-    defer(() => waiter.close());
-    defer(() => pusher.close());
-    const wait = encodeCommands([['PING'], ['BRPOP', `queue:${n}`, '5']]);
+    const pop = encodeCommands([['BRPOP', `queue:${n}`, '30']]);
     const push = encodeCommands([['LPUSH', `queue:${n}`, VALUE]]);
+    const workers: { connection: Connection; reply: Promise<void> }[] = [];
+    const wait = (connection: Connection): void => {
+      const reply = connection.send(pop, 1);
+      // The last replies never arrive.
+      reply.catch(ignore);
+      workers.push({ connection, reply });
+    };
+    for (let worker = 0; worker < WORKERS_PER_LIST; worker++) wait(await open());
+    const pusher = await open();
     callers.push(async () => {
-      await waiter.send(wait, 1);
-      await Promise.all([waiter.receive(1), pusher.send(push, 1)]);
+      const woken = Promise.race(workers.map((it, at) => it.reply.then(() => at)));
+      const [at] = await Promise.all([woken, pusher.send(push, 1)]);
+      for (const { connection } of workers.splice(at, 1)) wait(connection);
     });
   }
   return closedLoop(callers);
