@@ -38,7 +38,7 @@ const BOUNDED: Readonly<Record<string, string>> = {
     cluster|myid role client|reply flushall flushdb wait`,
   'the size of a table, a log or the cluster': `command command|count command|docs command|getkeys
     command|info command|list config|get info slowlog|get slowlog|len client|list cluster|info
-    client|kill slowlog|reset config|set config|resetstat
+    client|kill client|unblock slowlog|reset config|set config|resetstat
     cluster|nodes cluster|shards cluster|slots object|help`,
   'the limits of tracking': 'client|tracking client|caching client|getredir client|trackinginfo',
   'pages of a fixed size, in fair turns': 'dbsize randomkey',

@@ -21,7 +21,7 @@ it('every server command that needs a permission says which native commands deny
 
 it.each([
   ['scan', 'scan keys dbsize randomkey'],
-  ['clients', 'client|list client|kill'],
+  ['clients', 'client|list client|kill client|unblock'],
   ['config', 'config|get config|set'],
   ['change_config', 'config|set'],
   ['slowlog', 'slowlog|get slowlog|len slowlog|reset'],
