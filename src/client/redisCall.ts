@@ -38,6 +38,8 @@ export interface CommandOptions extends Omit<CallOptions, 'retryWrites' | 'nearC
 const OPTIONS = optionNames<CommandOptions>({ timeoutMs: true, level: true, bytes: true });
 /** The commands that have `numkeys` or a subcommand before their first key. */
 const KEY_AT_2 = /^([sz]intercard|z(union|inter|diff)|[lz]mpop|object|memory|bitop|msetex)$/i;
+/** These have a timeout before `numkeys`. */
+const KEY_AT_3 = /^b[lz]mpop$/i;
 const SCRIPT = /^eval(sha)?(_ro)?$/i;
 const CARRIAGE_RETURN = 13;
 /** The length of `txt:` in front of a verbatim string. */
@@ -45,7 +47,7 @@ const FORMAT_BYTES = 4;
 
 /** The position of a command's first key, counting its name. */
 export function firstKeyAt(name: string): number {
-  if (SCRIPT.test(name)) return 3;
+  if (SCRIPT.test(name) || KEY_AT_3.test(name)) return 3;
   return KEY_AT_2.test(name) ? 2 : 1;
 }
 
