@@ -3,7 +3,15 @@ import { InputError } from '../base/errors.js';
 import { canonicalHost, isIp, parseHostPort } from '../base/hosts.js';
 import { isLoopback } from './bindAddress.js';
 import { DISCOVERY_PROVIDERS, type DiscoveryConfig, type StatefulSetPod } from './config.js';
-import { choiceField, type Setting, textField } from './fields.js';
+import {
+  checkedText,
+  choiceField,
+  httpUrlField,
+  type Setting,
+  setting,
+  textField,
+  type ValuesOf,
+} from './fields.js';
 
 type Provider = DiscoveryConfig['provider'];
 
@@ -19,114 +27,71 @@ function parseGroup(text: string): { host: string; port: number } | undefined {
   return isIp(host) && MULTICAST_HOST.test(host) && port !== undefined ? { host, port } : undefined;
 }
 
-function isAgentUrl(text: string): boolean {
-  if (!/^https?:\/\/[^@?#]+$/.test(text)) return false;
-  return URL.canParse(text);
-}
-
-function checkedText(isValid: (text: string) => boolean, message: string) {
-  return textField(/\S/, message).refine(isValid, message);
-}
-
-function text<Default extends string | undefined>(
-  placeholder: string,
-  help: string,
-  schema: Setting<string>['schema'],
-  defaultValue: Default,
-): Setting<string | Default> {
-  return { schema, defaultValue: () => defaultValue, format: (v) => v ?? '', placeholder, help };
-}
+const groupField = checkedText(
+  parseGroup,
+  'must be a multicast address with a port, such as 239.255.77.1:7699 or [ff12::7701]:7699',
+);
+const tokenField = textField(/^[!-~]{1,4096}$/, 'must be printable ASCII without spaces');
+const interfaceField = textField(
+  /^[\w.:@-]{1,64}$/,
+  'must be the name or the IP address of a network interface',
+);
 
 export const discoverySettings = {
-  discovery: {
-    schema: choiceField(DISCOVERY_PROVIDERS),
-    defaultValue: () => undefined,
-    format: (value) => value ?? '',
-    placeholder: 'provider',
+  discovery: setting(choiceField(DISCOVERY_PROVIDERS), 'provider', {
     help: `how seed nodes are found: ${DISCOVERY_PROVIDERS.join(', ')}`,
-  } satisfies Setting<Provider | undefined>,
-  'kubernetes-service': text(
-    'name',
-    'headless Service whose pods are the seeds, at its port named gossip',
-    label,
-    undefined,
-  ),
-  'kubernetes-namespace': text(
-    'name',
-    "namespace of the Service; by default the service account's",
-    label,
-    undefined,
-  ),
-  'kubernetes-statefulset': text(
-    'name',
-    'StatefulSet of this pod; if that was scaled down, a stopping node is decommissioned',
-    label,
-    undefined,
-  ),
-  'kubernetes-account-dir': text(
-    'dir',
-    "directory with the service account's token, ca.crt and namespace",
-    path,
-    '/var/run/secrets/kubernetes.io/serviceaccount',
-  ),
-  'consul-url': text(
-    'url',
-    'URL of the local Consul agent',
-    checkedText(isAgentUrl, 'must be an http:// or https:// URL without credentials or a query'),
-    'http://127.0.0.1:8500',
-  ),
-  'consul-service': text('name', 'service that the nodes register in Consul', label, 'orlop'),
-  'consul-token': {
-    ...text(
-      'token',
-      'ACL token for Consul; prefer ORLOP_CONSUL_TOKEN',
-      textField(/^[!-~]{1,4096}$/, 'must be printable ASCII without spaces'),
-      undefined,
-    ),
-    secret: true as const,
-  },
-  'consul-token-file': text(
-    'file',
-    'file containing consul-token; read again for each request',
-    path,
-    undefined,
-  ),
-  'consul-ca': text(
-    'file',
-    "PEM file with the CA of the agent's certificate; by default Node's CAs",
-    path,
-    undefined,
-  ),
-  'multicast-group': text(
-    'address',
-    'multicast group on which nodes announce themselves, as HOST:PORT',
-    checkedText(
-      (value) => parseGroup(value) !== undefined,
-      'must be a multicast address with a port, such as 239.255.77.1:7699 or [ff12::7701]:7699',
-    ),
-    '239.255.77.1:7699',
-  ),
-  'multicast-interface': text(
-    'interface',
-    'name or address of the interface for multicast; by default that of --host',
-    textField(/^[\w.:@-]{1,64}$/, 'must be the name or the IP address of a network interface'),
-    undefined,
-  ),
+  }),
+  'kubernetes-service': setting(label, 'name', {
+    help: 'headless Service whose pods are the seeds, at its port named gossip',
+  }),
+  'kubernetes-namespace': setting(label, 'name', {
+    help: "namespace of the Service; by default the service account's",
+  }),
+  'kubernetes-statefulset': setting(label, 'name', {
+    help: 'StatefulSet of this pod; if that was scaled down, a stopping node is decommissioned',
+  }),
+  'kubernetes-account-dir': setting(path, 'dir', {
+    defaultValue: '/var/run/secrets/kubernetes.io/serviceaccount',
+    help: "directory with the service account's token, ca.crt and namespace",
+  }),
+  'consul-url': setting(httpUrlField, 'url', {
+    defaultValue: 'http://127.0.0.1:8500',
+    help: 'URL of the local Consul agent',
+  }),
+  'consul-service': setting(label, 'name', {
+    defaultValue: 'orlop',
+    help: 'service that the nodes register in Consul',
+  }),
+  'consul-token': setting(tokenField, 'token', {
+    help: 'ACL token for Consul; prefer ORLOP_CONSUL_TOKEN',
+    secret: true,
+  }),
+  'consul-token-file': setting(path, 'file', {
+    help: 'file containing consul-token; read again for each request',
+  }),
+  'consul-ca': setting(path, 'file', {
+    help: "PEM file with the CA of the agent's certificate; by default Node's CAs",
+  }),
+  'multicast-group': setting(groupField, 'address', {
+    defaultValue: '239.255.77.1:7699',
+    help: 'multicast group on which nodes announce themselves, as HOST:PORT',
+  }),
+  'multicast-interface': setting(interfaceField, 'interface', {
+    help: 'name or address of the interface for multicast; by default that of --host',
+  }),
 };
 
 type Rows = typeof discoverySettings;
-type DiscoveryValues = {
-  readonly [Name in keyof Rows]: Rows[Name] extends Setting<infer Value> ? Value : never;
-} & Readonly<Record<'name' | 'join' | 'join-file' | 'cluster-key', string | undefined>>;
+type DiscoveryValues = ValuesOf<Rows> &
+  Readonly<Record<'name' | 'join' | 'join-file' | 'cluster-key', string | undefined>>;
 
 /** A provider's setting has no effect with another provider, which is probably a mistake. */
 function checkUnused(values: DiscoveryValues): void {
   const rows = Object.entries(discoverySettings) as [keyof Rows, Setting<unknown>][];
   for (const [name, row] of rows) {
     const [provider] = name.split('-');
-    const defaultValue = (row.defaultValue as () => unknown)();
     if (name === 'discovery' || provider === values.discovery) continue;
-    if (values[name] === defaultValue) continue;
+    if (values[name] === row.defaultValue) continue;
     throw new InputError(`${name} requires discovery ${provider}. Set that, or omit ${name}.`);
   }
 }

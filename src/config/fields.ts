@@ -5,9 +5,14 @@
  */
 import { z } from 'zod';
 import { DATABASE_RULE, isDatabase, maskOf } from '../base/databases.js';
-import { formatDuration, parseDuration, parseDurationWithUnit } from '../base/durations.js';
+import {
+  formatDuration,
+  formatDurationExactly,
+  parseDuration,
+  parseDurationWithUnit,
+} from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
-import { formatSize, parseSize } from '../base/sizes.js';
+import { formatSize, formatSizeExactly, parseSize } from '../base/sizes.js';
 import type { MemoryPlan } from './processBudget.js';
 
 /** One row of the settings table. */
@@ -15,8 +20,8 @@ export interface Setting<Value> {
   /** Parses and validates the raw value. */
   readonly schema: z.ZodType<Value>;
   /** The default, which may follow from the machine and the settings that take memory. */
-  readonly defaultValue: (plan: MemoryPlan) => Value;
-  /** Formats a value the way a user would write it. */
+  readonly defaultValue: Value | ((plan: MemoryPlan) => Value);
+  /** Formats a value other than undefined the way a user would write it. */
   readonly format: (value: Value) => string;
   /** The argument name shown in the help. */
   readonly placeholder: string;
@@ -32,6 +37,40 @@ export interface Setting<Value> {
   readonly isSwitch?: true;
   /** The flag may be given several times. Its values are joined with commas. */
   readonly isRepeatable?: true;
+}
+
+/** The validated values of some rows, by name. */
+export type ValuesOf<Rows> = {
+  readonly [Name in keyof Rows]: Rows[Name] extends Setting<infer Value> ? Value : never;
+};
+
+type Row<Value, Default> = Omit<Partial<Setting<Value>>, 'schema' | 'defaultValue'> &
+  Partial<Pick<Setting<Default>, 'defaultValue'>> & { readonly help: string };
+
+/** Without a `defaultValue`, the setting is optional. The default `format` is `String`. */
+export function setting<Value, const Default extends Value | undefined = undefined>(
+  schema: z.ZodType<Value>,
+  placeholder: string,
+  row: Row<NoInfer<Value>, Default>,
+) {
+  return { schema, placeholder, format: String, ...row } as Setting<Value | Default>;
+}
+
+/** Defines the settings of a quantity, which range from `min` to `max`. */
+function rangeSetting(field: typeof sizeField, placeholder: string, format: Format) {
+  return <Default extends number | undefined = undefined>(
+    min: number,
+    max: number,
+    row: Row<number, Default>,
+  ) => setting<number, Default>(field(min, max), placeholder, { format, ...row });
+}
+
+export const integerSetting = rangeSetting(integerField, 'number', String);
+export const sizeSetting = rangeSetting(sizeField, 'size', formatSizeExactly);
+export const durationSetting = rangeSetting(durationField, 'time', formatDurationExactly);
+
+export function fileSetting(help: string): Setting<string | undefined> {
+  return setting(textField(/\S/, 'must be a file path'), 'file', { help });
 }
 
 type Format = (value: number) => string;
@@ -113,10 +152,18 @@ export function textField(pattern: RegExp, message: string) {
   return z.string({ error: message }).regex(pattern, message);
 }
 
+/** Text that passes `isValid`. As with `textField`, `message` must not echo the input. */
+export function checkedText(isValid: (text: string) => unknown, message: string) {
+  return textField(/\S/, message).refine(isValid, message);
+}
+
+/** An HTTP URL that `orlop config` may show, since it has no part that may hold a secret. */
+export const httpUrlField = checkedText(
+  (text) => /^https?:\/\/[^@?#]+$/.test(text) && URL.canParse(text),
+  'must be an http:// or https:// URL without credentials or a query',
+);
+
 /** Also accepts empty text, with which a setting that a lower layer gives is switched off. */
 export function orNone<Value>(schema: z.ZodType<Value>) {
   return z.preprocess((raw) => (raw === '' ? undefined : raw), schema.optional());
 }
-
-/** The `format` of a text setting without a default. */
-export const showText = (value: string | undefined): string => value ?? '';

@@ -25,7 +25,7 @@ import { parseQuotas } from './quotas.js';
 import { readSecretFile, readTokenFile } from './readFile.js';
 import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
-import { getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
+import { defaultOf, getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
 import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
 
@@ -115,7 +115,7 @@ function resolveSettings(
   const resolveOne = (name: SettingName): EffectiveSetting => {
     const raw = findRaw(name, layers);
     if (raw !== undefined) return validate(name, raw);
-    return { name, value: getSetting(name).defaultValue(plan), origin: DEFAULT_ORIGIN };
+    return { name, value: defaultOf(name, plan), origin: DEFAULT_ORIGIN };
   };
   return new Map(SETTING_NAMES.map((name) => [name, resolveOne(name)]));
 }

@@ -1,19 +1,23 @@
 /** The settings of the log outputs, and the rules between them. */
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
-import { formatSizeExactly, MIB } from '../base/sizes.js';
+import { MIB } from '../base/sizes.js';
 import { isLoopback } from './bindAddress.js';
 import type { LogOutputsConfig, LokiConfig, SyslogConfig } from './config.js';
-import { booleanField, integerField, type Setting, sizeField, textField } from './fields.js';
+import {
+  booleanField,
+  checkedText,
+  fileSetting,
+  httpUrlField,
+  integerSetting,
+  setting,
+  sizeSetting,
+  textField,
+  type ValuesOf,
+} from './fields.js';
 
 const SYSLOG_PORT = 514;
 const LOKI_PUSH_PATH = '/loki/api/v1/push';
-
-type OptionalText = Setting<string | undefined>;
-
-function optional(placeholder: string, help: string, schema: OptionalText['schema']): OptionalText {
-  return { schema, defaultValue: () => undefined, format: (text) => text ?? '', placeholder, help };
-}
 
 function parseSyslog(text: string): SyslogConfig | undefined {
   const [, protocol, rest = ''] = /^(udp|tcp):\/\/(.*)$/.exec(text) ?? [];
@@ -22,73 +26,48 @@ function parseSyslog(text: string): SyslogConfig | undefined {
   return { protocol: protocol === 'tcp' ? 'tcp' : 'udp', port: SYSLOG_PORT, ...address };
 }
 
-/** `orlop config` shows the URL, so it must have no part that may hold a secret. */
-function isLokiUrl(text: string): boolean {
-  return /^https?:\/\/[^@?#]+$/.test(text) && URL.canParse(text);
-}
-
-const checkedText = (isValid: (text: string) => boolean, message: string) =>
-  textField(/\S/, message).refine(isValid, message);
-const path = textField(/\S/, 'must be a file path');
+const syslogField = checkedText(parseSyslog, 'must be udp://HOST:PORT or tcp://HOST:PORT');
+const tenantField = textField(/^[\w!.*'()-]{1,150}$/, 'must be a Loki tenant ID');
+const userField = textField(
+  /^[!-9;-~]{1,256}$/,
+  'must be visible ASCII characters without a colon',
+);
+const tokenField = textField(/^[ -~]{1,8192}$/, 'must be 1 to 8192 printable ASCII characters');
 
 export const logOutputSettings = {
-  'log-stdout': {
-    schema: booleanField(),
-    defaultValue: () => true,
-    format: String,
-    placeholder: 'boolean',
+  'log-stdout': setting(booleanField(), 'boolean', {
+    defaultValue: true,
     help: 'whether the log goes to standard output',
-  } satisfies Setting<boolean>,
-  'log-file': optional('file', 'file that the log is appended to, as JSON lines', path),
-  'log-file-size': {
-    schema: sizeField(MIB, 16 * 1024 * MIB),
-    defaultValue: () => 64 * MIB,
-    format: formatSizeExactly,
-    placeholder: 'size',
+  }),
+  'log-file': fileSetting('file that the log is appended to, as JSON lines'),
+  'log-file-size': sizeSetting(MIB, 16 * 1024 * MIB, {
+    defaultValue: 64 * MIB,
     help: 'size at which log-file is rotated',
-  } satisfies Setting<number>,
-  'log-file-keep': {
-    schema: integerField(1, 100),
-    defaultValue: () => 5,
-    format: String,
-    placeholder: 'number',
+  }),
+  'log-file-keep': integerSetting(1, 100, {
+    defaultValue: 5,
     help: 'rotated files of log-file to keep',
-  } satisfies Setting<number>,
-  'log-syslog': optional(
-    'url',
-    'syslog server that the log is sent to: udp://HOST:PORT or tcp://HOST:PORT',
-    checkedText((text) => !!parseSyslog(text), 'must be udp://HOST:PORT or tcp://HOST:PORT'),
-  ),
-  'log-loki': optional(
-    'url',
-    'URL of the Loki server that the log is sent to',
-    checkedText(isLokiUrl, 'must be an http:// or https:// URL without credentials or a query'),
-  ),
-  'log-loki-tenant': optional(
-    'name',
-    'tenant of a multi-tenant Loki, sent as X-Scope-OrgID',
-    textField(/^[\w!.*'()-]{1,150}$/, 'must be a Loki tenant ID'),
-  ),
-  'log-loki-user': optional(
-    'name',
-    'user for basic authentication to Loki, with log-loki-token as the password',
-    textField(/^[!-9;-~]{1,256}$/, 'must be visible ASCII characters without a colon'),
-  ),
-  'log-loki-token': {
-    ...optional(
-      'token',
-      'bearer token or password for Loki; prefer ORLOP_LOG_LOKI_TOKEN',
-      textField(/^[ -~]{1,8192}$/, 'must be 1 to 8192 printable ASCII characters'),
-    ),
+  }),
+  'log-syslog': setting(syslogField, 'url', {
+    help: 'syslog server that the log is sent to: udp://HOST:PORT or tcp://HOST:PORT',
+  }),
+  'log-loki': setting(httpUrlField, 'url', {
+    help: 'URL of the Loki server that the log is sent to',
+  }),
+  'log-loki-tenant': setting(tenantField, 'name', {
+    help: 'tenant of a multi-tenant Loki, sent as X-Scope-OrgID',
+  }),
+  'log-loki-user': setting(userField, 'name', {
+    help: 'user for basic authentication to Loki, with log-loki-token as the password',
+  }),
+  'log-loki-token': setting(tokenField, 'token', {
+    help: 'bearer token or password for Loki; prefer ORLOP_LOG_LOKI_TOKEN',
     secret: true,
-  } satisfies OptionalText,
-  'log-loki-token-file': optional('file', 'file containing log-loki-token', path),
+  }),
+  'log-loki-token-file': fileSetting('file containing log-loki-token'),
 };
 
-type Rows = typeof logOutputSettings;
-type LogValues = {
-  readonly [Name in keyof Rows]: Rows[Name] extends Setting<infer Value> ? Value : never;
-};
+type LogValues = ValuesOf<typeof logOutputSettings>;
 
 function toLokiConfig(values: LogValues): LokiConfig | undefined {
   const { 'log-loki-user': user, 'log-loki-token': token, 'log-loki-tenant': tenant } = values;

@@ -2,10 +2,9 @@
 import { InputError } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import type { RemoteConfig } from './config.js';
-import { type Setting, showText, textField } from './fields.js';
+import { checkedText, fileSetting, setting, type ValuesOf } from './fields.js';
 import { parseKey } from './keys.js';
 
-type Optional = string | undefined;
 type Seed = RemoteConfig['seeds'][number];
 
 const MAX_REMOTES = 8;
@@ -60,42 +59,22 @@ const REMOTES_EXPECTED =
 const KEYS_EXPECTED = 'must be NAME=KEY,… with one 32-byte key in base64 or hex for each name';
 
 export const remoteSettings = {
-  remote: {
-    schema: textField(/\S/, REMOTES_EXPECTED).refine(
-      (text) => parseRemotes(text) !== undefined,
-      REMOTES_EXPECTED,
-    ),
-    defaultValue: () => undefined,
-    format: showText,
-    placeholder: 'clusters',
+  remote: setting(checkedText(parseRemotes, REMOTES_EXPECTED), 'clusters', {
     help: 'clusters to replicate with, as NAME=URL,…; NAME is the cluster name there',
     isRepeatable: true,
-  } satisfies Setting<Optional>,
-  'remote-key': {
-    schema: textField(/\S/, KEYS_EXPECTED).refine(
-      (text) => parseRemoteKeys(text) !== undefined,
-      KEYS_EXPECTED,
-    ),
-    defaultValue: () => undefined,
-    format: showText,
-    placeholder: 'keys',
+  }),
+  'remote-key': setting(checkedText(parseRemoteKeys, KEYS_EXPECTED), 'keys', {
     help: "cluster keys of remote clusters, as NAME=KEY,…; by default this cluster's key",
     secret: true,
     isRepeatable: true,
-  } satisfies Setting<Optional>,
-  'remote-key-file': {
-    schema: textField(/\S/, 'must be a file path'),
-    defaultValue: () => undefined,
-    format: showText,
-    placeholder: 'file',
-    help: 'file with one NAME=KEY per line; reloaded when it changes',
-  } satisfies Setting<Optional>,
+  }),
+  'remote-key-file': fileSetting('file with one NAME=KEY per line; reloaded when it changes'),
 };
 
-interface RemoteValues extends Readonly<Record<keyof typeof remoteSettings, Optional>> {
+interface RemoteValues extends ValuesOf<typeof remoteSettings> {
   readonly cluster: string;
   readonly strategy: string;
-  readonly 'cluster-key': Optional;
+  readonly 'cluster-key': string | undefined;
 }
 
 /** Undefined without remote clusters. Throws `InputError` if the settings do not fit together. */

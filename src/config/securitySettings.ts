@@ -2,17 +2,14 @@
 import { InputError } from '../base/errors.js';
 import { isLoopback } from './bindAddress.js';
 import type { JwtConfig } from './config.js';
-import { type Setting, textField } from './fields.js';
+import { setting, textField, type ValuesOf } from './fields.js';
 
-type Optional = string | undefined;
-
-function optionalText(placeholder: string, help: string): Setting<Optional> {
-  const schema = textField(/\S/, 'must not be empty');
-  return { schema, defaultValue: () => undefined, format: (text) => text ?? '', placeholder, help };
-}
+const optionalText = (placeholder: string, help: string) =>
+  setting(textField(/\S/, 'must not be empty'), placeholder, { help });
 
 const ALGORITHM = '(?:[RPEH]S(?:256|384|512)|EdDSA|Ed25519)';
 const ALGORITHMS = new RegExp(`^${ALGORITHM}(?:, *${ALGORITHM})*$`);
+const ALGORITHMS_RULE = 'must be signature algorithms such as RS256,ES256 or HS256';
 
 export const securitySettings = {
   'users-file': optionalText('file', 'YAML file of users and roles; reloaded when it changes'),
@@ -21,26 +18,14 @@ export const securitySettings = {
   'jwt-audience': optionalText('text', 'value that the aud claim of a JWT must contain'),
   'jwt-key-file': optionalText('file', 'public key, JWK Set or HMAC secret for verifying JWTs'),
   'jwt-jwks-url': optionalText('url', 'URL of the JWK Set for verifying JWTs'),
-  'jwt-algorithms': {
-    schema: textField(ALGORITHMS, 'must be signature algorithms such as RS256,ES256 or HS256'),
-    defaultValue: () => 'RS256,ES256,EdDSA',
-    format: String,
-    placeholder: 'list',
+  'jwt-algorithms': setting(textField(ALGORITHMS, ALGORITHMS_RULE), 'list', {
+    defaultValue: 'RS256,ES256,EdDSA',
     help: 'signature algorithms that a JWT may use',
-  } satisfies Setting<string>,
-  'jwt-roles-claim': {
-    schema: textField(/\S/, 'must be the name of a claim'),
-    defaultValue: () => 'roles',
-    format: String,
-    placeholder: 'name',
+  }),
+  'jwt-roles-claim': setting(textField(/\S/, 'must be the name of a claim'), 'name', {
+    defaultValue: 'roles',
     help: 'claim that lists the roles of a JWT; dots select a nested claim',
-  } satisfies Setting<string>,
-};
-
-type SecurityValues = {
-  readonly [Name in keyof typeof securitySettings]: ReturnType<
-    (typeof securitySettings)[Name]['defaultValue']
-  >;
+  }),
 };
 
 function checkJwksUrl(text: string): void {
@@ -52,7 +37,7 @@ function checkJwksUrl(text: string): void {
 }
 
 /** Undefined if JWTs are not accepted. Throws `InputError`. */
-export function toJwtConfig(values: SecurityValues): JwtConfig | undefined {
+export function toJwtConfig(values: ValuesOf<typeof securitySettings>): JwtConfig | undefined {
   const { 'jwt-issuer': issuer, 'jwt-audience': audience } = values;
   const { 'jwt-key-file': keyFile, 'jwt-jwks-url': jwksUrl } = values;
   if ((issuer ?? audience ?? keyFile ?? jwksUrl) === undefined) return undefined;

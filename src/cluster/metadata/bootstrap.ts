@@ -43,7 +43,7 @@ export function ignoredSettings(
   // A default value was not requested explicitly, so it needs no warning.
   const ignored = BOOTSTRAP_SETTINGS.filter((name) => {
     return (
-      requested[name] !== actual[name] && requested[name] !== clusterSettings[name].defaultValue()
+      requested[name] !== actual[name] && requested[name] !== clusterSettings[name].defaultValue
     );
   });
   return ignored.map((name) => {

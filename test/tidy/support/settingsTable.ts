@@ -1,7 +1,12 @@
 /** Renders the tables in `docs/guides/configuration.md` from the settings in `src/config`. */
 import { markdownTable } from '../../../bench/tables/page.js';
 import { planMemory } from '../../../src/config/processBudget.js';
-import { getSetting, SETTING_TOPICS, type SettingName } from '../../../src/config/settings.js';
+import {
+  defaultOf,
+  getSetting,
+  SETTING_TOPICS,
+  type SettingName,
+} from '../../../src/config/settings.js';
 
 const MIB = 1024 * 1024;
 
@@ -20,9 +25,9 @@ const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
 
 /** Evaluates the default on two fictitious machines, so the page is the same on every real one. */
 function describeDefault(name: SettingName): string {
-  const { defaultValue, format } = getSetting(name);
-  const small = defaultValue(planMemory({ cores: 1, memoryBytes: 256 * MIB }));
-  const large = defaultValue(planMemory({ cores: 32, memoryBytes: 65_536 * MIB }));
+  const { format } = getSetting(name);
+  const small = defaultOf(name, planMemory({ cores: 1, memoryBytes: 256 * MIB }));
+  const large = defaultOf(name, planMemory({ cores: 32, memoryBytes: 65_536 * MIB }));
   if (small === large) return small === undefined || small === '' ? '–' : `\`${format(small)}\``;
   const description = COMPUTED_DEFAULTS[name];
   if (description !== undefined) return description;
